@@ -15,7 +15,7 @@ use crc_fast::{CrcAlgorithm, Digest};
 pub(crate) fn crc32c(bytes: &[u8]) -> u32 {
     #[cfg(target_arch = "x86_64")]
     if bytes.len() <= short::SHORT_BYTES
-        && let Some(crc) = short::crc32c(bytes)
+        && let Some(crc) = short::crc32c(0, bytes)
     {
         return crc;
     }
@@ -32,11 +32,16 @@ pub(crate) fn crc32c_array<const N: usize>(bytes: &[u8; N]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
-/// CRC-32C of the concatenation of bytes that have the checksum `crc`, and `bytes`. For short inputs several times
-/// as slow as [`crc32c`].
+/// CRC-32C of the concatenation of bytes that have the checksum `crc`, and `bytes`.
 pub(crate) fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
     if crc == 0 {
         return crc32c(bytes); // the checksum of no bytes is 0
+    }
+    #[cfg(target_arch = "x86_64")]
+    if bytes.len() <= short::SHORT_APPEND_BYTES
+        && let Some(crc) = short::crc32c(crc, bytes)
+    {
+        return crc;
     }
     let mut digest = Digest::new_with_init_state(CrcAlgorithm::Crc32Iscsi, u64::from(!crc));
     digest.update(bytes);

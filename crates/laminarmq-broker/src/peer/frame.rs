@@ -11,9 +11,11 @@
 
 use crate::limits::{FRAME_RESERVE_BYTES, FRAME_WAIT_MAX, READ_AHEAD_BYTES};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use laminarmq::Crc32cHasher;
 use laminarmq_replica::codec::GatherWriter;
-use std::io;
+use std::hash::Hasher;
 use std::time::Duration;
+use std::{io, iter};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
@@ -55,15 +57,20 @@ impl FrameKind {
 /// Appends a frame with this body to `out`. `body` is empty afterwards.
 pub(super) fn seal(kind: FrameKind, body: &mut GatherWriter, out: &mut GatherWriter) {
     let length = u32::try_from(1 + body.len()).expect("bodies are bounded before they are sealed");
-    let mut crc = crc32c::crc32c(&length.to_le_bytes());
-    crc = crc32c::crc32c_append(crc, &[kind as u8]);
-    for piece in body.pieces() {
-        crc = crc32c::crc32c_append(crc, piece);
-    }
+    let kind_byte = [kind as u8];
+    let crc = checksum_of(length, iter::once(&kind_byte[..]).chain(body.pieces()));
     out.u32(length);
     out.u32(crc);
     out.u8(kind as u8);
     out.append(body);
+}
+
+/// The checksum of a frame whose kind and body are in `pieces`.
+fn checksum_of<'a>(length: u32, pieces: impl IntoIterator<Item = &'a [u8]>) -> u32 {
+    let mut crc = Crc32cHasher::default();
+    crc.write(&length.to_le_bytes());
+    pieces.into_iter().for_each(|piece| crc.write(piece));
+    u32::try_from(crc.finish()).expect("a CRC-32 has 32 bits")
 }
 
 /// A complete frame with a valid checksum.
@@ -171,7 +178,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             }
         }
         let mut bytes = buffer.freeze();
-        let crc = crc32c::crc32c_append(crc32c::crc32c(&announced.to_le_bytes()), &bytes);
+        let crc = checksum_of(announced, [&bytes[..]]);
         if crc != checksum {
             return Err(FrameError::Checksum);
         }

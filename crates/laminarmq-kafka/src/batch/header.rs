@@ -341,7 +341,7 @@ pub(super) fn frame(batch: &[u8]) -> Result<BatchHeader, BatchError> {
 
 /// Computes the CRC of a whole batch.
 pub(super) fn crc_of(batch: &[u8]) -> u32 {
-    crc32c::crc32c(&batch[CRC_COVERS_FROM..])
+    crc_fast::crc32_iscsi(&batch[CRC_COVERS_FROM..])
 }
 
 /// Returns the size of the batch at the start of `bytes` from its length field, or `None` if the length

@@ -15,14 +15,17 @@ use std::arch::x86_64::{_mm_crc32_u8, _mm_crc32_u16, _mm_crc32_u32, _mm_crc32_u6
 /// time, sequentially.
 pub(super) const SHORT_BYTES: usize = 64;
 
-/// CRC-32C of `bytes`, if the processor supports the instruction.
+/// The same for continuing a checksum, for which the library first builds a state of several hundred bytes.
+pub(super) const SHORT_APPEND_BYTES: usize = 512;
+
+/// CRC-32C of bytes that have the checksum `crc`, followed by `bytes`, if the processor supports the instruction.
 #[inline]
-pub(super) fn crc32c(bytes: &[u8]) -> Option<u32> {
+pub(super) fn crc32c(crc: u32, bytes: &[u8]) -> Option<u32> {
     if !is_x86_feature_detected!("sse4.2") {
         return None;
     }
     // SAFETY: the processor supports the instruction that the function needs.
-    Some(unsafe { by_instruction(bytes) })
+    Some(unsafe { by_instruction(crc, bytes) })
 }
 
 /// As [`crc32c`], for a length that is known at compile time, which saves the handling of a remainder.
@@ -37,15 +40,15 @@ pub(super) fn crc32c_array<const N: usize>(bytes: &[u8; N]) -> Option<u32> {
 
 #[target_feature(enable = "sse4.2")]
 fn array_by_instruction<const N: usize>(bytes: &[u8; N]) -> u32 {
-    by_instruction(bytes)
+    by_instruction(0, bytes)
 }
 
 // Each step depends on the previous one, so the remaining bytes are processed in as few steps as possible.
 #[target_feature(enable = "sse4.2")]
 #[inline]
-fn by_instruction(bytes: &[u8]) -> u32 {
+fn by_instruction(crc: u32, bytes: &[u8]) -> u32 {
     let (words, rest) = bytes.as_chunks::<8>();
-    let mut crc = u64::from(u32::MAX);
+    let mut crc = u64::from(!crc);
     for word in words {
         crc = _mm_crc32_u64(crc, u64::from_le_bytes(*word));
     }
