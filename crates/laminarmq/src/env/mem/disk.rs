@@ -59,18 +59,22 @@ pub(super) struct Content {
     pub(super) live: Vec<u8>,
     media: Vec<u8>,
     same: usize,
+    /// From here on `live` equals `media`, or has preallocated zeros after its end. A sync need not copy that part.
+    changed_end: usize,
 }
 
 impl Content {
     pub(super) fn truncate(&mut self, length: usize) {
         self.live.truncate(length);
         self.same = self.same.min(length);
+        self.changed_end = usize::MAX;
     }
 
     fn sync(&mut self) {
-        self.media.truncate(self.same);
-        self.media.extend_from_slice(&self.live[self.same..]);
-        self.same = self.live.len();
+        let changed = self.same..self.changed_end.clamp(self.same, self.live.len());
+        self.media.resize(self.live.len(), 0);
+        self.media[changed.clone()].copy_from_slice(&self.live[changed]);
+        (self.same, self.changed_end) = (self.live.len(), 0);
     }
 
     /// Content after a power loss. `keep` decides for each unsynced write whether it reached the disk.
@@ -176,6 +180,7 @@ impl Disk {
             content.live.extend_from_slice(&bytes[over..]);
             at += bytes.len();
         }
+        content.changed_end = content.changed_end.max(at);
         at - start
     }
 
@@ -193,6 +198,7 @@ impl Disk {
             same: bytes.len(),
             media: bytes.clone(),
             live: bytes,
+            changed_end: 0,
         })))
     }
 
@@ -300,6 +306,7 @@ impl Disk {
                     same: bytes.len(),
                     media: bytes.clone(),
                     live: bytes,
+                    changed_end: 0,
                 };
                 (name, Arc::new(Mutex::new(content)))
             })
@@ -329,6 +336,7 @@ impl Disk {
                     same: bytes.len(),
                     media: bytes.clone(),
                     live: bytes,
+                    changed_end: 0,
                 };
                 let node = Arc::new(Mutex::new(content));
                 self.names.insert(name, Arc::clone(&node));
