@@ -79,7 +79,8 @@ pub use format::FormatError;
 pub use log::{
     Commit, CommitError, FlushPolicy, IndexCache, Installed, Log, LogOptions, LogReader, ReadPlan,
     ReaderStream, RecordReader, RecordRef, RecordStream, RecordWriter, Rewrite, RewriteError,
-    RewrittenSegment, SegmentRecords, SegmentRewrite, SharedLog, SyncDone, SyncTicket,
+    RewrittenSegment, ScrubStep, SegmentRecords, SegmentRewrite, SegmentScrub, SharedLog, SyncDone,
+    SyncTicket,
 };
 pub use record::{Append, EntryInfo, PartialRecord, Record, Recovery, SegmentInfo};
 pub use stored::{

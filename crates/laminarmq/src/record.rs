@@ -83,6 +83,12 @@ pub struct PartialRecord {
     pub rest: Option<FileSlice>,
 }
 
+impl From<Record> for PartialRecord {
+    fn from(record: Record) -> Self {
+        Self { record, rest: None }
+    }
+}
+
 /// The index entry of a record, available without reading its value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EntryInfo {

@@ -6,7 +6,9 @@ use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use laminarmq::{Append, FileEnv, Log, LogOptions, PartialRecord, ReadError, poll_ready};
+use laminarmq::{
+    Append, FileEnv, Log, LogOptions, PartialRecord, ReadError, ScrubStep, poll_ready,
+};
 
 const START: usize = 10;
 const MIN: u64 = 1000;
@@ -62,6 +64,14 @@ fn knows_cached_pages(dir: &Path) -> bool {
     read_starts(&log).unwrap()[0].rest.is_some()
 }
 
+/// Changes a byte in the middle of the second of two values of 5000 bytes.
+fn corrupt_second_value(dir: &Path) {
+    let store = dir.join("00000000000000000000.log");
+    let file = OpenOptions::new().write(true).open(store).unwrap();
+    file.write_all_at(&[0xff], 64 + 56 + 5000 + 56 + 2500)
+        .unwrap();
+}
+
 #[test]
 fn long_values_that_were_written_here_stay_in_the_file() {
     let dir = tempfile::tempdir().unwrap();
@@ -96,10 +106,56 @@ fn values_of_an_earlier_process_are_verified() {
     assert!(found[0].rest.is_none() && found[1].rest.is_none());
     assert_eq!(whole(&found), [value(5000), value(5000), value(7000)]);
 
-    // A byte in the middle of the second value.
-    let store = dir.path().join("00000000000000000000.log");
-    let file = OpenOptions::new().write(true).open(store).unwrap();
-    file.write_all_at(&[0xff], 64 + 56 + 5000 + 56 + 2500)
-        .unwrap();
+    corrupt_second_value(dir.path());
     assert!(matches!(read_starts(&log), Err(ReadError::Damaged { .. })));
+}
+
+#[test]
+fn a_segment_is_verified_only_at_the_end_of_its_scrub() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(&dir.path().join("log"));
+    append(&mut log, &[5000, 5000]);
+    poll_ready(log.close()).unwrap();
+
+    let mut log = open(&dir.path().join("log"));
+    let mut scrub = log.scrub(0).unwrap();
+    assert_eq!(scrub.step(1).unwrap(), ScrubStep::InProgress);
+    assert!(!scrub.is_verified());
+    append(&mut log, &[7000]);
+    assert_eq!(scrub.step(u64::MAX).unwrap(), ScrubStep::Verified);
+    assert!(scrub.is_verified());
+    assert_eq!(scrub.bytes_verified(), 2 * (56 + 5000));
+    let found = read_starts(&log).unwrap();
+    assert_eq!(found[0].rest.is_some(), knows_cached_pages(dir.path()));
+    assert_eq!(whole(&found), [value(5000), value(5000), value(7000)]);
+}
+
+#[test]
+fn corruption_that_a_scrub_finds_is_never_returned() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path());
+    append(&mut log, &[5000, 5000]);
+    corrupt_second_value(dir.path());
+    let mut scrub = log.scrub(0).unwrap();
+    assert!(scrub.is_verified(), "this process has written it");
+    let found = scrub.step(u64::MAX);
+    assert!(matches!(found, Err(ReadError::Damaged(damage)) if damage.index == 1));
+    assert!(!scrub.is_verified());
+    assert!(matches!(read_starts(&log), Err(ReadError::Damaged { .. })));
+}
+
+#[test]
+fn truncations_during_a_scrub_are_no_corruption() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path());
+    append(&mut log, &[5000, 5000]);
+    let mut scrub = log.scrub(0).unwrap();
+    poll_ready(log.truncate_suffix(1)).unwrap();
+    assert_eq!(scrub.step(u64::MAX).unwrap(), ScrubStep::Outdated);
+
+    let mut scrub = log.scrub(0).unwrap();
+    poll_ready(log.roll()).unwrap();
+    poll_ready(log.truncate_prefix(1)).unwrap();
+    assert_eq!(scrub.step(u64::MAX).unwrap(), ScrubStep::Outdated);
+    assert!(log.scrub(0).is_none(), "no records are left");
 }

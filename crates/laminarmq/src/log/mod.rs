@@ -31,6 +31,7 @@ mod record_writer;
 mod recover;
 mod rewrite;
 mod roll;
+mod scrub;
 pub(crate) mod segment_probe;
 mod stream;
 mod sync;
@@ -61,6 +62,7 @@ pub use record_writer::RecordWriter;
 pub use rewrite::{
     Installed, Rewrite, RewriteError, RewrittenSegment, SegmentRecords, SegmentRewrite,
 };
+pub use scrub::{ScrubStep, SegmentScrub};
 pub use stream::{RecordRef, RecordStream};
 pub use sync::{SyncDone, SyncTicket};
 

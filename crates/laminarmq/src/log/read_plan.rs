@@ -113,8 +113,8 @@ impl<E: LogEnv> ReadPlan<E> {
     /// As [`Self::read`], but of values with at least `min_bytes` it reads only the first `start` bytes, if it can. The
     /// rest can then be sent from the file without being copied.
     ///
-    /// It can if this process has written these bytes, or verified them when the log was opened, and if they are in the
-    /// page cache. Their checksum is not verified again.
+    /// It can if this process has written these bytes, or verified them when the log was opened or by a
+    /// [scrub](Log::scrub), and if they are in the page cache. Their checksum is not verified again.
     ///
     /// The rest stays valid until a truncation removes the record from the end of the log: use this for records that
     /// are never truncated, for instance because they are committed.

@@ -79,7 +79,7 @@ impl<R: Clone> Shared<R> {
     }
 
     /// The counts of changes to existing files.
-    fn counts(&self) -> [u64; 2] {
+    pub(super) fn counts(&self) -> [u64; 2] {
         [&self.truncations, &self.installs].map(|count| count.load(Ordering::SeqCst))
     }
 

@@ -488,7 +488,7 @@ impl<E: LogEnv> Log<E> {
         let (header, header_crc) = (rewritten.header, rewritten.header_crc);
         let mut new = Segment::found(files, header, header_crc, old.framing.values);
         new.set_sealed(&rewritten.footer);
-        new.verified_from = 0;
+        new.verified_from.store(0, Ordering::Relaxed);
         // A ticket that is in progress may refer to writes to the old index.
         (new.index_writes, new.index_synced) = (old.index_writes, old.index_writes);
         new.used_at = AtomicU64::new(old.used_at.load(Ordering::Relaxed));

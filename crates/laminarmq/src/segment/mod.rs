@@ -22,7 +22,8 @@ mod search;
 mod view;
 mod write;
 
-use std::sync::atomic::AtomicU64;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::checksum::ValueChecksum;
 use crate::env::{LogFile, SegmentFiles};
@@ -135,7 +136,8 @@ pub struct Segment<F> {
     pub(crate) count: u64,
     pub(crate) store_length: u64,
     /// From this position on, this process has written the store's bytes, or has compared them with their checksums.
-    pub(crate) verified_from: u64,
+    /// Shared with scrubs of the segment.
+    pub(crate) verified_from: Arc<AtomicU64>,
     pub(crate) summary: Summary,
     /// The entries in memory, shared with concurrent readers.
     pub(crate) entries: Entries,
@@ -163,7 +165,7 @@ impl<F> Segment<F> {
     pub(crate) fn new(files: SegmentFiles<F>, header: FileHeader, values: ValueChecksum) -> Self {
         let (_, header_crc) = header.encode();
         Self {
-            verified_from: 0,
+            verified_from: Arc::default(),
             ..Self::found(files, header, header_crc, values)
         }
     }
@@ -188,7 +190,7 @@ impl<F> Segment<F> {
             framing: Framing::new(header.base_index, values),
             count: 0,
             store_length: bounds.store_length,
-            verified_from: u64::MAX,
+            verified_from: Arc::new(AtomicU64::new(u64::MAX)),
             summary: bounds.summary,
             entries: Entries::new(bounds),
             entries_written: 0,
@@ -217,7 +219,7 @@ impl<F> Segment<F> {
     pub(crate) fn set_scanned(&mut self, scan: Scan) {
         self.count = scan.entries.len() as u64;
         self.store_length = scan.valid_length;
-        self.verified_from = 0;
+        self.verified_from.store(0, Ordering::Relaxed);
         self.summary = scan.summary;
         self.entries.restart_with(scan.entries, self.bounds());
         (self.entries_written, self.entries_crc) = (0, 0);
@@ -228,7 +230,8 @@ impl<F> Segment<F> {
     pub(crate) fn set_sealed(&mut self, footer: &Footer) {
         self.count = footer.count;
         self.store_length = footer.store_length;
-        self.verified_from = footer.store_length;
+        self.verified_from
+            .store(footer.store_length, Ordering::Relaxed);
         self.summary = Summary {
             max_timestamp: footer.max_timestamp,
             first_key: footer.first_key,
@@ -252,7 +255,8 @@ impl<F> Segment<F> {
     /// emptied the index.
     pub(crate) fn set_cut(&mut self, kept: u64, store_length: u64, summary: Summary) {
         (self.count, self.store_length, self.summary) = (kept, store_length, summary);
-        self.verified_from = self.verified_from.min(store_length);
+        self.verified_from
+            .fetch_min(store_length, Ordering::Relaxed);
         self.entries.truncate(self.bounds());
     }
 
@@ -300,7 +304,7 @@ impl<F> Segment<F> {
         View {
             base: self.base(),
             framing: self.framing,
-            verified_from: self.verified_from,
+            verified_from: self.verified_from.load(Ordering::Relaxed),
             bounds: self.bounds(),
             entries: &self.entries,
             store: &self.files.store,

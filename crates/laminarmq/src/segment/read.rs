@@ -323,8 +323,7 @@ pub(crate) fn read_starts<R: ReadAt>(
         let bytes = read(head.stored_length())?;
         let parsed = parse_record(&bytes, 0, index, link, piece.framing)
             .map_err(|(_, what)| damaged(what))?;
-        let record = parsed.into_record(&bytes, index);
-        out.push(PartialRecord { record, rest: None });
+        out.push(parsed.into_record(&bytes, index).into());
         (at, link) = (at + head.stored_length(), Some(crc));
     }
     Ok(())
@@ -338,11 +337,7 @@ pub(crate) fn read_whole<R: ReadAt>(
 ) -> Result<(), ReadError> {
     let read = reader.read_at(piece.position, piece.byte_count());
     let bytes = read.map_err(|error| piece.error(error))?;
-    let mut records = Vec::new();
-    parse_records(piece, &bytes, &mut records)?;
-    let records = records.into_iter();
-    out.extend(records.map(|record| PartialRecord { record, rest: None }));
-    Ok(())
+    parse_records(piece, &bytes, out)
 }
 
 /// Decodes the records in `bytes`, the byte range that `piece` describes, and appends them to `out`. Values
@@ -350,14 +345,14 @@ pub(crate) fn read_whole<R: ReadAt>(
 pub(crate) fn parse_records(
     piece: &Piece,
     bytes: &Bytes,
-    out: &mut Vec<Record>,
+    out: &mut Vec<impl From<Record>>,
 ) -> Result<(), ReadError> {
     let (mut at, mut link) = (0, None);
     for index in piece.first_index..piece.first_index + piece.count {
         let parsed = parse_record(bytes, at, index, link, piece.framing)
             .map_err(|(at, what)| piece.damaged(index, piece.position + at as u64, what))?;
         (at, link) = (parsed.end, Some(parsed.last_crc));
-        out.push(parsed.into_record(bytes, index));
+        out.push(parsed.into_record(bytes, index).into());
     }
     Ok(())
 }
