@@ -74,6 +74,9 @@ pub struct ReplicaConfig {
     /// `inflight_bytes_max` if the peer would not catch up otherwise. It limits how much old data a disk syncs at once,
     /// so that new entries do not wait long for it. Default 256 KiB.
     pub catch_up_bytes: u64,
+    /// Entries that are sent to a peer at the same time share a message while they have fewer bytes than this. The peer keeps
+    /// the whole message in memory as long as it caches one of them. 0: one entry per message. Default 32 KiB.
+    pub joined_append_bytes: usize,
     /// Size in bytes of the tail cache: recent entries kept in memory for consumers and followers
     /// at the end of the log. Default 4 MiB.
     pub tail_cache_bytes: u64,
@@ -146,6 +149,7 @@ impl ReplicaConfig {
             uncommitted_bytes_max: 32 << 20,
             inflight_bytes_max: 16 << 20,
             catch_up_bytes: 256 << 10,
+            joined_append_bytes: 32 << 10,
             tail_cache_bytes: 4 << 20,
             election_ticks: 10,
             heartbeat_ticks: 2,

@@ -5,8 +5,8 @@
 //!
 //! - The data of an entry is a small descriptor (kind, number in the payload queue), never the batch. It is never
 //!   empty, since an empty entry is the leader's no-op.
-//! - The limits of the raft crate count only descriptors, so they are not used: an append carries one entry
-//!   (`max_size_per_msg` 0), and [`flow_control`] and the replica limit the bytes.
+//! - The limits of the raft crate count only descriptors, so they are not used: each of its appends carries one entry
+//!   (`max_size_per_msg` 0). [`flow_control`] and the replica limit the bytes, and [`outbox`] joins small appends.
 //! - The election timeout comes from the caller's random source. The crate draws its own at each change of role or
 //!   term, so it is overwritten before every tick. (The crate's setter rejects values outside the configured range, so
 //!   the range is left at its full width.)
@@ -19,6 +19,7 @@
 mod catch_up;
 mod convert;
 mod flow_control;
+mod outbox;
 mod ready;
 mod store;
 
@@ -74,6 +75,7 @@ pub(crate) struct Consensus<E: LogEnv> {
     drawn_for: (u64, StateRole),
     vote_state: VoteState,
     flow: FlowControl,
+    joined_append_bytes: usize,
     sole_voter: bool,
     /// Peers to which the current `Ready` sends a snapshot.
     snapshots: Vec<u64>,
@@ -116,6 +118,7 @@ impl<E: LogEnv> Consensus<E> {
             election_timeout: 0,
             vote_state,
             flow: FlowControl::new(config.inflight_bytes_max, config.catch_up_bytes),
+            joined_append_bytes: config.joined_append_bytes,
             sole_voter,
             snapshots: Vec::new(),
         };

@@ -4,6 +4,7 @@ use laminarmq::LogEnv;
 use raft::eraftpb::Message;
 use raft::{Ready, SnapshotStatus};
 
+use super::outbox::Outbox;
 use super::{Consensus, VoteState, convert};
 use crate::{EntryKind, Fatal, LogIndex, LogPoint, PeerBody, PeerMessage, ReplicaId, Term};
 
@@ -85,7 +86,7 @@ impl<E: LogEnv> Consensus<E> {
         mut entry: impl FnMut(&Self, LogPoint) -> Result<Option<crate::PeerEntry>, Fatal>,
         snapshot: impl Fn(&Self) -> Result<PeerBody, Fatal>,
     ) -> Result<Vec<(ReplicaId, PeerMessage)>, Fatal> {
-        let mut out = Vec::with_capacity(ready.messages.len());
+        let mut out = Outbox::new(self.joined_append_bytes);
         for message in std::mem::take(&mut ready.messages) {
             let to = ReplicaId(message.to);
             let find = |point| entry(self, point);
@@ -94,10 +95,10 @@ impl<E: LogEnv> Consensus<E> {
                 if matches!(message.body, PeerBody::Snapshot { .. }) {
                     self.snapshots.push(to.get());
                 }
-                out.push((to, message));
+                out.push(to, message);
             }
         }
-        Ok(out)
+        Ok(out.into_messages())
     }
 
     /// Finishes a `Ready`: its entries are in the log, and its committed entries are being applied.

@@ -7,7 +7,7 @@
 //! - Entries follow `prev` without gaps. Terms never decrease, and are at most the message's term. Kinds, flags, sizes
 //!   and batch headers are valid. Offsets continue those of the preceding entries.
 //! - The commit index of a heartbeat and the last index that a follower reports are not past the end of this log. (The
-//!   commit index of an append may be, since one message holds one entry, however many are committed. The crate uses
+//!   commit index of an append may be, since a message may hold only some of the committed entries. The crate uses
 //!   the lower of the two.)
 //! - Replies that could win an election are accepted only after the request was sent.
 //! - A snapshot covers at least one entry, and its offset is not below the high watermark.
