@@ -4,6 +4,7 @@ mod clients;
 mod lifecycle;
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use laminarmq_replica::{
     Effects, LogIndex, Membership, MembershipAt, PeerMessage, ReplicaId, Role,
@@ -214,9 +215,8 @@ impl Cluster {
         })
     }
 
-    pub(crate) fn note(&mut self, words: &str) {
-        let line = format!("{:>9} {words}", self.clock.now().0);
-        self.trace.line(line);
+    pub(crate) fn note(&mut self, words: impl fmt::Display) {
+        self.trace.event(self.clock.now(), words);
     }
 
     fn handle(&mut self, event: Event) -> Result<(), Broken> {
@@ -245,7 +245,7 @@ impl Cluster {
                 };
                 let result = node.up.as_mut().expect("alive").finish_job();
                 node.born |= result.is_ok();
-                self.note(&format!("{id} saved"));
+                self.note(format_args!("{id} saved"));
                 match result {
                     Ok(()) => self.pump(id),
                     Err(error) => self.ended(id, &error),
@@ -260,7 +260,7 @@ impl Cluster {
             Event::Produce(producer) => self.produce(producer),
             Event::Timeout { producer, last } => {
                 if self.workload.timeout(producer, last, &mut self.counts) {
-                    self.note(&format!(
+                    self.note(format_args!(
                         "producer {producer} times out for requests up to {last}"
                     ));
                     self.clock.in_micros(1_000, Event::Produce(producer));
@@ -286,7 +286,7 @@ impl Cluster {
             Event::FreeSpace(id) => {
                 if let Some(node) = self.nodes.get(&id) {
                     node.disk.fill(None);
-                    self.note(&format!("{id}'s disk has free space"));
+                    self.note(format_args!("{id}'s disk has free space"));
                 }
                 Ok(())
             }
@@ -347,10 +347,9 @@ impl Cluster {
         let Some(up) = self.nodes.get_mut(&to).and_then(|node| node.up.as_mut()) else {
             return Ok(());
         };
-        let words = describe(&message);
-        let result = up.replica.step(ReplicaId(from), message);
-        self.note(&format!("{from}>{to} {words}"));
-        match result {
+        let words = fmt::from_fn(|f| write!(f, "{from}>{to} {}", describe(&message)));
+        self.trace.event(self.clock.now(), words);
+        match up.replica.step(ReplicaId(from), message) {
             Ok(()) => self.pump(to),
             Err(error) if error.is_harmless() => {
                 self.counts.refused += 1;
@@ -373,7 +372,7 @@ impl Cluster {
                     if effects.reset.is_some() {
                         up.reset();
                         self.counts.snapshots += 1;
-                        self.note(&format!("{id} resets its log: {:?}", effects.reset));
+                        self.note(format_args!("{id} resets its log: {:?}", effects.reset));
                     }
                     let more = effects.more;
                     if effects.doubt_resolved {
@@ -445,7 +444,7 @@ impl Cluster {
             self.produce_later(producer);
         }
         if let Some(change) = effects.leadership {
-            self.note(&format!(
+            self.note(format_args!(
                 "{id} is {:?} of term {}, led by {:?}",
                 change.role, change.term, change.leader
             ));

@@ -54,7 +54,7 @@ impl Cluster {
             } else {
                 &mut counts.compacted_for_nothing
             } += 1;
-            self.note(&format!(
+            self.note(format_args!(
                 "{id} installs the compacted segment {base}: {is_used}"
             ));
             return self.pump(id);
@@ -106,7 +106,7 @@ impl Cluster {
             Err(RewriteError::Outdated { .. }) => "outdated".to_owned(),
             Err(error) => return self.ended(id, &error.to_string()),
         };
-        self.note(&format!("{id} compacts segment {base}: {outcome}"));
+        self.note(format_args!("{id} compacts segment {base}: {outcome}"));
         Ok(())
     }
 }

@@ -70,7 +70,7 @@ impl Cluster {
             was_closed: false,
         };
         let copy = self.copy_of(id, origin);
-        self.note(&format!("{id}'s directory is copied"));
+        self.note(format_args!("{id}'s directory is copied"));
         self.restore_later(id, copy);
     }
 
@@ -78,7 +78,7 @@ impl Cluster {
     pub(crate) fn continue_elsewhere(&mut self, id: u64) {
         self.kill(id);
         self.counts.moved_directories += 1;
-        self.note(&format!("{id} continues with a copy of its directory"));
+        self.note(format_args!("{id} continues with a copy of its directory"));
         let origin = |is_copied| DirectoryOrigin {
             is_copied,
             was_closed: true,
@@ -114,7 +114,7 @@ impl Cluster {
         }
         self.counts.older_copies += 1;
         self.kill(id);
-        self.note(&format!("{id} gets an older copy of its directory"));
+        self.note(format_args!("{id} gets an older copy of its directory"));
         let node = self.nodes.get_mut(&id).expect("a node of this cluster");
         node.disk = copy.disk;
         node.epochs = copy.epochs;

@@ -38,11 +38,11 @@ impl Cluster {
             35..50 if self.plan.cut_at.is_none() => {
                 let disk = &self.nodes[&id].disk;
                 disk.cut_at(Some(disk.syncs() + self.faults.below(4)));
-                self.note(&format!("{id} will lose power at a sync"));
+                self.note(format_args!("{id} will lose power at a sync"));
             }
             50..54 if is_up => {
                 self.nodes[&id].disk.fail_next_sync();
-                self.note(&format!("{id} will fail a sync"));
+                self.note(format_args!("{id} will fail a sync"));
             }
             54..57 => {
                 for id in ids {
@@ -69,7 +69,7 @@ impl Cluster {
                 if up.replica.is_leader() {
                     self.counts.transfers += 1;
                     up.replica.transfer_leadership(ReplicaId(to));
-                    self.note(&format!("{id} transfers the leadership to {to}"));
+                    self.note(format_args!("{id} transfers the leadership to {to}"));
                     return self.pump(id);
                 }
             }
@@ -107,14 +107,14 @@ impl Cluster {
                 if self.nodes[&id].disk.rot(&mut self.faults) {
                     self.counts.bit_rot += 1;
                     self.is_suspect(id);
-                    self.note(&format!("a bit flips on {id}'s disk"));
+                    self.note(format_args!("a bit flips on {id}'s disk"));
                 }
             }
             50..75 if is_up => {
                 self.counts.full_disks += 1;
                 let room = self.faults.below(2_000);
                 self.nodes[&id].disk.fill(Some(room));
-                self.note(&format!("{id}'s disk has {room} bytes of free space"));
+                self.note(format_args!("{id}'s disk has {room} bytes of free space"));
                 let full = self.faults.between(50, 1_500) * 1000;
                 self.clock.in_micros(full, Event::FreeSpace(id));
             }
@@ -123,7 +123,7 @@ impl Cluster {
                 let tick = self.faults.between(3_000, SLOWEST_TICK_MICROS);
                 let node = self.nodes.get_mut(&id).expect("is up");
                 node.tick = tick;
-                self.note(&format!("{id}'s clock ticks every {tick} us"));
+                self.note(format_args!("{id}'s clock ticks every {tick} us"));
             }
             _ => {}
         }
@@ -170,7 +170,7 @@ impl Cluster {
         }
         if any {
             self.counts.partitions += 1;
-            self.note(&format!("partition: {words}"));
+            self.note(format_args!("partition: {words}"));
         }
     }
 }

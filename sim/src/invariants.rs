@@ -154,7 +154,7 @@ impl Cluster {
             self.plan.stale_micros_max(),
         )
         .map_err(|broken| format!("at the end: {broken}"))?;
-        self.note(&format!(
+        self.note(format_args!(
             "replaced leaders returned stale reads for {} us",
             views.stale_micros
         ));

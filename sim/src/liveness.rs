@@ -42,7 +42,7 @@ impl Cluster {
         if let Some(missing) = missing.filter(|_| is_quiesced) {
             up.replica.unquiesce(NODE_TIMEOUT_TICKS);
             self.counts.unreachable_while_quiesced += 1;
-            self.note(&format!("{id}: node {missing} is unreachable"));
+            self.note(format_args!("{id}: node {missing} is unreachable"));
         }
         let up = self.nodes.get_mut(&id).and_then(|node| node.up.as_mut());
         let replica = &mut up.expect("it is up").replica;
@@ -84,7 +84,7 @@ impl Cluster {
         if std::mem::replace(&mut up.was_quiesced, is_quiesced) != is_quiesced {
             let is_leader = up.replica.is_leader();
             self.counts.quiesced += u64::from(is_quiesced && is_leader);
-            self.note(&format!(
+            self.note(format_args!(
                 "{id} {}",
                 if is_quiesced {
                     "is quiesced"

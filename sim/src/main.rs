@@ -6,6 +6,10 @@ use std::process::ExitCode;
 use clap::Parser;
 use laminarmq_sim::{Canary, Counts, Options, Scenario, run};
 
+/// With the allocator of glibc, a run spends a sixth of its time in it.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Simulates replicas with faults of disks, network and clocks. A seed determines the run completely.
 #[derive(Parser)]
 #[command(name = "laminarmq-sim", version)]
@@ -58,7 +62,10 @@ fn simulate(arguments: &Arguments, out: &mut impl Write) -> io::Result<u64> {
             compaction: arguments.compaction,
             keep_all: arguments.trace,
         };
-        let outcome = run(&options);
+        let mut outcome = run(&options);
+        if !arguments.trace && outcome.failure.is_some() {
+            outcome.trace = outcome.last_events();
+        }
         if arguments.trace || outcome.failure.is_some() {
             for line in &outcome.trace {
                 writeln!(out, "    {line}")?;

@@ -63,7 +63,7 @@ impl Cluster {
 
     /// The disk of a node, or its content, is lost. The node returns with another replica id.
     pub(crate) fn lose(&mut self, id: u64, why: &str) {
-        self.note(&format!("{id} is lost: {why}"));
+        self.note(format_args!("{id} is lost: {why}"));
         self.take_down(id);
         if self.plan.wiped_votes {
             // The canary: the node starts as if it were new, and no other node knows better.
@@ -116,7 +116,9 @@ impl Cluster {
         self.nodes.insert(new, node);
         self.workload
             .set_nodes(self.nodes.keys().copied().collect());
-        self.note(&format!("{new} replaces {id}, {why}, and knows {known:?}"));
+        self.note(format_args!(
+            "{new} replaces {id}, {why}, and knows {known:?}"
+        ));
         self.start_later(new);
     }
 
@@ -168,7 +170,7 @@ impl Cluster {
                     },
                     MembershipChange::Leave => {}
                 }
-                self.note(&format!("{id} proposes {change:?}"));
+                self.note(format_args!("{id} proposes {change:?}"));
                 self.pump(id)?;
             }
         }
@@ -199,7 +201,7 @@ impl Cluster {
                 self.trims.insert(token.get(), offset);
                 let history = &mut self.workload.history;
                 history.to_delete = history.to_delete.max(offset);
-                self.note(&format!("{id} is to delete what is before {offset}"));
+                self.note(format_args!("{id} is to delete what is before {offset}"));
                 self.pump(id)?;
             }
         }
@@ -210,7 +212,7 @@ impl Cluster {
     pub(crate) fn own_committed(&mut self, id: u64, token: Token) {
         if let Some(before) = self.trims.remove(&token.get()) {
             let now = self.clock.now();
-            self.note(&format!("deleted before {before}"));
+            self.note(format_args!("deleted before {before}"));
             let node = &self.nodes[&id];
             let replica = &node.up.as_ref().expect("it just advanced").replica;
             let by = (id, node.lifetime, replica.leader_epoch().get());

@@ -100,6 +100,7 @@ impl Node {
         config.tail_cache_bytes = random.pick(&[0, 3_000, 1 << 20]);
         config.inflight_bytes_max = random.pick(&[500, 5_000, 1 << 20]);
         config.catch_up_bytes = random.pick(&[300, 2_000, 1 << 20]);
+        config.joined_append_bytes = random.pick(&[300, 2_000, config.joined_append_bytes]);
         config.quiesce_ticks = plan.quiesce_ticks;
         config.uncommitted_bytes_max = random.pick(&[3_000, 1 << 20]);
         Self {
@@ -217,7 +218,7 @@ impl Up {
     pub(crate) fn was_truncated(&mut self) -> bool {
         let now = self.last_entry();
         let (index, term) = std::mem::replace(&mut self.last, now);
-        index > 0 && (index > self.last_index() || self.term(index) != term)
+        index > 0 && (index, term) != now && (index > self.last_index() || self.term(index) != term)
     }
 
     /// The first index of the log.

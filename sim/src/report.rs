@@ -225,11 +225,11 @@ pub struct Outcome {
     pub compaction: bool,
     /// The events.
     pub counts: Counts,
-    /// A hash of every event, and of every byte on every disk at the end.
+    /// A hash of the time of every event, and of every byte on every disk at the end.
     pub trace_hash: u64,
     /// The first violation, which ends the run.
     pub failure: Option<String>,
-    /// The last events, or all of them if requested.
+    /// The events, if they were requested.
     pub trace: Vec<String>,
 }
 

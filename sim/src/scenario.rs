@@ -15,6 +15,9 @@ use crate::trace::Hash;
 use crate::workload::Defects;
 use laminarmq_replica::Flush;
 
+/// Number of events in the report of a failure.
+const LAST_EVENTS: usize = 200;
+
 /// The kind of run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scenario {
@@ -80,7 +83,7 @@ pub struct Options {
     pub canary: Option<Canary>,
     /// Nodes compact their logs.
     pub compaction: bool,
-    /// Keep all events, not only the last ones.
+    /// Write the events to [`Outcome::trace`].
     pub keep_all: bool,
 }
 
@@ -264,6 +267,22 @@ pub fn run(options: &Options) -> Outcome {
         trace_hash,
         failure,
         trace,
+    }
+}
+
+impl Outcome {
+    /// Repeats the run, and returns its last events.
+    #[must_use]
+    pub fn last_events(&self) -> Vec<String> {
+        let mut events = run(&Options {
+            seed: self.seed,
+            scenario: self.scenario,
+            canary: self.canary,
+            compaction: self.compaction,
+            keep_all: true,
+        })
+        .trace;
+        events.split_off(events.len().saturating_sub(LAST_EVENTS))
     }
 }
 

@@ -1,12 +1,12 @@
-//! Writes every event of a run as a line. All lines are hashed; the last ones are kept for the report of a
-//! failure.
+//! The events of a run. Their times are always hashed. Their text is written only on request, because that takes a fifth of the
+//! time of a run, and a failed run can be repeated.
 
-use std::collections::VecDeque;
+use std::fmt;
 
-/// Number of lines that are kept.
-const KEPT: usize = 200;
+use crate::clock::Time;
 
-/// A 64-bit FNV-1a hash: sufficient to compare two runs, and the same on all machines.
+/// A 64-bit hash: sufficient to compare runs and entries, and the same on all machines. Each step is a bijection of the state, so a
+/// change of one word always changes the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hash(u64);
 
@@ -16,8 +16,12 @@ impl Hash {
     }
 
     pub(crate) fn add(&mut self, bytes: &[u8]) {
-        for &byte in bytes {
-            self.0 = (self.0 ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        let (words, rest) = bytes.as_chunks();
+        let words = words.iter().map(|word| u64::from_le_bytes(*word));
+        for word in words.chain(rest.iter().map(|byte| u64::from(*byte))) {
+            self.0 = (self.0 ^ word)
+                .wrapping_mul(0x9e37_79b9_7f4a_7c15)
+                .rotate_left(29);
         }
     }
 
@@ -34,26 +38,23 @@ impl Hash {
 
 pub(crate) struct Trace {
     hash: Hash,
-    lines: VecDeque<String>,
-    keep_all: bool,
+    /// `None`: no text is written.
+    lines: Option<Vec<String>>,
 }
 
 impl Trace {
     pub(crate) fn new(keep_all: bool) -> Self {
         Self {
             hash: Hash::new(),
-            lines: VecDeque::new(),
-            keep_all,
+            lines: keep_all.then(Vec::new),
         }
     }
 
-    pub(crate) fn line(&mut self, line: String) {
-        self.hash.add(line.as_bytes());
-        self.hash.add(b"\n");
-        if self.lines.len() == KEPT && !self.keep_all {
-            self.lines.pop_front();
+    pub(crate) fn event(&mut self, time: Time, words: impl fmt::Display) {
+        self.hash.add(&time.0.to_le_bytes());
+        if let Some(lines) = &mut self.lines {
+            lines.push(format!("{:>9} {words}", time.0));
         }
-        self.lines.push_back(line);
     }
 
     /// Adds bytes to the hash only.
@@ -66,6 +67,6 @@ impl Trace {
     }
 
     pub(crate) fn into_lines(self) -> Vec<String> {
-        self.lines.into()
+        self.lines.unwrap_or_default()
     }
 }

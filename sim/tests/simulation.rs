@@ -27,8 +27,11 @@ fn all_fine_compacted(scenario: Scenario, seeds: Range<u64>) -> Counts {
             keep_all: false,
         });
         counts.add(&outcome.counts);
-        let trace = outcome.trace.join("\n");
-        assert!(outcome.failure.is_none(), "{trace}\n{outcome}");
+        assert!(
+            outcome.failure.is_none(),
+            "{}\n{outcome}",
+            outcome.last_events().join("\n")
+        );
     }
     counts
 }
@@ -41,7 +44,7 @@ fn all_fine(scenario: Scenario, seeds: Range<u64>) -> Counts {
         assert!(
             outcome.failure.is_none(),
             "{}\n{outcome}",
-            outcome.trace.join("\n")
+            outcome.last_events().join("\n")
         );
     }
     counts
@@ -135,7 +138,17 @@ fn a_removed_newest_record_is_detected() {
 #[test]
 fn equal_seeds_give_equal_runs() {
     for scenario in [Scenario::Single, Scenario::Trio] {
-        let [one, two] = [(); 2].map(|()| outcome(scenario, 7, None));
+        let options = Options {
+            seed: 7,
+            scenario,
+            canary: None,
+            compaction: false,
+            keep_all: true,
+        };
+        let [one, two] = [(); 2].map(|()| run(&options));
+        assert!(one.trace.len() > 1_000);
+        // The report of a failure depends on this.
+        assert_eq!(one.trace_hash, outcome(scenario, 7, None).trace_hash);
         assert_eq!(
             (one.trace_hash, one.counts, one.trace),
             (two.trace_hash, two.counts, two.trace)
@@ -188,7 +201,12 @@ fn faulty_syncs_are_detected() {
 
 #[test]
 fn a_lost_vote_is_detected() {
-    caught(Scenario::Trio, Canary::ForgottenVote, "both lead term");
+    caught_in(
+        4..60,
+        Scenario::Trio,
+        Canary::ForgottenVote,
+        "both lead term",
+    );
 }
 
 #[test]
@@ -198,14 +216,20 @@ fn votes_of_a_wiped_replica_are_detected() {
 
 #[test]
 fn votes_of_an_older_copy_are_detected() {
-    caught(Scenario::Trio, Canary::TrustedCopy, "another one had");
+    // The first seed that detects it.
+    caught_in(
+        44..100,
+        Scenario::Trio,
+        Canary::TrustedCopy,
+        "another one had",
+    );
 }
 
 #[test]
 fn an_unreported_host_crash_is_detected() {
     // In other seeds producers wait at a sequence gap, which takes long to simulate.
     caught_in(
-        3..60,
+        7..60,
         Scenario::Trio,
         Canary::ForgottenDoubt,
         "where the log ends at",
@@ -230,7 +254,7 @@ fn lost_producer_state_is_detected() {
 fn a_late_acknowledgement_of_a_former_leader_is_detected() {
     // The first seed that detects it.
     caught_in(
-        41..60,
+        45..100,
         Scenario::Trio,
         Canary::LateAnswer,
         "acknowledged records up to",

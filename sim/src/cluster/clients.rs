@@ -31,7 +31,7 @@ impl Cluster {
         let next = self
             .workload
             .produce(producer, may, lifetime, now, replica, counts)?;
-        self.note(&format!("producer {producer} sends to {id}: {next:?}"));
+        self.note(format_args!("producer {producer} sends to {id}: {next:?}"));
         match next {
             Next::Wait(last) => {
                 let most = self.timing.pick(&self.plan.timeout_millis);

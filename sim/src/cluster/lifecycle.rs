@@ -16,7 +16,7 @@ impl Cluster {
         let result = node.start(&mut self.starts, !self.plan.hide_data_loss);
         self.counts.doubts += u64::from(node.in_doubt);
         let (lifetime, tick) = (node.lifetime, node.tick);
-        self.note(&format!("{id} starts, lifetime {lifetime}: {result:?}"));
+        self.note(format_args!("{id} starts, lifetime {lifetime}: {result:?}"));
         match result {
             Ok(()) => {
                 self.begin_epoch(id);
@@ -67,14 +67,14 @@ impl Cluster {
         let (lost, kept) = self.nodes[&id].disk.crash(&mut self.disks);
         self.counts.unsynced_lost += lost;
         self.counts.unsynced_kept += kept;
-        self.note(&format!("{id} down, {why}: {lost} lost, {kept} kept"));
+        self.note(format_args!("{id} down, {why}: {lost} lost, {kept} kept"));
     }
 
     /// The process is killed; its written data is kept.
     pub(crate) fn kill(&mut self, id: u64) {
         self.counts.kills += 1;
         self.down(id);
-        self.note(&format!("{id} down, killed"));
+        self.note(format_args!("{id} down, killed"));
     }
 
     fn down(&mut self, id: u64) {
