@@ -56,14 +56,19 @@ pub(crate) async fn start(
 }
 
 impl Started {
-    /// Waits for the batch, at most for the client's timeout. Returns `None` if the client expects no
-    /// response. An error closes the connection.
-    pub(crate) async fn finish(
-        mut self,
-        context: &Context,
-        timer: &mut Timer,
-    ) -> Result<Option<Finished>, String> {
+    /// Whether the result of the batch is known.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.partition.is_ready()
+    }
+
+    /// Waits for the batch, at most for the client's timeout.
+    pub(crate) async fn ready(&mut self, timer: &mut Timer) {
         let _ = timer.limit(self.wait, self.partition.ready()).await;
+    }
+
+    /// Returns the result, which is a timeout if the batch is not ready. Returns `None` if the client expects no response. An
+    /// error closes the connection.
+    pub(crate) fn finish(mut self, context: &Context) -> Result<Option<Finished>, String> {
         let result = self.partition.take();
         self.partition.count(&context.metrics, &result);
         match result {

@@ -40,7 +40,7 @@ pub const LEADERS_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of delayed appends per partition: batches that are in the log and wait for more replicas
 /// than a quorum, or for the commit of the batch that they duplicate. At the limit, appends that might be
 /// delayed are rejected.
-pub const DELAYED_APPENDS_MAX: usize = 4096;
+pub const DELAYED_APPENDS_MAX: usize = 64 * super::REQUESTS_IN_FLIGHT_DEFAULT;
 
 /// Maximum number of partitions per topic.
 pub const TOPIC_PARTITIONS_MAX: u32 = 4096;

@@ -131,9 +131,12 @@ async fn read_requests(
             arrived,
             share: frame.share,
         };
-        if queue.send(Queued { work, request }).await.is_err() {
-            return Ok(());
-        }
+        let place = match queue.try_reserve() {
+            Ok(place) => Ok(place),
+            Err(_) => queue.reserve().await,
+        };
+        let Ok(place) = place else { return Ok(()) };
+        place.send(Queued { work, request });
     }
 }
 
@@ -150,6 +153,16 @@ async fn start(
         let started = produce_single::start(context, request, frame_length).await;
         return Ok((ApiKey::Produce, Work::SingleProduce(started)));
     }
+    // Boxed, because each small produce request would otherwise copy the state of the largest handler.
+    Box::pin(start_other(context, peer, frame)).await
+}
+
+async fn start_other(
+    context: &Context,
+    peer: &Peer,
+    frame: Bytes,
+) -> Result<(ApiKey, Work), CloseReason> {
+    let frame_length = frame.len();
     let mut reader = Reader::new(frame);
     let header = RequestHeader::decode(&mut reader)?;
     let api = header.api_key;
@@ -162,7 +175,7 @@ async fn start(
         HeaderCheck::Answer(answer) => Started::Answer(answer),
         HeaderCheck::Close => return Err(not_served(&header)),
     };
-    Ok((api, Work::Other(started)))
+    Ok((api, Work::Other(Box::new(started))))
 }
 
 fn not_served(header: &RequestHeader) -> CloseReason {

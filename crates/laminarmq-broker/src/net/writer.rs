@@ -29,7 +29,7 @@ pub(super) struct Queued {
 #[derive(Debug)]
 pub(super) enum Work {
     SingleProduce(produce_single::Started),
-    Other(Started),
+    Other(Box<Started>),
 }
 
 impl Work {
@@ -74,7 +74,7 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
     let mut timer = Timer::default();
     let mut next = None;
     loop {
-        let queued = match next.take() {
+        let queued = match next.take().or_else(|| queue.try_recv().ok()) {
             Some(queued) => queued,
             None => match wait(&mut out, queue.recv()).await? {
                 Some(queued) => queued,
@@ -84,16 +84,18 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
         let Queued { work, request } = queued;
         let may_wait = work.waits_for_records();
         let added = match work {
-            Work::SingleProduce(started) => {
-                let finishing = started.finish(&context, &mut timer);
-                match wait(&mut out, finishing).await? {
+            Work::SingleProduce(mut started) => {
+                if !started.is_ready() {
+                    wait(&mut out, started.ready(&mut timer)).await?;
+                }
+                match started.finish(&context) {
                     Ok(Some(finished)) => finished.put(&context, out.joined()),
                     Ok(None) => Ok(()),
                     Err(reason) => Err(reason),
                 }
             }
             Work::Other(started) => {
-                let finishing = handlers::finish(&context, &peer, started, &mut timer);
+                let finishing = handlers::finish(&context, &peer, *started, &mut timer);
                 let answer = if may_wait {
                     out.flush().await?;
                     let (answer, found) =
