@@ -1,10 +1,14 @@
 //! Feature levels of a cluster.
 
-use crate::common::{Client, in_time};
+use crate::common::{Client, config, in_time, start, stop};
+use crate::older_copies::copy_of;
 use crate::{NODES, Trio, pause};
+use laminarmq::{Append, Log, poll_ready};
+use laminarmq_broker::Broker;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::update_features::FeatureUpdateKey;
 use laminarmq_kafka::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+use laminarmq_replica::EntryKind;
 
 const LEVEL: &str = "laminarmq.level";
 
@@ -51,4 +55,41 @@ async fn a_new_cluster_has_the_highest_level_and_never_a_lower_one() {
     trio.start_nodes(&[3]).await;
     assert_eq!(finalized(&mut trio.client(3).await).await, 2);
     trio.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upgrade_keeps_the_level_until_it_is_finalized() {
+    let dir = copy_of(laminarmq_testkit::workspace_root().join("tests/fixtures/data-v1/broker"));
+    let broker = start(dir.path()).await;
+    let mut client = Client::connect(broker.kafka_addr()).await;
+    assert_eq!(finalized(&mut client).await, 1);
+    assert_eq!(
+        update(&mut client, 99).await,
+        ErrorCode::FEATURE_UPDATE_FAILED
+    );
+    assert_eq!(update(&mut client, 2).await, ErrorCode::NONE);
+    assert_eq!(finalized(&mut client).await, 2);
+    stop(broker).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_with_a_newer_level_is_refused_with_both_levels() {
+    let dir = tempfile::tempdir().unwrap();
+    stop(start(dir.path()).await).await;
+    let mut log = Log::open(dir.path().join("topics/__cluster_metadata-0")).unwrap();
+    let last = poll_ready(log.read(log.end_index() - 1)).unwrap();
+    let finalize_level_99 = Append {
+        term: last.term,
+        kind: EntryKind::Command.as_u8(),
+        value: &[&[1, 8, 99, 0]],
+        ..Append::default()
+    };
+    poll_ready(log.append(finalize_level_99)).unwrap();
+    poll_ready(log.close()).unwrap();
+    let started = in_time("the start", Broker::start(config(dir.path()))).await;
+    let error = started.err().map(|it| it.to_string()).unwrap_or_default();
+    assert!(
+        error.contains("level 99") && error.contains("up to 2"),
+        "{error}"
+    );
 }

@@ -17,7 +17,7 @@ const NEWEST: i32 = 2;
 const AWAY: i32 = 3;
 
 /// Copies a data directory to a new one, as `cp -a` does.
-fn copy_of(dir: &TempDir) -> TempDir {
+pub(crate) fn copy_of(dir: impl AsRef<Path>) -> TempDir {
     fn copy(from: &Path, to: &Path) {
         for entry in fs::read_dir(from).unwrap() {
             let entry = entry.unwrap();
@@ -31,7 +31,7 @@ fn copy_of(dir: &TempDir) -> TempDir {
         }
     }
     let new = tempfile::tempdir().unwrap();
-    copy(dir.path(), new.path());
+    copy(dir.as_ref(), new.path());
     new
 }
 
