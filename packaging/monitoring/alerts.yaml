@@ -56,6 +56,13 @@ groups:
         annotations:
           summary: "The group {{ $labels.consumergroup }} falls behind in {{ $labels.topic }}"
           action: "Check its consumers with `laminarmq group describe {{ $labels.consumergroup }}`."
+      - alert: LaminarmqCorruptSegments
+        expr: laminarmq_corrupt_segments > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} corrupt segments"
+          action: "The log of the broker names them. Check the disk, and see Corrupt segments in docs/operations.md."
       - alert: LaminarmqSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(laminarmq_flush_duration_seconds_bucket[5m]))) > 0.2
         for: 10m

@@ -238,6 +238,13 @@ pub struct BrokerConfig {
     pub cluster: Option<ClusterConfig>,
     /// Interval of the retention check. 1 ms to 1 day.
     pub retention_check: Duration,
+    /// Time for which the preferred replica of a partition must be in sync before this node returns the leadership to it.
+    /// `None`: only on request.
+    pub leader_rebalance_delay: Option<Duration>,
+    /// Pause between two background verifications of all segments. `None` disables them.
+    pub scrub_interval: Option<Duration>,
+    /// Bytes per second that this verification reads at most.
+    pub scrub_rate: u64,
     /// Resource limits.
     pub limits: Limits,
     /// Build information for the metrics.
@@ -269,6 +276,9 @@ impl Default for BrokerConfig {
             groups: GroupConfig::default(),
             cluster: None,
             retention_check: limits::RETENTION_CHECK_DEFAULT,
+            leader_rebalance_delay: Some(limits::LEADER_REBALANCE_DELAY_DEFAULT),
+            scrub_interval: Some(limits::SCRUB_INTERVAL_DEFAULT),
+            scrub_rate: limits::SCRUB_RATE_DEFAULT,
             limits: Limits::default(),
             build: BuildInfo::default(),
         }
@@ -377,6 +387,8 @@ impl BrokerConfig {
             1,
             24 * 3600 * 1000,
         )?;
+        let (min, max) = (limits::SCRUB_RATE_MIN, limits::SCRUB_RATE_MAX);
+        check("scrub_rate", self.scrub_rate, min, max)?;
         check(
             "groups.state_bytes",
             g.state_bytes,

@@ -11,7 +11,7 @@ use crate::limits::{BATCH_BYTES_MAX, FETCH_BYTES_MAX, FRAME_BYTES_MAX};
 use crate::listeners::Listeners;
 use crate::metrics::Metrics;
 use crate::routing::Router;
-use crate::runtime::FailStop;
+use crate::runtime::{FailStop, ShardInput};
 use crate::shard::{Input, ShardError};
 use crate::timekeeping::Timekeeper;
 use laminarmq_replica::{GroupId, ReplicaDescription};
@@ -75,11 +75,20 @@ impl Context {
         &self,
         group: GroupId,
     ) -> Result<ReplicaDescription, ShardError> {
+        self.ask_shard(group, |reply| Input::Describe { group, reply })
+            .await
+    }
+
+    /// Sends an input to the shard of a local partition, and waits for the reply.
+    pub(crate) async fn ask_shard<T: Send + 'static>(
+        &self,
+        group: GroupId,
+        input: impl FnOnce(Box<dyn FnOnce(Result<T, ShardError>) + Send>) -> ShardInput,
+    ) -> Result<T, ShardError> {
         let route = self.router.route(group).ok_or_else(|| self.elsewhere())?;
         let (reply, answer) = oneshot::channel();
         let reply = Box::new(|result| drop(reply.send(result)));
-        let input = Input::Describe { group, reply };
-        self.router.send(route.shard, input).await?;
+        self.router.send(route.shard, input(reply)).await?;
         answer.await.unwrap_or(Err(ShardError::Closing))
     }
 

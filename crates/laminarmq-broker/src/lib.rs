@@ -12,6 +12,7 @@
 //! groups      consumer groups and their offsets, stored as commands in the logs of their partitions
 //! controller  the metadata group: topics, their partitions, producer ids
 //! retention   periodically deletes expired records
+//! scrub       verifies the checksums of segments in the background
 //! budget      divides memory and file descriptors among their users
 //! data_dir    the data directory: lock, identity, subdirectories
 //! space       free disk space: admission of batches, and the reserve
@@ -48,10 +49,12 @@ mod net;
 mod parallel;
 mod peer;
 mod ports;
+mod preferred_leaders;
 mod recover;
 mod retention;
 mod routing;
 mod runtime;
+mod scrub;
 pub mod shard;
 mod space;
 #[cfg(feature = "test-util")]

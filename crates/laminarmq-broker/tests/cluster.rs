@@ -21,6 +21,8 @@ mod links;
 mod listeners;
 #[path = "cluster/older_copies.rs"]
 mod older_copies;
+#[path = "cluster/preferred_leaders.rs"]
+mod preferred_leaders;
 
 use common::{Client, batch, config, in_time, stop};
 use laminarmq_broker::{Broker, BrokerConfig, ClusterConfig, HostPort, Member, NodeId, Running};
@@ -122,6 +124,8 @@ impl Trio {
             // Nodes may know each other by different addresses, and must not join the cluster of another test.
             cluster_id: Some(format!("trio-{}", self.peers[0].port)),
         });
+        // Leaders change only when a test causes it.
+        config.leader_rebalance_delay = None;
         (self.settings)(node, &mut config);
         config
     }

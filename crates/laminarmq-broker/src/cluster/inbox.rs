@@ -99,6 +99,15 @@ impl Inbox for PeerInbox {
                 let answer = leader_discovery::answer(self.me, self.router.get(), &bytes);
                 Box::pin(async { answer })
             }
+            Some(Rpc::TransferLeaders) => {
+                let router = self.router.get().cloned();
+                Box::pin(async move {
+                    if let Some(router) = router {
+                        super::leader_transfer::receive(&router, &bytes).await;
+                    }
+                    Bytes::new()
+                })
+            }
             Some(Rpc::Room) => {
                 self.rooms.on_report(from, &bytes, self.liveness.ticks());
                 Box::pin(async { Bytes::new() })

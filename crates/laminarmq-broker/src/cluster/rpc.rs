@@ -13,6 +13,7 @@
 //! OfflineReplicas  u32 count, count x u64 group    response  empty
 //! ClientAddresses  the sender's addresses for clients    response  the receiver's; see `client_addresses`
 //! DirectoryEpoch   see `epochs`
+//! TransferLeaders  any number of { u64 group, i32 node }    response  empty
 //! ```
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
 //! can be sent to nodes of any version.
@@ -52,6 +53,8 @@ pub(crate) enum Rpc {
     ClientAddresses = 10,
     /// Reports the epoch of the sender's data directory, or queries the latest one that the receiver has.
     DirectoryEpoch = 11,
+    /// Asks the receiver to transfer the leadership of groups to other nodes.
+    TransferLeaders = 12,
 }
 
 impl Rpc {
@@ -68,6 +71,7 @@ impl Rpc {
             Self::OfflineReplicas,
             Self::ClientAddresses,
             Self::DirectoryEpoch,
+            Self::TransferLeaders,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }

@@ -22,7 +22,6 @@ use laminarmq_replica::compaction::{Backlog, CompactionPolicy, ResumePoint};
 use pace::Pace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// The state between two checks.
@@ -130,13 +129,8 @@ impl Compactor {
         &self,
         group: GroupId,
     ) -> Result<CompactableSegments<FileEnv>, ShardError> {
-        let router = &self.context.router;
-        let route = router.route(group).ok_or(ShardError::NoPartition)?;
-        let (reply, answer) = oneshot::channel();
-        let reply = Box::new(|result| drop(reply.send(result)));
-        let input = Input::Compactable { group, reply };
-        router.send(route.shard, input).await?;
-        answer.await.unwrap_or(Err(ShardError::Closing))
+        let input = |reply| Input::Compactable { group, reply };
+        self.context.ask_shard(group, input).await
     }
 
     /// Compacts a partition, in several passes if its keys do not fit into memory.

@@ -8,7 +8,6 @@ use laminarmq::{RewriteError, RewrittenSegment};
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::GroupId;
 use laminarmq_replica::compaction::{Backlog, Pass, PassError, PassRules, ResumePoint};
-use tokio::sync::oneshot;
 
 /// Why a partition was not compacted, or only in part. The next check continues.
 #[derive(Debug, thiserror::Error)]
@@ -107,16 +106,12 @@ impl Compactor {
 
     /// Puts a rewritten segment in place. Returns whether the log uses it.
     async fn install(&self, group: GroupId, segment: RewrittenSegment) -> Result<bool, ShardError> {
-        let router = &self.context.router;
-        let route = router.route(group).ok_or(ShardError::NoPartition)?;
-        let (reply, answer) = oneshot::channel();
-        let input = Input::InstallCompacted {
+        let input = |reply| Input::InstallCompacted {
             group,
             segment: Box::new(segment),
-            reply: Box::new(|result| drop(reply.send(result))),
+            reply,
         };
-        router.send(route.shard, input).await?;
-        answer.await.unwrap_or(Err(ShardError::Closing))
+        self.context.ask_shard(group, input).await
     }
 
     /// Reports an error. After a failed sync, the broker stops.

@@ -101,3 +101,17 @@ pub const LED_GROUPS_MAX: usize = PARTITIONS_MAX * NODES_MAX;
 
 /// Maximum number of nodes in a cluster.
 pub const NODES_MAX: usize = 32;
+
+/// Default time for which the preferred replica of a partition must be in sync before the leadership returns to it. A node that
+/// fails soon after each start thus gets no leaderships.
+pub const LEADER_REBALANCE_DELAY_DEFAULT: Duration = Duration::from_secs(30);
+
+/// Interval at which a node looks for leaderships to return.
+pub const LEADER_REBALANCE_EVERY: Duration = Duration::from_secs(1);
+
+/// Maximum number of leadership transfers that a node starts at the same time. Each one is an election with syncs on all replicas,
+/// during which the partition rejects writes.
+pub const LEADER_TRANSFERS_MAX: usize = 128;
+
+/// Maximum time that a request waits for these transfers. A leader aborts a transfer after an election timeout.
+pub const LEADER_TRANSFER_WAIT_MAX: Duration = Duration::from_secs(3);

@@ -41,6 +41,27 @@ pub const COMPACTION_PAUSES_PER_WORK: u32 = 1;
 /// Maximum duration of a pause.
 pub const COMPACTION_PAUSE_MAX: Duration = Duration::from_millis(500);
 
+/// Default pause between two passes of the scrubbing.
+pub const SCRUB_INTERVAL_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Time from the start of the broker to the first pass. Clients and replicas that catch up need the disk first.
+pub const SCRUB_FIRST_DELAY: Duration = Duration::from_secs(60);
+
+/// Default rate of the scrubbing in bytes per second: a terabyte takes 17 hours.
+pub const SCRUB_RATE_DEFAULT: u64 = 16 << 20;
+
+/// Minimum of that rate.
+pub const SCRUB_RATE_MIN: u64 = 64 << 10;
+
+/// Maximum of that rate.
+pub const SCRUB_RATE_MAX: u64 = 16 << 30;
+
+/// Number of bytes that the scrubbing reads between two pauses.
+pub const SCRUB_STEP_BYTES: u64 = 1 << 20;
+
+/// A smaller segment counts as this number of bytes for the rate, because it costs a seek.
+pub const SCRUB_SEGMENT_BYTES_MIN: u64 = 128 << 10;
+
 /// Default of [`Limits::descriptors`](super::Limits::descriptors).
 pub const DESCRIPTORS_DEFAULT: usize = 8192;
 

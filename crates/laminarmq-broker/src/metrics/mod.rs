@@ -18,6 +18,7 @@ mod partitions;
 mod peers;
 mod process;
 mod requests;
+mod scrub;
 mod serving;
 
 pub(crate) use compaction::CompactionMetrics;
@@ -26,6 +27,7 @@ pub(crate) use data::Amount;
 pub(crate) use data::DataMetrics;
 pub(crate) use flush::FlushMetrics;
 pub(crate) use requests::RequestMetrics;
+pub(crate) use scrub::ScrubMetrics;
 pub(crate) use serving::Serving;
 
 use crate::config::BuildInfo;
@@ -56,6 +58,7 @@ pub(crate) struct Metrics {
     pub(crate) data: DataMetrics,
     pub(crate) flush: FlushMetrics,
     pub(crate) compaction: CompactionMetrics,
+    pub(crate) scrub: ScrubMetrics,
 }
 
 impl fmt::Debug for Metrics {
@@ -87,6 +90,7 @@ impl Metrics {
             data: DataMetrics::new(&registry),
             flush: FlushMetrics::new(&registry),
             compaction: CompactionMetrics::new(&registry),
+            scrub: ScrubMetrics::new(&registry),
             registry,
         }
     }

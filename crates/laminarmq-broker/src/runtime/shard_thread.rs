@@ -124,6 +124,7 @@ impl Runner {
             Output::Measured { reply, results } => drop(reply.send(results)),
             Output::Described { reply, result } => reply(result),
             Output::Compactable { reply, result } => reply(result),
+            Output::Scrub { reply, result } => reply(*result),
             Output::Installed { reply, result } => reply(result),
             Output::Proposed { reply, result } => match reply {
                 CommandReply::Once(reply) => drop(reply.send(result)),

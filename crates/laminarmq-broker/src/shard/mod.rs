@@ -6,13 +6,14 @@
 //!
 //! - Inputs of one partition take effect in the order in which they arrive.
 //! - Each reply handle is returned exactly once, with its result.
-//! - At most one [`PersistJob`] per partition is in flight.
+//! - At most one [`Output::Persist`] job per partition is in flight.
 //! - After a failure no partition of the shard acknowledges anything.
 
 mod delayed_appends;
 mod error;
 mod in_sync;
 mod log_size;
+mod output;
 mod partition;
 mod renamed;
 mod replica_replacement;
@@ -33,8 +34,11 @@ mod room_tests;
 mod test_cluster;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod transfer_tests;
 
 pub use error::ShardError;
+pub use output::Output;
 pub use renamed::*;
 pub use retention::Retention;
 pub use step::Shard;
@@ -43,11 +47,11 @@ use crate::cluster::{Incarnations, NodeId};
 use crate::data_dir::InDoubt;
 use crate::peer::Envelope;
 use bytes::Bytes;
-use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SyncDone, SyncTicket};
+use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::{
-    FetchPlan, FetchQuery, GroupId, GroupState, LogIndex, Offset, OffsetAnswer, OffsetQuery,
-    PersistDone, PersistJob, Replica, ReplicaDescription, ReplicaId, Term, TrimTo, Tuning,
+    FetchQuery, GroupId, Offset, OffsetQuery, PersistDone, Replica, ReplicaDescription, ReplicaId,
+    Term, TrimTo, Tuning,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,6 +97,12 @@ pub type CompactableReply<E> = Box<dyn FnOnce(Result<CompactableSegments<E>, Sha
 /// Receives whether a compacted segment is in use.
 pub type InstalledReply = Box<dyn FnOnce(Result<bool, ShardError>) + Send>;
 
+/// The next segment to scrub, if there is one, and the end index of its log.
+pub type NextScrub<E> = Option<(SegmentScrub<E>, u64)>;
+
+/// Receives the next segment to scrub.
+pub type ScrubReply<E> = Box<dyn FnOnce(Result<NextScrub<E>, ShardError>) + Send>;
+
 /// An input of a shard.
 pub enum Input<O: ShardTypeConfig> {
     /// Takes ownership of a partition. [`AssignedPartition::answer`] says when to reply.
@@ -133,6 +143,15 @@ pub enum Input<O: ShardTypeConfig> {
         group: GroupId,
         /// Receives the description.
         reply: DescribeReply,
+    },
+    /// Prepares the verification of a segment.
+    Scrub {
+        /// The partition.
+        group: GroupId,
+        /// Selects the first segment that has entries at or after this index.
+        index: u64,
+        /// Receives the segment.
+        reply: ScrubReply<O::Env>,
     },
     /// Returns the segments of a partition that may be compacted.
     Compactable {
@@ -214,6 +233,14 @@ pub enum Input<O: ShardTypeConfig> {
     Tick {
         /// Unreachable nodes.
         unreachable: Arc<[NodeId]>,
+    },
+    /// Transfers the leadership of a partition. Has no effect unless this replica is the leader, and the other node has an in-sync
+    /// voter and free disk space.
+    TransferLeader {
+        /// The partition.
+        group: GroupId,
+        /// The node that should lead it.
+        to: NodeId,
     },
     /// Disk space may be available again, on this node or on others.
     Room,
@@ -332,154 +359,4 @@ pub struct PartitionStatus {
     pub in_doubt: bool,
     /// Size of the local log in bytes. A change of this field alone is not published.
     pub log_bytes: u64,
-}
-
-/// An action that the caller must perform for a shard.
-pub enum Output<O: ShardTypeConfig> {
-    /// Run this job on another thread and return its result as [`Input::Persisted`].
-    Persist {
-        /// The partition.
-        group: GroupId,
-        /// The job.
-        job: PersistJob<O::Env>,
-        /// Number of log entries that it makes durable.
-        entries: u64,
-    },
-    /// Send this message to another replica. It may be lost. Messages to one replica keep their order
-    /// within a lane.
-    Send(Envelope),
-    /// Another replica sent an invalid message. It was ignored.
-    Misbehaved {
-        /// The partition.
-        group: GroupId,
-        /// The sender.
-        from: ReplicaId,
-        /// Human-readable description of the error.
-        what: String,
-    },
-    /// An append was accepted or rejected.
-    Appended {
-        /// Reply handle.
-        reply: O::AppendReply,
-        /// The result.
-        result: Result<Appended, ShardError>,
-    },
-    /// Planned reads, in the order of the request.
-    Read {
-        /// Reply handle.
-        reply: O::ReadReply,
-        /// The results.
-        results: Vec<Result<FetchPlan<O::Env>, ShardError>>,
-    },
-    /// The result of an offset lookup.
-    Lookup {
-        /// Reply handle.
-        reply: O::LookupReply,
-        /// The result.
-        result: Result<OffsetAnswer<O::Env>, ShardError>,
-    },
-    /// Log sizes of partitions in bytes, in the order of the request.
-    Measured {
-        /// Reply handle.
-        reply: O::MeasureReply,
-        /// The results.
-        results: Vec<Result<u64, ShardError>>,
-    },
-    /// The description of a replica.
-    Described {
-        /// Receives the result.
-        reply: DescribeReply,
-        /// The result.
-        result: Result<ReplicaDescription, ShardError>,
-    },
-    /// The segments of a partition that may be compacted.
-    Compactable {
-        /// Receives the result.
-        reply: CompactableReply<O::Env>,
-        /// The result.
-        result: Result<CompactableSegments<O::Env>, ShardError>,
-    },
-    /// Whether a compacted segment is in use. It is not if the segment was deleted or changed meanwhile.
-    Installed {
-        /// Receives the result.
-        reply: InstalledReply,
-        /// The result.
-        result: Result<bool, ShardError>,
-    },
-    /// A command that this shard proposed was committed or rejected. Its effect is reported as
-    /// [`Output::Command`].
-    Proposed {
-        /// Reply handle.
-        reply: O::CommandReply,
-        /// Log index of the committed command.
-        result: Result<LogIndex, ShardError>,
-    },
-    /// The log of a group was replaced by a snapshot. Its state machine must reset its state and then apply
-    /// the commands that follow.
-    Reset {
-        /// The group.
-        group: GroupId,
-    },
-    /// A committed command, in log order. Precedes the [`Output::Proposed`] of the same index.
-    Command {
-        /// The group.
-        group: GroupId,
-        /// Its log index.
-        index: LogIndex,
-        /// The command.
-        command: Bytes,
-    },
-    /// This replica became the leader of a group with a state machine, or lost the leadership. It becomes
-    /// the leader only after all commands of earlier leaders have been delivered. Also sent when the group
-    /// is assigned.
-    LeadershipChanged {
-        /// The group.
-        group: GroupId,
-        /// Whether this replica is the leader.
-        leads: bool,
-    },
-    /// The result of moving the log start of a partition.
-    Trimmed {
-        /// Reply handle.
-        reply: O::TrimReply,
-        /// The current log start offset.
-        result: Result<Offset, ShardError>,
-    },
-    /// The status of a partition changed.
-    Status {
-        /// The partition.
-        group: GroupId,
-        /// The new status.
-        status: PartitionStatus,
-    },
-    /// The in-sync replicas of a partition that this replica leads. Sent on each change, after the
-    /// [`Output::Status`] that reports the term.
-    InSync {
-        /// The partition.
-        group: GroupId,
-        /// The leader's term.
-        term: Term,
-        /// The in-sync voters, the leader included.
-        replicas: Vec<ReplicaId>,
-    },
-    /// The final state of a partition that was closed cleanly. Saving it avoids a scan of the log at the
-    /// next start.
-    Final {
-        /// The state.
-        state: GroupState,
-    },
-    /// A partition was opened, configured or removed, or the shard was closed.
-    Changed {
-        /// Reply handle.
-        reply: O::ChangeReply,
-        /// The result.
-        result: Result<(), ShardError>,
-    },
-    /// A tick was processed.
-    Ticked,
-    /// The data directory failed and must not be used any longer.
-    Failed {
-        /// Human-readable reason.
-        reason: String,
-    },
 }

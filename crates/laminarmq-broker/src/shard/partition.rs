@@ -15,8 +15,8 @@ use super::in_sync::InSync;
 use super::log_size::LogSize;
 use super::retention::{Observed, RetentionTime};
 use super::{
-    Ack, Append, AssignedPartition, Lookup, Output, PartitionStatus, Read, Readiness, Retention,
-    ShardError, ShardTypeConfig, retention,
+    Ack, Append, AssignedPartition, Lookup, NextScrub, Output, PartitionStatus, Read, Readiness,
+    Retention, ShardError, ShardTypeConfig, retention,
 };
 use crate::data_dir::InDoubt;
 use crate::peer::Envelope;
@@ -227,6 +227,11 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     pub(super) fn describe(&self) -> ReplicaDescription {
         self.replica.describe()
+    }
+
+    pub(super) fn scrub(&self, index: u64) -> NextScrub<O::Env> {
+        let log = self.replica.log();
+        Some((log.scrub(index)?, log.end_index()))
     }
 
     /// Size of the log's segments in bytes.

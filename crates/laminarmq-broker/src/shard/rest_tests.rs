@@ -3,7 +3,7 @@
 use super::tests::{ONE, Test, config};
 use super::*;
 use laminarmq::{Log, LogOptions, MemEnv, SyncTicket, poll_ready};
-use laminarmq_replica::{Membership, PeerBody, PeerMessage, ReplicaConfig};
+use laminarmq_replica::{LogIndex, Membership, PeerBody, PeerMessage, ReplicaConfig};
 
 const ELECTION_TICKS: u32 = 10;
 const QUIESCE_TICKS: u32 = 100;

@@ -138,6 +138,14 @@ impl<O: ShardTypeConfig> Shard<O> {
                 let result = self.reader(group).map(Partition::describe);
                 out.push(Output::Described { reply, result });
             }
+            Input::Scrub {
+                group,
+                index,
+                reply,
+            } => {
+                let result = Box::new(self.reader(group).map(|it| it.scrub(index)));
+                out.push(Output::Scrub { reply, result });
+            }
             Input::Compactable { group, reply } => {
                 let partition = self.partition(group);
                 let result = partition.map(|(partition, _)| partition.compactable());
@@ -233,6 +241,11 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Tick { unreachable } => {
                 self.tick(&unreachable);
                 out.push(Output::Ticked);
+            }
+            Input::TransferLeader { group, to } => {
+                if let Ok((partition, _)) = self.partition(group) {
+                    partition.transfer_leadership(to);
+                }
             }
             Input::Room => {
                 let full = self.space.full_nodes();

@@ -5,7 +5,7 @@ use super::*;
 use crate::space::Space;
 use laminarmq::{Log, LogOptions, MemEnv, SyncTicket, poll_ready};
 use laminarmq_kafka::batch::BatchLimits;
-use laminarmq_replica::{Membership, ReplicaConfig};
+use laminarmq_replica::{Membership, OffsetAnswer, PersistJob, ReplicaConfig};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const NODES: [u64; 3] = [1, 2, 3];

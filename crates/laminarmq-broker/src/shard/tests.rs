@@ -4,7 +4,9 @@ use laminarmq::{Log, LogOptions, MemEnv, SyncTicket, poll_ready};
 use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, Compression, NewRecord, ProducerStamp, validate,
 };
-use laminarmq_replica::{Flush, Isolation, Membership, ReplicaConfig, ReplicaId};
+use laminarmq_replica::{
+    FetchPlan, Flush, Isolation, Membership, PersistJob, ReplicaConfig, ReplicaId,
+};
 
 /// Uses storage in memory, and numbers as reply handles.
 pub(super) struct Test;
@@ -167,7 +169,9 @@ impl Bench {
             }
             Output::Measured { reply, results } => Seen::Measured(reply, results),
             Output::Described { .. } => panic!("nothing asks for a description"),
-            Output::Compactable { .. } | Output::Installed { .. } => panic!("nothing is compacted"),
+            Output::Compactable { .. } | Output::Scrub { .. } | Output::Installed { .. } => {
+                panic!("nothing is compacted or scrubbed")
+            }
             Output::Proposed { reply, result } => Seen::Proposed(reply, result.map(|_| ())),
             Output::Command { command, .. } => Seen::Command(command),
             Output::Status { group, status } => {

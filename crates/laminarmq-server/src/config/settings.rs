@@ -166,10 +166,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "Default retention.ms of new topics: how long records are kept, or `none`; applied when the \
                topic is created",
         kind: Kind::PeriodOrNone(|s, period| s.broker.default_retention = period),
-        get: |s| {
-            let period = s.broker.default_retention;
-            Some(period.map_or_else(|| String::from(NONE), quantity::exact_duration))
-        },
+        get: |s| Some(period_or_none(s.broker.default_retention)),
     },
     Setting {
         name: "shards",
@@ -243,6 +240,29 @@ pub(crate) static SETTINGS: &[Setting] = &[
         get: |s| Some(quantity::exact_duration(s.broker.limits.idle)),
     },
     Setting {
+        name: "leader-rebalance-delay",
+        help: "Time for which the preferred replica of a partition must be in sync before the leadership returns to it; \
+               `none`: only on request",
+        kind: Kind::PeriodOrNone(|s, period| s.broker.leader_rebalance_delay = period),
+        get: |s| Some(period_or_none(s.broker.leader_rebalance_delay)),
+    },
+    Setting {
+        name: "scrub-interval",
+        help: "Pause between two background verifications of all stored records; `none` disables them",
+        kind: Kind::PeriodOrNone(|s, period| s.broker.scrub_interval = period),
+        get: |s| Some(period_or_none(s.broker.scrub_interval)),
+    },
+    Setting {
+        name: "scrub-rate",
+        help: "Bytes per second that the background verification reads at most",
+        kind: Kind::Bytes {
+            min: limits::SCRUB_RATE_MIN,
+            max: limits::SCRUB_RATE_MAX,
+            set: |s, bytes| s.broker.scrub_rate = bytes,
+        },
+        get: |s| Some(quantity::exact_bytes(s.broker.scrub_rate)),
+    },
+    Setting {
         name: "memory",
         help: "Memory of the broker, divided between all buffers and caches; unset: three quarters of the \
                limit of its cgroup, or of the machine's memory",
@@ -297,6 +317,10 @@ const fn small(limit: usize) -> u32 {
 
 fn wide(count: u32) -> usize {
     usize::try_from(count).expect("this program needs 32 bits of address space at least")
+}
+
+fn period_or_none(period: Option<std::time::Duration>) -> String {
+    period.map_or_else(|| NONE.to_owned(), quantity::exact_duration)
 }
 
 #[cfg(test)]

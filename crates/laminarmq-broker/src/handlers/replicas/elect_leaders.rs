@@ -1,21 +1,29 @@
-//! ElectLeaders. Raft elects a leader as soon as a majority of the replicas is available, so a request never starts an
-//! election: it reports whether one is needed. Moving the leadership to the preferred replica is not supported yet.
+//! ElectLeaders. A preferred election transfers the leadership to the first replica. An unclean one never takes place: Raft elects
+//! a leader as soon as a majority of the replicas is available.
 
 use crate::context::Context;
 use crate::controller::{Image, TopicPartition};
+use crate::handlers::change_wait_of;
 use crate::handlers::node::leader;
+use crate::limits::CHANGE_WAIT_MAX;
+use crate::preferred_leaders;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
     TopicPartitions,
 };
+use std::collections::BTreeSet;
+use tokio::time::timeout;
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
 type Refused = (ErrorCode, &'static str);
 
-pub(super) fn handle(context: &Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
+pub(super) async fn handle(
+    context: &Context,
+    request: ElectLeadersRequest,
+) -> ElectLeadersResponse {
     if ![PREFERRED, UNCLEAN].contains(&request.election_type) {
         return ElectLeadersResponse {
             error_code: ErrorCode::INVALID_REQUEST,
@@ -24,14 +32,29 @@ pub(super) fn handle(context: &Context, request: ElectLeadersRequest) -> ElectLe
     }
     let image = context.image();
     let is_all = request.topic_partitions.is_none();
+    let topics = request.topic_partitions.unwrap_or_else(|| all(&image));
+    let mut misplaced = Vec::new();
+    for topic in topics.iter().filter(|_| request.election_type == PREFERRED) {
+        let known = topic
+            .partitions
+            .iter()
+            .filter_map(|number| image.partition(&topic.topic, *number));
+        misplaced.extend(known.filter(|partition| !has_preferred_leader(context, partition)));
+    }
+    let wait = change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
+    // The results below report the partitions that were not transferred in time.
+    let _ = timeout(wait, preferred_leaders::elect(context, &misplaced)).await;
+    misplaced.retain(|partition| has_preferred_leader(context, partition));
+    let elected: BTreeSet<_> = misplaced.iter().map(|partition| partition.group).collect();
     let result = |TopicPartitions { topic, partitions }| {
         let result = |partition_id| {
             let partition = image.partition(&topic, partition_id);
-            let (error_code, why) = outcome(context, request.election_type, partition);
+            let is_elected = partition.is_some_and(|it| elected.contains(&it.group));
+            let refused = (!is_elected).then(|| outcome(context, request.election_type, partition));
             PartitionResult {
                 partition_id,
-                error_code,
-                error_message: Some(why.to_owned()),
+                error_code: refused.map_or(ErrorCode::NONE, |(code, _)| code),
+                error_message: refused.map(|(_, why)| why.to_owned()),
             }
         };
         let results = partitions.into_iter().map(result);
@@ -43,7 +66,6 @@ pub(super) fn handle(context: &Context, request: ElectLeadersRequest) -> ElectLe
             topic,
         }
     };
-    let topics = request.topic_partitions.unwrap_or_else(|| all(&image));
     let results = topics.into_iter().map(result);
     let results = results.filter(|it| !is_all || !it.partition_result.is_empty());
     ElectLeadersResponse {
@@ -60,14 +82,18 @@ fn all(image: &Image) -> Vec<TopicPartitions> {
     topics.collect()
 }
 
+fn has_preferred_leader(context: &Context, partition: &TopicPartition) -> bool {
+    let preferred = partition.nodes.first().map(|node| node.cast_signed());
+    leader(context, partition.group).map(|(node, _)| node) == preferred
+}
+
+/// Why a partition has no new leader.
 fn outcome(context: &Context, election_type: i8, partition: Option<&TopicPartition>) -> Refused {
     let Some(partition) = partition else {
         let why = "there is no such partition";
         return (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why);
     };
-    let leader = leader(context, partition.group).map(|(leader, _)| leader);
-    let preferred = partition.nodes.first().map(|node| node.cast_signed());
-    match (leader, election_type) {
+    match (leader(context, partition.group), election_type) {
         (None, PREFERRED) => (
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
             "there is no leader: a majority of the replicas must be available",
@@ -76,9 +102,9 @@ fn outcome(context: &Context, election_type: i8, partition: Option<&TopicPartiti
             ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
             "there is no leader: a majority of the replicas must be available",
         ),
-        (leader, PREFERRED) if leader != preferred => (
+        (_, PREFERRED) if !has_preferred_leader(context, partition) => (
             ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
-            "another replica is the leader; moving the leadership is not supported yet",
+            "the preferred replica did not take over: check that its node runs, is in sync and has free disk space",
         ),
         _ => (ErrorCode::ELECTION_NOT_NEEDED, "the partition has a leader"),
     }

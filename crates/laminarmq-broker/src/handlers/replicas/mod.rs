@@ -22,7 +22,8 @@ pub(super) async fn start(
             ready(context, &header, &alter_log_dirs::handle(context, request))
         }
         AnyRequest::ElectLeaders(request) => {
-            ready(context, &header, &elect_leaders::handle(context, request))
+            let response = elect_leaders::handle(context, request).await;
+            ready(context, &header, &response)
         }
         AnyRequest::AlterPartitionReassignments(request) => {
             ready(context, &header, &reassignments::alter(context, request))

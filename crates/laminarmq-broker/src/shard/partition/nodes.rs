@@ -4,7 +4,8 @@ use super::{Partition, next};
 use crate::cluster::{Incarnations, NodeId};
 use crate::limits::NODE_TIMEOUT_TICKS;
 use crate::shard::{ShardTypeConfig, replica_replacement};
-use laminarmq_replica::{ReplicaId, Token};
+use laminarmq_replica::{GroupId, ReplicaId, Token};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Prepares for closing the partition. Returns whether work remains.
@@ -17,6 +18,18 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.prepare_close()
     }
 
+    /// See [`Input::TransferLeader`](crate::shard::Input::TransferLeader). The partition rejects writes during a transfer, so none
+    /// is started that would take long or be undone.
+    pub(in crate::shard) fn transfer_leadership(&mut self, to: NodeId) {
+        if self.replica.members().is_joint() || self.space.full_nodes().contains(&to) {
+            return;
+        }
+        let is_ready = |id: &ReplicaId| NodeId::of(*id) == Some(to) && self.in_sync.contains(*id);
+        if let Some(successor) = self.replica.members().voters.iter().copied().find(is_ready) {
+            self.replica.transfer_leadership(successor);
+        }
+    }
+
     /// Returns the active voter with the longest matching log among those that `may` accepts. `None` if
     /// this replica is not the leader.
     pub(super) fn successor(&self, may: impl Fn(ReplicaId) -> bool) -> Option<ReplicaId> {
@@ -24,7 +37,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         let voters = voters.filter(|voter| may(**voter));
         let known = voters.filter_map(|voter| Some((self.replica.progress(*voter)?, *voter)));
         let active = known.filter(|(progress, _)| progress.active);
-        let best = active.max_by_key(|(progress, _)| progress.matched);
+        let best =
+            active.max_by_key(|(progress, voter)| (progress.matched, rank(self.group, *voter)));
         best.map(|(_, voter)| voter)
     }
 
@@ -94,4 +108,9 @@ impl<O: ShardTypeConfig> Partition<O> {
         let all = [&members.voters, &members.learners, &members.outgoing];
         all.into_iter().flatten().copied()
     }
+}
+
+/// Orders equally good successors differently in each group, so that the leaderships of a node are spread over the others.
+fn rank(group: GroupId, voter: ReplicaId) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((group.get(), voter.get()))
 }
