@@ -15,6 +15,7 @@ mod failure;
 mod host_names;
 mod output;
 mod serve;
+mod small_blocks;
 
 use std::process::ExitCode;
 

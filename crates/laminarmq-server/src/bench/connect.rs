@@ -1,23 +1,23 @@
-//! Blocking sockets for the threads of the load generator.
+//! Sockets of the load generator.
 
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read};
 use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use laminarmq_kafka::frame::{LEN_BYTES, parse_len};
 
+use super::leaders::Stop;
 use crate::client::FRAME_BYTES_MAX;
 use crate::config::HostPort;
-use crate::failure::Failure;
 
-/// Timeout of reads and writes while a response is pending.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// Timeout of reads and writes while a response is pending. Longer than the timeout in produce requests.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(35);
 /// Size of the first read buffer.
 const FIRST_ROOM_BYTES: usize = 64 * 1024;
 
 /// Connects to `address`.
-pub(super) fn connect(address: &HostPort) -> Result<TcpStream, Failure> {
+pub(super) fn connect(address: &HostPort) -> Result<TcpStream, Stop> {
     let connect = || {
         let stream = TcpStream::connect((address.host.as_str(), address.port))?;
         stream.set_nodelay(true)?;
@@ -25,21 +25,19 @@ pub(super) fn connect(address: &HostPort) -> Result<TcpStream, Failure> {
         stream.set_write_timeout(Some(SILENCE_MAX))?;
         Ok(stream)
     };
-    connect().map_err(|error: io::Error| {
-        Failure::failed(format_args!("cannot connect to {address}: {error}"))
-            .hint("is it running, and is that its address?")
-    })
+    connect()
+        .map_err(|error: io::Error| Stop::lost(&format!("cannot connect to {address}"), &error))
 }
 
-/// Converts a connection error to a failure.
-pub(super) fn lost(what: &str, error: &io::Error) -> Failure {
-    let reason = match error.kind() {
+/// Describes a connection error.
+pub(super) fn reason(error: &io::Error) -> String {
+    match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => {
             format!("timed out after {} s", SILENCE_MAX.as_secs())
         }
+        ErrorKind::UnexpectedEof => String::from("the connection was closed"),
         _ => error.to_string(),
-    };
-    Failure::failed(format_args!("{what}: {reason}")).hint("check the log of the broker")
+    }
 }
 
 /// Reads frames from a stream. The buffer of a recycled frame is reused and overwritten, so that
@@ -92,21 +90,6 @@ impl<R: Read> FrameReader<R> {
     }
 }
 
-impl<R: Read> FrameReader<BufReader<R>> {
-    /// Whether the next frame is completely buffered.
-    pub(super) fn has_next(&self) -> bool {
-        let buffer = self.stream.buffer();
-        buffer.split_first_chunk().is_some_and(|(prefix, rest)| {
-            parse_len(*prefix, FRAME_BYTES_MAX).is_ok_and(|length| length <= rest.len())
-        })
-    }
-
-    /// Reads a length prefix without a frame.
-    pub(super) fn read_length(&mut self) -> io::Result<()> {
-        self.stream.read_exact(&mut [0; LEN_BYTES])
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Cursor;
@@ -136,19 +119,6 @@ mod tests {
             reader.next().map_err(|e| e.kind()),
             Err(ErrorKind::UnexpectedEof)
         );
-    }
-
-    #[test]
-    fn frames_that_were_read_with_others_are_there() {
-        let stream = sent(&[vec![1; 5], vec![2; 6], vec![3; 100]]);
-        let mut reader = FrameReader::new(BufReader::with_capacity(30, Cursor::new(stream)));
-        assert!(!reader.has_next());
-        let mut there = Vec::new();
-        for _ in 0..3 {
-            reader.next().expect("a frame");
-            there.push(reader.has_next());
-        }
-        assert_eq!(there, [true, false, false]);
     }
 
     #[test]

@@ -19,7 +19,8 @@ use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic};
 use laminarmq_kafka::{decode_response, encode_request};
 
 use super::Check;
-use super::connect::{FrameReader, lost};
+use super::connect::{FrameReader, connect};
+use super::leaders::{Leaders, Outage, Stop};
 use super::read_back::ReadBack;
 use super::report::{Consumed, histogram, record};
 use super::values::Mark;
@@ -37,16 +38,16 @@ const LIMITS: BatchLimits = BatchLimits {
 
 /// A connected consumer.
 pub(super) struct Worker {
-    pub(super) stream: TcpStream,
+    stream: TcpStream,
     /// Version of the fetch request.
-    pub(super) version: i16,
+    version: i16,
     /// The next offset of each assigned partition.
-    pub(super) positions: BTreeMap<i32, i64>,
+    positions: BTreeMap<i32, i64>,
 }
 
 /// State shared by all consumers of a run.
 pub(super) struct Work<'a> {
-    pub(super) topic: &'a str,
+    pub(super) leaders: Leaders<'a>,
     pub(super) check: Check,
     pub(super) fetch_bytes: u32,
     /// The end offset of each partition (exclusive), once it is known.
@@ -60,26 +61,41 @@ pub(super) struct Work<'a> {
     pub(super) done: &'a AtomicU64,
 }
 
+/// Connects to the leaders of these partitions, to read them from these offsets.
+pub(super) fn workers(
+    leaders: Leaders<'_>,
+    positions: &BTreeMap<i32, i64>,
+) -> Result<Vec<Worker>, Stop> {
+    let partitions: Vec<_> = positions.keys().copied().collect();
+    let mut workers = Vec::new();
+    for leader in leaders.of::<FetchRequest>(&partitions)? {
+        let own = leader.partitions.iter().map(|it| (*it, positions[it]));
+        workers.push(Worker {
+            stream: connect(&leader.address)?,
+            version: leader.version,
+            positions: own.collect(),
+        });
+    }
+    Ok(workers)
+}
+
 /// Runs all workers until they reach the end of their partitions.
 pub(super) fn run(workers: Vec<Worker>, work: &Work<'_>) -> Result<(Consumed, ReadBack), Failure> {
-    let parts: Vec<_> = thread::scope(|scope| {
-        let workers: Vec<_> = workers
+    let mut all = (Consumed::default(), ReadBack::of(work.run));
+    thread::scope(|scope| {
+        let threads = workers
             .into_iter()
-            .map(|worker| scope.spawn(|| Reader::new(worker, work).run()))
-            .collect();
-        let joined = workers.into_iter().map(|worker| worker.join());
-        joined
-            .map(|part| part.expect("a consumer does not panic"))
-            .collect()
-    });
-    let mut consumed = Consumed::default();
-    let mut read_back = ReadBack::of(work.run);
-    for part in parts {
-        let (part, seen): (Consumed, ReadBack) = part?;
-        consumed.merge(part);
-        read_back.merge(&seen);
-    }
-    Ok((consumed, read_back))
+            .map(|it| scope.spawn(|| Reader::new(it, work).run()));
+        for thread in threads.collect::<Vec<_>>() {
+            merge(&mut all, thread.join().expect("a consumer does not panic")?);
+        }
+        Ok(all)
+    })
+}
+
+fn merge(all: &mut (Consumed, ReadBack), (consumed, read_back): (Consumed, ReadBack)) {
+    all.0.merge(consumed);
+    all.1.merge(&read_back);
 }
 
 /// The records of one partition in a fetch response.
@@ -111,19 +127,42 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Reads to the end of the partitions, and follows their leaders.
     fn run(mut self) -> Result<(Consumed, ReadBack), Failure> {
+        let mut outage = Outage::default();
+        let mut successors = Vec::new();
+        while let Err(stop) = self.read() {
+            let records = self.consumed.records;
+            outage.wait(stop, records)?;
+            let connect = || workers(self.work.leaders, &self.worker.positions);
+            successors = outage.retry(records, connect)?;
+            if successors.len() > 1 {
+                // Each of them has fewer partitions, which bounds the recursion.
+                break;
+            }
+            self.worker = successors.pop().expect("a worker has a partition");
+        }
+        self.consumed.end_to_end = Some(self.end_to_end).filter(|it| !it.is_empty());
+        let mut all = run(successors, self.work)?;
+        merge(&mut all, (self.consumed, self.read_back));
+        Ok(all)
+    }
+
+    /// Reads from the current connection.
+    fn read(&mut self) -> Result<(), Stop> {
         let reading = self.worker.stream.try_clone();
         let mut frames = FrameReader::new(
-            reading.map_err(|error| lost("cannot open a second handle of a socket", &error))?,
+            reading
+                .map_err(|error| Stop::lost("cannot open a second handle of a socket", &error))?,
         );
         if self.is_done() {
-            return Ok((self.consumed, self.read_back));
+            return Ok(());
         }
         self.ask()?;
         loop {
             let frame = frames
                 .next()
-                .map_err(|error| lost("no response to a fetch", &error))?;
+                .map_err(|error| Stop::lost("no response to a fetch", &error))?;
             let came = clock::now();
             record(
                 &mut self.consumed.latency,
@@ -132,19 +171,15 @@ impl<'a> Reader<'a> {
             self.consumed.wire_bytes += frame.len() as u64 + 4;
             let pieces = self.advance(frame.clone())?;
             let done = self.is_done();
-            if !done {
-                self.ask()?;
-            }
+            let asked = if done { Ok(()) } else { self.ask() };
             for piece in pieces {
                 self.look_at(piece, came)?;
             }
+            asked?;
             frames.recycle(frame);
             if done {
                 self.consumed.elapsed = clock::now().saturating_duration_since(self.work.start);
-                if !self.end_to_end.is_empty() {
-                    self.consumed.end_to_end = Some(self.end_to_end);
-                }
-                return Ok((self.consumed, self.read_back));
+                return Ok(());
             }
         }
     }
@@ -158,7 +193,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Sends a fetch request for the next records of every partition.
-    fn ask(&mut self) -> Result<(), Failure> {
+    fn ask(&mut self) -> Result<(), Stop> {
         let limit = i32::try_from(self.work.fetch_bytes).unwrap_or(i32::MAX);
         let partitions = self
             .worker
@@ -175,7 +210,7 @@ impl<'a> Reader<'a> {
             min_bytes: 1,
             max_bytes: limit,
             topics: vec![FetchTopic {
-                topic: self.work.topic.to_owned(),
+                topic: self.work.leaders.topic.to_owned(),
                 partitions: partitions.collect(),
             }],
             ..FetchRequest::default()
@@ -188,11 +223,11 @@ impl<'a> Reader<'a> {
         self.worker
             .stream
             .write_all(&pieces.concat())
-            .map_err(|error| lost("cannot send a fetch", &error))
+            .map_err(|error| Stop::lost("cannot send a fetch", &error))
     }
 
     /// Decodes a response and advances the positions past its records.
-    fn advance(&mut self, frame: Bytes) -> Result<Vec<Piece>, Failure> {
+    fn advance(&mut self, frame: Bytes) -> Result<Vec<Piece>, Stop> {
         let unreadable =
             |error| Failure::failed(format_args!("a response cannot be decoded: {error}"));
         let (id, response) =
@@ -201,7 +236,18 @@ impl<'a> Reader<'a> {
             return Err(Failure::failed(format_args!(
                 "a response to request {id} instead of {}",
                 self.correlation_id
-            )));
+            ))
+            .into());
+        }
+        // Before any position advances, so that a retry skips nothing.
+        let all = response
+            .responses
+            .iter()
+            .flat_map(|topic| &topic.partitions);
+        let mut codes = all.map(|it| it.error_code).chain([response.error_code]);
+        if let Some(code) = codes.find(|code| !code.is_none()) {
+            let what = format!("a fetch was rejected: {code}");
+            return Err(Stop::rejected(code, what, "check the log of the broker"));
         }
         let mut pieces = Vec::new();
         let partitions = response
@@ -210,13 +256,6 @@ impl<'a> Reader<'a> {
             .flat_map(|topic| topic.partitions);
         for told in partitions {
             let index = told.partition_index;
-            for code in [response.error_code, told.error_code] {
-                if !code.is_none() {
-                    return Err(Failure::failed(format_args!(
-                        "partition {index} cannot be read: {code}"
-                    )));
-                }
-            }
             let Some(position) = self.worker.positions.get_mut(&index) else {
                 continue;
             };

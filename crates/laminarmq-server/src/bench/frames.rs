@@ -77,6 +77,11 @@ impl Frames {
         self.batch.len()
     }
 
+    /// The frame that [`Self::next`] returned last.
+    pub(super) fn current(&self) -> &[u8] {
+        &self.frame
+    }
+
     /// Returns the next frame: a batch of records numbered from `first`.
     pub(super) fn next(
         &mut self,
@@ -96,7 +101,7 @@ impl Frames {
         let batch = &mut self.frame[self.batch.clone()];
         // The CRC covers the timestamps, so they are written first.
         batch[..HEAD_BYTES].copy_from_slice(&self.head.encode());
-        self.head.crc = crc32c::crc32c(&batch[CRC_COVERS_FROM..]);
+        self.head.crc = crc_fast::crc32_iscsi(&batch[CRC_COVERS_FROM..]);
         batch[..HEAD_BYTES].copy_from_slice(&self.head.encode());
         &self.frame
     }

@@ -3,7 +3,8 @@
 use std::io::Read as _;
 use std::time::Duration;
 
-use super::connect::{connect, lost};
+use super::connect::connect;
+use super::leaders::Stop;
 use crate::clock;
 use crate::config::HostPort;
 use crate::failure::Failure;
@@ -14,7 +15,7 @@ const READ_BYTES: usize = 1 << 20;
 /// Reads `bytes` bytes, or until the sender closes the connection. Returns their number and the
 /// elapsed time.
 pub(super) fn read_source(source: &HostPort, bytes: u64) -> Result<(u64, Duration), Failure> {
-    let mut stream = connect(source)?;
+    let mut stream = connect(source).map_err(Stop::into_failure)?;
     let mut buffer = vec![0; READ_BYTES];
     let start = clock::now();
     let mut total = 0;
@@ -22,7 +23,7 @@ pub(super) fn read_source(source: &HostPort, bytes: u64) -> Result<(u64, Duratio
         let want = usize::try_from(bytes - total).map_or(READ_BYTES, |left| left.min(READ_BYTES));
         let count = stream
             .read(&mut buffer[..want])
-            .map_err(|error| lost("the sender failed", &error))?;
+            .map_err(|error| Stop::lost("the sender failed", &error).into_failure())?;
         if count == 0 {
             break;
         }

@@ -21,6 +21,8 @@ pub(super) struct Verdict {
     pub(super) sent: u64,
     /// Number of these that were read at least once.
     pub(super) found: u64,
+    /// Number of records that were sent again, and so may be stored twice.
+    pub(super) resent: u64,
     pub(super) doubled: u64,
     pub(super) altered: u64,
     pub(super) foreign: u64,
@@ -75,6 +77,7 @@ impl ReadBack {
     pub(super) fn verdict(&self, sent: u64) -> Verdict {
         Verdict {
             sent,
+            resent: 0,
             found: self
                 .seen
                 .iter()
@@ -89,7 +92,7 @@ impl ReadBack {
 
 impl Verdict {
     pub(super) fn is_good(&self) -> bool {
-        self.found == self.sent && self.doubled == 0 && self.altered == 0
+        self.found == self.sent && self.doubled <= self.resent && self.altered == 0
     }
 }
 

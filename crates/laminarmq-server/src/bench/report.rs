@@ -28,6 +28,8 @@ pub(super) fn record(histogram: &mut Histogram<u64>, latency: Duration) {
 #[derive(Debug, Clone)]
 pub(super) struct Produced {
     pub(super) records: u64,
+    /// Records that were sent again after an interruption.
+    pub(super) resent: u64,
     pub(super) value_bytes: u64,
     /// Including protocol overhead.
     pub(super) wire_bytes: u64,
@@ -35,6 +37,30 @@ pub(super) struct Produced {
     pub(super) elapsed: Duration,
     /// Latency of batches; empty if there were no responses.
     pub(super) latency: Histogram<u64>,
+}
+
+impl Default for Produced {
+    fn default() -> Self {
+        Self {
+            records: 0,
+            resent: 0,
+            value_bytes: 0,
+            wire_bytes: 0,
+            elapsed: Duration::ZERO,
+            latency: histogram(),
+        }
+    }
+}
+
+impl Produced {
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.records += other.records;
+        self.resent += other.resent;
+        self.wire_bytes += other.wire_bytes;
+        self.elapsed = self.elapsed.max(other.elapsed);
+        let added = self.latency.add(&other.latency);
+        added.expect("histograms of one shape");
+    }
 }
 
 /// Result of the consumers.
@@ -167,6 +193,7 @@ impl Report {
                 "produced",
                 json!({
                     "records": produced.records,
+                    "resent": produced.resent,
                     "value_bytes": produced.value_bytes,
                     "wire_bytes": produced.wire_bytes,
                     "seconds": produced.elapsed.as_secs_f64(),
@@ -276,6 +303,7 @@ fn latency_json(histogram: &Histogram<u64>) -> Value {
 fn in_words(verdict: &Verdict) -> String {
     let Verdict {
         sent,
+        resent,
         found,
         doubled,
         altered,
@@ -286,7 +314,13 @@ fn in_words(verdict: &Verdict) -> String {
         human::count(found),
         human::plural(sent, "record")
     );
-    if verdict.is_good() {
+    if verdict.is_good() && resent > 0 {
+        text.push_str(&format!(
+            ", with the bytes that were sent; {} were sent again after an interruption, which made {}",
+            human::count(resent),
+            human::plural(doubled, "duplicate"),
+        ));
+    } else if verdict.is_good() {
         text.push_str(", each once, with the bytes that were sent");
     } else {
         let wrong = [
@@ -351,6 +385,7 @@ mod tests {
             rate: None,
             produced: Some(Produced {
                 records: 2_000_000,
+                resent: 0,
                 value_bytes: 2_000_000 * 1024,
                 wire_bytes: 2_100_000_000,
                 elapsed: Duration::from_secs(2),
@@ -358,6 +393,7 @@ mod tests {
             }),
             verdict: Some(Verdict {
                 sent: 2_000_000,
+                resent: 0,
                 found: 2_000_000,
                 doubled: 0,
                 altered: 0,
@@ -387,6 +423,7 @@ mod tests {
     fn verdict_names_errors_in_capitals() {
         let verdict = Verdict {
             sent: 100,
+            resent: 0,
             found: 97,
             doubled: 2,
             altered: 1,

@@ -1,5 +1,6 @@
 //! Runs a benchmark: creates the topic, generates the load and prints the report.
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -7,14 +8,14 @@ use std::time::{Duration, Instant};
 use laminarmq_kafka::Message;
 use laminarmq_kafka::messages::ProduceRequest;
 
-use super::connect::connect;
-use super::frames::{Frames, Shape};
-use super::produce::{self, Answers, Load};
+use super::frames::Shape;
+use super::leaders::Stop;
+use super::pipeline::{Answers, Pipeline};
+use super::produce::{self, Load};
 use super::report::{Produced, Report};
 use super::schedule::Schedule;
 use super::session::Session;
 use super::{Check, Goal, Plan, Target, raw};
-use crate::client::ClientError;
 use crate::clock;
 use crate::config::HostPort;
 use crate::failure::Failure;
@@ -31,6 +32,8 @@ pub(super) const PRODUCE_VERSION: i16 = <ProduceRequest as Message>::VERSIONS.ma
 
 /// Runs `plan` against the cluster of `brokers` and prints the report.
 pub(crate) fn run(plan: &Plan, brokers: &[HostPort]) -> Result<(), Failure> {
+    // Each producer needs a socket for each leader.
+    crate::serve::raise_open_files_limit();
     let report = match &plan.target {
         Target::RawSink(sink) => raw_sink(plan, sink)?,
         Target::RawSource { source, bytes } => Report {
@@ -66,16 +69,13 @@ pub(crate) fn run(plan: &Plan, brokers: &[HostPort]) -> Result<(), Failure> {
 /// Sends the same frames to a plain sink.
 fn raw_sink(plan: &Plan, sink: &HostPort) -> Result<Report, Failure> {
     let shape = plan.shape(RAW_TOPIC, PRODUCE_VERSION);
-    let workers = (0..plan.producers).map(|_| {
-        Ok(produce::Worker {
-            stream: connect(sink)?,
-            frames: frames(&shape)?,
-            partitions: vec![0],
-            answers: Answers::Lengths,
-            in_flight: plan.in_flight,
-        })
-    });
-    let workers = workers.collect::<Result<Vec<_>, Failure>>()?;
+    let one = |_| {
+        let pipeline = Pipeline::connect(sink, &shape, vec![0], Answers::Lengths);
+        // A sink has no successor to wait for.
+        Ok(pipeline.map_err(Stop::into_failure)?)
+    };
+    let connect = |producers: Range<u32>| producers.map(one).collect();
+    let workers = produce::workers(plan.producers, &connect)?;
     let produced = plan.produce(workers, random_run(), clock::now())?;
     Ok(Report {
         title: format!("{}, to the plain sink at {sink}", plan.load_in_words(1)),
@@ -92,7 +92,7 @@ impl Plan {
     /// Runs producers until the goal is reached, with a progress bar.
     pub(super) fn produce(
         &self,
-        workers: Vec<produce::Worker>,
+        workers: Vec<produce::Worker<'_>>,
         run: u64,
         start: Instant,
     ) -> Result<Produced, Failure> {
@@ -102,6 +102,7 @@ impl Plan {
             run,
             batch_records: self.batch_records,
             record_bytes: self.record_bytes,
+            in_flight: self.in_flight as usize,
             schedule: &schedule,
             done: &done,
         };
@@ -158,10 +159,6 @@ impl Plan {
             human::bytes(u64::from(self.fetch_bytes)),
         )
     }
-}
-
-pub(super) fn frames(shape: &Shape<'_>) -> Result<Frames, Failure> {
-    Ok(Frames::new(shape).map_err(ClientError::Encode)?)
 }
 
 /// A random run id.

@@ -1,22 +1,24 @@
 //! A benchmark run against brokers: its topic, its connections and the order of the measurements.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use laminarmq_kafka::Request;
-use laminarmq_kafka::messages::{FetchRequest, ProduceRequest};
+use laminarmq_kafka::messages::ProduceRequest;
 use tokio::runtime::Runtime;
 
-use super::connect::connect;
 use super::consume::{self, Work};
 use super::frames::Frames;
-use super::produce::{self, Answers};
+use super::leaders::{Leaders, Outage, Stop};
+use super::pipeline::{Answers, Pipeline};
+use super::produce;
 use super::read_back::{ReadBack, Verdict};
 use super::report::{Consumed, Produced, Report};
-use super::run::{PRODUCE_VERSION, TICK, frames, random_run, watch};
+use super::run::{PRODUCE_VERSION, TICK, random_run, watch};
 use super::{Check, Plan, Target};
 use crate::client::{Acks, Client, ClientError, ClientOptions, Missing, NewTopic, Topic};
 use crate::clock;
@@ -85,19 +87,19 @@ impl<'a> Session<'a> {
             }
             Target::Consume => {
                 // These writes only prepare the records; their throughput is not reported.
-                let filled = self.produce(clock::now())?;
+                let filled = self.produce()?;
                 report.title = self.plan.reading_in_words(&self.topic.name);
                 report.ack = None;
                 report.rate = None;
                 let ends = self.ends_after(&before, filled.records)?;
                 report.consumed = Some(self.consume(&before, &ends, self.plan.check)?.0);
-                report.verdict = self.verdict(&before, filled.records)?;
+                report.verdict = self.verdict(&before, &filled)?;
                 return Ok(report);
             }
-            _ => report.produced = Some(self.produce(clock::now())?),
+            _ => report.produced = Some(self.produce()?),
         }
         if let Some(produced) = &report.produced {
-            report.verdict = self.verdict(&before, produced.records)?;
+            report.verdict = self.verdict(&before, produced)?;
         }
         Ok(report)
     }
@@ -106,14 +108,21 @@ impl<'a> Session<'a> {
     fn verdict(
         &self,
         before: &BTreeMap<i32, i64>,
-        records: u64,
+        produced: &Produced,
     ) -> Result<Option<Verdict>, Failure> {
+        if self.plan.announce {
+            // The script may have stopped reading.
+            let _ = writeln!(io::stderr(), "measured");
+        }
         if !self.plan.verify {
             return Ok(None);
         }
-        let ends = self.ends_after(before, records)?;
+        let ends = self.ends_after(before, produced.records)?;
         let (_, read_back) = self.consume(before, &ends, Check::Content)?;
-        Ok(Some(read_back.verdict(records)))
+        Ok(Some(Verdict {
+            resent: produced.resent,
+            ..read_back.verdict(produced.records)
+        }))
     }
 
     /// Deletes the topic that this run created. A failure is only a warning.
@@ -126,36 +135,36 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn produce(&self, start: Instant) -> Result<Produced, Failure> {
-        let workers = self.producers()?;
-        self.plan.produce(workers, self.run, start)
+    fn produce(&self) -> Result<Produced, Failure> {
+        let connect = |producers| self.connect(producers);
+        let workers = produce::workers(self.plan.producers, &connect)?;
+        self.plan.produce(workers, self.run, clock::now())
     }
 
-    /// Creates the producers, each with a connection to every leader that it writes to.
-    fn producers(&self) -> Result<Vec<produce::Worker>, Failure> {
-        let mut workers = Vec::new();
-        let all = self.partitions();
-        for producer in 0..self.plan.producers {
-            // Each producer starts with another partition, so that they do not all write to the same
-            // one.
-            let mut mine = all.clone();
-            let turn = usize::try_from(producer).expect("32 bits fit") % mine.len();
-            mine.rotate_left(turn);
-            for (address, version, partitions) in self.by_leader::<ProduceRequest>(&mine)? {
-                let shape = self.plan.shape(&self.topic.name, version);
-                workers.push(produce::Worker {
-                    stream: connect(&address)?,
-                    frames: frames(&shape)?,
+    /// Connects each of these producers to every leader.
+    fn connect(&self, producers: Range<u32>) -> Result<Vec<Pipeline>, Stop> {
+        let mut pipelines = Vec::new();
+        for leader in self.leaders().of::<ProduceRequest>(&self.partitions())? {
+            let version = leader.version;
+            let shape = self.plan.shape(&self.topic.name, version);
+            let answers = match self.plan.acks {
+                Acks::None => Answers::Silent,
+                Acks::Leader | Acks::All => Answers::Kafka { version },
+            };
+            for producer in producers.clone() {
+                // The producers start at equal distances, so that they do not all write to the same partitions.
+                let mut partitions = leader.partitions.clone();
+                let turn = producer as usize * partitions.len() / self.plan.producers as usize;
+                partitions.rotate_left(turn);
+                pipelines.push(Pipeline::connect(
+                    &leader.address,
+                    &shape,
                     partitions,
-                    answers: match self.plan.acks {
-                        Acks::None => Answers::Silent,
-                        Acks::Leader | Acks::All => Answers::Kafka { version },
-                    },
-                    in_flight: self.plan.in_flight,
-                });
+                    answers,
+                )?);
             }
         }
-        Ok(workers)
+        Ok(pipelines)
     }
 
     /// Reads the records from `starts` to `ends`.
@@ -190,7 +199,7 @@ impl<'a> Session<'a> {
         start: Instant,
     ) -> Work<'b> {
         Work {
-            topic: &self.topic.name,
+            leaders: self.leaders(),
             check,
             fetch_bytes: self.plan.fetch_bytes,
             ends,
@@ -208,14 +217,11 @@ impl<'a> Session<'a> {
         let mut workers = Vec::new();
         for consumer in 0..count.min(all.len()) {
             let mine: Vec<i32> = all.iter().copied().skip(consumer).step_by(count).collect();
-            for (address, version, partitions) in self.by_leader::<FetchRequest>(&mine)? {
-                let start = |partition| (partition, starts.get(&partition).copied().unwrap_or(0));
-                workers.push(consume::Worker {
-                    stream: connect(&address)?,
-                    version,
-                    positions: partitions.into_iter().map(start).collect(),
-                });
-            }
+            let start = |partition| (partition, starts.get(&partition).copied().unwrap_or(0));
+            let positions = mine.into_iter().map(start).collect();
+            workers.extend(
+                Outage::default().retry(0, || consume::workers(self.leaders(), &positions))?,
+            );
         }
         Ok(workers)
     }
@@ -226,7 +232,8 @@ impl<'a> Session<'a> {
         let ends = OnceLock::new();
         let read = AtomicU64::new(0);
         let consumers = self.consumers(before)?;
-        let producers = self.producers()?;
+        let connect = |producers| self.connect(producers);
+        let producers = produce::workers(self.plan.producers, &connect)?;
         let start = clock::now();
         let work = self.work(self.plan.check, &ends, &read, start);
         thread::scope(|scope| {
@@ -246,24 +253,12 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// The address, API version and partitions of each leader of `partitions`.
-    fn by_leader<R: Request>(
-        &self,
-        partitions: &[i32],
-    ) -> Result<Vec<(HostPort, i16, Vec<i32>)>, Failure> {
-        let mut leaders: BTreeMap<String, (HostPort, i16, Vec<i32>)> = BTreeMap::new();
-        for &partition in partitions {
-            let leader = self.client.leader(&self.topic.name, partition);
-            let connection = self.runtime.block_on(leader)?;
-            let broker = connection.broker();
-            let version = connection.versions().pick::<R>(broker)?;
-            leaders
-                .entry(broker.to_string())
-                .or_insert_with(|| (broker.clone(), version, Vec::new()))
-                .2
-                .push(partition);
+    fn leaders(&self) -> Leaders<'_> {
+        Leaders {
+            runtime: &self.runtime,
+            client: &self.client,
+            topic: &self.topic.name,
         }
-        Ok(leaders.into_values().collect())
     }
 
     fn partitions(&self) -> Vec<i32> {

@@ -23,7 +23,7 @@ Examples:
 Without --topic a topic is created for the run and deleted after it. Afterwards everything is
 read back: each record must exist once, with the bytes that were sent (--verify false skips this).
 At a fixed rate latency is measured from the time at which a batch was due, so a stall is visible in
-every batch that it delayed.";
+every batch that it delayed. If a leader fails, the run continues with the next one.";
 
 #[derive(Debug, Args)]
 pub(super) struct BenchArgs {
@@ -54,7 +54,7 @@ pub(super) struct BenchArgs {
     #[arg(long, value_name = "0|1|all", default_value = "all", value_parser = parse_acks)]
     acks: Acks,
     /// Number of concurrent producers, each with its own connection
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=4096))]
     producers: u32,
     /// Number of concurrent consumers, which share the partitions
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=256))]
@@ -94,6 +94,9 @@ pub(super) struct BenchArgs {
     /// Keep the topic that was created for this run
     #[arg(long)]
     keep: bool,
+    /// Print `measured` to stderr before the records are read back, for scripts that watch the broker
+    #[arg(long, hide_short_help = true)]
+    announce: bool,
     /// Send the frames to a plain sink, which responds with their lengths: measures the limit of
     /// the machine
     #[arg(long, value_name = "HOST:PORT", hide_short_help = true, value_parser = address::parse, conflicts_with_all = ["raw_source", "mode", "topic"])]
@@ -213,6 +216,7 @@ pub(super) fn run(args: BenchArgs) -> Result<(), Failure> {
         },
         fetch_bytes: args.fetch_size,
         keep: args.keep,
+        announce: args.announce,
         json: args.json.json,
     };
     bench::run(&plan, &args.brokers.addresses()?)

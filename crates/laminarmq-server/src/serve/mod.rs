@@ -22,6 +22,7 @@ use crate::config::layers::misspelt_variables;
 use crate::config::{LogFormat, Resolved, ServeFlags, ServeSettings};
 use crate::failure::Failure;
 use crate::output;
+pub(crate) use open_files::raise_limit as raise_open_files_limit;
 use signals::Signals;
 
 pub(crate) const EXAMPLES: &str = "\

@@ -13,7 +13,7 @@ const FILES_WANTED: u64 = 4096;
 const FILES_MAX: u64 = 1 << 20;
 
 /// Raises the soft limit to the hard limit, and returns it.
-pub(super) fn raise_limit() -> usize {
+pub(crate) fn raise_limit() -> usize {
     let before = getrlimit(Resource::Nofile);
     let mut limit = before.current;
     if before.current != before.maximum {

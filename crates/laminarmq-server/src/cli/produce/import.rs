@@ -97,7 +97,7 @@ pub(in crate::cli) async fn run(args: &ImportArgs) -> Result<(), Failure> {
         client: &client,
         topic: &topic,
         group: format!("laminarmq-import-{}-{}", topic.name, group_part(file)),
-        source: crc32c::crc32c(line.unwrap_or_default()),
+        source: crc_fast::crc32_iscsi(line.unwrap_or_default()),
         starts: topic.numbers().into_iter().map(|p| (p, 0)).collect(),
         append: args.append,
     };

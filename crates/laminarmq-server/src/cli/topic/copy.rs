@@ -76,7 +76,7 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
             client: &target,
             topic: &to,
             group: format!("laminarmq-copy-{}", from.name),
-            source: crc32c::crc32c(&from.id.0),
+            source: crc_fast::crc32_iscsi(&from.id.0),
             starts: ranges.iter().map(|(p, (start, _))| (*p, *start)).collect(),
             append: args.append,
         };
