@@ -11,6 +11,7 @@ pub mod log;
 pub mod machine;
 pub mod program;
 pub mod report;
+pub mod shared_sink;
 pub mod sink;
 pub mod source;
 

@@ -1,27 +1,20 @@
-//! The machine's limit for serving: sends a cached file to a socket.
+//! The machine's limit for serving: sends a file to a socket with `sendfile`.
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::FileExt;
+use std::os::fd::AsFd;
 
-/// Size of a read from the file.
+/// Number of bytes per system call.
 pub const CHUNK_BYTES: usize = 1 << 20;
 
 /// Sends the file from start to end; returns the number of bytes.
 ///
 /// # Errors
 /// If the file or the connection fails.
-pub fn send(file: &File, stream: &mut impl Write) -> io::Result<u64> {
-    let mut chunk = vec![0; CHUNK_BYTES];
+pub fn send(file: &File, stream: impl AsFd) -> io::Result<u64> {
     let mut position = 0;
-    loop {
-        let count = file.read_at(&mut chunk, position)?;
-        if count == 0 {
-            return Ok(position);
-        }
-        stream.write_all(&chunk[..count])?;
-        position += count as u64;
-    }
+    while rustix::fs::sendfile(&stream, file, Some(&mut position), CHUNK_BYTES)? > 0 {}
+    Ok(position)
 }
 
 /// Writes a file of `bytes` incompressible bytes, which also puts it into the page cache.
@@ -48,27 +41,32 @@ pub fn fill(file: &mut File, bytes: u64) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read, Seek};
+
     use super::*;
+
+    fn content(mut file: &File) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        file.rewind().expect("rewound");
+        file.read_to_end(&mut bytes).expect("read");
+        bytes
+    }
 
     #[test]
     fn the_whole_file_is_sent() {
         let bytes = CHUNK_BYTES as u64 * 2 + 5;
         let mut file = tempfile::tempfile().expect("a file");
         fill(&mut file, bytes).expect("filled");
-        let mut sent = Vec::new();
-        assert_eq!(send(&file, &mut sent).expect("sent"), bytes);
-        let mut stored = vec![0; sent.len()];
-        file.read_exact_at(&mut stored, 0).expect("read");
-        assert_eq!(sent.len() as u64, bytes);
-        assert!(sent == stored);
+        let sent = tempfile::tempfile().expect("a file");
+        assert_eq!(send(&file, &sent).expect("sent"), bytes);
+        assert!(content(&sent) == content(&file));
     }
 
     #[test]
     fn filled_pieces_differ() {
         let mut file = tempfile::tempfile().expect("a file");
         fill(&mut file, 2 * CHUNK_BYTES as u64).expect("filled");
-        let mut bytes = Vec::new();
-        send(&file, &mut bytes).expect("sent");
+        let bytes = content(&file);
         assert!(bytes[..CHUNK_BYTES] != bytes[CHUNK_BYTES..]);
     }
 }

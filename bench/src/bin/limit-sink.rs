@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::{fs, io};
 
 use clap::Parser;
-use laminarmq_bench::{exit, fan, serve, sink};
+use laminarmq_bench::{exit, fan, serve, shared_sink, sink};
 
 /// Accepts connections and writes the frames of each connection to a file.
 ///
@@ -26,6 +26,9 @@ struct Options {
     /// Forward all frames to two other instances, and respond when two of the three have synced the frame.
     #[arg(long, num_args = 2, value_name = "ADDRESS", requires = "sync")]
     to: Vec<SocketAddr>,
+    /// Serve all connections with one thread and one file, and sync their frames together.
+    #[arg(long, conflicts_with = "to")]
+    shared: bool,
 }
 
 fn main() -> ExitCode {
@@ -37,6 +40,9 @@ fn run(options: Options) -> io::Result<()> {
     let listener = TcpListener::bind(options.listen)?;
     println!("ready sink={}", listener.local_addr()?);
     let Options { dir, sync, to, .. } = options;
+    if options.shared {
+        return shared_sink::serve(&listener, &mut File::create(dir.join("sink.bin"))?, sync);
+    }
     serve(&listener, move |number, mut stream| {
         stream.set_nodelay(true)?;
         let mut file = File::create(dir.join(format!("sink-{number}.bin")))?;

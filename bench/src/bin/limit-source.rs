@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use laminarmq_bench::{exit, serve, source};
 
-/// Sends a file of the given size to every client, in reads of 1 MiB.
+/// Sends a file of the given size to every client, in pieces of 1 MiB.
 #[derive(Parser)]
 struct Options {
     /// Listen address; port 0 selects a free port. Printed as `ready source=ADDRESS`.
@@ -39,8 +39,8 @@ fn run(options: &Options) -> io::Result<()> {
     file.sync_data()?;
     let listener = TcpListener::bind(options.listen)?;
     println!("ready source={}", listener.local_addr()?);
-    serve(&listener, move |_number, mut stream| {
+    serve(&listener, move |_number, stream| {
         stream.set_nodelay(true)?;
-        source::send(&file, &mut stream).map(|_bytes| ())
+        source::send(&file, &stream).map(|_bytes| ())
     })
 }

@@ -1,0 +1,46 @@
+"""The loads of bench/peers."""
+from dataclasses import dataclass, replace
+
+
+@dataclass(frozen=True)
+class Load:
+    name: str
+    # produce; tail: a consumer reads while the producer writes; cached and cold: a consumer reads a full topic.
+    mode: str = "produce"
+    # Bytes of a value, and records of a request.
+    size: int = 100
+    batch: int = 1
+    connections: int = 1
+    in_flight: int = 5
+    partitions: int = 1
+    replicas: int = 1
+    # Records a second; 0: as fast as possible.
+    rate: int = 0
+    sync: bool = False
+
+    @property
+    def reads_only(self):
+        return self.mode in ("cached", "cold")
+
+    @property
+    def is_large(self):
+        return self.size * self.batch >= 1 << 16
+
+
+LARGE = {"size": 1024, "batch": 1000}
+# Number of records of a full topic.
+STORED_RECORDS = 500_000
+WRITES = [
+    Load("large", **LARGE),
+    Load("pipelined", in_flight=100),
+    Load("64-connections", connections=64),
+    Load("1000-connections", connections=1000, in_flight=1),
+    Load("1000-partitions", batch=10, connections=64, partitions=1000),
+    Load("rate-1000", rate=1000, in_flight=100),
+    Load("rate-50000", rate=50_000, batch=50, in_flight=100),
+    Load("tail", mode="tail", **LARGE),
+    Load("replicated-large", replicas=3, **LARGE),
+    Load("replicated-small", replicas=3, connections=64),
+]
+LOADS = [replace(load, name=f"{load.name}-{flush}", sync=flush == "sync") for load in WRITES for flush in ("os", "sync")]
+LOADS += [Load(f"consume-{mode}", mode=mode, **LARGE) for mode in ("cached", "cold")]

@@ -1,0 +1,134 @@
+"""Starts, watches and stops the programs of a benchmark. They listen on the loopback interface only."""
+import itertools
+import json
+import os
+import resource
+import socket
+import subprocess
+import time
+
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+TARGET = os.path.abspath(os.environ.get("CARGO_TARGET_DIR", f"{ROOT}/target"))
+BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{TARGET}/release/laminarmq"))
+# Seconds that any step may take.
+WAIT = 180
+# Below the ports of outgoing connections, which could otherwise take one before its server starts.
+PORTS = itertools.cycle(range(21_000, 30_000))
+
+
+class Failed(Exception):
+    """A program failed, or returned other records than it had acknowledged."""
+
+
+def prepare():
+    """Builds the programs, unless LAMINARMQ_BIN names the broker."""
+    if "LAMINARMQ_BIN" not in os.environ:
+        subprocess.run(["cargo", "build", "--release", "--locked", "-p", "laminarmq-server", "-p", "laminarmq-bench"],
+                       cwd=ROOT, check=True)
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+
+
+def free_address():
+    for port in itertools.islice(PORTS, 9000):
+        with socket.socket() as probe:
+            try:
+                probe.bind(("127.0.0.1", port))
+                return f"127.0.0.1:{port}"
+            except OSError:
+                continue
+    raise Failed("no free port")
+
+
+def run(*command):
+    """Runs a program to its end, and returns its output."""
+    command = list(map(str, command))
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=WAIT, check=False)
+    if done.returncode:
+        raise Failed(f"{' '.join(command)} exited with {done.returncode}: {(done.stdout + done.stderr)[-1000:]}")
+    return done.stdout
+
+
+def eventually(attempt):
+    """Repeats `attempt` until it does not fail."""
+    deadline = time.monotonic() + WAIT
+    while True:
+        try:
+            return attempt()
+        except Failed:
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(0.1)
+
+
+class Servers:
+    """The processes of one system, with their files in one directory."""
+
+    def __init__(self, directory):
+        os.makedirs(directory)
+        self.directory, self.processes = directory, []
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
+
+    def spawn(self, *command, stdout=None):
+        with open(f"{self.directory}/log", "ab") as log:
+            process = subprocess.Popen(list(map(str, command)), stdin=subprocess.DEVNULL, stdout=stdout or log, stderr=log,
+                                       text=True, cwd=self.directory)
+        self.processes.append(process)
+        return process
+
+    def ready(self, process):
+        """Waits for the line `ready NAME=ADDRESS`, and returns the address."""
+        for line in process.stdout:
+            if line.startswith("ready "):
+                return line.split()[1].split("=")[1]
+        with open(f"{self.directory}/log", encoding="utf-8", errors="replace") as log:
+            raise Failed(f"{process.args[0]} did not start: {log.read()[-1000:]}")
+
+    def kill(self):
+        for process in self.processes:
+            process.kill()
+        while self.processes:
+            self.processes.pop().communicate()
+
+    def cpu_seconds(self):
+        # The ids that clock_getcpuclockid(3) returns on Linux.
+        return sum(time.clock_gettime(~process.pid << 3 | 2) for process in self.processes)
+
+    def memory_mib(self):
+        """The highest resident memory of each process, added up."""
+        total = 0
+        for process in self.processes:
+            with open(f"/proc/{process.pid}/status", encoding="ascii") as status:
+                total += next(int(line.split()[1]) for line in status if line.startswith("VmHWM"))
+        return total / 1024
+
+    def evict(self):
+        """Removes the files from the page cache."""
+        os.sync()
+        for parent, _, names in os.walk(self.directory):
+            for name in names:
+                try:
+                    with open(f"{parent}/{name}", "rb") as file:
+                        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                except FileNotFoundError:
+                    continue
+
+    def generate(self, *arguments):
+        """Runs the load generator. Returns its report, and the processor time of the servers until it began to read back."""
+        command = [BINARY, "bench", "--json", "--announce", *map(str, arguments)]
+        before, after, errors = self.cpu_seconds(), None, ""
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as generator:
+            for line in generator.stderr:
+                if line == "measured\n":
+                    after = self.cpu_seconds()
+                else:
+                    errors += line
+            report = generator.stdout.read()
+        if generator.returncode:
+            raise Failed(f"{' '.join(command)} exited with {generator.returncode}: {errors}")
+        return json.loads(report), (after or self.cpu_seconds()) - before

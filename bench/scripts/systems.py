@@ -1,0 +1,303 @@
+"""The systems that bench/peers measures. Each has `start`, and `measure`, which returns the figures of one round."""
+import csv
+import filecmp
+import os
+import re
+import shutil
+import statistics
+import subprocess
+
+from loads import STORED_RECORDS
+from processes import BINARY, ROOT, TARGET, Failed, Servers, eventually, free_address, run
+
+PEERS = f"{TARGET}/peers"
+NATS_MODULES = {"nats-server": "github.com/nats-io/nats-server/v2@v2.15.3", "nats": "github.com/nats-io/natscli/nats@v0.5.0"}
+PERCENTILES = ("p50", "p99", "p99.9")
+
+
+def need(program, package):
+    if not shutil.which(program):
+        raise Failed(f"{program} is missing: install {package}, or select other systems with --systems")
+
+
+class System(Servers):
+    warm_up_rounds = 1
+
+    def __init__(self, directory, load):
+        super().__init__(directory)
+        self.load, self.address = load, None
+
+    @staticmethod
+    def install():
+        pass
+
+    @staticmethod
+    def supports(_load):
+        return True
+
+    def stored(self):
+        return "synced to disk" if self.load.sync else "in the page cache"
+
+    def acknowledgement(self):
+        return self.stored() + (" on two of three nodes" if self.load.replicas > 1 else "")
+
+    def shape(self):
+        """The arguments of the load generator."""
+        load = self.load
+        return ["--record-size", load.size, "--batch-size", load.batch, "--producers", load.connections,
+                "--in-flight", load.in_flight, *(["--rate", load.rate] if load.rate else [])]
+
+    def figures(self, records, seconds, cpu_seconds, latency_us=None):
+        latency = {name: latency_us[name] / 1000 for name in PERCENTILES} if latency_us else {}
+        return {"rate": records / seconds, "cpu": cpu_seconds / records * 1e6, "memory": self.memory_mib(), **latency}
+
+
+class KafkaProtocol(System):
+    """A broker that `laminarmq bench` measures. It fails unless it reads back exactly the acknowledged records."""
+    topic, topics = None, 0
+
+    def command(self, *arguments):
+        return run(BINARY, *arguments, "-b", self.address)
+
+    def create(self):
+        load = self.load
+        self.topics += 1
+        self.topic = f"load-{self.topics}"
+        eventually(lambda: self.command("topic", "create", self.topic, "-p", load.partitions, "-r", load.replicas,
+                                        *self.configs()))
+        eventually(lambda: self.command("topic", "describe", self.topic))
+        if load.reads_only:
+            self.command("bench", "--topic", self.topic, "--records", STORED_RECORDS, *self.shape())
+            os.sync()
+
+    def measure(self, seconds):
+        load = self.load
+        if not self.topic:
+            self.create()
+        common = ["-b", self.address, "--topic", self.topic, "--check", "none"]
+        if load.reads_only:
+            if load.mode == "cold":
+                self.evict()
+            report, cpu = self.generate(*common, "--mode", "consume")
+            part, latency = report["consumed"], "fetch_latency_us"
+            if part["records"] != STORED_RECORDS:
+                raise Failed(f"consumed {part['records']} of {STORED_RECORDS} records")
+        else:
+            mode, name, latency = (("both", "consumed", "end_to_end_latency_us") if load.mode == "tail" else
+                                   ("produce", "produced", "latency_us"))
+            report, cpu = self.generate(*common, "--mode", mode, "--duration", f"{seconds * 1000:.0f}ms", *self.shape())
+            part = report[name]
+            if load.is_large:
+                self.delete()
+        return self.figures(part["records"], part["seconds"], cpu, part[latency])
+
+    def delete(self):
+        """Deletes the topic, so that the kernel does not write it back while another system is measured."""
+        self.command("topic", "delete", self.topic)
+
+        def is_deleted():
+            if any(f"/{self.topic}-" in parent for parent, _, _ in os.walk(self.directory)):
+                raise Failed(f"the files of {self.topic} were not deleted")
+        eventually(is_deleted)
+        self.topic = None
+
+
+class Laminarmq(KafkaProtocol):
+    binary, nodes = BINARY, None
+
+    def start(self):
+        count = self.load.replicas
+        if not self.nodes:
+            cluster = ",".join(f"{node}@{free_address()}" for node in range(1, count + 1))
+            self.nodes = [[self.binary, "serve", "--listen", free_address(), "--http", "off", "--data-dir", f"node-{node}",
+                           *(["--cluster", cluster, "--node-id", node] if count > 1 else [])] for node in range(1, count + 1)]
+        started = [self.spawn(*node, stdout=subprocess.PIPE) for node in self.nodes]
+        self.address = ",".join(map(self.ready, started))
+
+    def configs(self):
+        return ["-c", "flush=sync" if self.load.sync else "flush=os"]
+
+
+class Baseline(Laminarmq):
+    """Another build of this broker."""
+    binary = None
+
+
+class Kafka(KafkaProtocol):
+    # The JVM compiles its hot paths during the first seconds.
+    warm_up_rounds = 8
+
+    @staticmethod
+    def install():
+        need("java", "default-jdk-headless")
+        pom = f"{ROOT}/ci/ecosystem/pom.xml"
+        if not os.path.exists(f"{PEERS}/pom.xml") or not filecmp.cmp(pom, f"{PEERS}/pom.xml", shallow=False):
+            need("mvn", "maven")
+            shutil.rmtree(f"{PEERS}/lib", ignore_errors=True)
+            subprocess.run(["mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", f"-DoutputDirectory={PEERS}/lib",
+                            "-DincludeScope=runtime"], check=True)
+            shutil.copy(pom, PEERS)
+
+    def acknowledgement(self):
+        return self.stored() + (" on all three nodes" if self.load.replicas > 1 else "")
+
+    def start(self):
+        # The heap and the collector of Kafka's start script.
+        java = ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-cp", f"{PEERS}/lib/*",
+                f"-Dlog4j2.configurationFile={ROOT}/ci/ecosystem/log4j2.properties"]
+        controller, addresses = free_address(), [free_address() for _ in range(self.load.replicas)]
+        for node, address in enumerate(addresses, 1):
+            settings = {
+                "process.roles": "broker,controller" if node == 1 else "broker",
+                "node.id": node,
+                "controller.quorum.voters": f"1@{controller}",
+                "controller.listener.names": "CONTROLLER",
+                "listeners": f"PLAINTEXT://{address}" + (f",CONTROLLER://{controller}" if node == 1 else ""),
+                "log.dirs": f"{self.directory}/node-{node}",
+                # The kernel sizes the socket buffers, as for the other systems. Kafka's default is 100 KiB.
+                "socket.send.buffer.bytes": -1,
+                "socket.receive.buffer.bytes": -1,
+                "replica.socket.receive.buffer.bytes": -1,
+                "socket.listen.backlog.size": 1024,
+                "log.segment.delete.delay.ms": 100,
+                "log.initial.task.delay.ms": 100,
+            }
+            path = f"{self.directory}/node-{node}.properties"
+            with open(path, "w", encoding="utf-8") as file:
+                file.writelines(f"{name}={value}\n" for name, value in settings.items())
+            run(*java, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "-t", "laminarmq-bench-peers0", "-c", path)
+            self.spawn(*java, "kafka.Kafka", path)
+        self.address = ",".join(addresses)
+
+    def configs(self):
+        return ["-c", "flush.messages=1"] if self.load.sync else []
+
+
+class Nats(System):
+    """JetStream with file storage, measured with its own client. That counts the records that it reads, and does not compare them.
+
+    It sends a window of records and waits for all of their acknowledgements; its latency is that of a window, from its first write.
+    """
+    warm_up_rounds = 2
+    # The client takes a number of records. The rate of the last round converts the time to it.
+    last_rate, is_filled = 2000, False
+
+    @staticmethod
+    def install():
+        for program, module in NATS_MODULES.items():
+            if not os.path.exists(f"{PEERS}/{program}"):
+                need("go", "golang")
+                subprocess.run(["go", "install", module], env={**os.environ, "GOBIN": PEERS}, check=True)
+
+    @staticmethod
+    def supports(load):
+        return load.partitions == 1 and load.mode != "tail"
+
+    def start(self):
+        routes = [free_address() for _ in range(self.load.replicas)]
+        for node, route in enumerate(routes, 1):
+            self.address = free_address()
+            sync = ", sync_interval: always" if self.load.sync else ""
+            text = f'server_name: n{node}\nlisten: "{self.address}"\njetstream {{store_dir: "node-{node}"{sync}}}\n'
+            if len(routes) > 1:
+                urls = ", ".join(f'"nats://{other}"' for other in routes)
+                text += f'cluster {{name: bench, listen: "{route}", routes: [{urls}]}}\n'
+            with open(f"{self.directory}/node-{node}.conf", "w", encoding="utf-8") as file:
+                file.write(text)
+            self.spawn(f"{PEERS}/nats-server", "-c", f"node-{node}.conf")
+        eventually(lambda: self.publish(self.load.connections, "--create", "--replicas", len(routes), "--maxbytes", "8GB"))
+        self.purge()
+
+    def client(self, *arguments):
+        return run(f"{PEERS}/nats", "--no-context", "--timeout", "20s", "-s", self.address, *arguments)
+
+    def purge(self):
+        self.client("stream", "purge", "benchstream", "-f")
+
+    def bench(self, records, *arguments):
+        path = f"{self.directory}/result.csv"
+        before = self.cpu_seconds()
+        output = self.client("bench", "js", *arguments, "--msgs", records, "--size", self.load.size, "--no-progress", "--csv", path)
+        cpu = self.cpu_seconds() - before
+        with open(path, encoding="utf-8") as file:
+            clients = list(csv.DictReader(file))
+        columns = {name: f"{name.upper()}LatencyMicroSecs" for name in PERCENTILES}
+        latency = {name: statistics.median(float(client[column]) for client in clients)
+                   for name, column in columns.items() if column in clients[0]}
+        rate = int(re.search(r"stats: ([\d,]+) msgs/sec", output)[1].replace(",", ""))
+        return self.figures(records, records / max(rate, 1), cpu, latency)
+
+    def publish(self, records, *arguments):
+        load = self.load
+        if load.rate:
+            how = ["async", "--batch", load.batch, "--throughput", load.rate]
+        elif load.batch > 1:
+            how = ["fast", "--batch", load.batch, "--max-outstanding-acks", load.in_flight]
+        else:
+            how = ["async", "--batch", load.in_flight]
+        return self.bench(records, "pub", *how, "load", "--clients", load.connections, *arguments)
+
+    def read(self, records):
+        return self.bench(records, "ordered", "--batch", 1000)
+
+    def measure(self, seconds):
+        load = self.load
+        step = load.connections * load.batch
+        records = max(1, round(min(self.last_rate, load.rate or self.last_rate) * seconds / step)) * step
+        if load.reads_only:
+            if not self.is_filled:
+                self.publish(STORED_RECORDS)
+                self.is_filled = True
+            if load.mode == "cold":
+                # The server has a cache of its own.
+                self.restart()
+                self.evict()
+            figures = self.read(min(records, STORED_RECORDS))
+        else:
+            figures = self.publish(records)
+            self.read(records)
+            self.purge()
+        self.last_rate = figures["rate"]
+        return figures
+
+    def restart(self):
+        server = self.processes.pop()
+        server.terminate()
+        server.wait()
+        self.spawn(*server.args)
+        eventually(lambda: self.client("stream", "info", "benchstream"))
+
+
+class Limit(System):
+    """Programs that only move the same bytes between sockets and files. With many partitions, they still write one file."""
+
+    @staticmethod
+    def supports(load):
+        return load.mode != "tail" and (load.replicas == 1 or load.is_large and load.sync)
+
+    def program(self, name, *arguments):
+        return self.ready(self.spawn(f"{os.path.dirname(BINARY)}/limit-{name}", *arguments, stdout=subprocess.PIPE))
+
+    def start(self):
+        if self.load.reads_only:
+            self.address = self.program("source", "--file", "source", "--bytes", STORED_RECORDS * self.load.size)
+
+    def measure(self, seconds):
+        load = self.load
+        if load.reads_only:
+            if load.mode == "cold":
+                self.evict()
+            report, cpu = self.generate("--raw-source", self.address, "--bytes", STORED_RECORDS * load.size)
+            return self.figures(report["raw_read"]["bytes"] / load.size, report["raw_read"]["seconds"], cpu)
+        flags = (["--sync"] if load.sync else []) + ([] if load.is_large else ["--shared"])
+        others = [self.program("sink", "--dir", f"sinks/{node}", *flags) for node in range(1, load.replicas)]
+        sink = self.program("sink", "--dir", "sinks/0", *flags, *(["--to", *others] if others else []))
+        report, cpu = self.generate("--raw-sink", sink, "--duration", f"{seconds * 1000:.0f}ms", *self.shape())
+        part = report["produced"]
+        figures = self.figures(part["records"], part["seconds"], cpu, part["latency_us"])
+        self.kill()
+        shutil.rmtree(f"{self.directory}/sinks")
+        return figures
+
+
+SYSTEMS = {"laminarmq": Laminarmq, "baseline": Baseline, "kafka": Kafka, "nats": Nats, "limit": Limit}
