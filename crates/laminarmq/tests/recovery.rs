@@ -62,6 +62,33 @@ fn garbage_behind_the_end_is_cut() {
     }
 }
 
+/// One in 2^32 positions of a partial write has a valid header checksum by chance.
+#[test]
+fn a_header_with_an_impossible_index_proves_nothing() {
+    let options = small(1 << 20);
+    let model = recs(0..6, 20);
+    let disk = stored(&model, options, false);
+    let with_header_of = |index: u64| {
+        let mut fields = [0; 52];
+        fields[12..20].copy_from_slice(&index.to_le_bytes());
+        let crc = crc32c::crc32c(&[&b"laminarmq chunk"[..], &1u64.to_le_bytes(), &fields].concat());
+        changed(&disk, 1, Part::Store, |bytes| {
+            bytes.extend([&[0xff; 100][..], &crc.to_le_bytes(), &fields].concat());
+        })
+    };
+    assert!(
+        try_open(&with_header_of(8), options).is_err(),
+        "record 7 was durable"
+    );
+    for index in [1_000, 1 << 52] {
+        check(
+            &try_open(&with_header_of(index), options).unwrap(),
+            1,
+            &model,
+        );
+    }
+}
+
 #[test]
 fn closed_log_with_missing_bytes_is_a_located_error() {
     let options = small(700);

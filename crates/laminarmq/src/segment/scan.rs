@@ -6,7 +6,8 @@
 //! the rest of the store for chunks. Each chunk contains the durable index at the time when it was written,
 //! and so proves that those records were durable.
 //!
-//! The search finds chunks by their seeded header checksum. A user who knows a segment's base index can
+//! The search finds chunks by their seeded header checksum. It tries millions of positions, and each one matches by
+//! chance once in 2^32, so a chunk counts only if the store is long enough for its index. A user who knows a segment's base index can
 //! store a copy of a valid chunk inside a value. If a crash then tears the header of that record, the log
 //! reports corruption instead of truncating it. This never loses or invents a record.
 
@@ -219,7 +220,7 @@ pub(crate) async fn scan<F: LogFile>(
         found.stop = Some("no file header");
     }
     if found.valid_length < store.len() {
-        let behind = search(&mut window, store, search_from, framing.seed).await?;
+        let behind = search(&mut window, store, search_from, base).await?;
         found.proven = found.proven.max(behind.proven);
         found.is_unused = behind.only_zeros && search_from == found.valid_length;
     }
@@ -288,13 +289,16 @@ pub(crate) struct Behind {
     pub(crate) only_zeros: bool,
 }
 
-/// Searches for chunks at every position from `position`.
+/// Searches for chunks of the segment `base` at every position from `position`.
 pub(crate) async fn search<F: LogFile>(
     window: &mut Window,
     store: &F,
     mut position: u64,
-    seed: u32,
+    base: u64,
 ) -> io::Result<Behind> {
+    let seed = chunk::seed(base);
+    // Each record has at least one header.
+    let possible = base..base.saturating_add(store.len() / CHUNK_HEADER_LENGTH as u64);
     let mut behind = Behind {
         proven: 0,
         only_zeros: true,
@@ -313,7 +317,8 @@ pub(crate) async fn search<F: LogFile>(
         for (at, place) in places.windows(CHUNK_HEADER_LENGTH).enumerate() {
             let decoded = looks_whole(place)
                 .then(|| ChunkHeader::decode(place, seed))
-                .flatten();
+                .flatten()
+                .filter(|(header, _)| possible.contains(&header.index));
             if let Some((header, _)) = decoded {
                 behind.proven = behind.proven.max(header.durable_index());
                 (step, skip) = (at, header.stored_length());

@@ -159,7 +159,7 @@ impl Current {
                     Step::Stop { why, .. } => why,
                     _ => "the store ends before the start of the next segment",
                 };
-                let behind = poll_ready(search(window, store, at, segment.framing.seed));
+                let behind = poll_ready(search(window, store, at, segment.base()));
                 if self.next_base.is_none() && behind.map_err(failed)?.only_zeros {
                     // Preallocated and never used.
                     self.has_ended = true;

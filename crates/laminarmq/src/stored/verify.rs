@@ -189,7 +189,7 @@ fn walk(
     };
     let mut window = Window::default();
     if !found.has_header {
-        walked.proven = poll_ready(search(&mut window, store, 0, segment.framing.seed))?.proven;
+        walked.proven = poll_ready(search(&mut window, store, 0, segment.base()))?.proven;
         return Ok(walked);
     }
     walked.position = FILE_HEADER_LENGTH as u64;
@@ -213,12 +213,7 @@ fn walk(
                 break;
             }
             Step::Stop { why, search_from } => {
-                let behind = poll_ready(search(
-                    &mut window,
-                    store,
-                    search_from,
-                    segment.framing.seed,
-                ))?;
+                let behind = poll_ready(search(&mut window, store, search_from, segment.base()))?;
                 walked.proven = walked.proven.max(behind.proven);
                 // Preallocated zeros that were never used are not a partial write.
                 walked.is_unused = behind.only_zeros && search_from == walked.position;
