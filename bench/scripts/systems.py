@@ -21,8 +21,6 @@ def need(program, package):
 
 
 class System(Servers):
-    warm_up_rounds = 1
-
     def __init__(self, directory, load):
         super().__init__(directory)
         self.load, self.address = load, None
@@ -34,6 +32,9 @@ class System(Servers):
     @staticmethod
     def supports(_load):
         return True
+
+    def warm_up(self, seconds):
+        self.measure(seconds)
 
     def stored(self):
         return "synced to disk" if self.load.sync else "in the page cache"
@@ -124,9 +125,6 @@ class Baseline(Laminarmq):
 
 
 class Kafka(KafkaProtocol):
-    # The JVM compiles its hot paths during the first seconds.
-    warm_up_rounds = 8
-
     @staticmethod
     def install():
         need("java", "default-jdk-headless")
@@ -169,6 +167,11 @@ class Kafka(KafkaProtocol):
             self.spawn(*java, "kafka.Kafka", path)
         self.address = ",".join(addresses)
 
+    def warm_up(self, seconds):
+        # The JVM compiles its hot paths during the first seconds.
+        for _ in range(8):
+            self.measure(max(seconds, 1))
+
     def configs(self):
         return ["-c", "flush.messages=1"] if self.load.sync else []
 
@@ -178,7 +181,6 @@ class Nats(System):
 
     It sends a window of records and waits for all of their acknowledgements; its latency is that of a window, from its first write.
     """
-    warm_up_rounds = 2
     # The client takes a number of records. The rate of the last round converts the time to it.
     last_rate, is_filled = 2000, False
 
@@ -207,6 +209,10 @@ class Nats(System):
             self.spawn(f"{PEERS}/nats-server", "-c", f"node-{node}.conf")
         eventually(lambda: self.publish(self.load.connections, "--create", "--replicas", len(routes), "--maxbytes", "8GB"))
         self.purge()
+
+    def warm_up(self, seconds):
+        for _ in range(2):
+            self.measure(seconds)
 
     def client(self, *arguments):
         return run(f"{PEERS}/nats", "--no-context", "--timeout", "20s", "-s", self.address, *arguments)
