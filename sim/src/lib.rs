@@ -36,7 +36,8 @@
 //! returns with an empty disk and a new replica id. Or its data directory is put back from an older copy, which at least one sign
 //! reveals (ADR 0023). With `flush=os` a host crash removes acknowledged entries
 //! of one node at a time, while the others know that the group is complete. The node keeps its id and is in
-//! doubt (ADR 0015). Outside of the model are flipped bits in the last segment or in `raft-state`, a power
+//! doubt (ADR 0015). A disk that drops out and is mounted again is the same fault for a replica; the tests of the broker
+//! cover its detection. Outside of the model are flipped bits in the last segment or in `raft-state`, a power
 //! loss of a node with a flipped bit (the log cannot distinguish such corruption from a partial write), and
 //! Byzantine replicas.
 //!

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use laminarmq_kafka::batch::CheckedBatch;
+use laminarmq_kafka::batch::{BatchHeader, CheckedBatch};
 
 use crate::{EntryKind, LogIndex, LogPoint, Offset, Payload, Term, Token};
 
@@ -25,6 +25,8 @@ pub(crate) enum Waiting {
         kind: EntryKind,
         flags: u8,
         payload: Payload,
+        /// The validated header, if the entry is a batch.
+        header: Option<BatchHeader>,
     },
 }
 

@@ -141,10 +141,10 @@ impl<E: LogEnv> Replica<E> {
         drop_never_appended(superseded, effects);
         let Queued { token, waiting, .. } =
             queued.expect("a payload is queued until its entry is appended");
-        let (kind, flags, payload, timestamp, records) = match waiting {
+        let (kind, flags, payload, header, records) = match waiting {
             Waiting::Checkpoint => {
                 let payload = self.checkpoint_payload();
-                (EntryKind::Producers, roll, payload, NO_TIMESTAMP, 0)
+                (EntryKind::Producers, roll, payload, None, 0)
             }
             Waiting::Batch(batch) => {
                 let base = i64::try_from(base_offset.get());
@@ -153,6 +153,10 @@ impl<E: LogEnv> Replica<E> {
                 let payload = Payload {
                     head: Bytes::copy_from_slice(&head),
                     body: batch.body().clone(),
+                };
+                let header = BatchHeader {
+                    base_offset: base,
+                    ..*batch.header()
                 };
                 let records = u64::from(batch.record_count());
                 let producer = if batch.producer().is_some() {
@@ -164,39 +168,33 @@ impl<E: LogEnv> Replica<E> {
                     EntryKind::Data,
                     roll | producer,
                     payload,
-                    batch.max_timestamp(),
+                    Some(header),
                     records,
                 )
             }
-            Waiting::Own(kind, payload) => (kind, roll, payload, NO_TIMESTAMP, 0),
+            Waiting::Own(kind, payload) => (kind, roll, payload, None, 0),
             Waiting::Sent {
-                kind: EntryKind::Data,
+                kind,
                 flags,
                 payload,
+                header: Some(header),
             } => {
-                let header = parse_head(&payload);
-                let header = header.ok_or_else(|| bad(at.index, "not a record batch"))?;
                 if u64::try_from(header.base_offset) != Ok(base_offset.get()) {
                     let what = "its offset is not the next one in this log";
                     return Err(bad(at.index, what));
                 }
                 let records = record_count(&header).ok_or_else(|| bad(at.index, "no records"))?;
-                (
-                    EntryKind::Data,
-                    flags,
-                    payload,
-                    header.max_timestamp,
-                    records,
-                )
+                (kind, flags, payload, Some(header), records)
             }
             Waiting::Sent {
                 kind,
                 flags,
                 payload,
-            } => (kind, flags, payload, NO_TIMESTAMP, 0),
+                header: None,
+            } => (kind, flags, payload, None, 0),
         };
         let next_offset = Offset(base_offset.get() + records);
-        self.learn(at.index, kind, flags, &payload)?;
+        self.learn(at.index, kind, flags, &payload, header.as_ref())?;
         let cached = Cached {
             at,
             kind,
@@ -206,7 +204,7 @@ impl<E: LogEnv> Replica<E> {
         };
         Ok(Placed {
             cached,
-            timestamp,
+            timestamp: header.map_or(NO_TIMESTAMP, |header| header.max_timestamp),
             next_offset,
             token,
         })

@@ -16,9 +16,10 @@
 //! membership change the sender may know newer members. Replies from them are rejected. A replica that does not know
 //! itself as a member does not vote.
 //!
-//! Checks against this replica's log are skipped for messages that the crate ignores because of their term.
+//! Batch headers and this replica's log are not checked for messages that the crate ignores or rejects anyway.
 
 use laminarmq::LogEnv;
+use laminarmq_kafka::batch::BatchHeader;
 
 use crate::config::ENTRY_BYTES_CEILING;
 use crate::payload_queue::Waiting;
@@ -33,6 +34,15 @@ use crate::{
 
 /// Maximum index, which no log reaches. It prevents integer overflows.
 const INDEX_MAX: u64 = 1 << 62;
+
+/// A received entry that the log does not have.
+struct Missing {
+    index: LogIndex,
+    /// The offset after the entry.
+    next_offset: Offset,
+    /// The validated header, if the entry is a batch. It is not parsed again.
+    header: Option<BatchHeader>,
+}
 
 impl<E: LogEnv> Replica<E> {
     pub(super) fn step_checked(
@@ -102,7 +112,7 @@ impl<E: LogEnv> Replica<E> {
         &mut self,
         from: ReplicaId,
         message: PeerMessage,
-        new: Vec<(LogIndex, Offset)>,
+        new: Vec<Missing>,
     ) -> Result<(), PeerError> {
         let bytes: u64 = match &message.body {
             PeerBody::Append { entries, .. } => {
@@ -122,7 +132,7 @@ impl<E: LogEnv> Replica<E> {
             return Err(PeerError::Busy);
         }
         let first_number = self.queue.next_number();
-        let Some(&(first, _)) = new.first() else {
+        let Some(first) = new.first().map(|missing| missing.index) else {
             return self.consensus.step(from, &message, |_| None);
         };
         let number_of =
@@ -132,10 +142,10 @@ impl<E: LogEnv> Replica<E> {
             return result;
         };
         let fresh = entries.into_iter().filter(|entry| entry.index >= first);
-        for (entry, (index, next_offset)) in fresh.zip(new) {
-            debug_assert_eq!(entry.index, index, "new entries are a suffix");
+        for (entry, missing) in fresh.zip(new) {
+            debug_assert_eq!(entry.index, missing.index, "new entries are a suffix");
             let at = LogPoint {
-                index,
+                index: entry.index,
                 term: entry.term,
             };
             let PeerEntry {
@@ -146,26 +156,26 @@ impl<E: LogEnv> Replica<E> {
             } = entry;
             self.queue.push(
                 at,
-                next_offset,
+                missing.next_offset,
                 None,
                 Waiting::Sent {
                     kind,
                     flags,
                     payload,
+                    header: missing.header,
                 },
             );
         }
         result
     }
 
-    /// Validates entries against the local log. Returns those that the log does not have, each with
-    /// the offset after it. Returns none if the crate is going to reject or ignore the append
-    /// anyway.
+    /// Validates entries against the local log. Returns those that the log does not have, or none if the crate is
+    /// going to reject or ignore the append anyway.
     fn check_entries(
         &self,
         prev: LogPoint,
         entries: &[PeerEntry],
-    ) -> Result<Vec<(LogIndex, Offset)>, PeerError> {
+    ) -> Result<Vec<Missing>, PeerError> {
         if prev.index < self.consensus.commit() || !self.consensus.matches(prev) {
             return Ok(Vec::new());
         }
@@ -175,24 +185,24 @@ impl<E: LogEnv> Replica<E> {
         let at = |index, what| PeerError::Entry { index, what };
         // If the log cannot be read, the replica stops elsewhere. Here the message counts as lost.
         let mut offset = self.offset_behind(prev).ok_or(PeerError::Busy)?;
-        let mut new = Vec::new();
+        let mut new = Vec::with_capacity(entries.len());
         for entry in entries {
+            let mut header = None;
             if entry.kind == EntryKind::Data {
-                let header =
-                    parse_head(&entry.payload).ok_or(at(entry.index, "not a record batch"))?;
-                if u64::try_from(header.base_offset) != Ok(offset.get()) {
-                    return Err(at(entry.index, "an offset that does not follow"));
-                }
-                let records = record_count(&header)
-                    .ok_or(at(entry.index, "an impossible number of records"))?;
-                offset = Offset(offset.get() + records);
+                let (checked, next) =
+                    check_batch(entry, offset).map_err(|what| at(entry.index, what))?;
+                (header, offset) = (Some(checked), next);
             }
             let point = LogPoint {
                 index: entry.index,
                 term: entry.term,
             };
             if !new.is_empty() || !self.consensus.matches(point) {
-                new.push((entry.index, offset));
+                new.push(Missing {
+                    index: entry.index,
+                    next_offset: offset,
+                    header,
+                });
             } else if self.offset_behind(point) != Some(offset) {
                 // The same index and term, but a different entry: there were two leaders in one
                 // term.
@@ -210,6 +220,19 @@ impl<E: LogEnv> Replica<E> {
         // An entry that is neither queued nor in the log can only be this replica's own no-op.
         self.offset_after(at.index).ok()
     }
+}
+
+/// Validates the header of a batch that must begin at `offset`. Returns it with the offset after the batch.
+fn check_batch(entry: &PeerEntry, offset: Offset) -> Result<(BatchHeader, Offset), &'static str> {
+    let header = parse_head(&entry.payload).ok_or("not a record batch")?;
+    if u32::try_from(header.partition_leader_epoch) != Ok(entry.term.get()) {
+        return Err("a batch of another leader epoch");
+    }
+    if u64::try_from(header.base_offset) != Ok(offset.get()) {
+        return Err("an offset that does not follow");
+    }
+    let records = record_count(&header).ok_or("an impossible number of records")?;
+    Ok((header, Offset(offset.get() + records)))
 }
 
 fn is_reply(body: &PeerBody) -> bool {
@@ -339,14 +362,8 @@ fn check_entries_alone(term: Term, prev: LogPoint, entries: &[PeerEntry]) -> Res
             return at("too large");
         }
         match entry.kind {
-            EntryKind::Data => {
-                let Some(header) = parse_head(&entry.payload) else {
-                    return at("not a record batch");
-                };
-                if u32::try_from(header.partition_leader_epoch) != Ok(entry.term.get()) {
-                    return at("a batch of another leader epoch");
-                }
-            }
+            // See `check_batch`.
+            EntryKind::Data => {}
             EntryKind::Noop if !entry.payload.is_empty() => return at("a no-op with bytes"),
             EntryKind::Noop => {}
             EntryKind::Membership => {

@@ -10,6 +10,7 @@ use laminarmq_kafka::batch::{BatchHeader, CheckedBatch, HEAD_BYTES, ProducerStam
 use crate::payload_queue::Waiting;
 use crate::producers::{KnownBatch, PRODUCERS_BYTES_MAX, Producers, SequenceError, Table, Verdict};
 use crate::replica::Replica;
+use crate::replica::append::parse_head;
 use crate::unwritten::Unwritten;
 use crate::{
     EntryKind, FLAG_PRODUCER, Fatal, LogIndex, Offset, OpenError, Payload, ProposeError, Token,
@@ -200,25 +201,26 @@ impl<E: LogEnv> Replica<E> {
             let unwritten = store.unwritten().into_iter().flat_map(Unwritten::iter);
             let unwritten: Vec<_> = unwritten.map(|entry| entry.cached.clone()).collect();
             for entry in unwritten {
-                self.learn(entry.at.index, entry.kind, entry.flags, &entry.payload)?;
+                let header = parse_head(&entry.payload);
+                let (index, payload) = (entry.at.index, &entry.payload);
+                self.learn(index, entry.kind, entry.flags, payload, header.as_ref())?;
             }
         }
         Ok(())
     }
 
-    /// Updates the producer state for an entry that is about to be appended.
+    /// Updates the producer state for an entry that is about to be appended. `header` is that of a batch.
     pub(super) fn learn(
         &mut self,
         index: LogIndex,
         kind: EntryKind,
         flags: u8,
         payload: &Payload,
+        header: Option<&BatchHeader>,
     ) -> Result<(), Fatal> {
         match kind {
             EntryKind::Data if flags & FLAG_PRODUCER != 0 => {
-                let header = super::append::parse_head(payload);
-                if let Some((id, epoch, batch)) = header.and_then(|head| known_batch(index, &head))
-                {
+                if let Some((id, epoch, batch)) = header.and_then(|head| known_batch(index, head)) {
                     self.producers.append(id, epoch, batch);
                 }
             }
