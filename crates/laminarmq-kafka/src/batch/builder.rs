@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::compression::{Compression, compress};
-use super::header::{Attributes, BatchHeader, HEAD_BYTES, NO_PRODUCER_ID, NO_SEQUENCE, crc_of};
+use super::header::{Attributes, BatchHeader, HEAD_BYTES, NO_PRODUCER_ID, NO_SEQUENCE};
 use crate::primitives::varint;
 
 /// Identity and sequence number of an idempotent producer's batch.
@@ -204,9 +204,7 @@ impl BatchBuilder {
             base_sequence: producer.base_sequence,
             record_count: self.count,
         };
-        batch[..HEAD_BYTES].copy_from_slice(&header.encode());
-        header.crc = crc_of(batch);
-        batch[..HEAD_BYTES].copy_from_slice(&header.encode());
+        header.seal(batch);
     }
 
     /// Removes all records.

@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 use super::compression::{Compression, compress, decompress};
 use super::error::BatchError;
-use super::header::{BatchHeader, HEAD_BYTES, crc_of, frame};
+use super::header::{BatchHeader, HEAD_BYTES, frame};
 use super::input::{Input, SliceInput};
 use super::record::{self, Fields};
 use super::validate::BatchLimits;
@@ -188,10 +188,7 @@ fn encode(mut header: BatchHeader, records: &[u8]) -> Result<Bytes, BatchError> 
             max: i32::MAX.unsigned_abs() as usize,
         });
     }
-    header.size = batch.len();
-    batch[..HEAD_BYTES].copy_from_slice(&header.encode());
-    header.crc = crc_of(&batch);
-    batch[..HEAD_BYTES].copy_from_slice(&header.encode());
+    header.seal(&mut batch);
     Ok(batch.into())
 }
 

@@ -102,6 +102,10 @@ impl Attributes {
         Self(u16::from(codec.id()))
     }
 
+    pub(super) fn with_codec(self, codec: Compression) -> Self {
+        Self(self.0 & !Self::CODEC | Self::of(codec).0)
+    }
+
     /// Returns the compression codec of the records, or an error with the number if it is unknown.
     pub fn codec(self) -> Result<Compression, BatchError> {
         let id = (self.0 & Self::CODEC) as u8;
@@ -225,6 +229,14 @@ impl BatchHeader {
         head[BASE_SEQUENCE].copy_from_slice(&self.base_sequence.to_be_bytes());
         head[RECORD_COUNT].copy_from_slice(&self.record_count.to_be_bytes());
         head
+    }
+
+    /// Sets the size and the CRC to those of `batch`, and writes the header before its records.
+    pub(super) fn seal(&mut self, batch: &mut [u8]) {
+        self.size = batch.len();
+        batch[..HEAD_BYTES].copy_from_slice(&self.encode());
+        self.crc = crc_of(batch);
+        batch[..HEAD_BYTES].copy_from_slice(&self.encode());
     }
 
     /// Offset of the last record.

@@ -11,14 +11,15 @@
 use bytes::{Bytes, BytesMut};
 
 use super::builder::ProducerStamp;
-use super::compression::{Compression, Decompressor};
+use super::compression::{Compression, Decompressor, transcode};
 use super::error::BatchError;
 use super::header::{
-    Attributes, BatchHeader, HEAD_BYTES, Head, NO_PRODUCER_ID, set_base_offset_and_epoch, verify,
+    Attributes, BatchHeader, HEAD_BYTES, Head, NO_PRODUCER_ID, NO_TIMESTAMP,
+    set_base_offset_and_epoch, verify,
 };
 use super::input::{Input, SliceInput, StreamInput};
 use super::record::{self, Fields};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 /// Size limits of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -177,6 +178,49 @@ impl CheckedBatch {
             }
         });
         found
+    }
+
+    /// Like [`Self::records_after`], for the records with a timestamp outside of `valid`. Records without a timestamp are valid.
+    #[must_use]
+    pub fn records_outside(&self, valid: &RangeInclusive<i64>, most: usize) -> Vec<(u32, i64)> {
+        let mut found = Vec::new();
+        self.scan_again(|record| {
+            let is_valid = valid.contains(&record.timestamp) || record.timestamp == NO_TIMESTAMP;
+            if !is_valid && found.len() < most {
+                found.push((record.index, record.timestamp));
+            }
+        });
+        found
+    }
+
+    /// Returns the same records with another codec, or [`BatchError::TooLarge`] if the new batch exceeds the limit.
+    ///
+    /// `level` applies to gzip and zstd, and is limited to their range. `None` is the default of the codec, as is a negative
+    /// level of gzip. The decompressed records are never in memory as a whole.
+    pub fn recompress(
+        &self,
+        codec: Compression,
+        level: Option<i32>,
+        limits: &BatchLimits,
+    ) -> Result<Self, BatchError> {
+        let max = limits.batch_bytes_max.min(i32::MAX.unsigned_abs() as usize);
+        let mut batch = transcode(
+            (self.codec, &self.body),
+            (codec, level),
+            vec![0; HEAD_BYTES],
+            max,
+        )?;
+        // Caches count the length of a batch, not the capacity of its buffer.
+        batch.shrink_to_fit();
+        let mut header = self.header;
+        header.attributes = header.attributes.with_codec(codec);
+        header.seal(&mut batch);
+        Ok(Self {
+            header,
+            codec,
+            body: Bytes::from(batch).slice(HEAD_BYTES..),
+            ..*self
+        })
     }
 
     fn scan_again(&self, visit: impl FnMut(Scanned)) {

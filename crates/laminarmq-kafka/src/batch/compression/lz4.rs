@@ -42,11 +42,15 @@ const STORED: u32 = 1 << 31;
 /// Initial size of a block's buffer. It grows fourfold if the content needs more.
 const BUFFER_BYTES_MIN: usize = 64 * 1024;
 
-pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) {
+pub(super) fn encoder<W: Write>(out: W) -> FrameEncoder<W> {
     let info = FrameInfo::new()
         .block_mode(BlockMode::Independent)
         .block_size(BlockSize::Max64KB);
-    let mut encoder = FrameEncoder::with_frame_info(info, out);
+    FrameEncoder::with_frame_info(info, out)
+}
+
+pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) {
+    let mut encoder = encoder(out);
     encoder
         .write_all(input)
         .expect("writing to memory never fails");

@@ -21,6 +21,7 @@ mod blocks;
 mod gzip;
 mod lz4;
 mod snappy;
+mod transcode;
 mod zstd;
 
 use std::fmt;
@@ -28,6 +29,7 @@ use std::str::FromStr;
 
 use super::error::{BatchError, CompressedFault};
 use blocks::Blocks;
+pub(super) use transcode::transcode;
 
 /// Compression codec of the records in a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]

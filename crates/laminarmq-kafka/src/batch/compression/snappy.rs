@@ -22,16 +22,24 @@ const VERSION: i32 = 1;
 const HEADER_BYTES: usize = MAGIC.len() + 4 + 4;
 
 /// Content size of a block in bytes, the same as in the Java clients.
-const BLOCK_BYTES: usize = 32 * 1024;
+pub(super) const BLOCK_BYTES: usize = 32 * 1024;
 
 /// Maximum compression ratio: the best element of a block is a copy of 64 bytes in three.
 const EXPANSION_MAX: u64 = 22;
 const _: () = assert!(EXPANSION_MAX * 3 >= 64);
 
 pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) {
+    put_header(out);
+    put_blocks(input, out);
+}
+
+pub(super) fn put_header(out: &mut Vec<u8>) {
     out.extend_from_slice(&MAGIC);
     out.extend_from_slice(&VERSION.to_be_bytes());
     out.extend_from_slice(&VERSION.to_be_bytes());
+}
+
+pub(super) fn put_blocks(input: &[u8], out: &mut Vec<u8>) {
     let mut encoder = raw::Encoder::new();
     for block in input.chunks(BLOCK_BYTES) {
         let length_at = out.len();

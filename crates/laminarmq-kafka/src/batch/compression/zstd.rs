@@ -13,7 +13,7 @@ use super::blocks::{BlockDecoder, Blocks};
 use super::{CompressedFault, Stop};
 
 /// The default level of zstd.
-const LEVEL: i32 = 3;
+pub(super) const LEVEL: i32 = 3;
 
 /// Logarithm of the largest window that is allocated in advance: 8 MiB.
 const WINDOW_LOG_MAX: u32 = 23;
