@@ -3,6 +3,7 @@
 use super::bootstrap::{self, BootstrapError};
 use super::client_addresses::ClientAddresses;
 use super::inbox::PeerInbox;
+use super::receive_budget::ReceiveBudget;
 use super::{
     Cluster, DirectoryIds, EpochReports, LeaderCache, Member, NodeLiveness, Rooms, leader_updates,
     liveness,
@@ -63,7 +64,7 @@ pub(crate) async fn join(
     let others = config.members.iter().map(|member| member.node);
     let others = others.filter(|node| *node != config.node);
     let epochs = Arc::new(EpochReports::new(dir.epochs(), others.clone()));
-    let rooms = Arc::new(Rooms::new(others));
+    let rooms = Arc::new(Rooms::new(others.clone()));
     let client_addresses = Arc::new(ClientAddresses::new(config.node, clients));
     let router = Arc::new(OnceLock::new());
     let inbox = PeerInbox {
@@ -74,6 +75,7 @@ pub(crate) async fn join(
         liveness: Arc::clone(&liveness),
         rooms: Arc::clone(&rooms),
         client_addresses: Arc::clone(&client_addresses),
+        budget: ReceiveBudget::new(others, limits.queue_bytes),
         time: dir.time(),
         router: Arc::clone(&router),
     };

@@ -4,6 +4,7 @@
 //! - Until the shards are started, Raft messages are dropped. Raft tolerates lost messages. The same applies to messages of
 //!   a node that has not saved the epoch of this node's data directory.
 
+use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
     ClientAddresses, DirectoryIds, EpochReports, LeaderCache, NodeId, NodeLiveness,
@@ -27,6 +28,7 @@ pub(super) struct PeerInbox {
     pub(super) liveness: Arc<NodeLiveness>,
     pub(super) rooms: Arc<Rooms>,
     pub(super) client_addresses: Arc<ClientAddresses>,
+    pub(super) budget: ReceiveBudget,
     pub(super) time: Arc<Timekeeper>,
     /// Empty until the shards are started.
     pub(super) router: Arc<OnceLock<Arc<Router>>>,
@@ -47,12 +49,20 @@ impl Inbox for PeerInbox {
         let Some(route) = router.route(envelope.group) else {
             return Delivered::Taken;
         };
-        let place = match router.try_reserve(route.shard) {
-            Ok(place) => place,
+        let Ok(share) = self.budget.take(from, &envelope) else {
+            return Delivered::Full(envelope);
+        };
+        let reserve = || router.try_reserve(route.shard);
+        let release = share.map(|share| Ok((reserve()?, share))).transpose();
+        let (place, release) = match release.and_then(|release| Ok((reserve()?, release))) {
+            Ok(places) => places,
             Err(MailboxError::Full) => return Delivered::Full(envelope),
             Err(MailboxError::Gone) => return Delivered::Taken,
         };
         place.send(Input::Peer(Box::new(envelope)));
+        if let Some((place, share)) = release {
+            place.send(Input::Release(Box::new(share)));
+        }
         Delivered::Taken
     }
 
@@ -157,78 +167,4 @@ async fn propose(router: Option<Arc<Router>>, from: NodeId, command: Bytes) -> P
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::controller::replace_node;
-    use crate::env::Env;
-    use crate::peer::Lane;
-    use laminarmq_replica::{GroupId, LogIndex, PeerBody, PeerMessage, ReplicaId, Term};
-    use std::collections::BTreeMap;
-    use tokio::sync::mpsc;
-
-    fn heartbeat(group: u64, from: u64) -> Envelope {
-        let commit = LogIndex(0);
-        Envelope {
-            group: GroupId(group),
-            from: ReplicaId(from),
-            to: ReplicaId(1),
-            lane: Lane::Live,
-            message: PeerMessage {
-                term: Term(1),
-                body: PeerBody::Heartbeat { commit },
-            },
-        }
-    }
-
-    #[test]
-    fn node_can_only_replace_its_own_directory() {
-        let [two, three] = [2, 3].map(|number| NodeId::new(number).expect("positive"));
-        let command = replace_node(three, 1, "name");
-        assert!(is_command_of(three, &command));
-        assert!(!is_command_of(two, &command));
-        assert!(!is_command_of(two, b"no command"));
-    }
-
-    #[test]
-    fn deliver_drops_wrong_senders_and_returns_message_if_mailbox_is_full() {
-        let two = NodeId::new(2).expect("positive");
-        let (mailbox, mut inputs) = mpsc::channel(1);
-        let router = Arc::new(Router::new(vec![mailbox]));
-        router.add(GroupId(5));
-        let cell = OnceLock::new();
-        assert!(cell.set(router).is_ok());
-        let dir = tempfile::tempdir().expect("a directory");
-        let epochs = Arc::new(EpochReports::of_files_in(dir.path(), two));
-        let inbox = PeerInbox {
-            me: NodeId::new(1).expect("positive"),
-            leaders: Arc::new(LeaderCache::new()),
-            directories: Arc::new(DirectoryIds::of("d", BTreeMap::new())),
-            epochs: Arc::clone(&epochs),
-            liveness: Arc::new(NodeLiveness::new(two, &[])),
-            rooms: Arc::new(Rooms::new([two].into_iter())),
-            client_addresses: Arc::new(ClientAddresses::new(two, BTreeMap::new())),
-            time: Arc::new(Timekeeper::open(&Env::system(), None)),
-            router: Arc::new(cell),
-        };
-        // The node might not know later that this one has voted.
-        let early = inbox.deliver(two, heartbeat(5, 2));
-        assert!(matches!(early, Delivered::Taken) && inputs.try_recv().is_err());
-        epochs.confirm(two);
-        for (group, from) in [(5, 3), (5, 0), (6, 2)] {
-            let delivered = inbox.deliver(two, heartbeat(group, from));
-            assert!(matches!(delivered, Delivered::Taken));
-            assert!(inputs.try_recv().is_err(), "group {group}, replica {from}");
-        }
-        assert!(matches!(
-            inbox.deliver(two, heartbeat(5, 2)),
-            Delivered::Taken
-        ));
-        let full = inbox.deliver(two, heartbeat(5, 2));
-        assert!(matches!(full, Delivered::Full(envelope) if envelope == heartbeat(5, 2)));
-        assert!(matches!(inputs.try_recv(), Ok(Input::Peer(_))));
-        // A later incarnation of the node's replica is accepted as well.
-        let later = heartbeat(5, 1 << 32 | 2);
-        assert!(matches!(inbox.deliver(two, later), Delivered::Taken));
-        assert!(inputs.try_recv().is_ok());
-    }
-}
+mod tests;

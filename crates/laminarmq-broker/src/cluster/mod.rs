@@ -25,6 +25,7 @@ mod leaders;
 mod liveness;
 mod offline;
 mod placement;
+mod receive_budget;
 mod rejection;
 mod room;
 mod rpc;

@@ -67,6 +67,9 @@ pub const PEER_BUSY_FOR: Duration = Duration::from_secs(1);
 /// Minimum interval between updates of the throttle.
 pub const PEER_PACE_EVERY: Duration = Duration::from_millis(20);
 
+/// A message from another node with at most this many bytes of entries is limited only by the length of the mailboxes.
+pub const PEER_UNCOUNTED_BYTES: usize = 1 << 10;
+
 /// Maximum number of messages from another node that are decoded before they are delivered.
 pub const PEER_DELIVER_LEN: usize = 256;
 

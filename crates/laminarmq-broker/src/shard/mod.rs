@@ -223,6 +223,8 @@ pub enum Input<O: ShardTypeConfig> {
     /// A message from another replica of a partition. The connection has already verified the sender. A
     /// message for a partition that this shard does not own is dropped.
     Peer(Box<Envelope>),
+    /// A share of a memory budget for the inputs before it, which the shard drops when it has taken those.
+    Release(Box<dyn Send>),
     /// The messages last sent to the replicas on this node may be lost.
     Unreachable {
         /// The node.

@@ -232,6 +232,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                     partition.step(*peer, out);
                 }
             }
+            Input::Release(share) => drop(share),
             Input::Unreachable { node } => {
                 self.each_partition(|partition| {
                     partition.unreachable(node);

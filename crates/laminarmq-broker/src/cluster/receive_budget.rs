@@ -1,0 +1,54 @@
+//! Limits the bytes of entries from other nodes that wait in the mailboxes of the shards.
+//!
+//! A leader limits its entries in flight per partition only. With many partitions, a follower whose shard is slow would
+//! otherwise keep a full mailbox of large batches in memory.
+
+use super::NodeId;
+use crate::context::byte_budget;
+use crate::limits::PEER_UNCOUNTED_BYTES;
+use crate::peer::{Envelope, Lane};
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// One budget per connection, so that no connection keeps a large message of another one waiting.
+pub(super) struct ReceiveBudget {
+    connections: HashMap<(NodeId, Lane), Arc<Semaphore>>,
+    bytes: u32,
+}
+
+/// The shards must take earlier messages of the connection first.
+#[derive(Debug)]
+pub(super) struct Exhausted;
+
+impl ReceiveBudget {
+    /// `share` is the memory for each connection in bytes.
+    pub(super) fn new(nodes: impl Iterator<Item = NodeId>, share: usize) -> Self {
+        // The other half is for the entries that a shard has taken and not written yet.
+        let bytes = u32::try_from(share / 2).expect("at most PEER_QUEUE_BYTES");
+        let connections = nodes.flat_map(|node| [(node, Lane::Live), (node, Lane::Bulk)]);
+        Self {
+            connections: connections.map(|key| (key, byte_budget(bytes))).collect(),
+            bytes,
+        }
+    }
+
+    /// Takes the share of a message. A small one needs none, and one that exceeds the budget takes all of it.
+    pub(super) fn take(
+        &self,
+        from: NodeId,
+        envelope: &Envelope,
+    ) -> Result<Option<OwnedSemaphorePermit>, Exhausted> {
+        let bytes = envelope.message.payload_bytes();
+        if bytes <= PEER_UNCOUNTED_BYTES {
+            return Ok(None);
+        }
+        let bytes = u32::try_from(bytes).map_or(self.bytes, |bytes| bytes.min(self.bytes));
+        let budget = self
+            .connections
+            .get(&(from, envelope.lane))
+            .ok_or(Exhausted)?;
+        let permit = Arc::clone(budget).try_acquire_many_owned(bytes);
+        permit.map(Some).map_err(|_| Exhausted)
+    }
+}
