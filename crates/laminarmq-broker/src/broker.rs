@@ -235,7 +235,7 @@ impl Broker {
         let context = Context {
             frame_bytes: byte_budget(config.limits.bytes_in_flight),
             fetch_bytes: byte_budget(config.limits.fetch_bytes_in_flight),
-            searches: Semaphore::new(memory.searches),
+            batch_jobs: Arc::new(Semaphore::new(memory.searches)),
             memory,
             config,
             env,

@@ -38,8 +38,8 @@ pub(crate) struct Context {
     pub(crate) frame_bytes: Arc<Semaphore>,
     /// The unused part of `limits.fetch_bytes_in_flight`.
     pub(crate) fetch_bytes: Arc<Semaphore>,
-    /// Permits for searches of records by timestamp.
-    pub(crate) searches: Semaphore,
+    /// Permits for jobs that decompress a batch: searches by timestamp, and conversions to another codec.
+    pub(crate) batch_jobs: Arc<Semaphore>,
     pub(crate) memory: Memory,
     /// Becomes true when the broker shuts down.
     pub(crate) stopping: watch::Receiver<bool>,

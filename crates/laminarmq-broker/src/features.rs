@@ -36,6 +36,10 @@ pub(crate) enum Feature {
     Compaction,
     /// Requests between nodes about the epochs of their data directories.
     DirectoryEpochs,
+    /// All topic configs of Kafka 4 with other values than their defaults.
+    AllTopicConfigs,
+    /// Broker configs that clients change.
+    DynamicConfigs,
 }
 
 impl Feature {
@@ -46,6 +50,7 @@ impl Feature {
             | Self::ClientAddresses
             | Self::Compaction
             | Self::DirectoryEpochs => FeatureLevel(2),
+            Self::AllTopicConfigs | Self::DynamicConfigs => FeatureLevel(3),
         }
     }
 }
@@ -54,7 +59,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub(crate) const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub(crate) const SUPPORTED: Self = Self(2);
+    pub(crate) const SUPPORTED: Self = Self(3);
 
     /// Whether the feature is part of this level.
     pub(crate) const fn has(self, feature: Feature) -> bool {

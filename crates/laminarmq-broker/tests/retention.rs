@@ -244,3 +244,32 @@ async fn future_timestamp_does_not_retain_old_records() {
     until(2, async || start_of(client, 0).await).await;
     assert_eq!(client.offset("t", 0, -1).await.1, 3);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn timestamps_outside_the_limits_of_the_topic_are_rejected() {
+    let (mut fixture, _) = looking(IN_2030).await;
+    let client = &mut fixture.client;
+    let limits = [
+        ("message.timestamp.before.max.ms", "500"),
+        ("message.timestamp.after.max.ms", "70"),
+    ];
+    client.create("t", 1, &limits).await;
+    // The second record is a millisecond later than the first.
+    for (first, want) in [(-501, Some(0)), (-500, None), (69, None), (70, Some(1))] {
+        let produced = client
+            .produce("t", 0, batch_at(IN_2030 + first, &["a", "b"]))
+            .await;
+        let rejected: Vec<_> = produced
+            .record_errors
+            .iter()
+            .map(|it| it.batch_index)
+            .collect();
+        assert_eq!(rejected, want.as_slice(), "{first}");
+        assert_eq!(
+            produced.error_code,
+            want.map_or(ErrorCode::NONE, |_| ErrorCode::INVALID_TIMESTAMP)
+        );
+    }
+    let without_timestamp = client.produce("t", 0, batch_at(-1, &["a"])).await;
+    assert_eq!(without_timestamp.error_code, ErrorCode::NONE);
+}

@@ -2,7 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "this is test code")]
 
+#[path = "settings/batches.rs"]
+mod batches;
 mod common;
+#[path = "settings/dynamic.rs"]
+mod dynamic;
 
 use common::*;
 use laminarmq_broker::{Broker, BrokerConfig, FlushMode};
@@ -185,7 +189,10 @@ async fn broker_configs_are_described() {
     }
     let (version, _) = value(&result, "inter.broker.protocol.version");
     assert!(version.starts_with("3."), "{version}");
-    assert!(result.configs.iter().all(|config| config.read_only));
+    assert_eq!(
+        ["log.dirs", "flush", "message.max.bytes"].map(|name| setting(&result, name).read_only),
+        [true, true, false]
+    );
     assert!(result.configs.is_sorted_by(|a, b| a.name < b.name));
     // The defaults for all nodes: none are set.
     let all = describe(client, NODE, "").await;

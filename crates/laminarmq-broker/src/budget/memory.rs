@@ -2,7 +2,7 @@
 //!
 //! Every buffer and cache that grows with load has a share. If a buffer is full, its clients wait; if a cache is full,
 //! it keeps less. All shares are derived from one number, and their sum is less than it. Below 192 MiB this holds only
-//! if no client looks up offsets by timestamp, which needs memory for the largest batch.
+//! without lookups by timestamp and conversions to another codec, which need memory for the largest batch.
 
 use crate::config::BrokerConfig;
 use crate::groups::GROUPS_PARTITIONS;
@@ -42,7 +42,7 @@ const RESPONSES_AT_ONCE: u32 = 8;
 pub(crate) struct Memory {
     /// Maximum record bytes of a fetch response. A first batch that is larger is still returned.
     pub(crate) fetch_bytes: u32,
-    /// Maximum number of concurrent offset lookups by timestamp.
+    /// Maximum number of concurrent offset lookups by timestamp and conversions to another codec.
     pub(crate) searches: usize,
     /// Size of the key map of the compaction, in bytes.
     pub(crate) compaction_bytes: u64,

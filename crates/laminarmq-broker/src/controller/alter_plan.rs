@@ -7,7 +7,7 @@ use super::state::{MetadataState, Topic};
 use crate::limits::{COMMAND_BYTES_MAX, NODES_MAX, TOPIC_PARTITIONS_MAX};
 use crate::shard::ShardError;
 use crate::topics::{
-    Edit, SettingError, TopicSettings, check_level, collect_pairs, edit_pairs, is_internal,
+    Edit, SettingError, TopicSettings, collect_pairs, edit_pairs, fit_to_level, is_internal,
 };
 use std::sync::Arc;
 
@@ -96,9 +96,12 @@ pub(super) fn plan_alter(
         SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
         SettingsChange::Edit(edits) => edit_pairs(&topic.settings, edits)?,
     };
-    policy.defaults.fix_again(&topic.settings, &mut pairs);
-    let settings = TopicSettings::resolve(&pairs, policy.defaults)?;
-    check_level(&pairs, state.level())?;
+    let dynamic = state.dynamic_configs(policy.node);
+    dynamic
+        .over(policy.defaults)
+        .fix_again(&topic.settings, &mut pairs);
+    let settings = dynamic.resolve(&pairs, policy.defaults)?;
+    fit_to_level(&mut pairs, state.level())?;
     let command = Command::AlterTopic {
         topic_id: topic.id,
         settings: pairs,

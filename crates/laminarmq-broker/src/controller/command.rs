@@ -26,6 +26,7 @@ const ADD_PARTITIONS: u8 = 5;
 const REGISTER_NODE: u8 = 6;
 const REPLACE_NODE: u8 = 7;
 const FINALIZE_LEVEL: u8 = 8;
+const ALTER_BROKER: u8 = 9;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,6 +65,11 @@ pub(crate) enum Command {
     },
     /// Finalizes a feature level. Programs that support only level 1 do not know this command.
     FinalizeLevel { level: u16 },
+    /// Replaces the dynamic configs of a node, or with `None` those of all nodes. From level 3 on.
+    AlterBroker {
+        node: Option<u32>,
+        settings: BTreeMap<String, String>,
+    },
 }
 
 /// The fields of [`Command::CreateTopic`].
@@ -154,6 +160,11 @@ impl Command {
                 out.u32(*incarnation);
                 out.text(directory);
             }
+            Command::AlterBroker { node, settings } => {
+                out.0.push(ALTER_BROKER);
+                out.u32(node.unwrap_or(0));
+                out.settings(settings);
+            }
             Command::FinalizeLevel { level } => {
                 out.0.push(FINALIZE_LEVEL);
                 out.0.extend_from_slice(&level.to_le_bytes());
@@ -204,6 +215,10 @@ impl Command {
             },
             FINALIZE_LEVEL => Command::FinalizeLevel {
                 level: u16::from_le_bytes(input.array()?),
+            },
+            ALTER_BROKER => Command::AlterBroker {
+                node: Some(input.u32()?).filter(|node| *node != 0),
+                settings: input.settings()?,
             },
             other => return Err(CommandError::Kind(other)),
         };
@@ -363,6 +378,10 @@ mod tests {
             registration(),
             replacement(),
             Command::FinalizeLevel { level: 2 },
+            Command::AlterBroker {
+                node: None,
+                settings: BTreeMap::from([("a".to_owned(), "b".to_owned())]),
+            },
         ] {
             assert_eq!(Command::decode(&command.encode()), Ok(command));
         }

@@ -8,7 +8,7 @@ use crate::cluster::{NodeId, spread};
 use crate::limits::{COMMAND_BYTES_MAX, TOPIC_PARTITIONS_MAX};
 use crate::shard::ShardError;
 use crate::topics::{
-    NameError, SettingError, TopicDefaults, TopicSettings, check_level, check_name, collect_pairs,
+    NameError, SettingError, TopicDefaults, TopicSettings, check_name, collect_pairs, fit_to_level,
     is_internal,
 };
 use laminarmq_kafka::Uuid;
@@ -147,11 +147,12 @@ pub(crate) fn plan_create(
         });
     }
     let mut pairs = collect_pairs(wish.settings.into_iter())?;
+    let dynamic = state.dynamic_configs(policy.node).for_topic(&wish.name);
     if !wish.internal {
-        policy.defaults.fix(&mut pairs);
+        dynamic.over(policy.defaults).fix(&mut pairs);
     }
-    let settings = TopicSettings::resolve(&pairs, policy.defaults)?;
-    check_level(&pairs, state.level())?;
+    let settings = dynamic.resolve(&pairs, policy.defaults)?;
+    fit_to_level(&mut pairs, state.level())?;
     let command = CreateTopic {
         topic_id,
         name: wish.name,
@@ -385,7 +386,7 @@ mod tests {
                 max: 10
             })
         );
-        for (name, value) in [("preallocate", "true"), ("retention.ms", "-2")] {
+        for (name, value) in [("preallocate", "yes"), ("retention.ms", "-2")] {
             let settings = vec![(name.to_owned(), Some(value.to_owned()))];
             assert!(matches!(
                 plan(NewTopic {

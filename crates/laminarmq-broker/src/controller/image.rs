@@ -6,7 +6,7 @@
 use super::state::{Topic, TopicPartition};
 use crate::config::HostPort;
 use crate::features::FeatureLevel;
-use crate::topics::TopicSettings;
+use crate::topics::{Described, DynamicConfigs, TopicDefaults, TopicSettings};
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +18,7 @@ pub(crate) struct Image {
     names: BTreeMap<Uuid, String>,
     nodes: BTreeMap<u32, HostPort>,
     level: FeatureLevel,
+    dynamic: DynamicConfigs,
 }
 
 /// A topic with its effective settings.
@@ -69,6 +70,29 @@ impl Image {
 
     pub(crate) fn set_level(&mut self, level: FeatureLevel) {
         self.level = level;
+    }
+
+    /// The dynamic broker configs that apply to this node.
+    pub(crate) fn dynamic_configs(&self) -> &DynamicConfigs {
+        &self.dynamic
+    }
+
+    pub(crate) fn set_dynamic_configs(&mut self, configs: DynamicConfigs) {
+        self.dynamic = configs;
+    }
+
+    /// Returns all configs of a topic with their values and sources.
+    pub(crate) fn describe_configs(
+        &self,
+        image: &TopicImage,
+        defaults: TopicDefaults,
+    ) -> Vec<Described> {
+        let TopicImage { topic, settings } = image;
+        settings.describe(
+            &topic.settings,
+            defaults,
+            &self.dynamic.for_topic(&topic.name),
+        )
     }
 
     pub(crate) fn insert(&mut self, image: Arc<TopicImage>) {

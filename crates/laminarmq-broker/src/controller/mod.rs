@@ -9,6 +9,7 @@
 //! proposed it. Validation uses the state of the local node, which may lag; conflicts are detected when the
 //! command is applied.
 
+mod alter_broker;
 mod alter_plan;
 mod alter_topics;
 mod command;
@@ -24,6 +25,7 @@ mod recovered;
 mod service;
 mod state;
 
+pub(crate) use alter_broker::BrokerAlteration;
 pub(crate) use alter_plan::{AlterError, Alteration, GrowError, Growth, SettingsChange};
 pub(crate) use create_plan::{CreateError, CreatePolicy, DeleteError, NewTopic, TopicRef};
 pub(crate) use image::{Image, TopicImage};
@@ -86,6 +88,12 @@ pub(crate) enum Request {
         validate_only: bool,
         reply: oneshot::Sender<Vec<Result<(), AlterError>>>,
     },
+    AlterBroker {
+        change: BrokerAlteration,
+        /// Only validate.
+        validate_only: bool,
+        reply: oneshot::Sender<Result<(), AlterError>>,
+    },
     Grow {
         growths: Vec<Growth>,
         /// Only validate.
@@ -144,6 +152,20 @@ impl ControllerHandle {
             reply,
         })
         .await
+    }
+
+    /// Changes dynamic broker configs. They are then in effect on this node.
+    pub(crate) async fn alter_broker(
+        &self,
+        change: BrokerAlteration,
+        validate_only: bool,
+    ) -> Result<(), AlterError> {
+        self.ask(|reply| Request::AlterBroker {
+            change,
+            validate_only,
+            reply,
+        })
+        .await?
     }
 
     /// Adds partitions to topics. Returns one result per topic, in the same order. Added partitions can be

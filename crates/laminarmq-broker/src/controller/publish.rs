@@ -45,6 +45,10 @@ impl Controller {
                     tracing::info!(%level, "finalized the feature level: nodes cannot return to versions that do not support it");
                     self.publish_level();
                 }
+                Applied::BrokerAltered => {
+                    tracing::info!("dynamic broker configs changed");
+                    self.publish_broker_configs().await;
+                }
                 Applied::OtherIncarnation
                 | Applied::TopicExists
                 | Applied::TopicUnknown
@@ -132,7 +136,7 @@ impl Controller {
         }
     }
 
-    async fn apply_topic_configs(&mut self, topics: Vec<Arc<Topic>>) {
+    pub(super) async fn apply_topic_configs(&mut self, topics: Vec<Arc<Topic>>) {
         // A topic that could not be opened is not in the image either. Its new configs take effect when it is
         // opened.
         let open = topics

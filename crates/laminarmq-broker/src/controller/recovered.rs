@@ -86,6 +86,13 @@ impl RecoveredMetadata {
         if level > FeatureLevel::FIRST {
             commands.push(Command::FinalizeLevel { level: level.0 });
         }
+        let numbers = nodes.iter().map(|node| Some(node.get().unsigned_abs()));
+        for node in numbers.chain([None]) {
+            let settings = Arc::unwrap_or_clone(self.state.broker_configs(node));
+            if !settings.is_empty() {
+                commands.push(Command::AlterBroker { node, settings });
+            }
+        }
         let encoded = commands.iter().map(Command::encode).collect();
         let mut state = MetadataState::new();
         for command in commands {
@@ -117,4 +124,22 @@ fn placement(topic: &Topic, nodes: &[NodeId]) -> Vec<Vec<u32>> {
     let placed = spread(topic.id, 0..count, nodes, replicas.min(nodes.len()));
     let numbers = |nodes: &Vec<NodeId>| nodes.iter().map(number).collect();
     placed.iter().map(numbers).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_new_cluster_has_the_dynamic_configs_of_its_nodes() {
+        let mut old = RecoveredMetadata::new();
+        let nodes = [None, Some(1), Some(2)];
+        for node in nodes {
+            let settings = [("log.cleanup.policy".to_owned(), "compact".to_owned())].into();
+            old.apply(&Command::AlterBroker { node, settings }.encode())
+                .unwrap();
+        }
+        let new = old.renew(&[NodeId::new(1).unwrap()]).state;
+        assert_eq!(nodes.map(|node| new.broker_configs(node).len()), [1, 1, 0]);
+    }
 }

@@ -20,7 +20,6 @@ use crate::limits::{
 };
 use crate::runtime::{AppliedCommand, FailStop};
 use crate::shard::{Readiness, ShardError};
-use crate::topics::TopicSettings;
 use bytes::Bytes;
 use laminarmq_replica::LogIndex;
 use std::ops::Range;
@@ -251,6 +250,13 @@ impl Controller {
             } => {
                 let _ = reply.send(self.grow(growths, validate_only).await);
             }
+            Request::AlterBroker {
+                change,
+                validate_only,
+                reply,
+            } => {
+                let _ = reply.send(self.alter_broker(change, validate_only).await);
+            }
             Request::FinalizeLevel { wish, reply } => {
                 let _ = reply.send(self.finalize_level(wish).await);
             }
@@ -340,6 +346,7 @@ impl Controller {
         local.forget_unclaimed().await;
         self.replace_lost().await;
         self.publish_level();
+        self.publish_broker_configs().await;
         let nodes = self.state.nodes().clone();
         self.wiring
             .image
@@ -350,7 +357,11 @@ impl Controller {
 
     /// Resolves the effective settings of a topic.
     pub(super) fn resolve(&self, topic: &Arc<Topic>) -> Result<Arc<TopicImage>, ControllerError> {
-        let settings = TopicSettings::resolve(&topic.settings, self.wiring.policy.defaults)
+        let policy = &self.wiring.policy;
+        let dynamic = self.state.dynamic_configs(policy.node);
+        let settings = dynamic
+            .for_topic(&topic.name)
+            .resolve(&topic.settings, policy.defaults)
             // An unknown config was written by a newer version.
             .map_err(|error| ControllerError::Command {
                 index: self.applied.0,

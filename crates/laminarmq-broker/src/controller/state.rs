@@ -8,6 +8,7 @@ use super::command::{Command, CreateTopic};
 use crate::cluster::{Incarnations, NodeId};
 use crate::config::HostPort;
 use crate::features::FeatureLevel;
+use crate::topics::DynamicConfigs;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, Membership, ReplicaId};
 use std::collections::BTreeMap;
@@ -106,6 +107,8 @@ pub(crate) enum Applied {
     OtherIncarnation,
     /// The feature level of the cluster after the command.
     LevelFinalized(FeatureLevel),
+    /// Dynamic broker configs were replaced.
+    BrokerAltered,
 }
 
 /// The directory that replaced a lost one.
@@ -125,6 +128,8 @@ pub(crate) struct MetadataState {
     nodes: BTreeMap<u32, HostPort>,
     /// The nodes that lost their data directories, with their current ones.
     replaced: BTreeMap<u32, Replacement>,
+    /// Dynamic broker configs by node; `None`: of all nodes.
+    broker_configs: BTreeMap<Option<u32>, Arc<BTreeMap<String, String>>>,
     level: FeatureLevel,
     /// Number of registrations of nodes: each start adds one.
     registrations: usize,
@@ -142,6 +147,7 @@ impl MetadataState {
             names: BTreeMap::new(),
             nodes: BTreeMap::new(),
             replaced: BTreeMap::new(),
+            broker_configs: BTreeMap::new(),
             level: FeatureLevel::FIRST,
             registrations: 0,
             next_group: METADATA_GROUP.0 + 1,
@@ -157,6 +163,19 @@ impl MetadataState {
 
     pub(crate) fn nodes(&self) -> &BTreeMap<u32, HostPort> {
         &self.nodes
+    }
+
+    /// Returns the dynamic configs that are set for a node, or with `None` for all nodes.
+    pub(crate) fn broker_configs(&self, node: Option<u32>) -> Arc<BTreeMap<String, String>> {
+        self.broker_configs.get(&node).cloned().unwrap_or_default()
+    }
+
+    /// Returns the dynamic configs that apply to a node.
+    pub(crate) fn dynamic_configs(&self, node: NodeId) -> DynamicConfigs {
+        DynamicConfigs {
+            of_all: self.broker_configs(None),
+            of_node: self.broker_configs(Some(node.get().unsigned_abs())),
+        }
     }
 
     /// Returns the finalized feature level.
@@ -239,6 +258,10 @@ impl MetadataState {
                 present,
                 replicas,
             } => self.add_partitions(topic_id, present, replicas),
+            Command::AlterBroker { node, settings } => {
+                self.broker_configs.insert(node, Arc::new(settings));
+                Applied::BrokerAltered
+            }
             Command::FinalizeLevel { level } => {
                 self.level = self.level.max(FeatureLevel(level));
                 Applied::LevelFinalized(self.level)

@@ -112,7 +112,7 @@ fn replication_factor(topic: &Topic) -> i16 {
 /// All configs of a topic, with their sources.
 fn configs(context: &Context, image: &TopicImage) -> Vec<CreatableTopicConfigs> {
     let defaults = TopicDefaults::of(&context.config);
-    let described = image.settings.describe(&image.topic.settings, defaults);
+    let described = context.image().describe_configs(image, defaults);
     let config = |described: Described| CreatableTopicConfigs {
         name: described.name.to_owned(),
         value: Some(described.value),

@@ -87,6 +87,7 @@ pub(super) fn alter_code(error: &AlterError) -> ErrorCode {
         AlterError::Setting(
             SettingError::Unknown(_)
             | SettingError::Invalid { .. }
+            | SettingError::TooLong { .. }
             | SettingError::Level { .. }
             | SettingError::NotAList { .. },
         ) => ErrorCode::INVALID_CONFIG,

@@ -137,7 +137,7 @@ async fn find(
     let answer = answer.await.unwrap_or(Err(ShardError::Closing));
     let found = match answer {
         Ok(OffsetAnswer::Search(search)) => {
-            let place = context.searches.acquire().await;
+            let place = context.batch_jobs.acquire().await;
             let _place = place.expect("the semaphore is never closed");
             let searching = tokio::task::spawn_blocking(|| search.run(&LIMITS));
             match searching.await {

@@ -18,6 +18,7 @@ mod list_offsets;
 mod metadata;
 mod node;
 mod produce;
+mod produce_compression;
 mod produce_keys;
 mod produce_legacy;
 pub(crate) mod produce_single;

@@ -11,8 +11,9 @@
 
 use super::change_wait_of;
 use super::error_codes::produce_code;
+use super::produce_compression::convert_and_append;
 use super::produce_keys::MissingKeys;
-use super::produce_timestamps::FutureTimestamps;
+use super::produce_timestamps::InvalidTimestamps;
 use crate::context::Context;
 use crate::controller::Image;
 use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES, PRODUCE_WAIT_MAX};
@@ -49,7 +50,7 @@ pub(super) enum ProduceError {
     #[error(transparent)]
     Keys(#[from] MissingKeys),
     #[error(transparent)]
-    Timestamps(#[from] FutureTimestamps),
+    Timestamps(#[from] InvalidTimestamps),
     #[error(
         "request timed out before the batch was acknowledged by the replicas; it may still be committed"
     )]
@@ -97,11 +98,12 @@ pub(super) enum Wait {
 }
 
 /// A validated batch.
-struct Checked {
+struct Checked<'a> {
     group: GroupId,
     batch: CheckedBatch,
     /// The topic config `min.insync.replicas`.
     min_in_sync: u32,
+    settings: &'a TopicSettings,
 }
 
 pub(super) async fn start(
@@ -184,6 +186,7 @@ impl StartedPartition {
                     group,
                     batch,
                     min_in_sync,
+                    settings,
                 } = checked;
                 if batch.attributes().is_log_append_time() {
                     started.append_time_ms = batch.max_timestamp();
@@ -197,7 +200,7 @@ impl StartedPartition {
                     Wait::Leader => Ack::Leader,
                     Wait::Quorum => Ack::Quorum { min_in_sync },
                 };
-                append(context, group, batch, ack).await
+                append(context, group, batch, ack, settings).await
             }
             Err(error) => Err(error),
         };
@@ -208,13 +211,13 @@ impl StartedPartition {
 }
 
 /// Looks up the partition and validates the batch.
-fn check(
+fn check<'a>(
     context: &Context,
-    image: &Image,
+    image: &'a Image,
     topic: &str,
     data: PartitionProduceData,
     frame_length: usize,
-) -> Result<Checked, ProduceError> {
+) -> Result<Checked<'a>, ProduceError> {
     if context.failure.is_set() {
         return Err(ShardError::Failed.into());
     }
@@ -237,13 +240,19 @@ fn check(
     }
     if topic.settings.timestamp_type == TimestampType::LogAppend {
         batch.set_log_append_time(context.time.now().latest_ms);
-    } else if let Some(ahead_max_ms) = topic.settings.timestamp_after_max_ms {
-        FutureTimestamps::check(&batch, context, ahead_max_ms)?;
+    } else {
+        if let Some(ahead_max_ms) = topic.settings.timestamp_after_max_ms {
+            InvalidTimestamps::check_future(&batch, context, ahead_max_ms)?;
+        }
+        if let Some(behind_max_ms) = topic.settings.timestamp_before_max_ms {
+            InvalidTimestamps::check_past(&batch, context, behind_max_ms)?;
+        }
     }
     Ok(Checked {
         group: partition.group,
         batch,
         min_in_sync: topic.settings.min_in_sync(partition.nodes.len()),
+        settings: &topic.settings,
     })
 }
 
@@ -270,22 +279,36 @@ async fn append(
     group: GroupId,
     batch: CheckedBatch,
     ack: Ack,
+    settings: &TopicSettings,
 ) -> Result<oneshot::Receiver<Result<Appended, ShardError>>, ProduceError> {
     let route = context
         .router
         .route(group)
         .ok_or_else(|| ProduceError::from(context.elsewhere()))?;
     let (reply, appended) = oneshot::channel();
-    let place = match context.router.try_reserve(route.shard) {
-        Ok(place) => place,
-        Err(_) => context.router.reserve(route.shard).await?,
-    };
-    place.send(Input::Append(Append {
+    let append = Append {
         group,
         batch,
         ack,
         reply,
-    }));
+    };
+    if let Some(target) = settings.compression.target(append.batch.codec()) {
+        // Boxed, so that the future of every other batch stays small.
+        Box::pin(convert_and_append(
+            context,
+            route.shard,
+            append,
+            target,
+            limits(settings),
+        ))
+        .await?;
+        return Ok(appended);
+    }
+    let place = match context.router.try_reserve(route.shard) {
+        Ok(place) => place,
+        Err(_) => context.router.reserve(route.shard).await?,
+    };
+    place.send(Input::Append(append));
     Ok(appended)
 }
 

@@ -1,5 +1,5 @@
-//! Rejects batches with timestamps too far ahead of the clock. Most of these timestamps are in microseconds
-//! or nanoseconds, and their records would never expire.
+//! Rejects batches with timestamps too far from the clock. Most timestamps in the future are in microseconds or nanoseconds,
+//! and their records would never expire.
 
 use crate::context::Context;
 use crate::limits::{CLOCK_SET_FROM_MS, RECORD_ERRORS_MAX};
@@ -8,19 +8,50 @@ use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
 
 /// The records for which a batch was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "one or more records have a timestamp that is too far in the future (message.timestamp.after.max.ms); timestamps are in \
-     milliseconds"
-)]
-pub(super) struct FutureTimestamps {
+#[error("one or more records have a timestamp that is too far in the {}; timestamps are in milliseconds", .limit.explanation())]
+pub(super) struct InvalidTimestamps {
     /// Index in the batch, and timestamp.
     records: Vec<(u32, i64)>,
-    latest_ms: i64,
+    limit: Limit,
 }
 
-impl FutureTimestamps {
+/// The last timestamp that is accepted on one side of the clock.
+#[derive(Debug, PartialEq, Eq)]
+enum Limit {
+    Earliest(i64),
+    Latest(i64),
+}
+
+impl Limit {
+    fn explanation(&self) -> &'static str {
+        match self {
+            Self::Earliest(_) => "past (message.timestamp.before.max.ms)",
+            Self::Latest(_) => "future (message.timestamp.after.max.ms)",
+        }
+    }
+}
+
+impl InvalidTimestamps {
+    /// Checks that no timestamp of the batch is more than `behind_max_ms` behind the clock. The header does not have the
+    /// earliest timestamp, so this reads all records.
+    pub(super) fn check_past(
+        batch: &CheckedBatch,
+        context: &Context,
+        behind_max_ms: i64,
+    ) -> Result<(), Self> {
+        let earliest_ms = context.time.now().earliest_ms.saturating_sub(behind_max_ms);
+        let records = batch.records_outside(&(earliest_ms..=i64::MAX), RECORD_ERRORS_MAX);
+        if records.is_empty() {
+            return Ok(());
+        }
+        Err(Self {
+            records,
+            limit: Limit::Earliest(earliest_ms),
+        })
+    }
+
     /// Checks that no timestamp of the batch is more than `ahead_max_ms` ahead of the clock.
-    pub(super) fn check(
+    pub(super) fn check_future(
         batch: &CheckedBatch,
         context: &Context,
         ahead_max_ms: i64,
@@ -39,7 +70,7 @@ impl FutureTimestamps {
         }
         Err(Self {
             records: batch.records_after(latest_ms, RECORD_ERRORS_MAX),
-            latest_ms,
+            limit: Limit::Latest(latest_ms),
         })
     }
 
@@ -47,10 +78,14 @@ impl FutureTimestamps {
     pub(super) fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
         let record = |(index, timestamp): &(u32, i64)| BatchIndexAndErrorMessage {
             batch_index: index.cast_signed(),
-            batch_index_error_message: Some(format!(
-                "the timestamp {timestamp} is after {}, the latest that is accepted now",
-                self.latest_ms
-            )),
+            batch_index_error_message: Some(match self.limit {
+                Limit::Earliest(ms) => format!(
+                    "the timestamp {timestamp} is before {ms}, the earliest that is accepted now"
+                ),
+                Limit::Latest(ms) => format!(
+                    "the timestamp {timestamp} is after {ms}, the latest that is accepted now"
+                ),
+            }),
         };
         self.records.iter().map(record).collect()
     }
@@ -75,7 +110,7 @@ mod tests {
                 builder.push(&record).unwrap();
             }
             let batch = validate(builder.build(), &BatchLimits::default()).unwrap();
-            let checked = FutureTimestamps::check_at(&batch, now_ms, HOUR);
+            let checked = InvalidTimestamps::check_at(&batch, now_ms, HOUR);
             checked.map_err(|error| error.records().iter().map(|r| r.batch_index).collect())
         });
         let first = results.next().unwrap();

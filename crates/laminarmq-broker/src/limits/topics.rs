@@ -93,3 +93,6 @@ pub const TOPIC_CONFIGS_MAX: usize = 64;
 
 /// Maximum size of a command of the metadata group, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 1 << 20;
+
+/// Maximum length of the value of a config, in bytes. All configs of a topic fit into one command.
+pub const CONFIG_VALUE_BYTES_MAX: usize = 16_000;

@@ -5,6 +5,7 @@ pub(crate) mod settings;
 
 pub(crate) use name::{NameError, check_name, is_internal};
 pub(crate) use settings::{
-    Described, Edit, Operation, SettingError, TimestampType, TopicDefaults, TopicSettings,
-    ValueType, check_level, collect_pairs, edit_pairs,
+    Described, DynamicConfigs, Edit, Operation, SettingError, TimestampType, TopicDefaults,
+    TopicSettings, ValueType, check_dynamic, collect_pairs, edit_dynamic, edit_pairs, find_dynamic,
+    fit_to_level,
 };

@@ -11,6 +11,7 @@ use laminarmq_kafka::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use laminarmq_replica::EntryKind;
 
 const LEVEL: &str = "laminarmq.level";
+const HIGHEST: i16 = 3;
 
 async fn finalized(client: &mut Client) -> i16 {
     let answer = client.ask(3, &ApiVersionsRequest::default()).await;
@@ -36,24 +37,24 @@ async fn a_new_cluster_has_the_highest_level_and_never_a_lower_one() {
     for node in NODES {
         let mut client = trio.client(node).await;
         let waiting = async {
-            while finalized(&mut client).await < 2 {
+            while finalized(&mut client).await < HIGHEST {
                 pause().await;
             }
         };
         in_time("the level", waiting).await;
     }
     let mut client = trio.client(1).await;
-    assert_eq!(update(&mut client, 2).await, ErrorCode::NONE);
-    for wrong in [1, 3] {
+    assert_eq!(update(&mut client, HIGHEST).await, ErrorCode::NONE);
+    for wrong in [HIGHEST - 1, HIGHEST + 1] {
         let code = update(&mut client, wrong).await;
         assert_eq!(code, ErrorCode::FEATURE_UPDATE_FAILED, "{wrong}");
     }
     // Every node must confirm that it supports a level.
     trio.stop(3).await;
-    let code = update(&mut client, 3).await;
+    let code = update(&mut client, HIGHEST + 1).await;
     assert_eq!(code, ErrorCode::FEATURE_UPDATE_FAILED);
     trio.start_nodes(&[3]).await;
-    assert_eq!(finalized(&mut trio.client(3).await).await, 2);
+    assert_eq!(finalized(&mut trio.client(3).await).await, HIGHEST);
     trio.stop_all().await;
 }
 
@@ -69,6 +70,15 @@ async fn an_upgrade_keeps_the_level_until_it_is_finalized() {
     );
     assert_eq!(update(&mut client, 2).await, ErrorCode::NONE);
     assert_eq!(finalized(&mut client).await, 2);
+    for want in [ErrorCode::INVALID_CONFIG, ErrorCode::NONE] {
+        assert_eq!(
+            client
+                .set_broker_config("", "compression.type", Some("lz4"))
+                .await,
+            want
+        );
+        assert_eq!(update(&mut client, 3).await, ErrorCode::NONE);
+    }
     stop(broker).await;
 }
 
@@ -89,7 +99,7 @@ async fn a_directory_with_a_newer_level_is_refused_with_both_levels() {
     let started = in_time("the start", Broker::start(config(dir.path()))).await;
     let error = started.err().map(|it| it.to_string()).unwrap_or_default();
     assert!(
-        error.contains("level 99") && error.contains("up to 2"),
+        error.contains("level 99") && error.contains(&format!("up to {HIGHEST}")),
         "{error}"
     );
 }

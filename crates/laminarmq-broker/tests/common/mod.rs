@@ -161,6 +161,31 @@ impl Client {
         );
     }
 
+    /// Sets or deletes a dynamic config of a node, or with an empty `node` of all nodes.
+    pub(crate) async fn set_broker_config(
+        &mut self,
+        node: &str,
+        name: &str,
+        value: Option<&str>,
+    ) -> ErrorCode {
+        use laminarmq_kafka::messages::incremental_alter_configs::*;
+        let config = AlterableConfig {
+            name: name.to_owned(),
+            config_operation: value.is_none().into(),
+            value: value.map(str::to_owned),
+        };
+        let resource = AlterConfigsResource {
+            resource_type: 4,
+            resource_name: node.to_owned(),
+            configs: vec![config],
+        };
+        let request = IncrementalAlterConfigsRequest {
+            resources: vec![resource],
+            validate_only: false,
+        };
+        self.ask(1, &request).await.responses[0].error_code
+    }
+
     /// Produces one batch with acks=all.
     pub(crate) async fn produce(
         &mut self,

@@ -1,11 +1,9 @@
-//! AlterConfigs and IncrementalAlterConfigs: the first replaces all configs of a topic, the second changes
-//! some. Both respond once the configs are persisted and in effect.
-//!
-//! Changes of broker configs are rejected, because the broker reads its configuration only at startup.
+//! AlterConfigs and IncrementalAlterConfigs: the first replaces all configs of a topic or broker, the second
+//! changes some. Both respond once the configs are persisted and in effect.
 
 use super::{GROUP, LOGGER, NODE, Refused, TOPIC};
 use crate::context::Context;
-use crate::controller::{AlterError, Alteration, SettingsChange};
+use crate::controller::{AlterError, Alteration, BrokerAlteration, SettingsChange};
 use crate::handlers::error_codes::{alter_code, change_code};
 use crate::limits::{CHANGE_WAIT_MAX, TOPICS_PER_CHANGE_MAX};
 use crate::topics::{Edit, Operation};
@@ -114,6 +112,11 @@ async fn alter(context: &Context, wishes: Vec<Wish>, validate_only: bool) -> Vec
         let refused = check(&resource, many, seen[&resource]);
         let refused = match (refused, change) {
             (Err(refused), _) | (Ok(()), Err(refused)) => Some(refused),
+            (Ok(()), Ok(change)) if resource.0 == NODE => {
+                alter_broker(context, &resource.1, change, validate_only)
+                    .await
+                    .err()
+            }
             (Ok(()), Ok(change)) => {
                 let topic = resource.1.clone();
                 alterations.push(Alteration { topic, change });
@@ -123,8 +126,8 @@ async fn alter(context: &Context, wishes: Vec<Wish>, validate_only: bool) -> Vec
         answers.push((resource, refused));
     }
     let mut results = ask(context, alterations, validate_only).await.into_iter();
-    for (_, refused) in &mut answers {
-        if refused.is_none() {
+    for ((kind, _), refused) in &mut answers {
+        if *kind == TOPIC && refused.is_none() {
             *refused = results.next().expect("one per alteration");
         }
     }
@@ -143,17 +146,40 @@ fn check(resource: &(i8, String), many: usize, times: usize) -> Result<(), Refus
         return refused("duplicate resource in the request".to_owned());
     }
     match resource {
-        (TOPIC, _) => Ok(()),
-        (NODE, _) => refused(
-            "broker configs are read only at startup: change the settings of the broker and restart it"
-                .to_owned(),
-        ),
+        (TOPIC | NODE, _) => Ok(()),
         (LOGGER | GROUP, _) => {
             let why = "loggers and groups have no configs on this broker";
             Err((ErrorCode::INVALID_CONFIG, why.to_owned()))
         }
         (other, _) => refused(format!("unsupported resource type {other}")),
     }
+}
+
+/// Changes the dynamic configs of this node, or with an empty name those of all nodes.
+async fn alter_broker(
+    context: &Context,
+    name: &str,
+    change: SettingsChange,
+    validate_only: bool,
+) -> Result<(), Refused> {
+    let own = context.node_id;
+    if !name.is_empty() && name != own.to_string() {
+        let why = format!("this is node {own}; send the request to node {name:?}");
+        return Err((ErrorCode::INVALID_REQUEST, why));
+    }
+    let node = (!name.is_empty()).then_some(own.unsigned_abs());
+    let altering = context
+        .controller
+        .alter_broker(BrokerAlteration { node, change }, validate_only);
+    let altered = timeout(CHANGE_WAIT_MAX, altering)
+        .await
+        .map_err(|_| timed_out())?;
+    altered.map_err(|error| (alter_code(&error), error.to_string()))
+}
+
+fn timed_out() -> Refused {
+    let why = "timed out; the configs are still being changed";
+    (ErrorCode::REQUEST_TIMED_OUT, why.to_owned())
 }
 
 async fn ask(
@@ -170,10 +196,7 @@ async fn ask(
     match timeout(CHANGE_WAIT_MAX, altering).await {
         Ok(Ok(results)) => results.into_iter().map(|r| r.err().map(refused)).collect(),
         Ok(Err(error)) => vec![Some((change_code(&error), error.to_string())); count],
-        Err(_) => {
-            let why = "timed out; the configs are still being changed".to_owned();
-            vec![Some((ErrorCode::REQUEST_TIMED_OUT, why)); count]
-        }
+        Err(_) => vec![Some(timed_out()); count],
     }
 }
 

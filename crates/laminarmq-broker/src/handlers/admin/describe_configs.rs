@@ -6,7 +6,7 @@ use crate::controller::Image;
 use crate::handlers::Peer;
 use crate::handlers::metadata::missing_code;
 use crate::limits::SETTINGS_RESOURCES_MAX;
-use crate::topics::{Described, TopicDefaults};
+use crate::topics::{Described, TopicDefaults, find_dynamic};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_configs::{
     DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult,
@@ -65,19 +65,14 @@ fn find(
     wanted: Wanted,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Refused> {
     let name = &resource.resource_name;
-    let (described, read_only) = match resource.resource_type {
+    let described = match resource.resource_type {
         TOPIC => {
             let unknown = || (missing_code(name), "there is no such topic".to_owned());
             let topic = image.topic(name).ok_or_else(unknown)?;
-            let defaults = TopicDefaults::of(&context.config);
-            let described = topic.settings.describe(&topic.topic.settings, defaults);
-            (described, false)
+            image.describe_configs(topic, TopicDefaults::of(&context.config))
         }
-        // Cluster-wide dynamic broker configs: there are none.
-        NODE if name.is_empty() => (Vec::new(), true),
-        NODE if *name == context.node_id.to_string() => {
-            (node_settings::describe(context, peer), true)
-        }
+        NODE if name.is_empty() => image.dynamic_configs().describe_all_nodes(),
+        NODE if *name == context.node_id.to_string() => node_settings::describe(context, peer),
         NODE => {
             let node = context.node_id;
             let why = format!(
@@ -93,7 +88,11 @@ fn find(
     let keys = resource.configuration_keys.as_deref().unwrap_or_default();
     let is_wanted = |name: &str| keys.is_empty() || keys.iter().any(|key| key == name);
     let described = described.into_iter().filter(|d| is_wanted(d.name));
-    Ok(described.map(|d| told(d, read_only, wanted)).collect())
+    let result = |it: Described| {
+        let read_only = resource.resource_type == NODE && find_dynamic(it.name).is_none();
+        told(it, read_only, wanted)
+    };
+    Ok(described.map(result).collect())
 }
 
 fn told(described: Described, read_only: bool, wanted: Wanted) -> DescribeConfigsResourceResult {

@@ -1,4 +1,4 @@
-//! The configuration of the broker under Kafka's config names. It is read-only and set at startup.
+//! The configuration of the broker under Kafka's config names. Those of this table are read-only.
 
 use crate::config::{BrokerConfig, HostPort};
 use crate::context::Context;
@@ -20,7 +20,7 @@ struct NodeSetting {
     value: fn(&BrokerConfig) -> String,
 }
 
-static SETTINGS: &[NodeSetting] = &[
+static BROKER_CONFIGS: &[NodeSetting] = &[
     NodeSetting {
         name: "advertised.listeners",
         value_type: ValueType::String,
@@ -187,8 +187,9 @@ pub(super) fn describe(context: &Context, peer: &Peer) -> Vec<Described> {
         open(&mut more.listen, &mut more.advertise);
     }
     let config = &config;
-    let mut all = TopicSettings::describe_node(TopicDefaults::of(config));
-    all.extend(SETTINGS.iter().map(|setting| {
+    let mut all =
+        TopicSettings::describe_node(TopicDefaults::of(config), context.image().dynamic_configs());
+    all.extend(BROKER_CONFIGS.iter().map(|setting| {
         Described::of_node(
             setting.name,
             setting.value_type,

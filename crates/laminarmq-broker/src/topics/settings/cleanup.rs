@@ -1,11 +1,4 @@
 //! Cleanup of old records: deletion, compaction, or both.
-//!
-//! Nodes of the first version know only deletion, and stop when they read other values of these configs. So
-//! [`check_level`] rejects them until the cluster has finalized the [feature level](crate::features) of compaction.
-
-use super::SettingError;
-use crate::features::{Feature, FeatureLevel};
-use std::collections::BTreeMap;
 
 /// `cleanup.policy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -109,37 +102,6 @@ impl CompactionSettings {
         self.min_dirty_millionths = millionths;
         Ok(())
     }
-}
-
-/// The values that nodes of the first version accept.
-pub(super) const FIRST_VERSION: [(&str, &str); 5] = [
-    ("cleanup.policy", "delete"),
-    ("delete.retention.ms", "86400000"),
-    ("max.compaction.lag.ms", "9223372036854775807"),
-    ("min.cleanable.dirty.ratio", "0.5"),
-    ("min.compaction.lag.ms", "0"),
-];
-
-/// Rejects configs that may not be stored yet, because nodes of an earlier version stop when they read them.
-pub(crate) fn check_level(
-    pairs: &BTreeMap<String, String>,
-    level: FeatureLevel,
-) -> Result<(), SettingError> {
-    if level.has(Feature::Compaction) {
-        return Ok(());
-    }
-    for (name, accepted) in FIRST_VERSION {
-        let value = pairs.get(name);
-        if let Some(value) = value.filter(|value| !value.eq_ignore_ascii_case(accepted)) {
-            return Err(SettingError::Level {
-                name: name.to_owned(),
-                value: value.clone(),
-                needed: Feature::Compaction.level(),
-                level,
-            });
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

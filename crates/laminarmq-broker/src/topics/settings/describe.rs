@@ -7,6 +7,10 @@ use super::ValueType;
 pub(crate) enum Source {
     /// Set for the topic.
     Topic = 1,
+    /// Set for this node by a client.
+    DynamicNode = 2,
+    /// Set for all nodes by a client.
+    DynamicDefault = 3,
     /// Set when the node was started.
     Node = 4,
     /// The built-in default.

@@ -1,7 +1,10 @@
-//! Incremental changes of topic configs (IncrementalAlterConfigs), which keep all other configs.
+//! Incremental changes of configs (IncrementalAlterConfigs), which keep all other configs.
 
-use super::table::{ValueType, find};
-use super::{SettingError, TopicDefaults, TopicSettings, check_count, is_implied};
+use super::table::find;
+use super::{
+    Setting, SettingError, TopicDefaults, TopicSettings, ValueType, check_count, check_length,
+    find_dynamic,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A change of one config.
@@ -30,6 +33,28 @@ pub(crate) fn edit_pairs(
     pairs: &BTreeMap<String, String>,
     edits: Vec<Edit>,
 ) -> Result<BTreeMap<String, String>, SettingError> {
+    edit_all(pairs, edits, |name| {
+        find(name).ok_or_else(|| SettingError::Unknown(name.to_owned()))
+    })
+}
+
+/// The same for dynamic broker configs.
+pub(crate) fn edit_dynamic(
+    pairs: &BTreeMap<String, String>,
+    edits: Vec<Edit>,
+) -> Result<BTreeMap<String, String>, SettingError> {
+    edit_all(pairs, edits, |name| {
+        find_dynamic(name).ok_or_else(|| SettingError::NotDynamic(name.to_owned()))
+    })
+}
+
+type Lookup = fn(&str) -> Result<&'static Setting, SettingError>;
+
+fn edit_all(
+    pairs: &BTreeMap<String, String>,
+    edits: Vec<Edit>,
+    lookup: Lookup,
+) -> Result<BTreeMap<String, String>, SettingError> {
     check_count(edits.len())?;
     let mut pairs = pairs.clone();
     let mut seen = BTreeSet::new();
@@ -37,13 +62,16 @@ pub(crate) fn edit_pairs(
         if !seen.insert(edit.name.clone()) {
             return Err(SettingError::Twice(edit.name));
         }
-        apply(&mut pairs, edit)?;
+        apply(&mut pairs, edit, lookup)?;
     }
-    pairs.retain(|name, value| !is_implied(name, value));
     Ok(pairs)
 }
 
-fn apply(pairs: &mut BTreeMap<String, String>, edit: Edit) -> Result<(), SettingError> {
+fn apply(
+    pairs: &mut BTreeMap<String, String>,
+    edit: Edit,
+    lookup: Lookup,
+) -> Result<(), SettingError> {
     let Edit {
         name,
         operation,
@@ -54,12 +82,11 @@ fn apply(pairs: &mut BTreeMap<String, String>, edit: Edit) -> Result<(), Setting
         pairs.remove(&name);
         return Ok(());
     }
-    let Some(setting) = find(&name) else {
-        return Err(SettingError::Unknown(name));
-    };
+    let setting = lookup(&name)?;
     let Some(value) = value else {
         return Err(SettingError::NoValue { name });
     };
+    check_length(&name, &value)?;
     let value = value.trim();
     if operation == Operation::Set {
         pairs.insert(name, value.to_owned());
@@ -68,15 +95,18 @@ fn apply(pairs: &mut BTreeMap<String, String>, edit: Edit) -> Result<(), Setting
     if setting.value_type != ValueType::List {
         return Err(SettingError::NotAList { name });
     }
-    let default = setting.value(&TopicSettings::of_defaults(TopicDefaults::default()));
+    let default = setting.value(&TopicSettings::of_defaults(TopicDefaults::default()), None);
     let before = pairs.get(&name).unwrap_or(&default);
     let mut words = split(before);
     let given = split(value);
-    words.retain(|word| !given.contains(word));
+    let named: BTreeSet<_> = given.iter().collect();
+    words.retain(|word| !named.contains(word));
     if operation == Operation::Append {
         words.extend(given);
     }
-    pairs.insert(name, words.join(","));
+    let list = words.join(",");
+    check_length(&name, &list)?;
+    pairs.insert(name, list);
     Ok(())
 }
 
@@ -147,6 +177,22 @@ mod tests {
         let subtract = |words| vec![edit("cleanup.policy", Operation::Subtract, Some(words))];
         assert_eq!(policy(subtract("delete")), "");
         assert_eq!(policy(subtract("compact")), "delete");
+    }
+
+    #[test]
+    fn list_cannot_grow_beyond_the_limit() {
+        let name = "leader.replication.throttled.replicas";
+        let append = |pairs, node: u32| {
+            let list: Vec<_> = (0..1500)
+                .map(|partition| format!("{partition}:{node}"))
+                .collect();
+            edit_pairs(
+                &pairs,
+                vec![edit(name, Operation::Append, Some(&list.join(",")))],
+            )
+        };
+        let once = append(BTreeMap::new(), 1).unwrap();
+        assert!(matches!(append(once, 2), Err(SettingError::TooLong { .. })));
     }
 
     #[test]

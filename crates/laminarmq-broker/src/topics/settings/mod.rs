@@ -1,23 +1,32 @@
 //! Topic configs, under the names that Kafka uses.
 //!
 //! A topic stores the configs that clients set, as text. [`TopicSettings`] is their parsed form, combined with the
-//! defaults of the node. Only the [`table`] contains the names of the configs.
+//! defaults of the node. The [`table`] defines the configs.
 
 mod cleanup;
+mod compression;
 mod describe;
+mod dynamic;
 mod edit;
-mod number;
+mod levels;
+mod setting;
 mod table;
 #[cfg(test)]
 mod tests;
+mod values;
 
-pub(crate) use cleanup::{CleanupPolicy, CompactionSettings, check_level};
+pub(crate) use cleanup::{CleanupPolicy, CompactionSettings};
+pub(crate) use compression::CompressionSettings;
 pub(crate) use describe::Described;
-pub(crate) use edit::{Edit, Operation, edit_pairs};
-pub(crate) use table::ValueType;
+pub(crate) use dynamic::{DynamicConfigs, check_dynamic, find_dynamic};
+pub(crate) use edit::{Edit, Operation, edit_dynamic, edit_pairs};
+pub(crate) use levels::fit_to_level;
+pub(crate) use setting::ValueType;
 
 use describe::{Source, Synonym};
-use table::{RETENTION_MS, Rule, SETTINGS, Setting, TIMESTAMP_AFTER_MAX, find};
+use dynamic::THREAD_CONFIGS;
+use setting::Setting;
+use table::{FLUSH_LIMITS, RETENTION_MS, TOPIC_CONFIGS, find};
 
 use crate::config::{BrokerConfig, FlushMode};
 use crate::env::millis;
@@ -95,6 +104,9 @@ pub(crate) struct TopicSettings {
     pub(crate) timestamp_type: TimestampType,
     /// How far the timestamp of a record may be ahead of the clock, in milliseconds; `None`: no limit.
     pub(crate) timestamp_after_max_ms: Option<i64>,
+    /// The same for timestamps behind the clock.
+    pub(crate) timestamp_before_max_ms: Option<i64>,
+    pub(crate) compression: CompressionSettings,
     /// At least 1; see [`Self::min_in_sync`].
     pub(crate) min_insync_replicas: u32,
     /// The limits of deletion; see [`Self::retention_in_effect`].
@@ -108,6 +120,15 @@ pub(crate) struct TopicSettings {
 pub(crate) enum SettingError {
     #[error("unknown topic config {0:?}")]
     Unknown(String),
+    #[error(
+        "{0:?} is not a broker config that clients can change; `laminarmq serve --help` lists the settings that the broker reads when it starts"
+    )]
+    NotDynamic(String),
+    #[error(
+        "the value of {name:?} is longer than {} bytes",
+        limits::CONFIG_VALUE_BYTES_MAX
+    )]
+    TooLong { name: String },
     #[error("{name} needs a value")]
     NoValue { name: String },
     #[error("{name}={value:?} is not valid: it must be {want}")]
@@ -143,6 +164,8 @@ impl TopicSettings {
             max_message_bytes: limits::BATCH_BYTES_DEFAULT,
             timestamp_type: TimestampType::Create,
             timestamp_after_max_ms: Some(limits::TIMESTAMP_AFTER_MAX_MS),
+            timestamp_before_max_ms: None,
+            compression: CompressionSettings::default(),
             min_insync_replicas: defaults.min_insync_replicas,
             retention: Retention {
                 age_ms: None,
@@ -161,13 +184,18 @@ impl TopicSettings {
     ) -> Result<Self, SettingError> {
         let mut settings = Self::of_defaults(defaults);
         for (name, value) in pairs {
-            settings.set(name, value)?;
+            settings.set(name, value, pairs)?;
         }
+        settings.check_compaction_lags()?;
+        Ok(settings)
+    }
+
+    fn check_compaction_lags(&self) -> Result<(), SettingError> {
         let CompactionSettings {
             min_lag_ms,
             max_lag_ms,
             ..
-        } = settings.compaction;
+        } = self.compaction;
         if min_lag_ms > max_lag_ms {
             return Err(SettingError::Invalid {
                 name: "min.compaction.lag.ms".to_owned(),
@@ -175,7 +203,7 @@ impl TopicSettings {
                 want: format!("at most max.compaction.lag.ms, which is {max_lag_ms}"),
             });
         }
-        Ok(settings)
+        Ok(())
     }
 
     /// The retention limits with the cleanup policy applied: without "delete", records do not expire. A compacted topic
@@ -211,10 +239,11 @@ impl TopicSettings {
         &self,
         given: &BTreeMap<String, String>,
         defaults: TopicDefaults,
+        dynamic: &DynamicConfigs,
     ) -> Vec<Described> {
-        let of_node = Self::of_node(defaults);
+        let of_node = Self::of_node(defaults, dynamic);
         let describe = |(setting, of_node): (&'static Setting, Described)| {
-            let value = setting.value(self);
+            let value = setting.value(self, given.get(setting.name).or(dynamic.get(setting)));
             let is_given = given.contains_key(setting.name);
             // A default that was fixed when the topic was created is not marked: the same value is reported as the
             // default.
@@ -225,7 +254,7 @@ impl TopicSettings {
                 };
             }
             if !is_given {
-                // The topic was created before this default existed.
+                // The topic was created before this default existed, or another config implies the value.
                 return Described::of_default(setting.name, value, &of_node);
             }
             let of_topic = Synonym {
@@ -243,19 +272,22 @@ impl TopicSettings {
                 ..of_node
             }
         };
-        let described = SETTINGS.iter().zip(of_node).map(describe);
+        let described = TOPIC_CONFIGS.iter().zip(of_node).map(describe);
         described.map(Described::without_hidden_default).collect()
     }
 
-    /// Returns the topic defaults of a node, under the names of the broker configs.
-    pub(crate) fn describe_node(defaults: TopicDefaults) -> Vec<Described> {
-        let mut described = Self::of_node(defaults);
+    /// Returns the topic defaults and the other dynamic configs of a node, under the names of the broker configs.
+    pub(crate) fn describe_node(
+        defaults: TopicDefaults,
+        dynamic: &DynamicConfigs,
+    ) -> Vec<Described> {
+        let mut described = Self::of_node(defaults, dynamic);
         described.retain(|described| !described.name.is_empty());
         described
     }
 
-    /// The same in the order of the table, with an empty name where there is no broker config.
-    fn of_node(defaults: TopicDefaults) -> Vec<Described> {
+    /// The same in the order of the tables, with an empty name where there is no broker config.
+    fn of_node(defaults: TopicDefaults, dynamic: &DynamicConfigs) -> Vec<Described> {
         let of_new_topic = |defaults: TopicDefaults| {
             let mut settings = Self::of_defaults(defaults);
             settings.retention.age_ms = defaults.retention_ms;
@@ -264,41 +296,39 @@ impl TopicSettings {
         let built_in = of_new_topic(TopicDefaults::default());
         let of_node = of_new_topic(defaults);
         let describe = |setting: &'static Setting| {
-            Described::of_node(
+            let at_start = Described::of_node(
                 setting.node_name,
                 setting.value_type,
                 setting.documentation,
-                setting.value(&of_node),
-                setting.value(&built_in),
-            )
+                setting.value(&of_node, None),
+                setting.value(&built_in, None),
+            );
+            dynamic.describe(setting, at_start)
         };
-        SETTINGS.iter().map(describe).collect()
+        TOPIC_CONFIGS
+            .iter()
+            .chain(THREAD_CONFIGS)
+            .map(describe)
+            .collect()
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
+    /// Sets one config of a topic that stores `pairs`.
+    fn set(
+        &mut self,
+        name: &str,
+        value: &str,
+        pairs: &BTreeMap<String, String>,
+    ) -> Result<(), SettingError> {
         let setting = find(name).ok_or_else(|| SettingError::Unknown(name.to_owned()))?;
-        let invalid = |want| SettingError::Invalid {
-            name: name.to_owned(),
-            value: value.to_owned(),
-            want,
-        };
-        match setting.rule {
-            Rule::Field { set, .. } => set(self, value).map_err(invalid),
-            Rule::Only {
-                value: only, why, ..
-            } if !only.eq_ignore_ascii_case(value) => Err(invalid(format!("{only:?} ({why})"))),
-            Rule::Only { .. } => Ok(()),
+        setting.apply(self, name, value)?;
+        // A sync for every batch satisfies each of these limits.
+        if FLUSH_LIMITS.contains(&name)
+            && value.parse() != Ok(i64::MAX)
+            && !pairs.contains_key("flush")
+        {
+            self.flush = FlushMode::Sync;
         }
-    }
-}
-
-impl Setting {
-    /// The value in effect, as text.
-    fn value(&self, settings: &TopicSettings) -> String {
-        match self.rule {
-            Rule::Field { get, .. } => get(settings),
-            Rule::Only { value, .. } => value.to_owned(),
-        }
+        Ok(())
     }
 }
 
@@ -316,25 +346,19 @@ pub(crate) fn collect_pairs(
         if map.contains_key(&name) {
             return Err(SettingError::Twice(name));
         }
+        check_length(&name, &value)?;
         map.insert(name, value.trim().to_owned());
     }
-    map.retain(|name, value| !is_implied(name, value));
     Ok(map)
 }
 
-/// Whether a pair must not be stored, because nodes of earlier versions reject the config or the value. It is the
-/// default.
-fn is_implied(name: &str, value: &str) -> bool {
-    let is_implied_config = find(name).is_some_and(|setting| match setting.rule {
-        Rule::Only {
-            value: only,
-            implied,
-            ..
-        } => implied && only.eq_ignore_ascii_case(value),
-        Rule::Field { .. } => false,
-    });
-    is_implied_config
-        || name == TIMESTAMP_AFTER_MAX && value == limits::TIMESTAMP_AFTER_MAX_MS.to_string()
+fn check_length(name: &str, value: &str) -> Result<(), SettingError> {
+    if value.len() > limits::CONFIG_VALUE_BYTES_MAX {
+        return Err(SettingError::TooLong {
+            name: name.to_owned(),
+        });
+    }
+    Ok(())
 }
 
 fn check_count(count: usize) -> Result<(), SettingError> {

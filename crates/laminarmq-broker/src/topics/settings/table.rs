@@ -1,114 +1,28 @@
-//! The table of topic configs: the only place that contains their names. Names, types and defaults are
-//! those of Kafka, so that Kafka's tools work with them.
+//! The table of topic configs. Names, types and defaults are those of Kafka, so that Kafka's tools work with them.
 //!
-//! Some configs accept only one value, because the feature that other values would enable is not
-//! implemented.
+//! A new config, or a new value of one, also needs a row in [`super::levels`]. A test compares the table with `docs/settings.md`.
 
-use super::number::{bound, bound_text, number};
-use super::{CleanupPolicy, TimestampType, TopicSettings};
+use super::setting::{Rule, Setting, ValueType, stored};
+use super::values::{
+    NO_LIMIT, boolean, bound, bound_text, int, long, number, replicas, time_limit, time_limit_text,
+};
+use super::{CleanupPolicy, TimestampType};
 use crate::limits;
-
-/// A topic config.
-#[derive(Debug)]
-pub(crate) struct Setting {
-    pub(crate) name: &'static str,
-    /// Name of the broker config that sets the default; empty if there is none.
-    pub(crate) node_name: &'static str,
-    pub(crate) value_type: ValueType,
-    pub(crate) documentation: &'static str,
-    pub(super) rule: Rule,
-}
-
-/// The type of a value, with its number in DescribeConfigs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ValueType {
-    Boolean = 1,
-    String = 2,
-    Int = 3,
-    Long = 5,
-    Double = 6,
-    List = 7,
-}
-
-/// The accepted values and their effect.
-#[derive(Debug)]
-pub(super) enum Rule {
-    /// The value is a field of [`TopicSettings`].
-    Field {
-        get: fn(&TopicSettings) -> String,
-        /// The error describes the valid values.
-        set: fn(&mut TopicSettings, &str) -> Result<(), String>,
-    },
-    /// Only this value is accepted.
-    Only {
-        value: &'static str,
-        why: &'static str,
-        /// Whether the value is not stored with the topic: nodes of earlier versions do not know the config, and stop
-        /// when they read it.
-        implied: bool,
-    },
-}
-
-/// A config of which only the default is accepted.
-const fn only(
-    name: &'static str,
-    node_name: &'static str,
-    value_type: ValueType,
-    value: &'static str,
-    why: &'static str,
-    documentation: &'static str,
-) -> Setting {
-    let implied = false;
-    Setting {
-        name,
-        node_name,
-        value_type,
-        documentation,
-        rule: Rule::Only {
-            value,
-            why,
-            implied,
-        },
-    }
-}
-
-/// Like [`only`], for a config that nodes of earlier versions do not know.
-const fn implied(
-    name: &'static str,
-    node_name: &'static str,
-    value_type: ValueType,
-    value: &'static str,
-    why: &'static str,
-    documentation: &'static str,
-) -> Setting {
-    let implied = true;
-    Setting {
-        rule: Rule::Only {
-            value,
-            why,
-            implied,
-        },
-        ..only(name, node_name, value_type, value, why, documentation)
-    }
-}
 
 /// Finds a config by its name.
 pub(crate) fn find(name: &str) -> Option<&'static Setting> {
-    SETTINGS.iter().find(|setting| setting.name == name)
+    TOPIC_CONFIGS.iter().find(|setting| setting.name == name)
 }
-
-/// `i64::MAX`, which means "no limit" for many configs.
-const NO_LIMIT: &str = "9223372036854775807";
 
 /// The only config whose default is fixed when a topic is created; see
 /// [`TopicDefaults`](super::TopicDefaults).
 pub(super) const RETENTION_MS: &str = "retention.ms";
 
-/// The only config whose default must not be stored; see [`is_implied`](super::is_implied).
-pub(super) const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
+/// The configs with which Kafka's users ask for syncs.
+pub(super) const FLUSH_LIMITS: [&str; 2] = ["flush.messages", "flush.ms"];
 
 /// Ascending by name.
-pub(crate) static SETTINGS: &[Setting] = &[
+pub(crate) static TOPIC_CONFIGS: &[Setting] = &[
     Setting {
         name: "cleanup.policy",
         node_name: "log.cleanup.policy",
@@ -124,38 +38,45 @@ pub(crate) static SETTINGS: &[Setting] = &[
             },
         },
     },
-    implied(
-        "compression.gzip.level",
-        "compression.gzip.level",
-        ValueType::Int,
-        "-1",
-        "batches are stored as received",
-        "Compression level of gzip, if the broker compresses batches.",
-    ),
-    implied(
+    Setting {
+        name: "compression.gzip.level",
+        node_name: "compression.gzip.level",
+        value_type: ValueType::Int,
+        documentation: "Level at which the broker compresses with gzip: 1 to 9, or -1 for the default of gzip.",
+        rule: Rule::Field {
+            get: |s| s.compression.gzip_level.to_string(),
+            set: |s, value| s.compression.set_gzip_level(value),
+        },
+    },
+    stored(
         "compression.lz4.level",
         "compression.lz4.level",
         ValueType::Int,
         "9",
-        "batches are stored as received",
-        "Compression level of lz4, if the broker compresses batches.",
+        |value| int(value, 1, 17).map(drop),
+        "Compression level of lz4. Has no effect: the broker has only the fastest level.",
     ),
-    only(
-        "compression.type",
-        "compression.type",
-        ValueType::String,
-        "producer",
-        "batches are stored as received",
-        "Compression of batches on disk: \"producer\" keeps the compression of the producer.",
-    ),
-    implied(
-        "compression.zstd.level",
-        "compression.zstd.level",
-        ValueType::Int,
-        "3",
-        "batches are stored as received",
-        "Compression level of zstd, if the broker compresses batches.",
-    ),
+    Setting {
+        name: "compression.type",
+        node_name: "compression.type",
+        value_type: ValueType::String,
+        documentation: "Compression of new batches: \"producer\" keeps that of the producer. With \"uncompressed\", \
+                        \"gzip\", \"snappy\", \"lz4\" or \"zstd\", the leader converts batches that have another one.",
+        rule: Rule::Field {
+            get: |s| s.compression.type_name().to_owned(),
+            set: |s, value| s.compression.set_type(value),
+        },
+    },
+    Setting {
+        name: "compression.zstd.level",
+        node_name: "compression.zstd.level",
+        value_type: ValueType::Int,
+        documentation: "Level at which the broker compresses with zstd: -131072 to 22.",
+        rule: Rule::Field {
+            get: |s| s.compression.zstd_level.to_string(),
+            set: |s, value| s.compression.set_zstd_level(value),
+        },
+    },
     Setting {
         name: "delete.retention.ms",
         node_name: "log.cleaner.delete.retention.ms",
@@ -170,13 +91,14 @@ pub(crate) static SETTINGS: &[Setting] = &[
             },
         },
     },
-    implied(
+    stored(
         "file.delete.delay.ms",
         "log.segment.delete.delay.ms",
         ValueType::Long,
         "60000",
-        "files of deleted segments are removed as soon as no reader uses them",
-        "Time between the deletion of a segment and that of its files, in milliseconds. Has no effect.",
+        |value| long(value, 0).map(drop),
+        "Time between the deletion of a segment and that of its files, in milliseconds. Has no effect: files are removed \
+         as soon as no reader uses them.",
     ),
     Setting {
         name: "flush",
@@ -192,61 +114,63 @@ pub(crate) static SETTINGS: &[Setting] = &[
             },
         },
     },
-    only(
+    stored(
         "flush.messages",
         "log.flush.interval.messages",
         ValueType::Long,
         NO_LIMIT,
-        "\"flush\" determines when records are persisted",
-        "Number of records after which the log is flushed. Not supported, use \"flush\".",
+        |value| long(value, 1).map(drop),
+        "Maximum number of records that are not synced. Any other value than the default means flush=sync, unless the \
+         topic sets \"flush\".",
     ),
-    only(
+    stored(
         "flush.ms",
         "log.flush.interval.ms",
         ValueType::Long,
         NO_LIMIT,
-        "\"flush\" determines when records are persisted",
-        "Interval at which the log is flushed, in milliseconds. Not supported, use \"flush\".",
+        |value| long(value, 0).map(drop),
+        "Maximum time until a record is synced, in milliseconds. Any other value than the default means flush=sync, \
+         unless the topic sets \"flush\".",
     ),
-    implied(
+    stored(
         "follower.replication.throttled.replicas",
         "",
         ValueType::List,
         "",
-        "followers that catch up are throttled automatically",
-        "Replicas whose replication is throttled on the followers. Has no effect.",
+        replicas,
+        "Replicas that are throttled as followers. Has no effect: followers that catch up are throttled automatically.",
     ),
-    implied(
+    stored(
         "index.interval.bytes",
         "log.index.interval.bytes",
         ValueType::Int,
         "4096",
-        "the index has an entry for each batch",
-        "Number of bytes between two entries of the index. Has no effect.",
+        |value| int(value, 0, i32::MAX).map(drop),
+        "Number of bytes between two entries of the index. Has no effect: the index has an entry for each batch.",
     ),
-    implied(
+    stored(
         "leader.replication.throttled.replicas",
         "",
         ValueType::List,
         "",
-        "followers that catch up are throttled automatically",
-        "Replicas whose replication is throttled on the leader. Has no effect.",
+        replicas,
+        "Replicas that are throttled as leaders. Has no effect: followers that catch up are throttled automatically.",
     ),
-    implied(
+    stored(
         "local.retention.bytes",
         "log.local.retention.bytes",
         ValueType::Long,
         "-2",
-        "tiered storage is not supported",
-        "Size of a partition that is kept on the broker with tiered storage, in bytes. -2: \"retention.bytes\".",
+        |value| long(value, -2).map(drop),
+        "Size of a partition that is kept on the broker, in bytes. Has no effect: tiered storage is not supported.",
     ),
-    implied(
+    stored(
         "local.retention.ms",
         "log.local.retention.ms",
         ValueType::Long,
         "-2",
-        "tiered storage is not supported",
-        "Time for which records are kept on the broker with tiered storage, in milliseconds. -2: \"retention.ms\".",
+        |value| long(value, -2).map(drop),
+        "Time for which records are kept on the broker, in milliseconds. Has no effect: tiered storage is not supported.",
     ),
     Setting {
         name: "max.compaction.lag.ms",
@@ -265,7 +189,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
         name: "max.message.bytes",
         node_name: "message.max.bytes",
         value_type: ValueType::Int,
-        documentation: "Maximum size of a batch as it is sent: compressed, header included.",
+        documentation: "Maximum size of a batch as it is sent and as it is stored: compressed, header included.",
         rule: Rule::Field {
             get: |s| s.max_message_bytes.to_string(),
             set: |s, value| {
@@ -277,47 +201,44 @@ pub(crate) static SETTINGS: &[Setting] = &[
         },
     },
     Setting {
-        name: TIMESTAMP_AFTER_MAX,
+        name: "message.timestamp.after.max.ms",
         node_name: "log.message.timestamp.after.max.ms",
         value_type: ValueType::Long,
         documentation: "How far a record's timestamp may be ahead of the broker's clock, in milliseconds. A batch \
                         with a later one is rejected, unless the broker sets the timestamps.",
         rule: Rule::Field {
-            get: |s| {
-                let limit = s.timestamp_after_max_ms;
-                limit.map_or(NO_LIMIT.to_owned(), |limit| limit.to_string())
-            },
+            get: |s| time_limit_text(s.timestamp_after_max_ms),
             set: |s, value| {
-                let default = limits::TIMESTAMP_AFTER_MAX_MS;
-                s.timestamp_after_max_ms = match value {
-                    NO_LIMIT => None,
-                    value if value == default.to_string() => Some(default),
-                    _ => {
-                        return Err(format!(
-                            "{default} (the default) or {NO_LIMIT} (no limit); other values are not supported yet"
-                        ));
-                    }
-                };
+                s.timestamp_after_max_ms = time_limit(value)?;
                 Ok(())
             },
         },
     },
-    only(
-        "message.timestamp.before.max.ms",
-        "log.message.timestamp.before.max.ms",
-        ValueType::Long,
-        NO_LIMIT,
-        "old timestamps are always accepted",
-        "How far a record's timestamp may be behind the broker's clock, in milliseconds.",
-    ),
-    only(
-        "message.timestamp.difference.max.ms",
-        "log.message.timestamp.difference.max.ms",
-        ValueType::Long,
-        NO_LIMIT,
-        "old timestamps are always accepted",
-        "How far a record's timestamp may differ from the broker's clock, in milliseconds.",
-    ),
+    Setting {
+        name: "message.timestamp.before.max.ms",
+        node_name: "log.message.timestamp.before.max.ms",
+        value_type: ValueType::Long,
+        documentation: "How far a record's timestamp may be behind the broker's clock, in milliseconds. A batch with an \
+                        earlier one is rejected, unless the broker sets the timestamps.",
+        rule: Rule::Field {
+            get: |s| time_limit_text(s.timestamp_before_max_ms),
+            set: |s, value| {
+                s.timestamp_before_max_ms = time_limit(value)?;
+                Ok(())
+            },
+        },
+    },
+    Setting {
+        name: "message.timestamp.difference.max.ms",
+        node_name: "log.message.timestamp.difference.max.ms",
+        value_type: ValueType::Long,
+        documentation: "Predecessor of the limits before and after the clock, which Kafka 4 has removed. Only the \
+                        default is accepted.",
+        rule: Rule::Only {
+            value: NO_LIMIT,
+            why: "use message.timestamp.before.max.ms and message.timestamp.after.max.ms",
+        },
+    },
     Setting {
         name: "message.timestamp.type",
         node_name: "log.message.timestamp.type",
@@ -378,38 +299,42 @@ pub(crate) static SETTINGS: &[Setting] = &[
             },
         },
     },
-    only(
+    stored(
         "preallocate",
         "log.preallocate",
         ValueType::Boolean,
         "false",
-        "segment files grow as records are written",
-        "Whether the files of a new segment are preallocated at their full size.",
+        boolean,
+        "Whether a new segment is allocated at its full size. Has no effect: segments grow as records are written.",
     ),
-    implied(
+    stored(
         "remote.log.copy.disable",
         "",
         ValueType::Boolean,
         "false",
-        "tiered storage is not supported",
-        "Whether no more segments are copied to remote storage (tiered storage).",
+        boolean,
+        "Whether no more segments are copied to remote storage. Has no effect: tiered storage is not supported.",
     ),
-    implied(
+    stored(
         "remote.log.delete.on.disable",
         "",
         ValueType::Boolean,
         "false",
-        "tiered storage is not supported",
-        "Whether remote segments are deleted when tiered storage is disabled for the topic.",
+        boolean,
+        "Whether remote segments are deleted when remote storage is disabled. Has no effect: tiered storage is not \
+         supported.",
     ),
-    only(
-        "remote.storage.enable",
-        "remote.log.storage.system.enable",
-        ValueType::Boolean,
-        "false",
-        "tiered storage is not supported",
-        "Whether old segments are moved to remote storage (tiered storage).",
-    ),
+    Setting {
+        name: "remote.storage.enable",
+        node_name: "remote.log.storage.system.enable",
+        value_type: ValueType::Boolean,
+        documentation: "Whether old segments are moved to remote storage. Only the default is accepted, as in Kafka \
+                        without tiered storage.",
+        rule: Rule::Only {
+            value: "false",
+            why: "tiered storage is not supported",
+        },
+    },
     Setting {
         name: "retention.bytes",
         node_name: "log.retention.bytes",
@@ -450,21 +375,22 @@ pub(crate) static SETTINGS: &[Setting] = &[
             },
         },
     },
-    implied(
+    stored(
         "segment.index.bytes",
         "log.index.size.max.bytes",
         ValueType::Int,
         "10485760",
-        "the size of an index follows from its segment",
-        "Maximum size of the index of a segment, in bytes. Has no effect.",
+        |value| int(value, 4, i32::MAX).map(drop),
+        "Maximum size of the index of a segment, in bytes. Has no effect: an index grows with its segment.",
     ),
-    only(
+    stored(
         "segment.jitter.ms",
         "log.roll.jitter.ms",
         ValueType::Long,
         "0",
-        "segments of different topics are not started at the same time",
-        "Maximum random delay before a new segment is started, in milliseconds.",
+        |value| long(value, 0).map(drop),
+        "Maximum random deviation from \"segment.ms\", in milliseconds. Has no effect: each partition starts its \
+         segments by itself.",
     ),
     Setting {
         name: "segment.ms",
@@ -479,12 +405,13 @@ pub(crate) static SETTINGS: &[Setting] = &[
             },
         },
     },
-    only(
+    stored(
         "unclean.leader.election.enable",
         "unclean.leader.election.enable",
         ValueType::Boolean,
         "false",
-        "a leader always has all acknowledged records",
-        "Whether a replica that is missing acknowledged records can become the leader.",
+        boolean,
+        "Whether a replica that is missing acknowledged records can become the leader. Has no effect: it never can. \
+         After the loss of a majority, use \"laminarmq cluster recover\".",
     ),
 ];

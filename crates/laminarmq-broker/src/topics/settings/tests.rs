@@ -1,4 +1,4 @@
-use super::cleanup::FIRST_VERSION;
+use super::levels::ONLY_VALUES;
 use super::*;
 
 fn resolve(pairs: &[(&str, &str)]) -> Result<TopicSettings, SettingError> {
@@ -33,6 +33,8 @@ fn settings_override_the_defaults() {
         max_message_bytes: 2_000_000,
         timestamp_type: TimestampType::LogAppend,
         timestamp_after_max_ms: None,
+        timestamp_before_max_ms: None,
+        compression: CompressionSettings::default(),
         min_insync_replicas: 2,
         retention: Retention {
             age_ms: Some(5000),
@@ -63,7 +65,11 @@ fn described_configs_can_be_set_again() {
     let settings = resolve(&given).unwrap();
     let given = given.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let described: BTreeMap<_, _> = settings
-        .describe(&given.into(), TopicDefaults::default())
+        .describe(
+            &given.into(),
+            TopicDefaults::default(),
+            &DynamicConfigs::default(),
+        )
         .into_iter()
         .map(|described| (described.name.to_owned(), described.value))
         .collect();
@@ -88,11 +94,16 @@ fn unsupported_value_error_names_the_config() {
         ("min.insync.replicas", "0", "a number from 1 to 32"),
         ("min.insync.replicas", "33", "a number from 1 to 32"),
         ("flush", "never", "\"sync\" or \"os\""),
+        ("message.timestamp.after.max.ms", "-1", "a number from 0"),
+        ("compression.type", "none", "uncompressed"),
+        ("compression.gzip.level", "0", "from 1 to 9"),
+        ("preallocate", "1", "true"),
         (
-            "message.timestamp.after.max.ms",
-            "5000",
-            "3600000 (the default)",
+            "leader.replication.throttled.replicas",
+            "0:1,2",
+            "PARTITION:NODE",
         ),
+        ("remote.storage.enable", "true", "not supported"),
         ("message.timestamp.type", "now", "CreateTime"),
         ("unclean.thing", "1", "unknown topic config"),
     ] {
@@ -156,25 +167,27 @@ fn cleanup_policy_determines_the_retention() {
 }
 
 #[test]
-fn first_feature_level_has_only_the_defaults() {
-    let check = |name: &str, value: &str, level| {
-        let pairs = BTreeMap::from([(name.to_owned(), value.to_owned())]);
-        check_level(&pairs, level).map_err(|error| error.to_string())
-    };
-    for (name, value) in FIRST_VERSION {
-        assert_eq!(check(name, value, FeatureLevel::FIRST), Ok(()));
-        assert_eq!(check(name, "1", FeatureLevel::SUPPORTED), Ok(()));
-        let error = check(name, "1", FeatureLevel::FIRST).unwrap_err();
+fn earlier_feature_levels_have_only_the_defaults() {
+    for (name, value, feature) in ONLY_VALUES {
+        assert_eq!(is_stored(name, value, FeatureLevel::FIRST), Ok(true));
+        assert_eq!(is_stored(name, "1", feature.level()), Ok(true));
+        let error = is_stored(name, "1", FeatureLevel(feature.level().0 - 1)).unwrap_err();
         let command = "laminarmq cluster finalize-upgrade";
         assert!(error.contains(name) && error.contains(command), "{error}");
     }
-    assert_eq!(check("segment.ms", "1", FeatureLevel::FIRST), Ok(()));
+    assert_eq!(is_stored("segment.ms", "1", FeatureLevel::FIRST), Ok(true));
+}
+
+fn is_stored(name: &str, value: &str, level: FeatureLevel) -> Result<bool, String> {
+    let mut pairs = BTreeMap::from([(name.to_owned(), value.to_owned())]);
+    fit_to_level(&mut pairs, level).map_err(|error| error.to_string())?;
+    Ok(!pairs.is_empty())
 }
 
 #[test]
 fn config_table_is_sorted_and_documented() {
-    assert!(SETTINGS.is_sorted_by(|a, b| a.name < b.name));
-    for setting in SETTINGS {
+    assert!(TOPIC_CONFIGS.is_sorted_by(|a, b| a.name < b.name));
+    for setting in TOPIC_CONFIGS {
         assert!(setting.documentation.ends_with('.'), "{}", setting.name);
         assert!(setting.documentation.len() > 20, "{}", setting.name);
     }
@@ -186,28 +199,72 @@ fn spaces_around_value_are_ignored() {
     assert_eq!(settings.segment_bytes, 4096);
 }
 
-/// Nodes of the first release stop when they read an unknown value.
 #[test]
-fn timestamp_limit_is_stored_only_if_unlimited() {
-    let name = "message.timestamp.after.max.ms";
-    let pairs = |value: &str| {
-        let pair = (name.to_owned(), Some(value.to_owned()));
-        let created = collect_pairs([pair].into_iter()).unwrap();
-        let edit = Edit {
-            name: name.to_owned(),
-            operation: Operation::Set,
-            value: Some(value.to_owned()),
+fn a_flush_limit_means_sync_unless_the_topic_sets_flush() {
+    let flush = |pairs: &[(&str, &str)]| {
+        let defaults = TopicDefaults {
+            flush: FlushMode::Os,
+            ..TopicDefaults::default()
         };
-        assert_eq!(edit_pairs(&BTreeMap::new(), vec![edit]).unwrap(), created);
-        created
+        TopicSettings::resolve(&owned(pairs), defaults)
+            .unwrap()
+            .flush
     };
-    let limit = |pairs| {
-        let settings = TopicSettings::resolve(&pairs, TopicDefaults::default());
-        settings.unwrap().timestamp_after_max_ms
+    assert_eq!(flush(&[("flush.messages", "1")]), FlushMode::Sync);
+    assert_eq!(flush(&[("flush.ms", values::NO_LIMIT)]), FlushMode::Os);
+    assert_eq!(flush(&[("flush.ms", "5"), ("flush", "os")]), FlushMode::Os);
+}
+
+fn owned(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+    pairs.iter().map(pair).collect()
+}
+
+#[test]
+fn dynamic_configs_do_not_endanger_existing_topics() {
+    let of_all = owned(&[
+        ("log.retention.ms", "1"),
+        ("log.retention.bytes", "2"),
+        ("log.cleaner.min.compaction.lag.ms", "50"),
+    ]);
+    let dynamic = DynamicConfigs {
+        of_all: of_all.into(),
+        ..DynamicConfigs::default()
     };
-    assert_eq!(pairs(" 3600000"), BTreeMap::new());
-    assert_eq!(limit(BTreeMap::new()), Some(3_600_000));
-    assert_eq!(limit(pairs("9223372036854775807")), None);
+    let resolve = |name, pairs| {
+        dynamic
+            .for_topic(name)
+            .resolve(&owned(pairs), TopicDefaults::default())
+            .unwrap()
+    };
+    let topic = resolve("t", &[("max.compaction.lag.ms", "5")]);
+    assert_eq!(
+        (topic.retention.age_ms, topic.retention.bytes),
+        (None, Some(2))
+    );
+    assert_eq!(topic.compaction.max_lag_ms, 50);
+    assert_eq!(resolve("__consumer_offsets", &[]).retention.bytes, None);
+}
+
+#[test]
+fn the_documentation_lists_every_config() {
+    let page =
+        std::fs::read_to_string(laminarmq_testkit::workspace_root().join("docs/settings.md"))
+            .unwrap();
+    let described = TopicSettings::of_node(TopicDefaults::default(), &DynamicConfigs::default());
+    let row = |(setting, described): (&Setting, Described)| {
+        let dynamic = find_dynamic(setting.node_name)
+            .map_or(String::new(), |it| format!("`{}`", it.node_name));
+        let default = described.value.replace(values::NO_LIMIT, "no limit");
+        let text = setting.documentation.replace('"', "`");
+        format!("| `{}` | {default} | {text} | {dynamic} |\n", setting.name)
+    };
+    let table: String = TOPIC_CONFIGS.iter().zip(described).map(row).collect();
+    assert!(
+        page.contains(&table),
+        "docs/settings.md needs these rows:\n{table}"
+    );
+    assert!(THREAD_CONFIGS.iter().all(|it| page.contains(it.name)));
 }
 
 #[test]
@@ -218,7 +275,7 @@ fn described_value_lists_all_sources() {
     };
     let given = BTreeMap::from([("max.message.bytes".to_owned(), "2000".to_owned())]);
     let settings = TopicSettings::resolve(&given, defaults).unwrap();
-    let described = settings.describe(&given, defaults);
+    let described = settings.describe(&given, defaults, &DynamicConfigs::default());
     let find = |name: &str| described.iter().find(|d| d.name == name).unwrap();
     let places = |name: &str| {
         let synonyms = find(name).synonyms.iter();
@@ -268,7 +325,7 @@ fn default_retention_is_stored_with_new_topic() {
     };
     let describe = |given: &BTreeMap<_, _>, defaults| {
         let settings = TopicSettings::resolve(given, defaults).unwrap();
-        let described = settings.describe(given, defaults);
+        let described = settings.describe(given, defaults, &DynamicConfigs::default());
         let found = described.into_iter().find(|d| d.name == "retention.ms");
         found.map(|d| (d.value, d.source)).unwrap()
     };
@@ -340,33 +397,30 @@ const KNOWN_TO_ALL: [&str; 23] = [
 #[test]
 fn defaults_are_accepted_and_unknown_configs_not_stored() {
     let defaults = TopicDefaults::default();
-    let described = TopicSettings::of_defaults(defaults).describe(&BTreeMap::new(), defaults);
-    let mut stored = Vec::new();
-    for setting in described {
-        let pair = (setting.name.to_owned(), Some(setting.value.clone()));
-        let created = collect_pairs([pair].into_iter()).unwrap();
-        let edit = Edit {
-            name: setting.name.to_owned(),
-            operation: Operation::Set,
-            value: Some(setting.value),
-        };
-        assert_eq!(edit_pairs(&BTreeMap::new(), vec![edit]).unwrap(), created);
-        let resolved = TopicSettings::resolve(&created, defaults);
-        assert_eq!(resolved, Ok(TopicSettings::of_defaults(defaults)));
-        stored.extend(created.into_keys());
-    }
-    stored.retain(|name| !KNOWN_TO_ALL.contains(&name.as_str()));
-    assert_eq!(stored, [""; 0]);
-    let error = resolve(&[("index.interval.bytes", "1")]).unwrap_err();
-    assert!(
-        error.to_string().contains("an entry for each batch"),
-        "{error}"
+    let described = TopicSettings::of_defaults(defaults).describe(
+        &BTreeMap::new(),
+        defaults,
+        &DynamicConfigs::default(),
     );
+    for Described { name, value, .. } in described {
+        assert_eq!(
+            resolve(&[(name, &value)]),
+            Ok(TopicSettings::of_defaults(defaults))
+        );
+        assert_eq!(is_stored(name, &value, FeatureLevel(3)), Ok(true));
+        // The first release had another default of this one.
+        let is_known = KNOWN_TO_ALL.contains(&name) && name != "message.timestamp.after.max.ms";
+        for level in [1, 2].map(FeatureLevel) {
+            assert_eq!(is_stored(name, &value, level), Ok(is_known), "{name}");
+            assert!(is_known || is_stored(name, "5", level).is_err(), "{name}");
+        }
+    }
 }
 
 #[test]
 fn all_kafka_topic_configs_are_described() {
-    let described = TopicSettings::describe_node(TopicDefaults::default());
+    let described =
+        TopicSettings::describe_node(TopicDefaults::default(), &DynamicConfigs::default());
     assert!(described.iter().all(|described| !described.name.is_empty()));
     let of_kafka = [
         "compression.gzip.level",

@@ -1,0 +1,86 @@
+//! Broker configs that clients change.
+
+use crate::common::*;
+use crate::{DEFAULT, NODE, OF_TOPIC, TOPIC, describe, value};
+use laminarmq_kafka::ErrorCode;
+
+const OF_THIS_NODE: i8 = 2;
+const OF_ALL_NODES: i8 = 3;
+
+/// Checks the limit of a topic and its source, and whether a batch of 2 MB is accepted accordingly.
+async fn assert_limit(client: &mut Client, topic: &str, limit: u32, source: i8) {
+    let described = describe(client, TOPIC, topic).await;
+    assert_eq!(
+        value(&described, "max.message.bytes"),
+        (limit.to_string().as_str(), source)
+    );
+    let produced = client
+        .produce(topic, 0, batch(&[&"x".repeat(2_000_000)]))
+        .await;
+    assert_eq!(
+        produced.error_code.is_none(),
+        limit > 2_000_000,
+        "{produced:?}"
+    );
+}
+
+async fn set(client: &mut Client, node: &str, name: &str, value: Option<&str>) {
+    assert_eq!(
+        client.set_broker_config(node, name, value).await,
+        ErrorCode::NONE
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dynamic_configs_apply_at_once_and_after_a_restart() {
+    let mut fixture = fixture().await;
+    let client = &mut fixture.client;
+    let name = "message.max.bytes";
+    client.create("t", 1, &[]).await;
+    client
+        .create("own", 1, &[("max.message.bytes", "500")])
+        .await;
+    set(client, "", name, Some("3000000")).await;
+    assert_limit(client, "t", 3_000_000, OF_ALL_NODES).await;
+    assert_limit(client, "own", 500, OF_TOPIC).await;
+    set(client, "1", name, Some("7000")).await;
+    stop(fixture.broker).await;
+
+    fixture.broker = start(fixture.dir.path()).await;
+    let client = &mut Client::connect(fixture.broker.kafka_addr()).await;
+    assert_limit(client, "t", 7000, OF_THIS_NODE).await;
+    assert_eq!(
+        value(&describe(client, NODE, "1").await, name),
+        ("7000", OF_THIS_NODE)
+    );
+    let all = describe(client, NODE, "").await;
+    assert_eq!(
+        (all.configs.len(), value(&all, name)),
+        (1, ("3000000", OF_ALL_NODES))
+    );
+    set(client, "1", name, None).await;
+    assert_limit(client, "t", 3_000_000, OF_ALL_NODES).await;
+    set(client, "", name, None).await;
+    assert_limit(client, "t", 1_048_588, DEFAULT).await;
+
+    set(client, "", "log.retention.ms", Some("90000")).await;
+    client.create("new", 1, &[]).await;
+    for (topic, want) in [("t", ("-1", DEFAULT)), ("new", ("90000", OF_ALL_NODES))] {
+        assert_eq!(
+            value(&describe(client, TOPIC, topic).await, "retention.ms"),
+            want
+        );
+    }
+    for (node, name, want) in [
+        ("", name, ErrorCode::INVALID_CONFIG),
+        ("2", name, ErrorCode::INVALID_REQUEST),
+        ("", "flush", ErrorCode::INVALID_REQUEST),
+        ("", "", ErrorCode::INVALID_REQUEST),
+    ] {
+        assert_eq!(
+            client.set_broker_config(node, name, Some("os")).await,
+            want,
+            "{name}"
+        );
+    }
+}
