@@ -1,15 +1,20 @@
 """Recovers clusters as in the section "Lost majority" of docs/operations.md: one that lost three of its five nodes, and one
 of which there are only backups of different times. Each acknowledged record that one of the directories must have, and the
-offsets of groups, are in the new cluster, which accepts writes."""
+offsets of groups, are in the new cluster, which accepts writes.
+
+With LAMINARMQ_LONG=1 the backups are two minutes apart."""
 import os
 import re
 import shutil
 import signal
 import subprocess
+import time
 
 import common
 from common import Failed
 from load import Load, numbers
+
+BACKUP_PAUSE_SECONDS = 120 if os.environ.get("LAMINARMQ_LONG") else 0
 
 
 def recover(directory, old, nodes):
@@ -51,7 +56,7 @@ def lost_majority(directory):
     load.more()
     for node in nodes[2:]:
         node.stop(signal.SIGKILL)
-        shutil.rmtree(node.data)
+        shutil.move(node.data, f"{node.data}-lost")
     left = []
     for node in nodes[:2]:
         node.stop()
@@ -60,6 +65,14 @@ def lost_majority(directory):
     recover(directory, left, nodes)
     common.start_all(nodes)
     load.more()
+    # A lost directory turns up. Without another node, writes need its acknowledgements.
+    nodes[4].stop()
+    nodes[4].data += "-lost"
+    nodes[4].start()
+    common.eventually("a healthy cluster", lambda: common.succeeds(brokers, "cluster", "health"))
+    nodes[0].stop()
+    load.more()
+    nodes[0].start()
     written = load.finish(brokers)
     check_group(brokers)
     for node in nodes:
@@ -74,6 +87,7 @@ def backups(directory):
     brokers, load = prepare(nodes, "-c", "min.insync.replicas=3", "-c", "segment.bytes=16KiB")
     copies = []
     for node in nodes:
+        time.sleep(BACKUP_PAUSE_SECONDS if copies else 0)
         load.more()
         acknowledged = sorted(load.acknowledged)
         copies.append(f"{node.data}-backup")

@@ -123,7 +123,7 @@ async fn two_of_five_nodes_have_all_acknowledged_records() {
     node.stop().await;
 }
 
-/// The new cluster rejects the nodes and the directories of the old one.
+/// The new cluster uses no directory of the old one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn backups_of_different_times_become_a_new_cluster() {
     let temporary = [0; 3].map(|_| tempfile::tempdir().unwrap());
@@ -181,18 +181,38 @@ async fn backups_of_different_times_become_a_new_cluster() {
     let next = nodes.produce("t", 0, "next").await;
     assert_eq!(next, i64::try_from(values.len()).unwrap());
     values.push("next".to_owned());
-    for (gone, old_dir) in &dirs {
+    for (gone, _) in &dirs {
         stop(nodes.running.remove(gone).unwrap()).await;
         assert_values(&nodes, "t", 0, &values).await;
-        let mut config = nodes.configs[gone].clone();
-        config.data_dir = old_dir.clone();
-        let error = Broker::start(config).await.unwrap_err().to_string();
-        assert!(error.contains("belongs to cluster three"), "{error}");
         let again = Broker::start(nodes.configs[gone].clone());
         let again = in_time("the start", again).await.unwrap();
         nodes.running.insert(*gone, again);
     }
+
+    // Node 1 returns with its directory from before the recovery.
+    let old = &dirs[0].1;
+    let before: Vec<_> = contents(&old.join("topics")).into_values().collect();
+    stop(nodes.running.remove(&1).unwrap()).await;
+    let mut config = nodes.configs[&1].clone();
+    config.data_dir = old.clone();
+    let returned = in_time("the start", Broker::start(config)).await;
+    nodes.running.insert(1, returned.unwrap());
+    assert_values(&nodes, "t", 0, &values).await;
+    let aside = old.join(format!("before-recovery-{}", &id[id.len() - 8..]));
+    assert!(contents(&aside.join("topics")).into_values().eq(before));
+    let configs = nodes.configs.clone();
     nodes.stop().await;
+
+    // Nodes without a recovered directory do not become an empty cluster.
+    let empty = tempfile::tempdir().unwrap();
+    let mut starts = tokio::task::JoinSet::new();
+    for (node, mut config) in configs {
+        config.data_dir = empty.path().join(node.to_string());
+        starts.spawn(Broker::start(config));
+    }
+    let first = in_time("the start", starts.join_next()).await;
+    let error = first.unwrap().unwrap().unwrap_err().to_string();
+    assert!(error.contains("no node has its data"), "{error}");
 }
 
 /// Creates the directory of a single broker with one record.

@@ -17,7 +17,7 @@ use super::directory_ids::{DirectoryReply, read_answer};
 use super::rpc::read_proposal_answer;
 use super::{Cluster, NodeId, Rpc, epochs, rejection};
 use crate::controller::{REPLICAS_TO_REPLACE, replace_node};
-use crate::data_dir::{DataDir, DataDirError, cluster_id_of};
+use crate::data_dir::{DataDir, DataDirError, cluster_id_of, is_recovered};
 use crate::env::Env;
 use crate::limits::{
     BOOTSTRAP_LAST_NODES_WAIT, BOOTSTRAP_REPLY_WAIT, BOOTSTRAP_RETRY_WAIT, BOOTSTRAP_TELL_EVERY,
@@ -49,6 +49,12 @@ pub enum BootstrapError {
         /// Its message.
         reason: String,
     },
+    /// The nodes have the id of a recovered cluster, but not its data directories.
+    #[error(
+        "the cluster id is that of a recovered cluster, but no node has its data: start the nodes with the data directories that \
+         `laminarmq cluster recover` has written"
+    )]
+    NotRecovered,
     /// The data directory could not be updated.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
@@ -169,6 +175,9 @@ async fn first_start(
                 return rejoin(cluster, dir, env, received, pace).await;
             }
         }
+    }
+    if is_recovered(&dir.meta().cluster_id) {
+        return Err(BootstrapError::NotRecovered);
     }
     dir.record_directories(received.clone())?;
     cluster.directories.set_known(received);

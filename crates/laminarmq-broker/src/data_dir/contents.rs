@@ -5,14 +5,14 @@
 //! directory with `meta.json` unknown files are ignored: a newer version may have added them.
 
 use super::error::DataDirError;
-use super::{files, meta, partition, unfinished};
+use super::{files, meta, partition, predecessor, unfinished};
 use std::ffi::OsStr;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-const OWN: [&str; 8] = [
+pub(super) const OWN: [&str; 8] = [
     "LOCK",
     "boot.json",
     "clock.json",
@@ -83,6 +83,7 @@ pub(super) fn check(root: &Path) -> Result<(), DataDirError> {
 
 fn is_expected(name: &str) -> bool {
     OWN.contains(&name.strip_suffix(".new").unwrap_or(name))
+        || name.starts_with(predecessor::OLD_FILES)
         || OF_VOLUMES.contains(&name)
         || OF_VOLUMES_NUMBERED
             .iter()

@@ -19,6 +19,7 @@ mod lock;
 mod meta;
 mod mount;
 mod partition;
+mod predecessor;
 mod shutdown_state;
 mod stopped;
 mod unfinished;
@@ -29,6 +30,7 @@ pub use error::DataDirError;
 pub(crate) use leftovers::DeletedGroups;
 pub(crate) use meta::{Meta, Owner, cluster_id as cluster_id_of};
 pub(crate) use partition::{PartitionMeta, PartitionName};
+pub(crate) use predecessor::{is_recovered, recovered_cluster_id};
 pub(crate) use shutdown_state::{InDoubt, ShutdownState};
 pub(crate) use stopped::StoppedDir;
 pub(crate) use unfinished::UnfinishedDir;
@@ -76,6 +78,7 @@ impl DataDir {
         let lock = DirLock::take(root)?;
         // Before anything is written, because the disk may be full.
         let space = Space::open(root).map_err(|error| DataDirError::io("look at", root, error))?;
+        predecessor::move_old_files(root, owner)?;
         let topics = root.join(contents::TOPICS);
         files::create_dir_all(&topics)?;
         let found = Meta::read(root)?;

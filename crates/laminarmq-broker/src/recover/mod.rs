@@ -20,7 +20,7 @@ pub use error::RecoverError;
 
 use crate::cluster::NodeId;
 use crate::controller::{METADATA_GROUP, NewMetadata, RecoveredMetadata, Topic};
-use crate::data_dir::{DataDirError, StoppedDir, UnfinishedDir, cluster_id_of};
+use crate::data_dir::{DataDirError, StoppedDir, UnfinishedDir, recovered_cluster_id};
 use crate::env::Env;
 use crate::limits::RECOVERED_TERMS;
 use crate::parallel::in_parallel;
@@ -202,7 +202,7 @@ impl RecoveryPlan {
         }
         let margin = RECOVERED_TERMS.min((Term::MAX.get() - term.get()) / 2);
         Ok(Self {
-            cluster_id: new_cluster_id(&env),
+            cluster_id: recovered_cluster_id(&dirs[0].meta.cluster_id, &env),
             target,
             env,
             _dirs: dirs,
@@ -252,11 +252,6 @@ impl RecoveryTarget {
         let directory = |node: &NodeId| (*node, self.directory.join(format!("node-{node}")));
         self.nodes.iter().map(directory).collect()
     }
-}
-
-/// A random id that does not look like an option on the command line.
-fn new_cluster_id(env: &Env) -> String {
-    format!("recovered-{}", &cluster_id_of(env.next_bytes16())[..8])
 }
 
 /// Reads the cluster metadata from the best copy of its log.

@@ -14,7 +14,7 @@ async fn batches_are_stored_with_the_codec_of_the_topic_in_order() {
         .zip(Compression::ALL)
     {
         client.create(name, 1, &[("compression.type", name)]).await;
-        // Pipelined: the batch that needs no conversion must not overtake the others.
+        // Pipelined: the batch that needs no conversion must not be appended before the others.
         for sent in Compression::ALL {
             let batch = batch_of(sent, 1000, &[sent.name()]);
             client

@@ -1,4 +1,3 @@
-
 use super::*;
 use crate::controller::replace_node;
 use crate::env::Env;
