@@ -97,37 +97,6 @@ impl Load {
         measured(&report, "produced", "value_bytes", "latency_us")
     }
 
-    /// Fills a new topic and reads it. The consumer counts the records; the content is compared afterwards.
-    ///
-    /// # Errors
-    /// As [`Self::produce`].
-    pub fn consume(&self, broker: SocketAddr) -> Result<Run, String> {
-        let mut command = self.command();
-        // The limit program does not check the bytes either.
-        command.args([
-            "--mode",
-            "consume",
-            "--check",
-            "none",
-            "--flush",
-            "os",
-            "--brokers",
-            &broker.to_string(),
-        ]);
-        let report = run(&mut command)?;
-        let consumed = &report["consumed"]["records"];
-        if consumed.as_u64() != Some(self.records) {
-            return Err(format!("consumed {consumed} of {} records", self.records));
-        }
-        let run = measured(&report, "consumed", "batch_bytes", "fetch_latency_us")?;
-        let meaning =
-            "batches as they are stored; the generator reads their headers and counts the records";
-        Ok(Run {
-            meaning: meaning.to_owned(),
-            ..run
-        })
-    }
-
     /// Sends the same frames to a limit program.
     ///
     /// # Errors
@@ -158,28 +127,6 @@ impl Load {
             command.args(["--rate", &rate.to_string()]);
         }
         command
-    }
-}
-
-/// Reads this number of bytes from a limit program.
-///
-/// # Errors
-/// If the generator fails, or receives fewer bytes.
-pub fn source(limit: SocketAddr, bytes: u64) -> Result<Run, String> {
-    let mut command = laminarmq();
-    command.args([
-        "bench",
-        "--json",
-        "--raw-source",
-        &limit.to_string(),
-        "--bytes",
-        &bytes.to_string(),
-    ]);
-    let run = measured(&run(&mut command)?, "raw_read", "bytes", "")?;
-    if run.bytes == bytes {
-        Ok(run)
-    } else {
-        Err(format!("read {} of {bytes} bytes", run.bytes))
     }
 }
 
