@@ -11,7 +11,7 @@
 
 use crate::cluster::{Cluster, NodeId};
 use crate::context::Context;
-use crate::controller::{LevelError, LevelWish};
+use crate::controller::{LevelError, LevelRequest};
 use crate::limits::{FEATURE_CHECK_EVERY, FINALIZE_AFTER};
 use std::fmt;
 use std::sync::Arc;
@@ -123,11 +123,13 @@ pub(crate) async fn run(context: Arc<Context>) {
             let common = common.filter(|level| *level > context.image().level());
             let due = upgrade.due(common, context.env.monotonic());
             let Some(level) = common else { continue };
-            let wish = match due {
-                Some(_) => LevelWish::Finalize(level),
-                None => LevelWish::FinalizeIfNew(level),
+            let requested = match due {
+                Some(_) => LevelRequest::Finalize(level),
+                None => LevelRequest::FinalizeIfNew(level),
             };
-            if let Err(LevelError::Refused(error)) = context.controller.finalize_level(wish).await {
+            if let Err(LevelError::Refused(error)) =
+                context.controller.finalize_level(requested).await
+            {
                 tracing::debug!(%error, "cannot finalize the feature level yet");
             }
         }

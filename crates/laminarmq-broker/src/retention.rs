@@ -12,22 +12,22 @@ use tokio::time::{MissedTickBehavior, interval};
 /// Runs the check periodically until the broker stops.
 pub(crate) async fn run(context: Arc<Context>) {
     let mut stopping = context.stopping.clone();
-    let looking = async {
+    let checking = async {
         let mut ticks = interval(context.config.retention_check);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            look(&context).await;
+            check_all(&context).await;
         }
     };
     tokio::select! {
-        () = looking => {}
+        () = checking => {}
         // An error means that the broker has stopped.
         _ = stopping.wait_for(|stop| *stop) => {}
     }
 }
 
-async fn look(context: &Context) {
+async fn check_all(context: &Context) {
     let now = context.time.now();
     let steady = context.env.monotonic();
     for topic in context.image().topics() {

@@ -766,14 +766,14 @@ async fn consumer_offsets_log_is_truncated() {
 async fn consumer_offsets_topic_can_be_described_and_not_changed() {
     let mut fixture = group_fixture().await;
     let mut request = CreateTopicsRequest::default();
-    let mut wish = create_request("__consumer_offsets", 1, &[])
+    let mut requested = create_request("__consumer_offsets", 1, &[])
         .topics
         .remove(0);
-    wish.configs.push(CreatableTopicConfig {
+    requested.configs.push(CreatableTopicConfig {
         name: "flush".to_owned(),
         value: Some("os".to_owned()),
     });
-    request.topics.push(wish);
+    request.topics.push(requested);
     let response = fixture.client.ask(7, &request).await;
     assert_eq!(
         response.topics[0].error_code,

@@ -34,7 +34,7 @@ pub(crate) struct Report {
     /// Additional JSON fields.
     details: Map<String, Value>,
     /// The failure was already reported.
-    told: bool,
+    reported: bool,
 }
 
 impl Failure {
@@ -87,7 +87,7 @@ impl Failure {
     pub(crate) fn tell(mut self, tell: impl FnOnce(&str, Option<&str>)) -> Self {
         if let Self::Usage(report) | Self::Failed(report) = &mut self {
             tell(&report.what, report.hint.as_deref());
-            report.told = true;
+            report.reported = true;
         }
         self
     }
@@ -113,7 +113,7 @@ impl Failure {
         let (Self::Usage(report) | Self::Failed(report)) = self else {
             return None;
         };
-        if report.told {
+        if report.reported {
             return None;
         }
         if json {
@@ -137,7 +137,7 @@ impl Report {
             what: what.to_string(),
             hint: None,
             details: Map::new(),
-            told: false,
+            reported: false,
         }
     }
 }
@@ -163,9 +163,9 @@ mod tests {
     #[test]
     fn reported_failure_is_not_printed_again() {
         let failure = Failure::failed("no disk").hint("buy one");
-        let mut told = None;
-        let failure = failure.tell(|what, hint| told = Some(format!("{what}, {hint:?}")));
-        assert_eq!(told.as_deref(), Some("no disk, Some(\"buy one\")"));
+        let mut reported = None;
+        let failure = failure.tell(|what, hint| reported = Some(format!("{what}, {hint:?}")));
+        assert_eq!(reported.as_deref(), Some("no disk, Some(\"buy one\")"));
         assert_eq!(failure.render(false), None);
         assert_eq!(failure.exit_code(), EXIT_FAILED);
     }

@@ -20,8 +20,8 @@ use crate::controller::{REPLICAS_TO_REPLACE, replace_node};
 use crate::data_dir::{DataDir, DataDirError, cluster_id_of, is_recovered};
 use crate::env::Env;
 use crate::limits::{
-    BOOTSTRAP_LAST_NODES_WAIT, BOOTSTRAP_REPLY_WAIT, BOOTSTRAP_RETRY_WAIT, BOOTSTRAP_TELL_EVERY,
-    REPLACE_AFTER_LOOKS,
+    BOOTSTRAP_LAST_NODES_WAIT, BOOTSTRAP_LOG_ATTEMPTS, BOOTSTRAP_REPLY_WAIT, BOOTSTRAP_RETRY_WAIT,
+    REPLACE_AFTER_ATTEMPTS,
 };
 use bytes::Bytes;
 use laminarmq_replica::{DirectoryState, EpochReply};
@@ -273,7 +273,7 @@ fn continue_older_copy(dir: &DataDir, replies: &Replies) -> Result<(), Bootstrap
 }
 
 fn is_time_to_log(rounds: u32) -> bool {
-    rounds % BOOTSTRAP_TELL_EVERY == BOOTSTRAP_TELL_EVERY / 4
+    rounds % BOOTSTRAP_LOG_ATTEMPTS == BOOTSTRAP_LOG_ATTEMPTS / 4
 }
 
 /// Registers this node's data directory in the metadata group, and adopts the incarnation that it gets.
@@ -314,7 +314,7 @@ async fn rejoin(
             );
         }
         rounds += 1;
-        if rejection::is_rejected(cluster)? || rounds <= REPLACE_AFTER_LOOKS {
+        if rejection::is_rejected(cluster)? || rounds <= REPLACE_AFTER_ATTEMPTS {
             pace.tick().await;
             continue;
         }

@@ -131,7 +131,7 @@ impl Inbox for PeerInbox {
                 Box::pin(async { answer })
             }
             Some(Rpc::OfflineReplicas) => {
-                self.leaders.offline.heard(from, &bytes);
+                self.leaders.offline.on_report(from, &bytes);
                 Box::pin(async { Bytes::new() })
             }
             Some(Rpc::ClientAddresses) => {

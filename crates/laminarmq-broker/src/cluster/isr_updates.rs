@@ -114,7 +114,7 @@ mod tests {
 
     /// The first group of an update.
     #[derive(Debug, Clone)]
-    struct Heard {
+    struct Received {
         to: NodeId,
         at: Instant,
         group: GroupId,
@@ -122,13 +122,13 @@ mod tests {
     }
 
     struct Listening {
-        heard: Mutex<Vec<Heard>>,
+        heard: Mutex<Vec<Received>>,
         /// The number of the first update that is acknowledged.
         hears: usize,
     }
 
     impl Listening {
-        fn heard(&self) -> Vec<Heard> {
+        fn heard(&self) -> Vec<Received> {
             self.heard.lock().unwrap().clone()
         }
     }
@@ -140,7 +140,7 @@ mod tests {
                 panic!("one group is led: {groups:?}");
             };
             let mut heard = self.heard.lock().unwrap();
-            heard.push(Heard {
+            heard.push(Received {
                 to,
                 at: Instant::now(),
                 group: *group,

@@ -58,7 +58,7 @@ impl OfflineReplicas {
     }
 
     /// Handles the report of another node. Invalid input is ignored.
-    pub(super) fn heard(&self, node: NodeId, bytes: &[u8]) {
+    pub(super) fn on_report(&self, node: NodeId, bytes: &[u8]) {
         let Some(groups) = decode(bytes) else { return };
         let mut others = self.others.write().unwrap_or_else(PoisonError::into_inner);
         if groups.is_empty() {
@@ -178,16 +178,16 @@ mod tests {
         let offline = OfflineReplicas::new();
         assert!(offline.nodes(me).is_empty());
         offline.add_own(groups(&[7]));
-        offline.heard(two, &encode(&groups(&[7, 8])));
+        offline.on_report(two, &encode(&groups(&[7, 8])));
         let encoded = encode(&groups(&[9]));
         for cut in 0..encoded.len() {
-            offline.heard(two, &encoded[..cut]);
+            offline.on_report(two, &encoded[..cut]);
         }
         assert_eq!(offline.nodes_of(GroupId(7), me), [two, me]);
         assert_eq!(offline.nodes_of(GroupId(8), me), [two]);
         offline.forget(GroupId(7));
         assert_eq!((offline.own_count(), offline.nodes(me)), (0, vec![two]));
-        offline.heard(two, &encode(&groups(&[])));
+        offline.on_report(two, &encode(&groups(&[])));
         assert!(offline.nodes(me).is_empty() && !offline.exist.load(Ordering::Relaxed));
     }
 }

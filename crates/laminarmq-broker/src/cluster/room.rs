@@ -5,7 +5,7 @@
 //! that a majority has no space for.
 
 use super::{Cluster, NodeId, Rpc};
-use crate::limits::{ROOM_NEWS_EVERY, ROOM_NEWS_TICKS};
+use crate::limits::{FULL_DISK_REPORT_INTERVAL, FULL_DISK_REPORT_TICKS};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ impl Rooms {
     pub(crate) fn full(&self, now: u64) -> Arc<[NodeId]> {
         let is_full = |at: &AtomicU64| {
             let at = at.load(Ordering::Relaxed);
-            at > 0 && now.saturating_sub(at) < ROOM_NEWS_TICKS
+            at > 0 && now.saturating_sub(at) < FULL_DISK_REPORT_TICKS
         };
         let full = self.full_at.iter().filter(|(_, at)| is_full(at));
         full.map(|(node, _)| *node).collect()
@@ -68,7 +68,7 @@ pub(super) async fn run(cluster: &Cluster, mut stopping: watch::Receiver<bool>) 
         loop {
             let is_full = *own.borrow_and_update();
             let news = if is_full {
-                timeout(ROOM_NEWS_EVERY, own.changed()).await.ok()
+                timeout(FULL_DISK_REPORT_INTERVAL, own.changed()).await.ok()
             } else {
                 Some(own.changed().await)
             };
@@ -108,7 +108,7 @@ mod tests {
         rooms.on_report(three, IS_FULL, 7);
         rooms.on_report(two, b"nonsense", 8);
         assert_eq!(*rooms.full(8), [one, two]);
-        assert_eq!(*rooms.full(ROOM_NEWS_TICKS + 1), [two]);
+        assert_eq!(*rooms.full(FULL_DISK_REPORT_TICKS + 1), [two]);
         rooms.on_report(two, HAS_ROOM, 9);
         assert_eq!(*rooms.full(9), [one]);
     }

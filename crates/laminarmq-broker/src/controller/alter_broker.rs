@@ -18,8 +18,11 @@ pub(crate) struct BrokerAlteration {
 }
 
 /// Validates a change. Returns no command if the cluster cannot have such configs yet, and none is to be set.
-fn plan(state: &MetadataState, wish: BrokerAlteration) -> Result<Option<Command>, SettingError> {
-    let BrokerAlteration { node, change } = wish;
+fn plan(
+    state: &MetadataState,
+    requested: BrokerAlteration,
+) -> Result<Option<Command>, SettingError> {
+    let BrokerAlteration { node, change } = requested;
     let mut settings = match change {
         SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
         SettingsChange::Edit(edits) => edit_dynamic(&state.broker_configs(node), edits)?,
@@ -43,10 +46,10 @@ fn plan(state: &MetadataState, wish: BrokerAlteration) -> Result<Option<Command>
 impl Controller {
     pub(super) async fn alter_broker(
         &mut self,
-        wish: BrokerAlteration,
+        requested: BrokerAlteration,
         validate_only: bool,
     ) -> Result<(), AlterError> {
-        let Some(command) = plan(&self.state, wish)?.filter(|_| !validate_only) else {
+        let Some(command) = plan(&self.state, requested)?.filter(|_| !validate_only) else {
             return Ok(());
         };
         let outcome = self.propose(vec![command]).await.pop();

@@ -86,13 +86,13 @@ pub(super) struct AlterPlan {
 pub(super) fn plan_alter(
     state: &MetadataState,
     policy: &CreatePolicy,
-    wish: Alteration,
+    requested: Alteration,
 ) -> Result<AlterPlan, AlterError> {
-    let topic = state.topic(&wish.topic).ok_or(AlterError::Unknown)?;
+    let topic = state.topic(&requested.topic).ok_or(AlterError::Unknown)?;
     if is_internal(&topic.name) {
         return Err(AlterError::Internal);
     }
-    let mut pairs = match wish.change {
+    let mut pairs = match requested.change {
         SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
         SettingsChange::Edit(edits) => edit_pairs(&topic.settings, edits)?,
     };
@@ -123,19 +123,19 @@ pub(super) enum GrowPlan {
 pub(super) fn plan_grow(
     state: &MetadataState,
     policy: &CreatePolicy,
-    wish: &Growth,
+    requested: &Growth,
     open: usize,
     reserved: usize,
 ) -> Result<(GrowPlan, usize), GrowError> {
-    let topic = state.topic(&wish.topic).ok_or(GrowError::Unknown)?;
+    let topic = state.topic(&requested.topic).ok_or(GrowError::Unknown)?;
     if is_internal(&topic.name) {
         return Err(GrowError::Internal);
     }
     let present = topic.partitions.len();
-    let wanted = usize::try_from(wish.count).unwrap_or(0);
+    let wanted = usize::try_from(requested.count).unwrap_or(0);
     let not_more = || GrowError::NotMore {
         present,
-        wanted: wish.count,
+        wanted: requested.count,
     };
     if wanted == present && open < present {
         return Ok((GrowPlan::Open(Arc::clone(topic)), 0));
@@ -145,7 +145,7 @@ pub(super) fn plan_grow(
         .filter(|added| *added > 0)
         .ok_or_else(not_more)?;
     if wanted > TOPIC_PARTITIONS_MAX as usize {
-        return Err(GrowError::TooMany(wish.count));
+        return Err(GrowError::TooMany(requested.count));
     }
     let on_node = state.partitions() + reserved + added;
     if on_node > policy.partitions_max {
@@ -154,7 +154,7 @@ pub(super) fn plan_grow(
             max: policy.partitions_max,
         });
     }
-    let replicas = match &wish.assignments {
+    let replicas = match &requested.assignments {
         Some(assignments) => check_assignments(policy, assignments, added)?,
         None => {
             let number = |count: usize| u32::try_from(count).expect("a limited number");
@@ -215,13 +215,13 @@ mod tests {
     fn state() -> MetadataState {
         let mut state = MetadataState::new();
         for (id, name) in [(1, "t"), (2, "__consumer_offsets")] {
-            let wish = NewTopic {
+            let requested = NewTopic {
                 name: name.to_owned(),
                 settings: vec![("flush".to_owned(), Some("os".to_owned()))],
                 internal: is_internal(name),
                 ..NewTopic::default()
             };
-            let plan = plan_create(&state, &policy(), wish, 0, Uuid([id; 16])).unwrap();
+            let plan = plan_create(&state, &policy(), requested, 0, Uuid([id; 16])).unwrap();
             state.apply(Command::CreateTopic(plan.command));
         }
         state
@@ -232,13 +232,13 @@ mod tests {
         let topic = || "__consumer_offsets".to_owned();
         let change = SettingsChange::Replace(Vec::new());
         assert_eq!(alter(&topic(), change), Err(AlterError::Internal));
-        let wish = Growth {
+        let requested = Growth {
             topic: topic(),
             count: 9,
             assignments: None,
         };
         assert_eq!(
-            plan_grow(&state(), &policy(), &wish, 3, 0),
+            plan_grow(&state(), &policy(), &requested, 3, 0),
             Err(GrowError::Internal)
         );
         for topic in [TopicRef::Name(topic()), TopicRef::Id(Uuid([2; 16]))] {
@@ -314,12 +314,12 @@ mod tests {
         open: usize,
         reserved: usize,
     ) -> Result<(GrowPlan, usize), GrowError> {
-        let wish = Growth {
+        let requested = Growth {
             topic: "t".to_owned(),
             count,
             assignments,
         };
-        plan_grow(&state(), &policy(), &wish, open, reserved)
+        plan_grow(&state(), &policy(), &requested, open, reserved)
     }
 
     fn add(count: usize) -> Result<(GrowPlan, usize), GrowError> {
@@ -349,12 +349,12 @@ mod tests {
         };
         assert_eq!(grow(11, None, 3, 0), Err(full.clone()));
         assert_eq!(grow(10, None, 3, 1), Err(full));
-        let wish = Growth {
+        let requested = Growth {
             topic: "u".to_owned(),
             count: 5,
             assignments: None,
         };
-        let unknown = plan_grow(&state(), &policy(), &wish, 0, 0);
+        let unknown = plan_grow(&state(), &policy(), &requested, 0, 0);
         assert_eq!(unknown, Err(GrowError::Unknown));
     }
 
@@ -390,21 +390,21 @@ mod tests {
         let mut policy = policy();
         policy.nodes = [1, 2].map(|node| NodeId::new(node).unwrap()).to_vec();
         let mut state = MetadataState::new();
-        let wish = NewTopic {
+        let requested = NewTopic {
             name: "t".to_owned(),
             replication_factor: Some(2),
             settings: vec![("min.insync.replicas".to_owned(), Some("2".to_owned()))],
             ..NewTopic::default()
         };
-        let plan = plan_create(&state, &policy, wish, 0, Uuid([1; 16])).unwrap();
+        let plan = plan_create(&state, &policy, requested, 0, Uuid([1; 16])).unwrap();
         state.apply(Command::CreateTopic(plan.command));
         let grow = |nodes: &[i32]| {
-            let wish = Growth {
+            let requested = Growth {
                 topic: "t".to_owned(),
                 count: 4,
                 assignments: Some(vec![nodes.to_vec()]),
             };
-            plan_grow(&state, &policy, &wish, 3, 0).map(|(_, added)| added)
+            plan_grow(&state, &policy, &requested, 3, 0).map(|(_, added)| added)
         };
         assert_eq!(grow(&[2, 1]), Ok(1));
         assert_eq!(grow(&[2]), Ok(1));

@@ -18,17 +18,17 @@ use std::sync::Arc;
 impl Controller {
     pub(super) async fn alter(
         &mut self,
-        wishes: Vec<Alteration>,
+        requests: Vec<Alteration>,
         validate_only: bool,
     ) -> Vec<Result<(), AlterError>> {
-        let seen = count(wishes.iter().map(|wish| wish.topic.as_str()));
-        let plan = |wish: Alteration| {
-            if seen[&wish.topic] > 1 {
+        let seen = count(requests.iter().map(|requested| requested.topic.as_str()));
+        let plan = |requested: Alteration| {
+            if seen[&requested.topic] > 1 {
                 return Err(AlterError::Twice);
             }
-            plan_alter(&self.state, &self.wiring.policy, wish)
+            plan_alter(&self.state, &self.wiring.policy, requested)
         };
-        let plans: Vec<_> = wishes.into_iter().map(plan).collect();
+        let plans: Vec<_> = requests.into_iter().map(plan).collect();
         if validate_only {
             return plans.into_iter().map(|plan| plan.map(|_| ())).collect();
         }
@@ -46,14 +46,14 @@ impl Controller {
     }
 
     /// Returns the topic with only those partitions that are in the image. The others are not open.
-    pub(super) fn shown(&self, topic: &Arc<Topic>) -> Arc<Topic> {
+    pub(super) fn published(&self, topic: &Arc<Topic>) -> Arc<Topic> {
         let open = self.open_partitions(&topic.name);
         if open == topic.partitions.len() {
             return Arc::clone(topic);
         }
-        let mut shown = Topic::clone(topic);
-        shown.partitions.truncate(open);
-        Arc::new(shown)
+        let mut published = Topic::clone(topic);
+        published.partitions.truncate(open);
+        Arc::new(published)
     }
 
     pub(super) fn open_partitions(&self, topic: &str) -> usize {
@@ -65,11 +65,11 @@ impl Controller {
 
     pub(super) async fn grow(
         &mut self,
-        wishes: Vec<Growth>,
+        requests: Vec<Growth>,
         validate_only: bool,
     ) -> Vec<Result<(), GrowError>> {
         self.update_policy();
-        let plans = self.plan_growths(&wishes);
+        let plans = self.plan_growths(&requests);
         if validate_only {
             return plans.into_iter().map(|plan| plan.map(|_| ())).collect();
         }
@@ -110,21 +110,21 @@ impl Controller {
             .collect()
     }
 
-    fn plan_growths(&self, wishes: &[Growth]) -> Vec<Result<GrowPlan, GrowError>> {
-        let seen = count(wishes.iter().map(|wish| wish.topic.as_str()));
+    fn plan_growths(&self, requests: &[Growth]) -> Vec<Result<GrowPlan, GrowError>> {
+        let seen = count(requests.iter().map(|requested| requested.topic.as_str()));
         let mut reserved = 0;
-        let plan = |wish: &Growth| {
-            if seen[&wish.topic] > 1 {
+        let plan = |requested: &Growth| {
+            if seen[&requested.topic] > 1 {
                 return Err(GrowError::Twice);
             }
-            self.check_room(&wish.topic)?;
-            let open = self.open_partitions(&wish.topic);
+            self.check_room(&requested.topic)?;
+            let open = self.open_partitions(&requested.topic);
             let policy = &self.wiring.policy;
-            let (plan, added) = plan_grow(&self.state, policy, wish, open, reserved)?;
+            let (plan, added) = plan_grow(&self.state, policy, requested, open, reserved)?;
             reserved += added;
             Ok(plan)
         };
-        wishes.iter().map(plan).collect()
+        requests.iter().map(plan).collect()
     }
 }
 

@@ -123,39 +123,41 @@ pub(crate) struct CreatePlan {
 pub(crate) fn plan_create(
     state: &MetadataState,
     policy: &CreatePolicy,
-    wish: NewTopic,
+    requested: NewTopic,
     reserved: usize,
     topic_id: Uuid,
 ) -> Result<CreatePlan, CreateError> {
-    check_name(&wish.name)?;
-    if is_internal(&wish.name) && !wish.internal {
+    check_name(&requested.name)?;
+    if is_internal(&requested.name) && !requested.internal {
         return Err(NameError::Reserved.into());
     }
-    if state.topic(&wish.name).is_some() {
+    if state.topic(&requested.name).is_some() {
         return Err(CreateError::Exists);
     }
-    let lookalike = state.lookalike(&wish.name);
-    if let Some(other) = lookalike.filter(|_| !wish.internal) {
+    let lookalike = state.lookalike(&requested.name);
+    if let Some(other) = lookalike.filter(|_| !requested.internal) {
         return Err(CreateError::Lookalike(other.name.clone()));
     }
-    let replicas = choose_replicas(policy, &wish, topic_id)?;
+    let replicas = choose_replicas(policy, &requested, topic_id)?;
     let wanted = state.partitions() + reserved + replicas.len();
-    if wanted > policy.partitions_max && !wish.internal {
+    if wanted > policy.partitions_max && !requested.internal {
         return Err(CreateError::TooManyPartitions {
             wanted,
             max: policy.partitions_max,
         });
     }
-    let mut pairs = collect_pairs(wish.settings.into_iter())?;
-    let dynamic = state.dynamic_configs(policy.node).for_topic(&wish.name);
-    if !wish.internal {
+    let mut pairs = collect_pairs(requested.settings.into_iter())?;
+    let dynamic = state
+        .dynamic_configs(policy.node)
+        .for_topic(&requested.name);
+    if !requested.internal {
         dynamic.over(policy.defaults).fix(&mut pairs);
     }
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
     fit_to_level(&mut pairs, state.level())?;
     let command = CreateTopic {
         topic_id,
-        name: wish.name,
+        name: requested.name,
         replicas,
         settings: pairs,
     };
@@ -168,15 +170,15 @@ pub(crate) fn plan_create(
 /// Returns the nodes of each partition.
 fn choose_replicas(
     policy: &CreatePolicy,
-    wish: &NewTopic,
+    requested: &NewTopic,
     topic: Uuid,
 ) -> Result<Vec<Vec<u32>>, CreateError> {
     let in_range = |count: i64| match u32::try_from(count) {
         Ok(count @ 1..=TOPIC_PARTITIONS_MAX) => Ok(count),
         _ => Err(CreateError::Partitions(count)),
     };
-    if wish.assignments.is_empty() {
-        let replication = match wish.replication_factor {
+    if requested.assignments.is_empty() {
+        let replication = match requested.replication_factor {
             None => policy.default_replication,
             Some(wanted) => usize::try_from(wanted)
                 .ok()
@@ -186,19 +188,19 @@ fn choose_replicas(
                     nodes: policy.nodes.len(),
                 })?,
         };
-        let partitions = wish
+        let partitions = requested
             .partitions
             .map_or(policy.default_partitions.into(), i64::from);
         let placed = policy.place(topic, 0..in_range(partitions)?, replication);
         return placed.map_err(CreateError::Assignment);
     }
-    if wish.partitions.is_some() || wish.replication_factor.is_some() {
+    if requested.partitions.is_some() || requested.replication_factor.is_some() {
         let reason = "specify either counts or assignments, not both";
         return Err(CreateError::Assignment(reason.to_owned()));
     }
-    let count = in_range(i64::try_from(wish.assignments.len()).unwrap_or(i64::MAX))?;
+    let count = in_range(i64::try_from(requested.assignments.len()).unwrap_or(i64::MAX))?;
     let mut replicas = vec![Vec::new(); count as usize];
-    for (partition, nodes) in &wish.assignments {
+    for (partition, nodes) in &requested.assignments {
         match usize::try_from(*partition)
             .ok()
             .and_then(|n| replicas.get_mut(n))
@@ -320,11 +322,11 @@ mod tests {
         }
     }
 
-    fn plan(wish: NewTopic) -> Result<usize, CreateError> {
+    fn plan(requested: NewTopic) -> Result<usize, CreateError> {
         let mut state = MetadataState::new();
         let old = plan_create(&state, &policy(), named("old"), 0, Uuid([1; 16])).unwrap();
         state.apply(Command::CreateTopic(old.command));
-        let plan = plan_create(&state, &policy(), wish, 0, Uuid([2; 16]))?;
+        let plan = plan_create(&state, &policy(), requested, 0, Uuid([2; 16]))?;
         assert!(plan.command.replicas.iter().all(|nodes| *nodes == [1]));
         Ok(plan.command.replicas.len())
     }
@@ -332,18 +334,24 @@ mod tests {
     #[test]
     fn counts_default_to_the_policy() {
         assert_eq!(plan(named("t")), Ok(3));
-        let wish = NewTopic {
+        let requested = NewTopic {
             partitions: Some(5),
             replication_factor: Some(1),
             ..named("t")
         };
-        assert_eq!(plan(wish), Ok(5));
+        assert_eq!(plan(requested), Ok(5));
     }
 
     #[test]
     fn internal_topics_get_no_default_retention() {
-        let retention = |wish| {
-            let plan = plan_create(&MetadataState::new(), &policy(), wish, 0, Uuid([1; 16]));
+        let retention = |requested| {
+            let plan = plan_create(
+                &MetadataState::new(),
+                &policy(),
+                requested,
+                0,
+                Uuid([1; 16]),
+            );
             let mut command = plan.unwrap().command;
             command.settings.remove("retention.ms")
         };
@@ -360,27 +368,27 @@ mod tests {
         assert_eq!(plan(named("old")), Err(CreateError::Exists));
         assert!(matches!(plan(named("a/b")), Err(CreateError::Name(_))));
         for count in [0, -1, -7, 4097] {
-            let wish = NewTopic {
+            let requested = NewTopic {
                 partitions: Some(count),
                 ..named("t")
             };
-            assert_eq!(plan(wish), Err(CreateError::Partitions(count.into())));
+            assert_eq!(plan(requested), Err(CreateError::Partitions(count.into())));
         }
-        let wish = NewTopic {
+        let requested = NewTopic {
             replication_factor: Some(3),
             ..named("t")
         };
         let (wanted, nodes) = (3, 1);
         assert_eq!(
-            plan(wish),
+            plan(requested),
             Err(CreateError::ReplicationFactor { wanted, nodes })
         );
-        let wish = NewTopic {
+        let requested = NewTopic {
             partitions: Some(8),
             ..named("t")
         };
         assert_eq!(
-            plan(wish),
+            plan(requested),
             Err(CreateError::TooManyPartitions {
                 wanted: 11,
                 max: 10

@@ -22,12 +22,12 @@ type Plan = Result<(Command, Arc<TopicImage>), CreateError>;
 impl Controller {
     pub(super) async fn create(
         &mut self,
-        wishes: Vec<NewTopic>,
+        requests: Vec<NewTopic>,
         validate_only: bool,
     ) -> Vec<Result<Arc<TopicImage>, CreateError>> {
         self.update_policy();
-        let ignoring_case = self.ignoring_case(&wishes).await;
-        let plans = self.plan_creates(wishes, &ignoring_case);
+        let ignoring_case = self.ignoring_case(&requests).await;
+        let plans = self.plan_creates(requests, &ignoring_case);
         if validate_only {
             return plans
                 .into_iter()
@@ -53,7 +53,7 @@ impl Controller {
             .map(|plan| plan.and_then(&mut made))
             .collect();
         let failed = self.publish_changes().await;
-        self.take_back(&mut results, failed).await;
+        self.roll_back(&mut results, failed).await;
         let made = results
             .iter()
             .flatten()
@@ -74,14 +74,14 @@ impl Controller {
 
     /// Returns the nodes on which two names that differ only in case cannot both be used. Empty if the request leads to no
     /// such names.
-    async fn ignoring_case(&self, wishes: &[NewTopic]) -> Vec<NodeId> {
+    async fn ignoring_case(&self, requests: &[NewTopic]) -> Vec<NodeId> {
         let mut named = BTreeMap::new();
         let mut is_alike = |NewTopic { name, .. }: &NewTopic| {
             let first = named.entry(name.to_ascii_lowercase());
             *first.or_insert_with(|| name.clone()) != *name
                 || self.state.differs_in_case(name).is_some()
         };
-        if !wishes.iter().any(&mut is_alike) {
+        if !requests.iter().any(&mut is_alike) {
             return Vec::new();
         }
         let CreatePolicy { node, nodes, .. } = &self.wiring.policy;
@@ -102,27 +102,27 @@ impl Controller {
         ignoring
     }
 
-    fn plan_creates(&self, wishes: Vec<NewTopic>, ignoring_case: &[NodeId]) -> Vec<Plan> {
+    fn plan_creates(&self, requests: Vec<NewTopic>, ignoring_case: &[NodeId]) -> Vec<Plan> {
         let mut seen = BTreeMap::<String, usize>::new();
-        for wish in &wishes {
-            *seen.entry(wish.name.clone()).or_default() += 1;
+        for requested in &requests {
+            *seen.entry(requested.name.clone()).or_default() += 1;
         }
         let mut reserved = 0;
         let mut lookalikes = BTreeMap::<String, String>::new();
         let mut in_lower_case = BTreeMap::<String, String>::new();
-        let mut plan = |wish: NewTopic| {
-            if seen[&wish.name] > 1 {
+        let mut plan = |requested: NewTopic| {
+            if seen[&requested.name] > 1 {
                 return Err(CreateError::Twice);
             }
-            self.check_room(&wish.name)?;
-            let before = lookalikes.entry(flatten(&wish.name));
-            let before = before.or_insert_with(|| wish.name.clone());
-            if *before != wish.name {
+            self.check_room(&requested.name)?;
+            let before = lookalikes.entry(flatten(&requested.name));
+            let before = before.or_insert_with(|| requested.name.clone());
+            if *before != requested.name {
                 return Err(CreateError::Lookalike(before.clone()));
             }
             let id = self.fresh_topic_id();
-            let name = wish.name.clone();
-            let plan = plan_create(&self.state, &self.wiring.policy, wish, reserved, id)?;
+            let name = requested.name.clone();
+            let plan = plan_create(&self.state, &self.wiring.policy, requested, reserved, id)?;
             let first = in_lower_case.entry(name.to_ascii_lowercase());
             let first = first.or_insert_with(|| name.clone());
             let other = self.state.differs_in_case(&name).map(|topic| &topic.name);
@@ -147,7 +147,7 @@ impl Controller {
             };
             Ok((Command::CreateTopic(plan.command), Arc::new(image)))
         };
-        wishes.into_iter().map(&mut plan).collect()
+        requests.into_iter().map(&mut plan).collect()
     }
 
     /// Checks that this node has disk space for another topic. The topic of the consumer groups is still created on an
@@ -173,7 +173,7 @@ impl Controller {
     }
 
     /// Deletes the topics whose partitions could not be opened on this node.
-    async fn take_back(
+    async fn roll_back(
         &mut self,
         results: &mut [Result<Arc<TopicImage>, CreateError>],
         mut failed: Failed,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// A request to finalize a feature level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LevelWish {
+pub(crate) enum LevelRequest {
     /// Only check whether it can be finalized.
     Validate(FeatureLevel),
     Finalize(FeatureLevel),
@@ -42,11 +42,11 @@ impl Controller {
     /// Finalizes a feature level. Returns the level of the cluster afterwards.
     pub(super) async fn finalize_level(
         &mut self,
-        wish: LevelWish,
+        requested: LevelRequest,
     ) -> Result<FeatureLevel, LevelError> {
-        let (LevelWish::Validate(wanted)
-        | LevelWish::Finalize(wanted)
-        | LevelWish::FinalizeIfNew(wanted)) = wish;
+        let (LevelRequest::Validate(wanted)
+        | LevelRequest::Finalize(wanted)
+        | LevelRequest::FinalizeIfNew(wanted)) = requested;
         let present = self.state.level();
         if wanted < present {
             return Err(LevelError::Lower(present));
@@ -56,10 +56,10 @@ impl Controller {
         if wanted > common {
             return Err(LevelError::TooHigh { wanted, common });
         }
-        let is_due = match wish {
-            LevelWish::Validate(_) => false,
-            LevelWish::Finalize(_) => true,
-            LevelWish::FinalizeIfNew(_) => self.is_new(),
+        let is_due = match requested {
+            LevelRequest::Validate(_) => false,
+            LevelRequest::Finalize(_) => true,
+            LevelRequest::FinalizeIfNew(_) => self.is_new(),
         };
         if wanted == present || !is_due {
             return Ok(present);

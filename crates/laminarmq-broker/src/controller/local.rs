@@ -189,9 +189,9 @@ impl LocalPartitions {
     }
 
     /// Closes the partitions of deleted topics and removes their files.
-    pub(super) async fn take_down(&self, topics: &[Arc<Topic>]) {
+    pub(super) async fn remove_topics(&self, topics: &[Arc<Topic>]) {
         let held = topics.iter().flat_map(|topic| names(topic, self.node));
-        self.take_partitions_down(held.collect()).await;
+        self.remove_partitions(held.collect()).await;
         if let Some(leaders) = &self.leaders {
             let all = topics.iter().flat_map(|topic| &topic.partitions);
             all.for_each(|partition| leaders.forget(partition.group));
@@ -199,12 +199,12 @@ impl LocalPartitions {
     }
 
     /// Closes those of these partitions that were opened, and removes their files.
-    pub(super) async fn take_back(&self, opened: &ToOpen) {
-        self.take_partitions_down(opened.names(self.node).collect())
+    pub(super) async fn roll_back(&self, opened: &ToOpen) {
+        self.remove_partitions(opened.names(self.node).collect())
             .await;
     }
 
-    async fn take_partitions_down(&self, partitions: Vec<(PartitionName, GroupId)>) {
+    async fn remove_partitions(&self, partitions: Vec<(PartitionName, GroupId)>) {
         let mut waiting = Vec::new();
         for (_, group) in &partitions {
             let Some(route) = self.router.route(*group) else {

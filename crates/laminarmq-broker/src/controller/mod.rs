@@ -29,7 +29,7 @@ pub(crate) use alter_broker::BrokerAlteration;
 pub(crate) use alter_plan::{AlterError, Alteration, GrowError, Growth, SettingsChange};
 pub(crate) use create_plan::{CreateError, CreatePolicy, DeleteError, NewTopic, TopicRef};
 pub(crate) use image::{Image, TopicImage};
-pub(crate) use levels::{LevelError, LevelWish};
+pub(crate) use levels::{LevelError, LevelRequest};
 pub(crate) use local::LocalPartitions;
 pub use opener::OpenError;
 pub(crate) use opener::Opener;
@@ -101,7 +101,7 @@ pub(crate) enum Request {
         reply: oneshot::Sender<Vec<Result<(), GrowError>>>,
     },
     FinalizeLevel {
-        wish: LevelWish,
+        requested: LevelRequest,
         reply: oneshot::Sender<Result<FeatureLevel, LevelError>>,
     },
     /// Stops the controller.
@@ -184,8 +184,11 @@ impl ControllerHandle {
     }
 
     /// Finalizes a feature level, if all nodes support it. Returns the level of the cluster.
-    pub(crate) async fn finalize_level(&self, wish: LevelWish) -> Result<FeatureLevel, LevelError> {
-        self.ask(|reply| Request::FinalizeLevel { wish, reply })
+    pub(crate) async fn finalize_level(
+        &self,
+        requested: LevelRequest,
+    ) -> Result<FeatureLevel, LevelError> {
+        self.ask(|reply| Request::FinalizeLevel { requested, reply })
             .await?
     }
 

@@ -258,7 +258,7 @@ impl Opener {
     }
 
     /// Whether entries that this replica has acknowledged may be missing.
-    fn may_have_lost(
+    fn possible_data_loss(
         &self,
         name: &PartitionName,
         flush: Flush,
@@ -330,9 +330,10 @@ impl Opener {
             path: path.clone(),
             source,
         })?;
-        tell_recovery(name, log.recovery(), self.env.monotonic() - began);
+        log_recovery(name, log.recovery(), self.env.monotonic() - began);
         if saved.is_some() {
-            config.possible_data_loss = self.may_have_lost(name, config.flush, log.recovery())?;
+            config.possible_data_loss =
+                self.possible_data_loss(name, config.flush, log.recovery())?;
         }
         if let Some(incarnation) = self.dir.epochs().older_copy_of()
             && saved.is_some()
@@ -367,7 +368,7 @@ pub(super) fn tuning(settings: &TopicSettings) -> Tuning {
 }
 
 /// Logs the recovery of a log, unless the log had been closed cleanly.
-fn tell_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
+fn log_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
     if recovery.is_clean() {
         return;
     }

@@ -106,14 +106,14 @@ impl Controller {
         let images = self.resolved(&topics);
         let to_open: Vec<_> = images.iter().map(ToOpen::all).collect();
         let opened = self.wiring.local.open(&to_open).await;
-        let mut shown = Vec::with_capacity(images.len());
+        let mut published = Vec::with_capacity(images.len());
         for (image, result) in images.into_iter().zip(opened) {
             let topic = &image.topic;
             match result {
                 Ok(()) => {
                     let partitions = topic.partitions.len();
                     tracing::info!(topic = topic.name, partitions, "a topic was created");
-                    shown.push(image);
+                    published.push(image);
                 }
                 Err(error) => {
                     tracing::error!(topic = topic.name, %error, "cannot open the partitions of a new topic: it is unavailable on this node");
@@ -121,7 +121,7 @@ impl Controller {
                 }
             }
         }
-        self.show(shown);
+        self.publish_topics(published);
     }
 
     async fn close_deleted_topics(&mut self, topics: Vec<Arc<Topic>>) {
@@ -129,7 +129,7 @@ impl Controller {
             let image = Arc::make_mut(image);
             topics.iter().for_each(|topic| image.remove(topic.id));
         });
-        self.wiring.local.take_down(&topics).await;
+        self.wiring.local.remove_topics(&topics).await;
         for topic in &topics {
             let partitions = topic.partitions.len();
             tracing::info!(topic = topic.name, partitions, "a topic was deleted");
@@ -142,8 +142,8 @@ impl Controller {
         let open = topics
             .iter()
             .filter(|topic| self.open_partitions(&topic.name) > 0);
-        let shown: Vec<_> = open.map(|topic| self.shown(topic)).collect();
-        let images = self.resolved(&shown);
+        let published: Vec<_> = open.map(|topic| self.published(topic)).collect();
+        let images = self.resolved(&published);
         if let Err(error) = self.wiring.local.tune(&images).await {
             // The broker has failed or is shutting down. The configs take effect at the next start.
             tracing::warn!(%error, "changed topic configs take effect only after a restart");
@@ -153,7 +153,7 @@ impl Controller {
             let topic = image.topic.name.as_str();
             tracing::info!(topic, "topic configs changed");
         }
-        self.show(images);
+        self.publish_topics(images);
     }
 
     /// Opens the partitions that are not in the image yet, and adds them to it.
@@ -178,12 +178,12 @@ impl Controller {
                         partitions,
                         "partitions were added to a topic"
                     );
-                    self.show(vec![opened.image]);
+                    self.publish_topics(vec![opened.image]);
                 }
                 Err(error) => {
                     tracing::error!(topic = topic.name, %error, "cannot open the partitions that were added to a topic: they are unavailable on this node");
                     failed.insert(topic.id, error.to_string());
-                    self.wiring.local.take_back(&opened).await;
+                    self.wiring.local.roll_back(&opened).await;
                 }
             }
         }

@@ -3,7 +3,7 @@
 use super::command::Command;
 use super::create_plan::CreatePolicy;
 use super::image::{Image, TopicImage};
-use super::levels::LevelWish;
+use super::levels::LevelRequest;
 use super::local::{LocalPartitions, ToOpen};
 use super::opener::OpenError;
 use super::proposer::Proposer;
@@ -141,8 +141,8 @@ impl Controller {
         controller.open_all().await?;
         if controller.wiring.cluster.is_none() {
             // Clients of a new broker can use all features from the start. If this fails, `features::run` retries it.
-            let wish = LevelWish::FinalizeIfNew(FeatureLevel::SUPPORTED);
-            let _ = controller.finalize_level(wish).await;
+            let requested = LevelRequest::FinalizeIfNew(FeatureLevel::SUPPORTED);
+            let _ = controller.finalize_level(requested).await;
         }
         Ok(controller)
     }
@@ -257,8 +257,8 @@ impl Controller {
             } => {
                 let _ = reply.send(self.alter_broker(change, validate_only).await);
             }
-            Request::FinalizeLevel { wish, reply } => {
-                let _ = reply.send(self.finalize_level(wish).await);
+            Request::FinalizeLevel { requested, reply } => {
+                let _ = reply.send(self.finalize_level(requested).await);
             }
             Request::ProducerIds { reply } => {
                 let _ = reply.send(self.producer_ids().await);
@@ -330,10 +330,10 @@ impl Controller {
         dir.set_deleted(std::mem::take(&mut self.deleted));
         local.clear_leftovers(&topics)?;
         let to_open: Vec<_> = topics.iter().map(ToOpen::all).collect();
-        let mut shown = Vec::with_capacity(topics.len());
+        let mut published = Vec::with_capacity(topics.len());
         for (topic, result) in topics.into_iter().zip(local.open(&to_open).await) {
             match result {
-                Ok(()) => shown.push(topic),
+                Ok(()) => published.push(topic),
                 // A name clash on a file system that ignores case must not prevent the node from starting.
                 Err(error) if error.is_name_clash() => {
                     tracing::error!(topic = topic.topic.name, %error, "the topic is unavailable on this node");
@@ -351,7 +351,7 @@ impl Controller {
         self.wiring
             .image
             .send_modify(|image| Arc::make_mut(image).set_nodes(nodes));
-        self.show(shown);
+        self.publish_topics(published);
         Ok(())
     }
 
@@ -373,7 +373,7 @@ impl Controller {
         }))
     }
 
-    pub(super) fn show(&self, topics: Vec<Arc<TopicImage>>) {
+    pub(super) fn publish_topics(&self, topics: Vec<Arc<TopicImage>>) {
         if topics.is_empty() {
             return;
         }

@@ -95,7 +95,7 @@ impl DataDir {
                 if meta.is_some_and(|meta| self.was_deleted(&meta)) {
                     let to = self.topics().join(format!("{entry}{}", partition::DELETED));
                     rename(&path, &to)?;
-                    tell_removal(&entry);
+                    log_removal(&entry);
                     deleted.push(to);
                 }
             } else if PartitionName::parse(&entry).is_some() && !known.contains(&entry) {
@@ -133,7 +133,7 @@ impl DataDir {
         if meta.is_some_and(|meta| self.was_deleted(meta)) {
             let to = topics.join(format!("{group}{}", partition::DELETED));
             rename(&from, &to)?;
-            tell_removal(entry);
+            log_removal(entry);
             return Ok(Some(to));
         }
         let aside = (0u32..)
@@ -152,7 +152,7 @@ impl DataDir {
     }
 }
 
-fn tell_removal(entry: &str) {
+fn log_removal(entry: &str) {
     tracing::info!(
         directory = entry,
         "removing the directory of a partition whose topic was deleted while this node did not run"

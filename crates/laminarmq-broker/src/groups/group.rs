@@ -140,7 +140,7 @@ impl<R> Group<R> {
     }
 
     /// Whether the group has no state besides its stored record.
-    pub(super) fn is_at_rest(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.phase == Phase::Empty && self.pending.is_empty() && self.barrier.is_none()
     }
 

@@ -170,7 +170,7 @@ impl GroupService {
                     Err(_) => self.return_first(),
                 },
                 changed = self.wiring.image.changed() => match changed {
-                    Ok(()) => self.look_at_image(),
+                    Ok(()) => self.refresh_image(),
                     // The controller has stopped: the broker is shutting down.
                     Err(_) => break,
                 },
@@ -323,7 +323,7 @@ impl GroupService {
         });
     }
 
-    fn look_at_image(&mut self) {
+    fn refresh_image(&mut self) {
         let image = Arc::clone(&self.wiring.image.borrow_and_update());
         if self.partitions.is_empty()
             && let Some(topic) = image.topic(GROUPS_TOPIC)
@@ -350,7 +350,7 @@ impl GroupService {
     fn take_request(&mut self, request: ServiceRequest) {
         // The sender of the request has seen the latest image.
         if self.wiring.image.has_changed().unwrap_or(false) {
-            self.look_at_image();
+            self.refresh_image();
         }
         match request {
             ServiceRequest::Group {

@@ -44,12 +44,12 @@ async fn create(
     names: Vec<String>,
 ) -> Vec<CreatableTopicResult> {
     let wait = change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
-    let wishes = request.topics.into_iter().map(wish).collect();
+    let requests = request.topics.into_iter().map(new_topic).collect();
     match timeout(
         wait,
         context
             .controller
-            .create_topics(wishes, request.validate_only),
+            .create_topics(requests, request.validate_only),
     )
     .await
     {
@@ -67,7 +67,7 @@ async fn create(
     }
 }
 
-fn wish(topic: CreatableTopic) -> NewTopic {
+fn new_topic(topic: CreatableTopic) -> NewTopic {
     NewTopic {
         name: topic.name,
         partitions: (topic.num_partitions != -1).then_some(topic.num_partitions),

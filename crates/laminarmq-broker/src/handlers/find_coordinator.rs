@@ -126,7 +126,7 @@ async fn make_topic(context: &Context) -> Result<(), Refused> {
         ("retention.ms", "-1".to_owned()),
         ("retention.bytes", "-1".to_owned()),
     ];
-    let wish = NewTopic {
+    let requested = NewTopic {
         name: GROUPS_TOPIC.to_owned(),
         partitions: Some(GROUPS_PARTITIONS.cast_signed()),
         settings: settings
@@ -136,7 +136,10 @@ async fn make_topic(context: &Context) -> Result<(), Refused> {
         internal: true,
         ..NewTopic::default()
     };
-    let made = context.controller.create_topics(vec![wish], false).await;
+    let made = context
+        .controller
+        .create_topics(vec![requested], false)
+        .await;
     let why = match made.map(|mut results| results.remove(0)) {
         // Another request created it concurrently.
         Ok(Ok(_) | Err(CreateError::Exists)) => return Ok(()),

@@ -30,7 +30,7 @@ const EPOCH_FROM: i16 = 4;
 const NOT_AVAILABLE_FROM: i16 = 5;
 
 /// The pending result, or `None` if there is no such offset.
-type Asked =
+type Pending =
     Result<Option<oneshot::Receiver<Result<OffsetAnswer<FileEnv>, ShardError>>>, ErrorCode>;
 
 pub(super) async fn handle(
@@ -81,7 +81,7 @@ async fn ask(
     wanted: &ListOffsetsPartition,
     isolation: Isolation,
     version: i16,
-) -> Asked {
+) -> Pending {
     let partitions = image
         .topic(topic)
         .map_or(&[][..], |topic| &topic.topic.partitions);
@@ -128,7 +128,7 @@ async fn ask(
 
 async fn find(
     context: &Context,
-    asked: Asked,
+    asked: Pending,
     version: i16,
 ) -> Result<Option<FoundOffset>, ErrorCode> {
     let Some(answer) = asked? else {

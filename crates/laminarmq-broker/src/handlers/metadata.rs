@@ -122,13 +122,13 @@ async fn create_missing(
     if missing.is_empty() {
         return BTreeMap::new();
     }
-    let wishes = missing.iter().map(|name| NewTopic {
+    let requests = missing.iter().map(|name| NewTopic {
         name: name.clone(),
         ..NewTopic::default()
     });
     let failed: Vec<Option<ErrorCode>> = match context
         .controller
-        .create_topics(wishes.collect(), false)
+        .create_topics(requests.collect(), false)
         .await
     {
         // The topic may have been created concurrently by another request.

@@ -111,7 +111,7 @@ async fn metrics(State(state): State<Arc<AppState>>) -> Response {
     };
     let place = place.expect("the semaphore is never closed");
     let groups = match state.serving.get() {
-        Some(serving) => serving.look_at_groups().await,
+        Some(serving) => serving.group_snapshots().await,
         None => None,
     };
     // With many partitions this takes a while. A blocking thread keeps it from delaying the connections.

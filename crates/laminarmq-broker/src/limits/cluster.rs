@@ -4,7 +4,7 @@ use super::PARTITIONS_MAX;
 use std::time::Duration;
 
 /// Maximum interval between comparisons of the clocks.
-pub const CLOCK_LOOK_EVERY: Duration = Duration::from_secs(1);
+pub const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Interval at which the time is saved for the next start.
 pub const CLOCK_SAVE_EVERY: Duration = Duration::from_secs(600);
@@ -50,7 +50,7 @@ pub const RPC_WAIT_MAX: Duration = Duration::from_secs(5);
 pub const BOOTSTRAP_RETRY_WAIT: Duration = Duration::from_millis(100);
 
 /// Number of such attempts between two log lines about the missing nodes.
-pub const BOOTSTRAP_TELL_EVERY: u32 = 100;
+pub const BOOTSTRAP_LOG_ATTEMPTS: u32 = 100;
 
 /// Time for which a starting node waits for the last nodes, once a majority is there. They may know that its data directory
 /// is an older copy.
@@ -68,7 +68,7 @@ pub const REJECTED_WAIT_MAX: Duration = Duration::from_secs(4);
 pub const REJECTED_CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Number of attempts for which a node with a new data directory waits before it registers the directory. If the node that
 /// has the registered directory is only restarting, it returns within this time.
-pub const REPLACE_AFTER_LOOKS: u32 = 30;
+pub const REPLACE_AFTER_ATTEMPTS: u32 = 30;
 
 /// Delay before a failed leader update to a node is sent again.
 pub const LEADER_UPDATE_RETRY: Duration = Duration::from_millis(500);
@@ -84,12 +84,12 @@ pub const ISR_UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 pub const ISR_UPDATE_GROUPS_MAX: usize = 16 << 10;
 
 /// Interval at which a node with a full disk reports this to the other nodes.
-pub const ROOM_NEWS_EVERY: Duration = Duration::from_secs(2);
+pub const FULL_DISK_REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Number of ticks without such a report after which the disk no longer counts as full.
-pub const ROOM_NEWS_TICKS: u64 = 60;
+pub const FULL_DISK_REPORT_TICKS: u64 = 60;
 const _: () = assert!(
-    ROOM_NEWS_EVERY.as_millis() * 2 < TICK.as_millis() * ROOM_NEWS_TICKS as u128,
+    FULL_DISK_REPORT_INTERVAL.as_millis() * 2 < TICK.as_millis() * FULL_DISK_REPORT_TICKS as u128,
     "one report may be lost"
 );
 

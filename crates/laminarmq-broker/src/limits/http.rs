@@ -24,7 +24,7 @@ pub const HTTP_FINISH_MAX: Duration = Duration::from_secs(10);
 pub const PAGES_MAX: usize = 2;
 
 /// Maximum time that a scrape waits for the metrics of consumer groups. Then the page is sent without them.
-pub const GROUPS_LOOK_MAX: Duration = Duration::from_secs(2);
+pub const GROUP_METRICS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Maximum time that a scrape waits for other scrapes.
 pub const PAGE_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -37,3 +37,31 @@ pub const UNHEARD_LEN: usize = super::FIND_LEADERS_GROUPS_MAX;
 /// Former name of [`DELAYED_APPENDS_MAX`](super::DELAYED_APPENDS_MAX).
 #[deprecated(note = "renamed to `DELAYED_APPENDS_MAX`")]
 pub const HELD_APPENDS_MAX: usize = super::DELAYED_APPENDS_MAX;
+
+/// Former name of [`CLOCK_CHECK_INTERVAL`](super::CLOCK_CHECK_INTERVAL).
+#[deprecated(note = "renamed to `CLOCK_CHECK_INTERVAL`")]
+pub const CLOCK_LOOK_EVERY: Duration = super::CLOCK_CHECK_INTERVAL;
+
+/// Former name of [`BOOTSTRAP_LOG_ATTEMPTS`](super::BOOTSTRAP_LOG_ATTEMPTS).
+#[deprecated(note = "renamed to `BOOTSTRAP_LOG_ATTEMPTS`")]
+pub const BOOTSTRAP_TELL_EVERY: u32 = super::BOOTSTRAP_LOG_ATTEMPTS;
+
+/// Former name of [`REPLACE_AFTER_ATTEMPTS`](super::REPLACE_AFTER_ATTEMPTS).
+#[deprecated(note = "renamed to `REPLACE_AFTER_ATTEMPTS`")]
+pub const REPLACE_AFTER_LOOKS: u32 = super::REPLACE_AFTER_ATTEMPTS;
+
+/// Former name of [`FULL_DISK_REPORT_INTERVAL`](super::FULL_DISK_REPORT_INTERVAL).
+#[deprecated(note = "renamed to `FULL_DISK_REPORT_INTERVAL`")]
+pub const ROOM_NEWS_EVERY: Duration = super::FULL_DISK_REPORT_INTERVAL;
+
+/// Former name of [`FULL_DISK_REPORT_TICKS`](super::FULL_DISK_REPORT_TICKS).
+#[deprecated(note = "renamed to `FULL_DISK_REPORT_TICKS`")]
+pub const ROOM_NEWS_TICKS: u64 = super::FULL_DISK_REPORT_TICKS;
+
+/// Former name of [`GROUP_METRICS_WAIT_MAX`](super::GROUP_METRICS_WAIT_MAX).
+#[deprecated(note = "renamed to `GROUP_METRICS_WAIT_MAX`")]
+pub const GROUPS_LOOK_MAX: Duration = super::GROUP_METRICS_WAIT_MAX;
+
+/// Former name of [`SPACE_CHECK_INTERVAL`](super::SPACE_CHECK_INTERVAL).
+#[deprecated(note = "renamed to `SPACE_CHECK_INTERVAL`")]
+pub const SPACE_LOOK_EVERY: Duration = super::SPACE_CHECK_INTERVAL;

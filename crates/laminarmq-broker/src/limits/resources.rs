@@ -95,7 +95,7 @@ pub const PARTITION_BYTES: u64 = 16 << 10;
 pub const SPACE_WARNING_PART: u64 = 10;
 
 /// Maximum interval between checks of the free disk space.
-pub const SPACE_LOOK_EVERY: Duration = Duration::from_millis(500);
+pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Minimum interval between these checks, and between retries of a write that found no space.
 pub const SPACE_RETRY_EVERY: Duration = Duration::from_millis(50);

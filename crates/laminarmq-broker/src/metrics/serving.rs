@@ -10,7 +10,7 @@ use super::{partitions, peers};
 use crate::budget::Descriptors;
 use crate::context::Context;
 use crate::flusher::Flusher;
-use crate::limits::GROUPS_LOOK_MAX;
+use crate::limits::GROUP_METRICS_WAIT_MAX;
 use crate::space::{Space, SpaceNumbers};
 use laminarmq::OpenFiles;
 use std::sync::Arc;
@@ -30,8 +30,8 @@ pub(crate) struct Serving {
 
 impl Serving {
     /// Returns the groups that this node coordinates, or `None` if the coordinators do not respond before the timeout.
-    pub(crate) async fn look_at_groups(&self) -> Option<Vec<GroupSnapshot>> {
-        let overview = timeout(GROUPS_LOOK_MAX, self.context.groups.overview()).await;
+    pub(crate) async fn group_snapshots(&self) -> Option<Vec<GroupSnapshot>> {
+        let overview = timeout(GROUP_METRICS_WAIT_MAX, self.context.groups.overview()).await;
         let overview = overview.ok()?.ok()?;
         let image = self.context.image();
         let snapshot = |group| GroupSnapshot::of(group, &image);

@@ -96,12 +96,12 @@ fn complain(error: &LinkError, before: &mut String, say: impl FnOnce(&LinkError)
 }
 
 /// Notifies the inbox that a node is unreachable, on behalf of threads that must not call it themselves.
-pub(super) async fn tell(shared: Arc<Shared>, node: Arc<Node>) {
+pub(super) async fn report_unreachable(shared: Arc<Shared>, node: Arc<Node>) {
     let mut plan = node.plan.subscribe();
     loop {
         tokio::select! {
             biased;
-            () = node.tell.notified() => shared.inbox.unreachable(node.id),
+            () = node.report_unreachable.notified() => shared.inbox.unreachable(node.id),
             _ = plan.wait_for(|plan| *plan == Plan::Finish) => return,
         }
     }

@@ -79,7 +79,7 @@ impl Incoming {
         mut reader: FrameReader<OwnedReadHalf>,
         back: mpsc::Sender<Back>,
     ) -> Result<(), IncomingError> {
-        let mut desk = CallDesk::new(self, back.clone());
+        let mut executor = CallExecutor::new(self, back.clone());
         while let Some(frame) = reader.next(self.limits.idle).await? {
             self.last_frame.set(self.env.monotonic());
             self.counters.frames_received.add(1);
@@ -94,7 +94,7 @@ impl Incoming {
                         .await?;
                 }
                 FrameKind::Call if self.lane == Lane::Live => {
-                    desk.take(Call::decode(frame.body).ok_or(IncomingError::Call)?);
+                    executor.take(Call::decode(frame.body).ok_or(IncomingError::Call)?);
                 }
                 FrameKind::Alive if self.lane == Lane::Live && frame.body.is_empty() => {
                     self.inbox.on_heartbeat(self.from);
@@ -162,7 +162,7 @@ impl Incoming {
 }
 
 /// Executes the calls of one connection. They are cancelled when it is closed.
-struct CallDesk {
+struct CallExecutor {
     from: NodeId,
     inbox: Arc<dyn Inbox>,
     counters: Arc<Counters>,
@@ -172,7 +172,7 @@ struct CallDesk {
     working: JoinSet<()>,
 }
 
-impl CallDesk {
+impl CallExecutor {
     fn new(link: &Incoming, back: mpsc::Sender<Back>) -> Self {
         Self {
             from: link.from,

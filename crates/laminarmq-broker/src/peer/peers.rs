@@ -92,7 +92,7 @@ pub(super) struct Node {
     pub(super) calls: Arc<Calls>,
     pub(super) counters: Arc<Counters>,
     /// Notified when the inbox must be informed that the node is unreachable.
-    pub(super) tell: Notify,
+    pub(super) report_unreachable: Notify,
     /// Feature level plus one; 0 while it is unknown.
     level: AtomicU32,
     handshakes: Mutex<Handshakes>,
@@ -138,7 +138,7 @@ impl Node {
     pub(super) fn lost(&self, lane: Lane, count: u64) {
         self.counters.messages_dropped.add(count);
         if self.lane(lane).reach.lost() {
-            self.tell.notify_one();
+            self.report_unreachable.notify_one();
         }
     }
 
@@ -330,7 +330,7 @@ impl Peers {
             lanes: [lane(), lane()],
             calls: Arc::new(Calls::new(limits.calls, limits::PEER_CALLS_BYTES_MAX)),
             counters: shared.counters(id),
-            tell: Notify::new(),
+            report_unreachable: Notify::new(),
             level: AtomicU32::new(0),
             handshakes: Mutex::default(),
         });
@@ -343,7 +343,10 @@ impl Peers {
                 plan,
             ));
         }
-        shared.spawn(dial::tell(Arc::clone(shared), Arc::clone(&node)));
+        shared.spawn(dial::report_unreachable(
+            Arc::clone(shared),
+            Arc::clone(&node),
+        ));
         node
     }
 

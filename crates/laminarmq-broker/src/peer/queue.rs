@@ -144,17 +144,17 @@ impl LaneQueue {
 /// Tracks whether the unreachability of a node was reported: once per outage, not once per lost message.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
-    told: AtomicBool,
+    reported: AtomicBool,
 }
 
 impl Reach {
     /// Records that messages are being lost. Returns whether this must be reported.
     pub(super) fn lost(&self) -> bool {
-        !self.told.swap(true, Ordering::AcqRel)
+        !self.reported.swap(true, Ordering::AcqRel)
     }
 
     /// Records that messages are no longer lost.
     pub(super) fn well(&self) {
-        self.told.store(false, Ordering::Release);
+        self.reported.store(false, Ordering::Release);
     }
 }

@@ -98,7 +98,7 @@ impl Runner {
 
     /// The coordinators stop before the shards only when the broker shuts down. This cannot deadlock: they receive
     /// events first, also while they wait for capacity in this shard's mailbox.
-    fn tell_groups(&self, event: LogEvent) {
+    fn notify_coordinators(&self, event: LogEvent) {
         let _ = self.wiring.groups.blocking_send(event);
     }
 
@@ -128,11 +128,13 @@ impl Runner {
             Output::Installed { reply, result } => reply(result),
             Output::Proposed { reply, result } => match reply {
                 CommandReply::Once(reply) => drop(reply.send(result)),
-                CommandReply::Groups { group, token } => self.tell_groups(LogEvent::Proposed {
-                    group,
-                    token,
-                    result,
-                }),
+                CommandReply::Groups { group, token } => {
+                    self.notify_coordinators(LogEvent::Proposed {
+                        group,
+                        token,
+                        result,
+                    });
+                }
             },
             Output::Trimmed { reply, result } => drop(reply.send(result)),
             Output::Changed { reply, result } => drop(reply.send(result)),
@@ -152,7 +154,7 @@ impl Runner {
                 group,
                 index,
                 command,
-            } => self.tell_groups(LogEvent::Applied {
+            } => self.notify_coordinators(LogEvent::Applied {
                 group,
                 index,
                 command,
@@ -163,11 +165,11 @@ impl Runner {
                     .failure
                     .set("the log of the cluster metadata was reset");
             }
-            Output::Reset { group } => self.tell_groups(LogEvent::Reset { group }),
+            Output::Reset { group } => self.notify_coordinators(LogEvent::Reset { group }),
             // The controller discovers its leader itself.
             Output::LeadershipChanged { group, .. } if group == METADATA_GROUP => {}
             Output::LeadershipChanged { group, leads } => {
-                self.tell_groups(LogEvent::LeadershipChanged { group, leads });
+                self.notify_coordinators(LogEvent::LeadershipChanged { group, leads });
             }
             Output::Status { group, status } => {
                 if let Some(cluster) = &self.wiring.cluster {

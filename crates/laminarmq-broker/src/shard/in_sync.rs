@@ -16,16 +16,16 @@ const FEWER_AFTER_TICKS: u32 = 2 * HEARTBEAT_TICKS + 1;
 pub(super) struct InSync {
     /// The reported ISR: each replica with the number of consecutive ticks in which it was not seen as a
     /// follower. At most as many as there are voters.
-    told: Vec<(ReplicaId, u32)>,
+    reported: Vec<(ReplicaId, u32)>,
 }
 
 impl InSync {
     pub(super) fn contains(&self, id: ReplicaId) -> bool {
-        self.told.iter().any(|(told, _)| *told == id)
+        self.reported.iter().any(|(reported, _)| *reported == id)
     }
 
     pub(super) fn len(&self) -> usize {
-        self.told.len()
+        self.reported.len()
     }
 
     /// Updates the ISR on a tick. Returns whether it changed.
@@ -34,16 +34,16 @@ impl InSync {
         members: &Membership,
         follows: impl Fn(ReplicaId) -> bool,
     ) -> bool {
-        let before = self.told.len();
-        self.told.retain_mut(|(id, missed)| {
+        let before = self.reported.len();
+        self.reported.retain_mut(|(id, missed)| {
             *missed = if follows(*id) { 0 } else { *missed + 1 };
             let votes = members.voters.contains(id) || members.outgoing.contains(id);
             votes && *missed <= FEWER_AFTER_TICKS
         });
-        let mut is_news = self.told.len() < before;
+        let mut is_news = self.reported.len() < before;
         for id in members.voters.iter().chain(&members.outgoing) {
             if !self.contains(*id) && follows(*id) {
-                self.told.push((*id, 0));
+                self.reported.push((*id, 0));
                 is_news = true;
             }
         }

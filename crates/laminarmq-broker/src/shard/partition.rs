@@ -46,10 +46,10 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     /// Reply handle of [`Input::Assign`](super::Input::Assign), until the partition is ready.
     assigning: Option<(Readiness, O::ChangeReply)>,
     /// The last published status.
-    told: Option<PartitionStatus>,
+    reported: Option<PartitionStatus>,
     /// For a group with a state machine: the last reported leadership, as the term in which this replica
     /// leads.
-    told_leading: Option<Option<Term>>,
+    reported_leadership: Option<Option<Term>>,
     /// The in-sync voters, as of the last tick or leader change.
     in_sync: InSync,
     /// The number of in-sync replicas has decreased.
@@ -98,8 +98,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             backlog: VecDeque::new(),
             delayed: DelayedAppends::NONE,
             assigning: Some((answer, reply)),
-            told: None,
-            told_leading: None,
+            reported: None,
+            reported_leadership: None,
             in_sync: InSync::default(),
             isr_shrank: false,
             in_sync_moved: false,

@@ -106,9 +106,9 @@ impl TestCluster {
     /// The in-sync replicas that a leader reported last in its current term.
     pub(super) fn in_sync(&self, node: u64) -> &[u64] {
         let node = &self.nodes[&node];
-        let told = node.in_sync.as_ref().expect("it led");
-        assert_eq!(told.0, node.status.epoch);
-        &told.1
+        let reported = node.in_sync.as_ref().expect("it led");
+        assert_eq!(reported.0, node.status.epoch);
+        &reported.1
     }
 
     /// The leader of the latest term.

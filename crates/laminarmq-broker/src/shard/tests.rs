@@ -139,8 +139,8 @@ impl Bench {
         let mut out = Vec::new();
         self.shard.step(inputs, &mut out);
         // The only replica is always in sync.
-        let told = |output: &Output<Test>| !matches!(output, Output::InSync { .. });
-        let out = out.into_iter().filter(told);
+        let reported = |output: &Output<Test>| !matches!(output, Output::InSync { .. });
+        let out = out.into_iter().filter(reported);
         out.map(|output| self.see(output)).collect()
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Level, Space};
 use crate::cluster::Cluster;
-use crate::limits::{SPACE_LOOK_EVERY, SPACE_RETRY_EVERY};
+use crate::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
 use crate::routing::Router;
 use crate::shard::Input;
 use std::sync::Arc;
@@ -22,13 +22,14 @@ pub(crate) async fn run(
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             pace.tick().await;
-            let _ = timeout(SPACE_LOOK_EVERY, space.wake.notified()).await;
+            let _ = timeout(SPACE_CHECK_INTERVAL, space.wake.notified()).await;
             if let Some(cluster) = &cluster {
                 space.set_full_nodes(cluster.rooms.full(cluster.liveness.ticks()));
             }
             let looking = Arc::clone(&space);
             // Runs on the pool for blocking work, because it may write the reserve.
-            let Ok(retry) = tokio::task::spawn_blocking(move || looking.look()).await else {
+            let Ok(retry) = tokio::task::spawn_blocking(move || looking.check_free_space()).await
+            else {
                 return;
             };
             let is_full = space.level() != Level::Open;

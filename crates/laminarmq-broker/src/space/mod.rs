@@ -152,7 +152,7 @@ impl Space {
         }
         let space = Self::with(root, probe, state);
         space.make_room(0);
-        space.look();
+        space.check_free_space();
         Ok(Arc::new(space))
     }
 
@@ -277,7 +277,7 @@ impl Space {
 
     /// Checks the disk and sets the limit for batches until the next check. Returns whether waiting writes
     /// should be retried.
-    fn look(&self) -> bool {
+    fn check_free_space(&self) -> bool {
         let mut state = lock(&self.state);
         match self.probe.0() {
             Ok(measure) => state.measure = measure,

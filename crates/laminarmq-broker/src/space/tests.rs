@@ -34,9 +34,9 @@ impl Bench {
     }
 
     /// Runs a check with this amount of free space.
-    fn look(&self, bytes: u64) -> Level {
+    fn check_free_space(&self, bytes: u64) -> Level {
         self.free(bytes);
-        self.space.look();
+        self.space.check_free_space();
         self.space.level()
     }
 
@@ -58,11 +58,15 @@ fn batches_are_rejected_below_margin_until_space_is_free() {
     assert!(space.admits(5 << 20) && space.admits(4 << 20));
     assert!(!space.admits(1 << 20), "it would reach into the margin");
     assert!(space.admits(100), "a smaller one has room");
-    assert_eq!(bench.look(MB), Level::Stopped, "what was rejected counts");
+    assert_eq!(
+        bench.check_free_space(MB),
+        Level::Stopped,
+        "what was rejected counts"
+    );
     assert!(!space.admits(1));
     // The threshold for accepting requests again is higher than the one for rejecting them.
-    assert_eq!(bench.look(MB + RESERVE), Level::Stopped);
-    assert_eq!(bench.look(2 * MB), Level::Open);
+    assert_eq!(bench.check_free_space(MB + RESERVE), Level::Stopped);
+    assert_eq!(bench.check_free_space(2 * MB), Level::Open);
     assert!(space.admits(1 << 20));
 }
 
@@ -73,26 +77,26 @@ fn accepted_data_and_deletions_each_use_half_of_reserve() {
     bench.free(0);
     for _ in 0..3 {
         space.is_short(Need::Data);
-        assert!(space.look(), "it is tried again");
+        assert!(space.check_free_space(), "it is tried again");
         assert_eq!(
             (bench.reserve(), space.level()),
             (RESERVE / 2, Level::Stopped)
         );
     }
     space.is_short(Need::Upkeep);
-    assert!(space.look());
+    assert!(space.check_free_space());
     assert!(bench.reserve() < RESERVE / 2);
     assert_eq!(space.level(), Level::Exhausted);
     for _ in 0..8 {
         space.is_short(Need::Upkeep);
-        assert!(space.look());
+        assert!(space.check_free_space());
     }
     assert_eq!(bench.reserve(), 0);
     // The reserve is refilled before any batch is accepted.
-    assert_eq!(bench.look(RESERVE), Level::Stopped);
+    assert_eq!(bench.check_free_space(RESERVE), Level::Stopped);
     assert_eq!(bench.reserve(), RESERVE / 2);
     assert!(!space.admits(1));
-    assert_eq!(bench.look(4 * RESERVE), Level::Open);
+    assert_eq!(bench.check_free_space(4 * RESERVE), Level::Open);
     assert_eq!(bench.reserve(), RESERVE);
 }
 

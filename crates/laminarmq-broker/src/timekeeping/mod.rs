@@ -86,9 +86,9 @@ impl Timekeeper {
     }
 
     /// Processes the times of nodes whose clocks have not jumped.
-    fn hear(&self, others: &[Reading]) {
+    fn record_peer_time(&self, others: &[Reading]) {
         let mut state = self.lock();
-        if let Some(event) = state.clock.hear(others) {
+        if let Some(event) = state.clock.record_peer_time(others) {
             report(event);
             state.changed = true;
         }

@@ -9,7 +9,7 @@ use super::{Reading, Timekeeper, read};
 use crate::cluster::{Cluster, Rpc};
 use crate::context::Context;
 use crate::data_dir::DataDir;
-use crate::limits::{CLOCK_ASK_WAIT_MAX, CLOCK_LOOK_EVERY, CLOCK_SAVE_EVERY};
+use crate::limits::{CLOCK_ASK_WAIT_MAX, CLOCK_CHECK_INTERVAL, CLOCK_SAVE_EVERY};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use tokio::time::{MissedTickBehavior, interval};
 pub(crate) async fn run(context: Arc<Context>, dir: Arc<DataDir>) {
     let mut stopping = context.stopping.clone();
     let looking = async {
-        let mut ticks = interval(CLOCK_LOOK_EVERY);
+        let mut ticks = interval(CLOCK_CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut unsaved, mut asking) = (Duration::ZERO, Asking::default());
         loop {
@@ -28,7 +28,7 @@ pub(crate) async fn run(context: Arc<Context>, dir: Arc<DataDir>) {
             if let Some(cluster) = &context.cluster {
                 asking.step(&context.time, cluster).await;
             }
-            unsaved += CLOCK_LOOK_EVERY;
+            unsaved += CLOCK_CHECK_INTERVAL;
             if context.time.has_changed() || unsaved >= CLOCK_SAVE_EVERY {
                 unsaved = Duration::ZERO;
                 save(&dir).await;
@@ -65,7 +65,7 @@ impl Asking {
             *self = Self::default();
             return;
         }
-        self.waited += CLOCK_LOOK_EVERY;
+        self.waited += CLOCK_CHECK_INTERVAL;
         if self.waited < self.wait {
             return;
         }
@@ -81,9 +81,9 @@ impl Asking {
                 ..read(&time.env)
             }));
         }
-        time.hear(&others);
+        time.record_peer_time(&others);
         if self.waited.is_zero() {
-            self.wait = (self.wait * 2).clamp(CLOCK_LOOK_EVERY, CLOCK_ASK_WAIT_MAX);
+            self.wait = (self.wait * 2).clamp(CLOCK_CHECK_INTERVAL, CLOCK_ASK_WAIT_MAX);
         }
     }
 }

@@ -212,7 +212,7 @@ impl WallClock {
     }
 
     /// Processes the times `others` of nodes whose clocks have not jumped. The majority decides.
-    pub(super) fn hear(&mut self, others: &[Reading]) -> Option<Event> {
+    pub(super) fn record_peer_time(&mut self, others: &[Reading]) -> Option<Event> {
         if self.is_settled() {
             return None;
         }

@@ -173,7 +173,7 @@ impl<'a> Reader<'a> {
             let done = self.is_done();
             let asked = if done { Ok(()) } else { self.ask() };
             for piece in pieces {
-                self.look_at(piece, came)?;
+                self.verify(piece, came)?;
             }
             asked?;
             frames.recycle(frame);
@@ -254,12 +254,12 @@ impl<'a> Reader<'a> {
             .responses
             .into_iter()
             .flat_map(|topic| topic.partitions);
-        for told in partitions {
-            let index = told.partition_index;
+        for reported in partitions {
+            let index = reported.partition_index;
             let Some(position) = self.worker.positions.get_mut(&index) else {
                 continue;
             };
-            let data = told.records.into_bytes();
+            let data = reported.records.into_bytes();
             let from = *position;
             for batch in batches(data.clone()) {
                 let batch = batch.map_err(|error| damaged(index, &error))?;
@@ -273,7 +273,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Counts and verifies the records of a response.
-    fn look_at(&mut self, piece: Piece, came: Instant) -> Result<(), Failure> {
+    fn verify(&mut self, piece: Piece, came: Instant) -> Result<(), Failure> {
         let mut count = 0;
         for batch in batches(piece.data) {
             let batch = batch.map_err(|error| damaged(-1, &error))?;

@@ -25,7 +25,7 @@ use crate::clock;
 /// Time to wait for a broker before the next one is tried concurrently.
 const HEAD_START: Duration = Duration::from_millis(250);
 /// Interval of metadata requests to other brokers while a leader does not respond.
-const LOOK_EVERY: Duration = Duration::from_secs(3);
+const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(3);
 /// Time during which a broker that did not respond is not tried again.
 const SILENT_FOR: Duration = Duration::from_secs(5);
 
@@ -267,12 +267,12 @@ impl Client {
         loop {
             let response = self.ask(&request).await?;
             self.learn(&response);
-            let told = response
+            let reported = response
                 .topics
                 .iter()
                 .find(|t| t.name.as_deref() == Some(name));
-            let code = told.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |t| t.error_code);
-            match (told, code) {
+            let code = reported.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |t| t.error_code);
+            match (reported, code) {
                 (Some(topic), ErrorCode::NONE) => return Ok(Topic::of(topic)),
                 // A broker that is creating the topic responds with another code.
                 (_, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
@@ -311,13 +311,13 @@ impl Client {
         if let Some(node) = known {
             return Ok(node);
         }
-        let told = self.topic(topic, Missing::Refuse).await?;
-        let found = told
+        let reported = self.topic(topic, Missing::Refuse).await?;
+        let found = reported
             .partition(partition)
             .ok_or_else(|| ClientError::NoSuchPartition {
                 topic: topic.to_owned(),
                 partition,
-                count: told.partitions.len(),
+                count: reported.partitions.len(),
             })?;
         found.leader.ok_or_else(|| ClientError::NoLeader {
             topic: topic.to_owned(),
@@ -376,9 +376,9 @@ impl Client {
             .await?;
         let watching = async {
             loop {
-                clock::pause(LOOK_EVERY).await;
-                let told = self.topic(topic, Missing::Refuse).await;
-                let now = told
+                clock::pause(METADATA_REFRESH_INTERVAL).await;
+                let reported = self.topic(topic, Missing::Refuse).await;
+                let now = reported
                     .ok()
                     .and_then(|topic| topic.partition(partition)?.leader);
                 if now.is_some_and(|now| now != leader) {
@@ -439,8 +439,8 @@ fn lock<T>(map: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Topic {
-    fn of(told: &MetadataResponseTopic) -> Self {
-        let mut partitions: Vec<_> = told
+    fn of(reported: &MetadataResponseTopic) -> Self {
+        let mut partitions: Vec<_> = reported
             .partitions
             .iter()
             .map(|partition| Partition {
@@ -459,9 +459,9 @@ impl Topic {
         partitions.sort_by_key(|partition| partition.index);
         partitions.dedup_by_key(|partition| partition.index);
         Self {
-            name: told.name.clone().unwrap_or_default(),
-            id: told.topic_id,
-            internal: told.is_internal,
+            name: reported.name.clone().unwrap_or_default(),
+            id: reported.topic_id,
+            internal: reported.is_internal,
             partitions,
         }
     }

@@ -165,12 +165,12 @@ fn done(
     }
 }
 
-fn setting(told: DescribeConfigsResourceResult) -> Setting {
+fn setting(reported: DescribeConfigsResourceResult) -> Setting {
     Setting {
-        name: told.name,
-        value: told.value,
-        source: SettingSource::of(told.config_source),
-        read_only: told.read_only,
-        secret: told.is_sensitive,
+        name: reported.name,
+        value: reported.value,
+        source: SettingSource::of(reported.config_source),
+        read_only: reported.read_only,
+        secret: reported.is_sensitive,
     }
 }

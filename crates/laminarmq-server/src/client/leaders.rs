@@ -41,8 +41,8 @@ impl<T> Partial<T> {
     }
 
     /// Adds the result or the error of a partition.
-    pub(super) fn answer(&mut self, partition: i32, told: Result<T, ClientError>) {
-        match told {
+    pub(super) fn answer(&mut self, partition: i32, reported: Result<T, ClientError>) {
+        match reported {
             Ok(found) => {
                 self.missing.remove(&partition);
                 self.found.insert(partition, found);
@@ -130,11 +130,11 @@ impl Client {
             let asked = ask(self.clone(), leader, partitions.clone());
             asking.spawn(async move { (partitions, asked.await) });
         }
-        for (partitions, told) in asking.join_all().await {
-            match told {
-                Ok(mut told) => {
-                    answers.found.append(&mut told.found);
-                    answers.missing.append(&mut told.missing);
+        for (partitions, reported) in asking.join_all().await {
+            match reported {
+                Ok(mut reported) => {
+                    answers.found.append(&mut reported.found);
+                    answers.missing.append(&mut reported.missing);
                 }
                 Err(error) => {
                     for partition in partitions {

@@ -113,13 +113,13 @@ impl Client {
         let connection = self.node(leader, topic, partitions[0], Purpose::Queries);
         let response = connection.await?.call(&request).await?;
         let mut offsets = Partial::unanswered(topic, partitions);
-        for told in response.topics.iter().flat_map(|topic| &topic.partitions) {
-            let partition = told.partition_index;
-            let offset = if told.error_code.is_none() {
-                Ok(Some(told.offset).filter(|offset| *offset >= 0))
+        for reported in response.topics.iter().flat_map(|topic| &topic.partitions) {
+            let partition = reported.partition_index;
+            let offset = if reported.error_code.is_none() {
+                Ok(Some(reported.offset).filter(|offset| *offset >= 0))
             } else {
                 let what = format!("cannot list the offsets of partition {partition}");
-                Err(ClientError::refused(what, told.error_code, None))
+                Err(ClientError::refused(what, reported.error_code, None))
             };
             offsets.answer(partition, offset);
         }

@@ -55,13 +55,13 @@ impl Client {
         let connection = self.node(leader, topic, partitions[0], Purpose::Records);
         let response = connection.await?.call(&request).await?;
         let mut starts = Partial::unanswered(topic, &partitions);
-        for told in response.topics.iter().flat_map(|topic| &topic.partitions) {
-            let partition = told.partition_index;
-            let start = if told.error_code.is_none() {
-                Ok(told.low_watermark)
+        for reported in response.topics.iter().flat_map(|topic| &topic.partitions) {
+            let partition = reported.partition_index;
+            let start = if reported.error_code.is_none() {
+                Ok(reported.low_watermark)
             } else {
                 let what = format!("cannot trim partition {partition} of `{topic}`");
-                Err(ClientError::refused(what, told.error_code, None))
+                Err(ClientError::refused(what, reported.error_code, None))
             };
             starts.answer(partition, start);
         }

@@ -14,7 +14,7 @@ pub(super) struct Attempts {
     deadline: Instant,
     pause: Duration,
     /// The retries were already reported to the user.
-    told: bool,
+    reported: bool,
 }
 
 impl Attempts {
@@ -23,7 +23,7 @@ impl Attempts {
         Self {
             deadline: clock::now() + budget,
             pause: FIRST_PAUSE,
-            told: false,
+            reported: false,
         }
     }
 
@@ -31,7 +31,7 @@ impl Attempts {
     /// themselves.
     pub(super) fn quietly_within(budget: Duration) -> Self {
         Self {
-            told: true,
+            reported: true,
             ..Self::within(budget)
         }
     }
@@ -52,8 +52,8 @@ impl Attempts {
             return Err(error);
         };
         // A short interruption is not reported. After about a second the command would seem to hang.
-        if pause == PAUSE_MAX && !self.told {
-            self.told = true;
+        if pause == PAUSE_MAX && !self.reported {
+            self.reported = true;
             let left = self.deadline.saturating_duration_since(now).as_secs();
             tracing::warn!("{error}; retrying for up to {left} s");
         }

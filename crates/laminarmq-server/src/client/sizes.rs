@@ -100,15 +100,15 @@ impl Client {
         };
         let connection = self.node(leader, topic, *partition, Purpose::Queries);
         let response = connection.await?.call(&request).await?;
-        let told = response.topics.into_iter().flat_map(|topic| {
+        let reported = response.topics.into_iter().flat_map(|topic| {
             let name = topic.name;
             let good = topic
                 .partitions
                 .into_iter()
-                .filter(|told| told.error_code.is_none());
-            good.map(move |told| ((name.clone(), told.partition_index), told.offset))
+                .filter(|reported| reported.error_code.is_none());
+            good.map(move |reported| ((name.clone(), reported.partition_index), reported.offset))
         });
-        Ok(told.collect())
+        Ok(reported.collect())
     }
 
     /// Fetches the size on disk, in bytes, of all partitions whose leaders respond.
@@ -131,10 +131,10 @@ impl Client {
                 .into_iter()
                 .flat_map(|directory| directory.topics);
             for topic in topics {
-                for told in topic.partitions {
-                    let place = (topic.name.clone(), told.partition_index);
+                for reported in topic.partitions {
+                    let place = (topic.name.clone(), reported.partition_index);
                     if places.binary_search(&place).is_ok() {
-                        bytes.insert(place, u64::try_from(told.partition_size).unwrap_or(0));
+                        bytes.insert(place, u64::try_from(reported.partition_size).unwrap_or(0));
                     }
                 }
             }

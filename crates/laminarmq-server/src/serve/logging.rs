@@ -33,7 +33,7 @@ pub(super) fn start(filter: &LogFilter, format: LogFormat) {
     let _ = match format {
         LogFormat::Text => registry.with(lines.with_ansi(styled)).try_init(),
         LogFormat::Json => {
-            panic::set_hook(Box::new(tell_panic));
+            panic::set_hook(Box::new(log_panic));
             let lines = lines
                 .json()
                 .flatten_event(true)
@@ -45,14 +45,14 @@ pub(super) fn start(filter: &LogFilter, format: LogFormat) {
 }
 
 /// With JSON logging, writes the final error as a log event.
-pub(super) fn tell_failure(failure: Failure, format: LogFormat) -> Failure {
+pub(super) fn log_failure(failure: Failure, format: LogFormat) -> Failure {
     match format {
         LogFormat::Text => failure,
         LogFormat::Json => failure.tell(|what, hint| tracing::error!(hint, "{what}")),
     }
 }
 
-fn tell_panic(panic: &panic::PanicHookInfo<'_>) {
+fn log_panic(panic: &panic::PanicHookInfo<'_>) {
     let backtrace = Backtrace::capture();
     let backtrace =
         matches!(backtrace.status(), BacktraceStatus::Captured).then(|| backtrace.to_string());

@@ -49,7 +49,7 @@ pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {
     resolved.settings.broker.limits.descriptors = open_files::raise_limit();
     allocator::tune(resolved.settings.broker.limits.memory);
 
-    run_with(&resolved.settings).map_err(|failure| logging::tell_failure(failure, format))
+    run_with(&resolved.settings).map_err(|failure| logging::log_failure(failure, format))
 }
 
 fn run_with(settings: &ServeSettings) -> Result<(), Failure> {

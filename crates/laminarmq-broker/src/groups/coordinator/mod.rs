@@ -311,7 +311,7 @@ impl<R> Coordinator<R> {
     }
 
     fn forget_if_at_rest(&mut self, name: &str) {
-        if self.groups.get(name).is_some_and(Group::is_at_rest)
+        if self.groups.get(name).is_some_and(Group::is_idle)
             && let Some(group) = self.groups.remove(name)
         {
             self.member_bytes -= group.counted;

@@ -91,10 +91,10 @@ impl<R> GroupStep<'_, R> {
         match self.group.phase {
             Phase::Empty => unreachable!("an empty group has no members"),
             // The member may not have received the response.
-            Phase::Completing if same => self.tell_generation(&id, reply),
+            Phase::Completing if same => self.send_generation(&id, reply),
             // Not for the leader: it rejoins after the topics have changed, which requires a rebalance.
             Phase::Stable if same && !self.group.is_leader(&id) => {
-                self.tell_generation(&id, reply);
+                self.send_generation(&id, reply);
                 self.reset_session_timer(&id);
             }
             Phase::Preparing(_) | Phase::Completing | Phase::Stable => {
@@ -205,7 +205,7 @@ impl<R> GroupStep<'_, R> {
         }
     }
 
-    fn tell_generation(&mut self, id: &str, reply: R) {
+    fn send_generation(&mut self, id: &str, reply: R) {
         let joined = self.joined(id);
         self.answer(reply, Answer::Join(Ok(joined)));
     }

@@ -26,7 +26,7 @@ impl<R> GroupStep<'_, R> {
             }
             Phase::Stable => {
                 self.group.unsynced.remove(id);
-                self.tell_assignment(id, reply);
+                self.send_assignment(id, reply);
                 self.reset_session_timer(id);
             }
         }
@@ -96,12 +96,12 @@ impl<R> GroupStep<'_, R> {
             .filter_map(|(id, member)| Some((id.clone(), member.syncing.take()?)))
             .collect();
         for (id, reply) in waiting {
-            self.tell_assignment(&id, reply);
+            self.send_assignment(&id, reply);
             self.reset_session_timer(&id);
         }
     }
 
-    fn tell_assignment(&mut self, id: &str, reply: R) {
+    fn send_assignment(&mut self, id: &str, reply: R) {
         let synced = Synced {
             protocol_type: self.group.protocol_type.clone(),
             protocol: self.group.protocol.clone().unwrap_or_default(),

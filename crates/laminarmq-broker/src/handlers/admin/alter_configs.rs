@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use tokio::time::timeout;
 
 /// A resource and the requested changes of its configs.
-struct Wish {
+struct ResourceChange {
     resource: (i8, String),
     change: Result<SettingsChange, Refused>,
 }
@@ -25,18 +25,18 @@ pub(super) async fn replace(
     context: &Context,
     request: AlterConfigsRequest,
 ) -> AlterConfigsResponse {
-    let wish = |resource: alter_configs::AlterConfigsResource| {
+    let requested = |resource: alter_configs::AlterConfigsResource| {
         let pairs = resource.configs.into_iter();
         let pairs = pairs.map(|config| (config.name, config.value)).collect();
-        Wish {
+        ResourceChange {
             resource: (resource.resource_type, resource.resource_name),
             change: Ok(SettingsChange::Replace(pairs)),
         }
     };
-    let wishes = request.resources.into_iter().map(wish).collect();
-    let answers = alter(context, wishes, request.validate_only).await;
+    let requests = request.resources.into_iter().map(requested).collect();
+    let answers = alter(context, requests, request.validate_only).await;
     let response = |((resource_type, resource_name), refused): Answer| {
-        let (error_code, error_message) = told(refused);
+        let (error_code, error_message) = to_response(refused);
         alter_configs::AlterConfigsResourceResponse {
             error_code,
             error_message,
@@ -54,17 +54,17 @@ pub(super) async fn edit(
     context: &Context,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let wish = |resource: incremental_alter_configs::AlterConfigsResource| {
+    let requested = |resource: incremental_alter_configs::AlterConfigsResource| {
         let edits: Result<_, _> = resource.configs.into_iter().map(one_edit).collect();
-        Wish {
+        ResourceChange {
             resource: (resource.resource_type, resource.resource_name),
             change: edits.map(SettingsChange::Edit),
         }
     };
-    let wishes = request.resources.into_iter().map(wish).collect();
-    let answers = alter(context, wishes, request.validate_only).await;
+    let requests = request.resources.into_iter().map(requested).collect();
+    let answers = alter(context, requests, request.validate_only).await;
     let response = |((resource_type, resource_name), refused): Answer| {
-        let (error_code, error_message) = told(refused);
+        let (error_code, error_message) = to_response(refused);
         incremental_alter_configs::AlterConfigsResourceResponse {
             error_code,
             error_message,
@@ -100,15 +100,19 @@ fn one_edit(config: incremental_alter_configs::AlterableConfig) -> Result<Edit, 
 type Answer = ((i8, String), Option<Refused>);
 
 /// Applies the changes. Returns one result per resource, in the order of the request.
-async fn alter(context: &Context, wishes: Vec<Wish>, validate_only: bool) -> Vec<Answer> {
+async fn alter(
+    context: &Context,
+    requests: Vec<ResourceChange>,
+    validate_only: bool,
+) -> Vec<Answer> {
     let mut seen = BTreeMap::<(i8, String), usize>::new();
-    for wish in &wishes {
-        *seen.entry(wish.resource.clone()).or_default() += 1;
+    for requested in &requests {
+        *seen.entry(requested.resource.clone()).or_default() += 1;
     }
-    let many = wishes.len();
+    let many = requests.len();
     let mut answers = Vec::with_capacity(many);
     let mut alterations = Vec::new();
-    for Wish { resource, change } in wishes {
+    for ResourceChange { resource, change } in requests {
         let refused = check(&resource, many, seen[&resource]);
         let refused = match (refused, change) {
             (Err(refused), _) | (Ok(()), Err(refused)) => Some(refused),
@@ -200,7 +204,7 @@ async fn ask(
     }
 }
 
-fn told(refused: Option<Refused>) -> (ErrorCode, Option<String>) {
+fn to_response(refused: Option<Refused>) -> (ErrorCode, Option<String>) {
     match refused {
         Some((code, why)) => (code, Some(why)),
         None => (ErrorCode::NONE, None),

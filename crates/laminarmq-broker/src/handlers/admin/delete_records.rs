@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 /// Stands for the high watermark.
 const EVERYTHING: i64 = -1;
 
-type Asked = Result<oneshot::Receiver<Result<Offset, ShardError>>, ErrorCode>;
+type Pending = Result<oneshot::Receiver<Result<Offset, ShardError>>, ErrorCode>;
 
 pub(super) async fn handle(
     context: &Context,
@@ -60,7 +60,7 @@ async fn ask(
     image: &Image,
     topic: &str,
     wanted: &DeleteRecordsPartition,
-) -> Asked {
+) -> Pending {
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
@@ -83,7 +83,7 @@ async fn ask(
     Ok(answer)
 }
 
-async fn wait(asked: Asked, until: Instant) -> Result<Offset, ErrorCode> {
+async fn wait(asked: Pending, until: Instant) -> Result<Offset, ErrorCode> {
     match timeout_at(until, asked?).await {
         Ok(answer) => answer
             .unwrap_or(Err(ShardError::Closing))

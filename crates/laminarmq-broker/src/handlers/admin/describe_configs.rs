@@ -90,12 +90,16 @@ fn find(
     let described = described.into_iter().filter(|d| is_wanted(d.name));
     let result = |it: Described| {
         let read_only = resource.resource_type == NODE && find_dynamic(it.name).is_none();
-        told(it, read_only, wanted)
+        to_response(it, read_only, wanted)
     };
     Ok(described.map(result).collect())
 }
 
-fn told(described: Described, read_only: bool, wanted: Wanted) -> DescribeConfigsResourceResult {
+fn to_response(
+    described: Described,
+    read_only: bool,
+    wanted: Wanted,
+) -> DescribeConfigsResourceResult {
     let synonyms = described.synonyms.into_iter().filter(|_| wanted.synonyms);
     let synonyms = synonyms.map(|synonym| DescribeConfigsSynonym {
         name: synonym.name.to_owned(),

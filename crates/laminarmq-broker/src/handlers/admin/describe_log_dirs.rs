@@ -40,7 +40,7 @@ pub(super) async fn handle(
     let topics = wanted.into_iter().map(topic);
     let topics = topics.filter(|topic| !topic.partitions.is_empty());
     let directory = context.config.data_dir.clone();
-    let space = tokio::task::spawn_blocking(|| look_at(directory)).await;
+    let space = tokio::task::spawn_blocking(|| disk_usage(directory)).await;
     let (path, space) = space.unwrap_or_else(|_| (context.config.data_dir.clone(), None));
     let (total_bytes, usable_bytes) = space.unwrap_or((-1, -1));
     let result = DescribeLogDirsResult {
@@ -129,7 +129,7 @@ async fn measure(context: &Context, groups: Vec<GroupId>) -> BTreeMap<GroupId, u
 }
 
 /// The absolute path of a directory, and the total and free bytes of its file system.
-fn look_at(directory: PathBuf) -> (PathBuf, Option<(i64, i64)>) {
+fn disk_usage(directory: PathBuf) -> (PathBuf, Option<(i64, i64)>) {
     let space = rustix::fs::statvfs(&directory).ok().map(|space| {
         let bytes = |blocks: u64| {
             let bytes = blocks.saturating_mul(space.f_frsize);

@@ -13,7 +13,7 @@ use laminarmq_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpoc
 use laminarmq_replica::{OffsetAnswer, OffsetQuery, Term};
 use tokio::sync::oneshot;
 
-type Asked = Result<oneshot::Receiver<Result<OffsetAnswer<FileEnv>, ShardError>>, ShardError>;
+type Pending = Result<oneshot::Receiver<Result<OffsetAnswer<FileEnv>, ShardError>>, ShardError>;
 
 pub(super) async fn handle(
     context: &Context,
@@ -47,7 +47,7 @@ async fn ask(
     image: &Image,
     topic: &str,
     wanted: &OffsetForLeaderPartition,
-) -> Asked {
+) -> Pending {
     let partition = image.partition(topic, wanted.partition);
     let group = partition.ok_or(ShardError::NoPartition)?.group;
     let route = context
@@ -67,7 +67,7 @@ async fn ask(
     Ok(answer)
 }
 
-async fn answer(asked: Asked) -> EpochEndOffset {
+async fn answer(asked: Pending) -> EpochEndOffset {
     let answer = match asked {
         Ok(answer) => answer.await.unwrap_or(Err(ShardError::Closing)),
         Err(error) => Err(error),

@@ -2,7 +2,7 @@
 
 use super::Refused;
 use crate::context::Context;
-use crate::controller::{LevelError, LevelWish};
+use crate::controller::{LevelError, LevelRequest};
 use crate::features::{self, FeatureLevel};
 use crate::handlers::change_wait_of;
 use crate::handlers::error_codes::change_code;
@@ -72,12 +72,12 @@ async fn finalize(
             ));
         }
     };
-    let wish = if validate_only {
-        LevelWish::Validate(level)
+    let requested = if validate_only {
+        LevelRequest::Validate(level)
     } else {
-        LevelWish::Finalize(level)
+        LevelRequest::Finalize(level)
     };
-    match context.controller.finalize_level(wish).await {
+    match context.controller.finalize_level(requested).await {
         Ok(_) => Ok(()),
         Err(LevelError::Refused(refusal)) => Err((change_code(&refusal), refusal.to_string())),
         Err(error) => Err((ErrorCode::FEATURE_UPDATE_FAILED, error.to_string())),

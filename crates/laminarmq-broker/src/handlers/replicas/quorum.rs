@@ -24,7 +24,7 @@ pub(super) async fn describe(
             _ if (topic, partition_index) != (TOPIC, 0) => {
                 Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
             }
-            Ok(found) => Ok(told(found)),
+            Ok(found) => Ok(to_response(found)),
             Err(refusal) => Err(shard_error_code(refusal)),
         };
         let partition = found.unwrap_or_else(|error_code| QuorumPartition {
@@ -56,7 +56,7 @@ pub(super) async fn describe(
     }
 }
 
-fn told(found: &ReplicaDescription) -> QuorumPartition {
+fn to_response(found: &ReplicaDescription) -> QuorumPartition {
     // Kafka's offsets are exclusive.
     let end = |last: LogIndex| i64::try_from(last.get() + 1).unwrap_or(i64::MAX);
     let voters = found.voters.iter().filter_map(|(replica, last)| {

@@ -29,7 +29,7 @@ pub(super) fn describe(
                 is_internal: is_internal(name),
                 partitions: describe_partitions(context, topic, range)
                     .into_iter()
-                    .map(told)
+                    .map(to_response)
                     .collect(),
                 topic_authorized_operations: TOPIC_OPERATIONS,
                 ..DescribeTopicPartitionsResponseTopic::default()
@@ -94,7 +94,7 @@ fn page<'a>(
     (page, None)
 }
 
-fn told(partition: MetadataResponsePartition) -> DescribeTopicPartitionsResponsePartition {
+fn to_response(partition: MetadataResponsePartition) -> DescribeTopicPartitionsResponsePartition {
     DescribeTopicPartitionsResponsePartition {
         error_code: partition.error_code,
         partition_index: partition.partition_index,

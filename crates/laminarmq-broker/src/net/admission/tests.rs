@@ -1,7 +1,7 @@
 use super::*;
 use std::time::Duration;
 
-async fn is_told(place: &Place) -> bool {
+async fn is_notified(place: &Place) -> bool {
     timeout(Duration::from_millis(1), place.activity.must_leave())
         .await
         .is_ok()
@@ -24,11 +24,11 @@ async fn idle_connections_are_closed_unused_ones_first() {
         admission.look();
     }
     assert!(admission.make_room() && admission.make_room());
-    assert!(is_told(&silent).await && is_told(&newer).await);
+    assert!(is_notified(&silent).await && is_notified(&newer).await);
     assert!(admission.make_room());
-    assert!(is_told(&used).await);
+    assert!(is_notified(&used).await);
     assert!(!admission.make_room(), "a request is in progress");
-    assert!(!is_told(&busy).await);
+    assert!(!is_notified(&busy).await);
 }
 
 #[tokio::test(start_paused = true)]

@@ -51,7 +51,7 @@ async fn wrong_cluster_or_node_is_rejected_with_a_hint() {
     until(|| a.counts(b.id).dials_failed > 4).await;
     assert_eq!(a.counts(b.id).links_opened, 0);
     a.peers.send(b.id, heartbeat(Lane::Live, 5, 1));
-    until(|| a.told_unreachable() >= 1).await;
+    until(|| a.unreachable_reports() >= 1).await;
     assert_eq!(b.received_len(), 0);
 }
 
@@ -193,7 +193,7 @@ async fn stalled_node_does_not_delay_others() {
         tokio::task::yield_now().await;
         assert!(index < 10_000, "the queue has no bound");
     }
-    until(|| a.told_unreachable() >= 1).await;
+    until(|| a.unreachable_reports() >= 1).await;
     a.peers.send(b.id, heartbeat(Lane::Live, 5, 1));
     until(|| b.received_len() == 1).await;
     // The connection times out, its queued messages are dropped, and a new one is opened.

@@ -170,7 +170,7 @@ async fn corrupt_frames_do_not_affect_other_connections() {
     }
     assert!(sent > 90_000, "{sent}");
     assert_eq!(a.counts(b.id).links_opened, 2);
-    assert_eq!(a.told_unreachable(), 0);
+    assert_eq!(a.unreachable_reports(), 0);
     let echo = a
         .peers
         .call(b.id, ECHO, Bytes::from_static(b"well"), LONG)

@@ -25,7 +25,7 @@ async fn messages_arrive_unchanged_and_in_order_per_lane() {
     assert_eq!(b.counts(a.id).messages_received, 2000);
     assert_eq!(a.counts(b.id).messages_dropped, 0);
     assert_eq!(a.peers.feature_level(b.id), Some(7));
-    assert_eq!(a.told_unreachable(), 0);
+    assert_eq!(a.unreachable_reports(), 0);
 }
 
 #[tokio::test]
@@ -69,7 +69,7 @@ async fn node_heartbeat_reaches_only_connected_nodes() {
     assert_eq!(*c.inbox.heartbeats.lock().unwrap(), []);
     // Heartbeats of a node are not counted as messages. One that is lost for lack of a connection is not reported.
     assert_eq!(b.counts(a.id).messages_received, 0);
-    assert_eq!(a.told_unreachable(), 0);
+    assert_eq!(a.unreachable_reports(), 0);
 }
 
 #[tokio::test]
@@ -148,7 +148,7 @@ async fn stopped_node_does_not_affect_other_connections() {
     }
     let [a, b, c] = &nodes;
     c.peers.stop().await;
-    until(|| a.told_unreachable() > 0 && b.told_unreachable() > 0).await;
+    until(|| a.unreachable_reports() > 0 && b.unreachable_reports() > 0).await;
     a.peers.send(b.id, heartbeat(Lane::Live, 9, 9));
     until(|| b.received_len() == 3).await;
     assert_eq!(a.counts(b.id).links_opened, 2);
@@ -169,9 +169,9 @@ async fn restarted_node_is_reconnected() {
     }
     until(|| a.counts(b.id).dials_failed > 6).await;
     assert!(
-        (1..=2).contains(&a.told_unreachable()),
+        (1..=2).contains(&a.unreachable_reports()),
         "{}",
-        a.told_unreachable()
+        a.unreachable_reports()
     );
     assert_eq!(a.counts(b.id).messages_dropped, 10);
 
@@ -179,9 +179,9 @@ async fn restarted_node_is_reconnected() {
     until(|| a.counts(b.id).links_opened == 4).await;
     a.peers.send(b.id, heartbeat(Lane::Live, 5, 2));
     until(|| again.received_len() == 1).await;
-    let told = a.told_unreachable();
+    let reported = a.unreachable_reports();
     again.peers.stop().await;
-    until(|| a.told_unreachable() > told).await;
+    until(|| a.unreachable_reports() > reported).await;
 }
 
 #[tokio::test]

@@ -180,7 +180,7 @@ impl TestNode {
         self.inbox.received.lock().unwrap().len()
     }
 
-    fn told_unreachable(&self) -> usize {
+    fn unreachable_reports(&self) -> usize {
         self.inbox.unreachable.lock().unwrap().len()
     }
 }

@@ -37,8 +37,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         if std::mem::take(&mut self.isr_shrank) {
             self.refuse_out_of_sync(out);
         }
-        self.tell_room();
-        self.tell(out);
+        self.report_full_disk();
+        self.publish_status(out);
         Ok(())
     }
 

@@ -77,7 +77,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Reports to the space keeper that writes wait for disk space.
-    pub(super) fn tell_room(&self) {
+    pub(super) fn report_full_disk(&self) {
         if self.replica.waits_for_room() {
             let need = if self.replica.has_unwritten_data() {
                 Need::Data

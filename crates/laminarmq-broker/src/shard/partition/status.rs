@@ -6,11 +6,11 @@ use crate::shard::{Output, PartitionStatus, Readiness, ShardTypeConfig};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Publishes the changed status, and reports the partition as ready once the commit index is known.
-    pub(super) fn tell(&mut self, out: &mut Outputs<O>) {
+    pub(super) fn publish_status(&mut self, out: &mut Outputs<O>) {
         let (leads, epoch) = (self.replica.is_leader(), self.replica.leader_epoch());
         if self
-            .told
-            .is_none_or(|told| (told.leads, told.epoch) != (leads, epoch))
+            .reported
+            .is_none_or(|reported| (reported.leads, reported.epoch) != (leads, epoch))
         {
             self.in_sync = InSync::default();
             self.see_in_sync();
@@ -25,11 +25,11 @@ impl<O: ShardTypeConfig> Partition<O> {
             leader: self.replica.leader(),
             in_sync: self.in_sync(),
             in_doubt: self.replica.is_in_doubt(),
-            log_bytes: self.told.map_or(0, |told| told.log_bytes),
+            log_bytes: self.reported.map_or(0, |reported| reported.log_bytes),
         };
-        if self.told != Some(status) || self.size.has_moved(self.replica.log()) {
+        if self.reported != Some(status) || self.size.has_moved(self.replica.log()) {
             status.log_bytes = self.size.of(self.replica.log());
-            self.told = Some(status);
+            self.reported = Some(status);
             out.push(Output::Status {
                 group: self.group,
                 status,
@@ -43,7 +43,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 replicas: voters.filter(|id| self.in_sync.contains(*id)).collect(),
             });
         }
-        self.tell_leading(out);
+        self.report_leadership(out);
         let leads = status.leads && status.high_watermark.is_some();
         let is_ready = |(answer, _): &mut (Readiness, _)| leads || *answer == Readiness::Taken;
         if let Some((_, reply)) = self.assigning.take_if(is_ready) {
@@ -56,23 +56,23 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Reports leadership changes to the group's state machine. A new term is a new leadership, even if no
     /// other replica led in between.
-    fn tell_leading(&mut self, out: &mut Outputs<O>) {
+    fn report_leadership(&mut self, out: &mut Outputs<O>) {
         if !self.replica.has_state_machine() {
             return;
         }
         let leads = self.replica.leads_in_full();
         let now = leads.then(|| self.replica.leader_epoch());
-        if self.told_leading == Some(now) {
+        if self.reported_leadership == Some(now) {
             return;
         }
         let group = self.group;
-        if leads && matches!(self.told_leading, Some(Some(_))) {
+        if leads && matches!(self.reported_leadership, Some(Some(_))) {
             out.push(Output::LeadershipChanged {
                 group,
                 leads: false,
             });
         }
-        self.told_leading = Some(now);
+        self.reported_leadership = Some(now);
         out.push(Output::LeadershipChanged { group, leads });
     }
 }

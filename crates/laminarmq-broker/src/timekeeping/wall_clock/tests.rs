@@ -66,10 +66,10 @@ impl Machine {
         (earliest - self.wall_ms, latest - self.wall_ms)
     }
 
-    fn hear(&mut self, others: &[i64]) -> Option<Event> {
+    fn record_peer_time(&mut self, others: &[i64]) -> Option<Event> {
         let steady_ms = self.steady_ms;
         let others = others.iter().map(|&wall_ms| Reading { wall_ms, steady_ms });
-        self.clock.hear(&others.collect::<Vec<_>>())
+        self.clock.record_peer_time(&others.collect::<Vec<_>>())
     }
 }
 
@@ -214,20 +214,31 @@ fn other_nodes_confirm_or_contradict_a_jump() {
     for by_ms in [9 * DAY, -9 * DAY] {
         let mut machine = Machine::new(NOW);
         machine.run(DAY);
-        assert_eq!(machine.hear(&[machine.wall_ms]), None);
+        assert_eq!(machine.record_peer_time(&[machine.wall_ms]), None);
         machine.jump(by_ms);
         let (right, wrong) = (machine.wall_ms, machine.wall_ms - by_ms);
         let event = Event::Contradicted { by_ms };
-        assert_eq!(machine.hear(&[wrong + 100, right, wrong]), Some(event));
+        assert_eq!(
+            machine.record_peer_time(&[wrong + 100, right, wrong]),
+            Some(event)
+        );
         machine.run(DAY - 1);
-        assert_eq!(machine.hear(&[wrong + DAY]), None, "it is reported once");
+        assert_eq!(
+            machine.record_peer_time(&[wrong + DAY]),
+            None,
+            "it is reported once"
+        );
         assert_eq!(machine.run(DAY - 1), None, "it does not count as even");
         assert!(!machine.clock.is_settled());
         let (right, wrong) = (machine.wall_ms, machine.wall_ms - by_ms);
-        assert_eq!(machine.hear(&[]), None);
-        assert_eq!(machine.hear(&[right, wrong]), None, "nothing is decided");
+        assert_eq!(machine.record_peer_time(&[]), None);
+        assert_eq!(
+            machine.record_peer_time(&[right, wrong]),
+            None,
+            "nothing is decided"
+        );
         let event = Event::Confirmed { by_ms };
-        assert_eq!(machine.hear(&[right + MINUTE]), Some(event));
+        assert_eq!(machine.record_peer_time(&[right + MINUTE]), Some(event));
         assert_eq!(machine.range(), (0, 0));
     }
 }

@@ -203,12 +203,12 @@ async fn watch(place: &Place, nodes: &mut [Node]) -> Result<(), Failure> {
         };
         running[usize::from(id) - 1] = false;
         left -= 1;
-        tell_end(place, id, status.ok(), left);
+        report_exit(place, id, status.ok(), left);
     }
     Err(Failure::failed("no node is running"))
 }
 
-fn tell_end(place: &Place, id: u16, status: Option<ExitStatus>, left: u16) {
+fn report_exit(place: &Place, id: u16, status: Option<ExitStatus>, left: u16) {
     let how = status.map_or_else(String::new, |status| format!(" ({status})"));
     let rest = match left {
         2 => "the other two continue, and no acknowledged record is lost",

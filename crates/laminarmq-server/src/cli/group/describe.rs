@@ -247,7 +247,7 @@ async fn ends(
     for name in topics {
         let topic = match client.topic(name, Missing::Refuse).await {
             Err(ClientError::NoSuchTopic(_)) => continue,
-            told => told?,
+            reported => reported?,
         };
         let mut partitions = topic.numbers();
         partitions.retain(|partition| places.contains(&(name.clone(), *partition)));

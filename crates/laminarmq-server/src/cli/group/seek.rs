@@ -119,7 +119,7 @@ async fn targets(
                 ));
                 continue;
             }
-            told => told?,
+            reported => reported?,
         };
         let mut chosen = partitions::choose(&topic, &args.partition)?;
         if !named {

@@ -230,7 +230,7 @@ fn group_part(file: Option<&Path>) -> Cow<'_, str> {
 async fn target(client: &Client, name: &str, first: Option<&[u8]>) -> Result<Topic, ClientError> {
     match client.topic(name, Missing::Refuse).await {
         Err(ClientError::NoSuchTopic(_)) => {}
-        told => return told,
+        reported => return reported,
     }
     match first.and_then(TopicConfig::from_line) {
         Some(config) => config.create(client, name).await,

@@ -68,7 +68,7 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
             let config = TopicConfig::of(&source, &from).await?;
             config.create(&target, &args.to).await?
         }
-        told => told?,
+        reported => reported?,
     };
     let ranges = source.bounds(&from.name, &from.numbers()).await?;
     let mut transfer = if from.partitions.len() == to.partitions.len() {

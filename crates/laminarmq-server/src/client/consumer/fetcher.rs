@@ -233,13 +233,15 @@ impl Fetcher {
         };
         let mut progress = Progress::None;
         let mut failures = Vec::new();
-        let told = response
+        let reported = response
             .responses
             .into_iter()
             .flat_map(|topic| topic.partitions);
-        for told in told.filter(|told| answer.partitions.contains(&told.partition_index)) {
-            let partition = told.partition_index;
-            match self.accept(told) {
+        for reported in
+            reported.filter(|reported| answer.partitions.contains(&reported.partition_index))
+        {
+            let partition = reported.partition_index;
+            match self.accept(reported) {
                 Ok(delivery) => {
                     if let Some(slot) = self.slots.get_mut(&partition) {
                         slot.trouble = None;
@@ -261,13 +263,13 @@ impl Fetcher {
     }
 
     /// Processes the data of one partition in a response.
-    fn accept(&mut self, told: PartitionData) -> Result<Option<Delivery>, ClientError> {
-        let partition = told.partition_index;
-        if !told.error_code.is_none() {
+    fn accept(&mut self, reported: PartitionData) -> Result<Option<Delivery>, ClientError> {
+        let partition = reported.partition_index;
+        if !reported.error_code.is_none() {
             let what = format!("cannot read partition {partition} of `{}`", self.topic);
-            return Err(ClientError::refused(what, told.error_code, None));
+            return Err(ClientError::refused(what, reported.error_code, None));
         }
-        let data = told.records.into_bytes();
+        let data = reported.records.into_bytes();
         let next = next_offset(&data).map_err(|source| ClientError::Batch { partition, source })?;
         // A response may contain a partition twice; the second time it may be finished.
         let Some(slot) = self.slots.get_mut(&partition) else {

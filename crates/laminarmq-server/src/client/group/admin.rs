@@ -5,9 +5,9 @@ use std::fmt::{self, Display};
 
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_groups::{
-    DescribedGroup as ToldGroup, DescribedGroupMember as ToldMember,
+    DescribedGroup as ReportedGroup, DescribedGroupMember as ReportedMember,
 };
-use laminarmq_kafka::messages::list_groups::ListedGroup as ToldListed;
+use laminarmq_kafka::messages::list_groups::ListedGroup as ReportedListing;
 use laminarmq_kafka::messages::{DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest};
 
 use tokio::task::JoinSet;
@@ -143,16 +143,18 @@ impl Client {
             asking.spawn(async move { (node.id, client.groups_of(&node).await) });
         }
         let mut listed = ListedGroups::default();
-        for (coordinator, told) in asking.join_all().await {
-            match told {
-                Ok(told) => listed
-                    .groups
-                    .extend(told.into_iter().map(|told| ListedGroup {
-                        name: told.group_id,
-                        state: GroupState::of(&told.group_state),
-                        protocol_type: told.protocol_type,
-                        coordinator,
-                    })),
+        for (coordinator, reported) in asking.join_all().await {
+            match reported {
+                Ok(reported) => {
+                    listed
+                        .groups
+                        .extend(reported.into_iter().map(|reported| ListedGroup {
+                            name: reported.group_id,
+                            state: GroupState::of(&reported.group_state),
+                            protocol_type: reported.protocol_type,
+                            coordinator,
+                        }));
+                }
                 Err(error) => {
                     listed.silent.insert(coordinator, error);
                 }
@@ -176,7 +178,7 @@ impl Client {
     }
 
     /// Lists the groups that a node coordinates.
-    async fn groups_of(&self, node: &Node) -> Result<Vec<ToldListed>, ClientError> {
+    async fn groups_of(&self, node: &Node) -> Result<Vec<ReportedListing>, ClientError> {
         let connection = self.to(&node.address, Purpose::Queries).await?;
         let response = connection.call(&ListGroupsRequest::default()).await?;
         if response.error_code.is_none() {
@@ -236,7 +238,7 @@ impl Coordinator {
     }
 }
 
-fn described(group: ToldGroup, state: GroupState) -> DescribedGroup {
+fn described(group: ReportedGroup, state: GroupState) -> DescribedGroup {
     let consumers = group.protocol_type == CONSUMER;
     let mut members: Vec<_> = group
         .members
@@ -253,7 +255,7 @@ fn described(group: ToldGroup, state: GroupState) -> DescribedGroup {
     }
 }
 
-fn described_member(member: ToldMember, consumers: bool) -> DescribedMember {
+fn described_member(member: ReportedMember, consumers: bool) -> DescribedMember {
     let assignment = if consumers {
         decode_assignment(&member.member_assignment).unwrap_or_else(|error| {
             let id = &member.member_id;

@@ -110,26 +110,26 @@ impl Coordinator {
             .pick::<FindCoordinatorRequest>(connection.broker())?;
         let response = connection.call(&find_request(&self.group, version)).await?;
         let what = || format!("cannot find the coordinator of group `{}`", self.group);
-        let told = find_answer(response, version).ok_or_else(|| {
+        let reported = find_answer(response, version).ok_or_else(|| {
             let message = String::from("the response of the broker does not contain it");
             ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, Some(message))
         })?;
-        if !told.error_code.is_none() {
+        if !reported.error_code.is_none() {
             return Err(ClientError::refused(
                 what(),
-                told.error_code,
-                told.error_message,
+                reported.error_code,
+                reported.error_message,
             ));
         }
-        let Ok(port) = u16::try_from(told.port) else {
-            let message = format!("{} is not a valid port", told.port);
+        let Ok(port) = u16::try_from(reported.port) else {
+            let message = format!("{} is not a valid port", reported.port);
             let code = ErrorCode::UNKNOWN_SERVER_ERROR;
             return Err(ClientError::refused(what(), code, Some(message)));
         };
         Ok(Node {
-            id: told.node_id,
+            id: reported.node_id,
             address: HostPort {
-                host: told.host,
+                host: reported.host,
                 port,
             },
             rack: None,

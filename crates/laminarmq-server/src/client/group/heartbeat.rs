@@ -14,7 +14,7 @@ use crate::client::{Client, ClientError, Missing};
 use crate::clock;
 
 /// Number of heartbeats between two checks of the partition count by the leader.
-const BEATS_PER_LOOK: u32 = 10;
+const HEARTBEATS_PER_CHECK: u32 = 10;
 
 /// A running heartbeat task. Dropping it stops the task.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ impl Heart {
                 },
             }
             beats = beats.wrapping_add(1);
-            if beats.is_multiple_of(BEATS_PER_LOOK) && self.partitions_changed().await {
+            if beats.is_multiple_of(HEARTBEATS_PER_CHECK) && self.partitions_changed().await {
                 return Ok(());
             }
         }
@@ -111,8 +111,8 @@ impl Heart {
         let counts: &BTreeMap<String, i32> = &self.generation.counts;
         for (topic, count) in counts {
             // Errors are ignored here; a persistent one also fails the heartbeats.
-            if let Ok(told) = self.client.topic(topic, Missing::Refuse).await
-                && i32::try_from(told.partitions.len()) != Ok(*count)
+            if let Ok(reported) = self.client.topic(topic, Missing::Refuse).await
+                && i32::try_from(reported.partitions.len()) != Ok(*count)
             {
                 return true;
             }

@@ -239,7 +239,7 @@ impl Member {
                 continue;
             }
             let count = match self.client.topic(topic, Missing::Refuse).await {
-                Ok(told) => i32::try_from(told.partitions.len())
+                Ok(reported) => i32::try_from(reported.partitions.len())
                     .expect("partitions are numbered in 32 bits"),
                 Err(ClientError::NoSuchTopic(_)) => 0,
                 Err(error) => return Err(error),

@@ -69,23 +69,24 @@ impl Coordinator {
         let what = || format!("cannot read the offsets of group `{}`", self.group());
         let mut code = response.error_code;
         let mut found = AnnotatedOffsets::new();
-        let mut keep = |topic: &str, partition, offset, text: &Option<String>, told: ErrorCode| {
-            if !told.is_none() {
-                let place = format!("{}: partition {partition} of `{topic}`", what());
-                return Err(ClientError::refused(place, told, None));
-            }
-            if offset >= 0 {
-                let topic = found.entry(topic.to_owned()).or_default();
-                topic.insert(partition, (offset, text.clone().unwrap_or_default()));
-            }
-            Ok(())
-        };
+        let mut keep =
+            |topic: &str, partition, offset, text: &Option<String>, reported: ErrorCode| {
+                if !reported.is_none() {
+                    let place = format!("{}: partition {partition} of `{topic}`", what());
+                    return Err(ClientError::refused(place, reported, None));
+                }
+                if offset >= 0 {
+                    let topic = found.entry(topic.to_owned()).or_default();
+                    topic.insert(partition, (offset, text.clone().unwrap_or_default()));
+                }
+                Ok(())
+            };
         // The response contains one of the two fields, depending on the version.
         for topic in &response.topics {
-            for told in &topic.partitions {
-                let (partition, offset) = (told.partition_index, told.committed_offset);
-                let text = &told.metadata;
-                keep(&topic.name, partition, offset, text, told.error_code)?;
+            for reported in &topic.partitions {
+                let (partition, offset) = (reported.partition_index, reported.committed_offset);
+                let text = &reported.metadata;
+                keep(&topic.name, partition, offset, text, reported.error_code)?;
             }
         }
         for group in response
@@ -95,10 +96,10 @@ impl Coordinator {
         {
             code = group.error_code;
             for topic in &group.topics {
-                for told in &topic.partitions {
-                    let (partition, offset) = (told.partition_index, told.committed_offset);
-                    let text = &told.metadata;
-                    keep(&topic.name, partition, offset, text, told.error_code)?;
+                for reported in &topic.partitions {
+                    let (partition, offset) = (reported.partition_index, reported.committed_offset);
+                    let text = &reported.metadata;
+                    keep(&topic.name, partition, offset, text, reported.error_code)?;
                 }
             }
         }
@@ -138,8 +139,8 @@ impl Coordinator {
 
     fn kept(&self, by: &Committer, response: &OffsetCommitResponse) -> Result<(), ClientError> {
         for topic in &response.topics {
-            for told in &topic.partitions {
-                match told.error_code {
+            for reported in &topic.partitions {
+                match reported.error_code {
                     ErrorCode::NONE => {}
                     // The error of a group with members, for a commit from outside.
                     ErrorCode::UNKNOWN_MEMBER_ID
@@ -153,7 +154,7 @@ impl Coordinator {
                     code => {
                         let what = format!(
                             "cannot commit the offset of partition {} of `{}` for group `{}`",
-                            told.partition_index,
+                            reported.partition_index,
                             topic.name,
                             self.group()
                         );

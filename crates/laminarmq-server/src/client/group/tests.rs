@@ -345,14 +345,14 @@ async fn non_member_commits_only_to_an_empty_group() {
     kept.expect("kept");
     assert_eq!(coordinator.committed(None).await.expect("told"), wanted);
     let some = TopicPartitions::from([(String::from(TOPIC), vec![1, 2])]);
-    let told = coordinator.committed(Some(&some)).await.expect("told");
-    assert_eq!(told, in_topic(&[(2, 9)]));
+    let reported = coordinator.committed(Some(&some)).await.expect("told");
+    assert_eq!(reported, in_topic(&[(2, 9)]));
     coordinator
         .forget_offsets(TOPIC, &[0])
         .await
         .expect("forgotten");
-    let told = coordinator.committed(None).await.expect("told");
-    assert_eq!(told, in_topic(&[(2, 9)]));
+    let reported = coordinator.committed(None).await.expect("told");
+    assert_eq!(reported, in_topic(&[(2, 9)]));
 }
 
 #[tokio::test]
