@@ -42,6 +42,12 @@ class Processes:
         self.running.append(process)
         return process
 
+    def write(self, name, text):
+        """Writes a file into the directory of the programs. Returns its path."""
+        with open(f"{self.directory}/{name}", "w", encoding="utf-8") as file:
+            file.write(text)
+            return file.name
+
     def log(self, name):
         return f"{self.directory}/{name}.log"
 
