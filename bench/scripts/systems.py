@@ -70,6 +70,9 @@ class KafkaProtocol(System):
         if load.reads_only:
             self.command("bench", "--topic", self.topic, "--records", STORED_RECORDS, *self.shape())
             os.sync()
+        elif load.replicas > 1:
+            # Kafka's followers may take a second to begin fetching a new partition.
+            self.command("bench", "--topic", self.topic, "--records", 1, "--batch-size", 1)
 
     def measure(self, seconds):
         load = self.load
