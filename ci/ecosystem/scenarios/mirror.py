@@ -30,6 +30,8 @@ config.properties.exclude=none
 sync.group.offsets.enabled=true
 sync.group.offsets.interval.seconds=1
 sync.topic.configs.interval.seconds=1
+# Configs are synced only for topics that the last refresh has found, and a node lists a new topic a moment after its creation.
+refresh.topics.interval.seconds=5
 emit.checkpoints.interval.seconds=1
 offset.lag.max=0
 offset.flush.interval.ms=1000
@@ -47,7 +49,15 @@ class Cluster:
         topic = NewTopic("mirrored", PARTITIONS, config={name: str(value) for name, value in CONFIGS.items()})
         self.admin.create_topics([topic])["mirrored"].result(common.WAIT)
         common.write(address, "mirrored", [(n % PARTITIONS, 0, b"%d" % n, f"{name} {n}", [("h", b"v")]) for n in range(RECORDS)])
-        common.commit(address, self.group, {("mirrored", partition): COMMITTED for partition in range(PARTITIONS)})
+        eventually("the group commits", self.commit)
+
+    def commit(self):
+        """A new Kafka broker has no coordinator at first."""
+        try:
+            common.commit(self.address, self.group, {("mirrored", partition): COMMITTED for partition in range(PARTITIONS)})
+        except KafkaException:
+            return False
+        return True
 
     def configs(self, topic):
         """The configs that a topic sets itself, or none if it does not exist."""
