@@ -6,6 +6,9 @@ binary of an earlier version, the nodes run it before the upgrade, return to it,
 import json
 import os
 import shutil
+import signal
+
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 import common
 from common import BINARY, Failed, ROOT
@@ -52,6 +55,26 @@ def replace(nodes, binary, load, name):
         load.more()
 
 
+def compress_and_kill(nodes, load):
+    """Makes each node convert the batches of the load to another codec, and kills all nodes. They must keep their configs."""
+    admin = AdminClient({"bootstrap.servers": common.addresses(nodes), "log_level": 0})
+    codecs = {"1": "zstd", "2": "gzip", "3": "lz4"}
+    for node, codec in codecs.items():
+        change = ConfigEntry("compression.type", codec, incremental_operation=AlterConfigOpType.SET)
+        (altered,) = admin.incremental_alter_configs([ConfigResource("broker", node, incremental_configs=[change])]).values()
+        altered.result(common.WAIT)
+    load.more()
+    for node in nodes:
+        node.stop(signal.SIGKILL)
+    common.start_all(nodes)
+    load.more()
+    admin = AdminClient({"bootstrap.servers": common.addresses(nodes), "log_level": 0})
+    for node, codec in codecs.items():
+        (described,) = admin.describe_configs([ConfigResource("broker", node)]).values()
+        if (found := described.result(common.WAIT)["compression.type"].value) != codec:
+            raise Failed(f"node {node} has compression.type={found} instead of {codec}")
+
+
 def main(directory):
     nodes = common.cluster(directory, binary=OLD or BINARY, arguments=["--cluster-id", "fixture"])
     for number, node in enumerate(nodes, 1):
@@ -72,7 +95,7 @@ def main(directory):
     if OLD:
         common.run(brokers, "cluster", "finalize-upgrade")
         change_topics(brokers, "made-after")
-        load.more()
+        compress_and_kill(nodes, load)
     written = load.finish(brokers)
     reader.finish(written)
     for node in nodes:

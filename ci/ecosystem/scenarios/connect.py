@@ -32,9 +32,7 @@ heartbeat.interval.ms=1000
 class Worker:
     def __init__(self, bed, name):
         self.bed, self.name, (self.port,) = bed, name, free_ports(1)
-        settings = f"{bed.directory}/{name}.properties"
-        with open(settings, "w", encoding="utf-8") as file:
-            file.write(SETTINGS.format(address=bed.address, port=self.port, replicas=bed.replicas))
+        settings = bed.write(f"{name}.properties", SETTINGS.format(address=bed.address, port=self.port, replicas=bed.replicas))
         self.process = bed.start(name, java("org.apache.kafka.connect.cli.ConnectDistributed", settings))
         eventually(f"{name} starts", lambda: self.get("/connectors") is not None)
 
