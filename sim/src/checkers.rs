@@ -10,7 +10,7 @@ use std::ops::Range;
 pub(crate) use linearizability::linearizable;
 pub(crate) use sequences::sequences;
 
-use crate::compaction::key_of;
+use crate::compaction::{is_tombstone, key_of};
 use crate::history::{Answer, History, Read};
 
 /// A violated guarantee.
@@ -22,6 +22,16 @@ pub(crate) struct Plain {
     pub(crate) term: u32,
     /// Hash of kind, flags, key and bytes.
     pub(crate) hash: u64,
+}
+
+impl Plain {
+    /// The hash of a filler, which may replace any entry of its term.
+    pub(crate) const REMOVED: u64 = u64::MAX;
+
+    fn differs_from(self, other: Self) -> bool {
+        let is_removed = [self.hash, other.hash].contains(&Self::REMOVED);
+        self.term != other.term || (self.hash != other.hash && !is_removed)
+    }
 }
 
 /// There is one leader per term.
@@ -51,7 +61,7 @@ impl Committed {
                 return Ok(true);
             }
             None => return Err(format!("node {node} skipped to entry {index}")),
-            Some(first) if *first != entry => {
+            Some(first) if first.differs_from(entry) => {
                 return Err(format!(
                     "node {node} committed {entry:?} at {index}, another one had {first:?}"
                 ));
@@ -107,7 +117,7 @@ pub(crate) fn log_matching(a: LogOf<'_>, b: LogOf<'_>) -> Result<(), Broken> {
     let Some(last) = log_a.iter().zip(log_b).rposition(|(a, b)| a.term == b.term) else {
         return Ok(());
     };
-    match (0..=last).find(|&at| log_a[at] != log_b[at]) {
+    match (0..=last).find(|&at| log_a[at].differs_from(log_b[at])) {
         None => Ok(()),
         Some(at) => Err(format!(
             "the logs of {node_a} and {node_b} agree on the term of entry {} and differ at {}",
@@ -146,7 +156,7 @@ pub(crate) fn part(
 
 /// The records of a compacted node in this range of offsets: the committed ones at their offsets, and all of them that
 /// are not superseded by a later one. The later one can be after the range: a replica that catches up gets the log without
-/// superseded records.
+/// superseded records. A tombstone may be missing if no older record of its key is left.
 pub(crate) fn compacted_part(
     node: u64,
     range: Range<u64>,
@@ -170,6 +180,17 @@ pub(crate) fn compacted_part(
                     "node {node} has {:?} at offset {}, but {:?} was committed at {}",
                     other.value, other.offset, record.value, record.offset
                 ));
+            }
+            None if newest[&key_of(&record.value)] == record.offset
+                && is_tombstone(&record.value) =>
+            {
+                let is_deleted = |it: &&Read| key_of(&it.value) == key_of(&record.value);
+                if let Some(old) = records.iter().find(is_deleted) {
+                    return Err(format!(
+                        "node {node} has {:?} without its tombstone at offset {}",
+                        old.value, record.offset
+                    ));
+                }
             }
             None if newest[&key_of(&record.value)] == record.offset => {
                 return Err(format!(

@@ -114,8 +114,7 @@ impl Cluster {
             disk.cut_at(plan.cut_at);
             nodes.insert(id, Node::new(id, &founders, &plan, disk, &mut starts));
         }
-        let (producers, consumers) = (plan.producers, plan.consumers);
-        let workload = Workload::new(random.fork(), &ids, producers, consumers, plan.defects);
+        let workload = Workload::new(random.fork(), &ids, &plan);
         Self {
             network: Network::new(random.fork(), plan.network_faults),
             timing: random.fork(),

@@ -3,27 +3,99 @@
 //! The key of a record is a part of its value, so that clients are the same with and without compaction. Between the
 //! time when a segment is written and the time when it is installed, anything can happen to the node.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
-use laminarmq::{ReadError, Rewrite, RewriteError, SegmentRewrite};
+use laminarmq::{Rewrite, RewriteError, RewrittenSegment, SegmentRewrite};
 use laminarmq_kafka::batch::{BatchLimits, retain_records};
-use laminarmq_replica::EntryKind;
+use laminarmq_replica::Replica;
+use laminarmq_replica::compaction::{
+    Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, Tombstones,
+};
 
 use crate::checkers::Broken;
 use crate::cluster::{Cluster, Event};
-use crate::consumer::records_of;
 use crate::disk::Disk;
 
-/// Number of keys: few, so that most records are superseded.
+/// Number of keys that are in use at a time: few, so that most records are superseded.
 const KEYS: u64 = 12;
+/// Number of requests after which other keys are used, so that some tombstones are never superseded.
+const REQUESTS_PER_KEY_SET: u64 = 60;
 
-/// The key of a record with this value, which begins with the number of its request.
+const ALWAYS: CompactionPolicy = CompactionPolicy {
+    min_dirty_millionths: 0,
+    min_lag_ms: 0,
+    max_lag_ms: 0,
+};
+
+/// A value begins with the number of its request.
+fn request_of(value: &str) -> u64 {
+    let number = value.split('.').next().and_then(|it| it.parse().ok());
+    number.unwrap_or_default()
+}
+
+/// The key of a record with this value.
 pub(crate) fn key_of(value: &str) -> u64 {
-    let number = value
-        .split('.')
-        .next()
-        .and_then(|it| it.parse::<u64>().ok());
-    number.unwrap_or_default() % KEYS
+    let request = request_of(value);
+    request / REQUESTS_PER_KEY_SET * KEYS + request % KEYS
+}
+
+/// Whether the record with this value is sent as a tombstone.
+pub(crate) fn is_tombstone(value: &str) -> bool {
+    request_of(value) % 5 == 4
+}
+
+/// A pass, and the segments that it has not rewritten yet.
+pub(crate) struct Compacting {
+    pass: Pass,
+    segments: VecDeque<SegmentRewrite<Disk>>,
+}
+
+impl Compacting {
+    fn begin(replica: &mut Replica<Disk>) -> Result<Self, PassError> {
+        let mut segments = replica.compactable();
+        let backlog = Backlog::of(segments.iter().map(SegmentRewrite::info), &ALWAYS, 0);
+        let rules = PassRules {
+            now_ms: 0,
+            delete_retention_ms: 0,
+            compacted_by_all: replica.compacted_by_all(),
+            empty_batches: EmptyBatches::Merge {
+                checkpoint: replica.durable_checkpoint(),
+            },
+            limits: BatchLimits::default(),
+            memory: 1 << 20,
+            secret: [1, 2],
+        };
+        let pass = Pass::begin(&segments, &backlog, None, rules, &mut |_| true)?;
+        segments.truncate(pass.segments());
+        Ok(Self {
+            pass,
+            segments: segments.into(),
+        })
+    }
+
+    /// Writes the next segment that changes. The canary removes all records.
+    fn next(&mut self, is_canary: bool) -> Result<Option<RewrittenSegment>, PassError> {
+        while let Some(segment) = self.segments.pop_front() {
+            if is_canary {
+                return Ok(Some(segment.run(true, |record| {
+                    let emptied =
+                        retain_records(record.value, &BatchLimits::default(), None, |_| false);
+                    emptied
+                        .ok()
+                        .flatten()
+                        .map_or(Rewrite::Keep, Rewrite::Replace)
+                })?));
+            }
+            if let Some(rewritten) = self.pass.rewrite(segment, &mut |_| true)? {
+                return Ok(Some(rewritten.segment));
+            }
+        }
+        Ok(None)
+    }
+
+    fn tombstones(self) -> Option<Tombstones> {
+        self.pass.tombstones()
+    }
 }
 
 impl Cluster {
@@ -48,6 +120,7 @@ impl Cluster {
                 Ok(is_used) => is_used,
                 Err(error) => return self.ended(id, &error.to_string()),
             };
+            up.pass.take_if(|_| !is_used);
             let counts = &mut self.counts;
             *if is_used {
                 &mut counts.compacted
@@ -64,77 +137,35 @@ impl Cluster {
         {
             return self.ended(id, &error.to_string());
         }
-        let mut segments = up.replica.compactable();
-        let newest = match newest(id, &segments) {
-            Ok(newest) => newest,
-            Err(error) => return self.ended(id, &error),
-        };
-        if segments.is_empty() {
-            return Ok(());
-        }
-        // Not always in order, and sometimes the same one again.
-        let number = self.compactions.below(segments.len() as u64);
-        let segment = segments.swap_remove(usize::try_from(number).expect("an index"));
-        let base = segment.info().base_index;
-        let removes_newest = self.plan.removes_newest;
-        let is_superseded = |offset: i64| {
-            let offset = u64::try_from(offset).unwrap_or_default();
-            let (key, first) = newest.keys[&offset];
-            first > offset || (removes_newest && key == 0)
-        };
-        let written = segment.run(true, |record| {
-            if record.kind != EntryKind::Data.as_u8() {
-                return Rewrite::Keep;
-            }
-            let limits = BatchLimits::default();
-            let retained =
-                retain_records(record.value, &limits, None, |it| !is_superseded(it.offset));
-            match retained.expect("a stored batch is valid") {
-                None => Rewrite::Keep,
-                Some(batch) => Rewrite::Replace(batch),
-            }
-        });
-        let outcome = match written {
-            Ok(compacted) => {
-                up.compacted = Some(compacted);
-                "written".to_owned()
-            }
-            Err(error) if error.is_out_of_room() => {
-                self.counts.compactions_on_full_disk += 1;
-                error.to_string()
-            }
-            Err(RewriteError::Outdated { .. }) => "outdated".to_owned(),
-            Err(error) => return self.ended(id, &error.to_string()),
-        };
-        self.note(format_args!("{id} compacts segment {base}: {outcome}"));
-        Ok(())
-    }
-}
-
-/// The records of some segments.
-struct Newest {
-    /// By offset: the key, and the offset of the newest record with that key.
-    keys: BTreeMap<u64, (u64, u64)>,
-}
-
-fn newest(node: u64, segments: &[SegmentRewrite<Disk>]) -> Result<Newest, String> {
-    let text = |error: ReadError| error.to_string();
-    let (mut keys, mut newest) = (BTreeMap::new(), BTreeMap::new());
-    for segment in segments {
-        let mut records = segment.records().map_err(text)?;
-        while let Some(record) = records.next().map_err(text)? {
-            if record.kind != EntryKind::Data.as_u8() {
-                continue;
-            }
-            for read in records_of(node, record.value.to_vec().into(), record.key)? {
-                let key = key_of(&read.value);
-                keys.insert(read.offset, (key, 0));
-                newest.insert(key, read.offset);
+        up.replica.report_compaction();
+        let written = match up.pass.take() {
+            Some(pass) if !pass.segments.is_empty() => Ok(pass),
+            finished => {
+                let by_all = up.replica.compacted_by_all();
+                let left = finished.and_then(Compacting::tombstones);
+                self.counts.tombstone_removals +=
+                    u64::from(left.is_some_and(|it| it.are_expired(0, by_all)));
+                Compacting::begin(&mut up.replica)
             }
         }
+        .and_then(|pass| up.pass.insert(pass).next(self.plan.removes_newest));
+        match written {
+            Ok(compacted) => up.compacted = compacted,
+            Err(error) => {
+                up.pass = None;
+                match &error {
+                    PassError::Rewrite(error) if error.is_out_of_room() => {
+                        self.counts.compactions_on_full_disk += 1
+                    }
+                    PassError::Rewrite(RewriteError::Sync { .. } | RewriteError::Io { .. }) => {
+                        return self.ended(id, &error.to_string());
+                    }
+                    // The segment was deleted or changed since the pass began.
+                    _ => self.counts.compacted_for_nothing += 1,
+                }
+                self.note(format_args!("{id} stops compacting: {error}"));
+            }
+        }
+        self.pump(id)
     }
-    for (key, first) in keys.values_mut() {
-        *first = newest[key];
-    }
-    Ok(Newest { keys })
 }

@@ -1,8 +1,9 @@
 //! Reads like a client: decodes the bytes of a fetch into records.
 
 use bytes::Bytes;
+use laminarmq::poll_ready;
 use laminarmq_kafka::batch::{BatchLimits, batches};
-use laminarmq_replica::{FetchQuery, Isolation, Offset, Replica};
+use laminarmq_replica::{EntryKind, FetchQuery, Isolation, Offset, Replica};
 
 use crate::disk::Disk;
 use crate::history::Read;
@@ -63,7 +64,15 @@ fn decode(node: u64, bytes: Bytes, from: u64) -> Result<(Vec<Read>, u64), String
             let record = record.map_err(bad)?;
             let offset =
                 u64::try_from(record.offset).map_err(|_| "a negative offset".to_owned())?;
-            let value = record.value.unwrap_or_default();
+            // A tombstone is identified by its header.
+            let header = || {
+                record
+                    .headers
+                    .iter()
+                    .next()
+                    .and_then(|header| header.value.clone())
+            };
+            let value = record.value.clone().or_else(header).unwrap_or_default();
             let value = String::from_utf8(value.to_vec()).map_err(|_| "not text".to_owned())?;
             records.push(Read {
                 node,
@@ -75,6 +84,12 @@ fn decode(node: u64, bytes: Bytes, from: u64) -> Result<(Vec<Read>, u64), String
     Ok((records, next))
 }
 
+/// Whether a follower has applied fillers, but not the batch after them yet.
+pub(crate) fn ends_in_gap(replica: &Replica<Disk>) -> bool {
+    let last = poll_ready(replica.log().entry(replica.applied_index().get()));
+    !replica.is_leader() && !last.is_ok_and(|last| EntryKind::stored_has_offsets(last.kind))
+}
+
 /// Reads all visible records of a node.
 pub(crate) fn read_all(node: u64, replica: &Replica<Disk>) -> Result<Vec<Read>, String> {
     let (start, end) = (replica.start_offset().get(), replica.high_watermark().get());
@@ -83,6 +98,9 @@ pub(crate) fn read_all(node: u64, replica: &Replica<Disk>) -> Result<Vec<Read>, 
     while next < end {
         let more = fetch(node, replica, next, 1 << 20)?;
         let (more, after) = more.map_or((Vec::new(), next), |it| (it.records, it.next));
+        if after <= next && ends_in_gap(replica) {
+            break;
+        }
         if after <= next {
             return Err(format!(
                 "node {node} has nothing at {next}, below its high watermark {end}"

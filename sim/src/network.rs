@@ -179,6 +179,10 @@ pub(crate) fn describe(message: &PeerMessage) -> String {
         PeerBody::Quiesce { commit } => format!("t{term} rest commit {commit}"),
         PeerBody::QuiesceReply { commit } => format!("t{term} rests commit {commit}"),
         PeerBody::TimeoutNow => format!("t{term} take over"),
+        PeerBody::CompactionReport { compacted } => format!("t{term} has compacted to {compacted}"),
+        PeerBody::CompactionReply { compacted } => {
+            format!("t{term} all have compacted to {compacted}")
+        }
         PeerBody::LogStatusRequest { nonce, last } => {
             format!("t{term} doubt {nonce:x} has {}.{}", last.index, last.term)
         }

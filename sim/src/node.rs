@@ -9,6 +9,7 @@ use laminarmq_replica::{
 };
 
 use crate::checkers::Plain;
+use crate::compaction::Compacting;
 use crate::directories::{Epochs, Reports};
 use crate::disk::Disk;
 use crate::liveness::Liveness;
@@ -72,6 +73,8 @@ pub(crate) struct Up {
     pub(crate) last: (u64, u32),
     /// A compacted segment that is not installed yet.
     pub(crate) compacted: Option<RewrittenSegment>,
+    /// The compaction that is in progress.
+    pub(crate) pass: Option<Compacting>,
     compacts: bool,
 }
 
@@ -163,6 +166,7 @@ impl Node {
             compared: 0,
             last: (0, 0),
             compacted: None,
+            pass: None,
             compacts: self.compacts,
         };
         up.last = up.last_entry();
@@ -238,13 +242,19 @@ impl Up {
         let records = records.map_err(|error| format!("its log cannot be read: {error}"))?;
         let plain = |record: laminarmq::Record| {
             let head = [record.kind, record.flags];
-            let data = record.kind == EntryKind::Data.as_u8();
+            let data = EntryKind::stored_has_offsets(record.kind);
             let value = if self.compacts && data {
                 unchanged_fields(&record.value).into()
             } else {
                 record.value.clone()
             };
-            let hash = Hash::of(&[&head, &record.key.to_le_bytes(), &value]);
+            // A checkpoint between fillers has their key.
+            let has_key = !self.compacts || record.kind != EntryKind::Producers.as_u8();
+            let hash = Hash::of(&[
+                &head,
+                &(record.key * u64::from(has_key)).to_le_bytes(),
+                &value,
+            ]);
             let plain = Plain {
                 term: record.term,
                 hash,
@@ -254,7 +264,20 @@ impl Up {
                 batch: data.then_some(record.value),
             }
         };
-        Ok(records.into_iter().map(plain).collect())
+        let mut entries = Vec::with_capacity(records.len());
+        for record in records {
+            if record.kind == EntryKind::Filler.as_u8() {
+                let plain = Plain {
+                    term: record.term,
+                    hash: Plain::REMOVED,
+                };
+                let count = usize::try_from(record.index + 1 - from).expect("a small log");
+                entries.resize_with(count, || Stored { plain, batch: None });
+            } else {
+                entries.push(plain(record));
+            }
+        }
+        Ok(entries)
     }
 
     /// The complete log in plain values.

@@ -14,6 +14,7 @@ use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, CheckedBatch, Compression, NewRecord, ProducerStamp, validate,
 };
 
+use crate::compaction::{is_tombstone, key_of};
 use crate::history::Stamp;
 
 /// Maximum number of batches of an idempotent producer in flight.
@@ -156,8 +157,20 @@ impl Sequences {
     }
 }
 
+/// The cleanup policy of the topic. Only records for compacted topics have keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cleanup {
+    Delete,
+    Compact,
+}
+
 /// Builds a batch; the same arguments give the same bytes.
-pub(crate) fn build(values: &[String], codec: Compression, stamp: Option<Stamp>) -> CheckedBatch {
+pub(crate) fn build(
+    values: &[String],
+    codec: Compression,
+    stamp: Option<Stamp>,
+    cleanup: Cleanup,
+) -> CheckedBatch {
     let mut builder = BatchBuilder::new(codec);
     builder.set_producer(stamp.map(|stamp| ProducerStamp {
         id: stamp.id,
@@ -165,11 +178,19 @@ pub(crate) fn build(values: &[String], codec: Compression, stamp: Option<Stamp>)
         base_sequence: stamp.sequence,
     }));
     for value in values {
-        let record = NewRecord {
+        let mut record = NewRecord {
             timestamp: 1,
             value: Some(value.as_bytes()),
             ..NewRecord::default()
         };
+        let key = key_of(value).to_le_bytes();
+        let headers = [("value", record.value)];
+        if cleanup == Cleanup::Compact {
+            record.key = Some(&key);
+            if is_tombstone(value) {
+                (record.value, record.headers) = (None, &headers);
+            }
+        }
         builder.push(&record).expect("a small record");
     }
     let bytes: Bytes = builder.build();

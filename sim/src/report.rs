@@ -97,6 +97,8 @@ counts! {
     trims: "deletions of records",
     /// Compacted segments that were put in place.
     compacted: "compacted segments",
+    /// Passes that removed tombstones with the agreement of all members.
+    tombstone_removals: "compactions that removed tombstones",
     /// Compacted segments that were outdated, or could not be put in place.
     compacted_for_nothing: "compacted segments that were outdated",
     /// Segments that were not compacted because the disk was full.

@@ -185,7 +185,7 @@ impl Workload {
         known.connection = (now.to.0, now.to.1);
         let client = known.client;
         let stamp = known.stamp.map(|it| defects.seen(it, now.to));
-        let batch = build(&known.values, codec, stamp);
+        let batch = build(&known.values, codec, stamp, self.cleanup);
         let proposed = replica.propose_batch(batch.clone(), Token(token));
         let producer = &mut self.producers[client];
         let sequences = producer.sequences.as_mut();
@@ -309,7 +309,7 @@ impl Workload {
             return Ok(());
         };
         let stamp = known.stamp.map(|it| self.defects.seen(it, now.to));
-        let bytes = build(&known.values, batch.codec, stamp);
+        let bytes = build(&known.values, batch.codec, stamp, self.cleanup);
         let broken = match replica.propose_batch(bytes, Token(token)) {
             Ok(Proposed::Duplicate {
                 base_offset: at, ..

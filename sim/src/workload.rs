@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use laminarmq_replica::{DropReason, LogIndex, Replica, Token};
 
 use crate::clock::Time;
-use crate::consumer::{Fetched, fetch};
+use crate::consumer::{Fetched, ends_in_gap, fetch};
 use crate::disk::Disk;
 use crate::history::{Answer, History, Seen};
-use crate::producer::{Leadership, Producer};
+use crate::producer::{Cleanup, Leadership, Producer};
 use crate::random::Random;
 use crate::report::Counts;
+use crate::scenario::Plan;
 use crate::sending::May;
 
 pub(crate) struct Workload {
@@ -29,6 +30,7 @@ pub(crate) struct Workload {
     pub(crate) repeated: Vec<Repeated>,
     pub(crate) next_token: u64,
     pub(crate) defects: Defects,
+    pub(crate) cleanup: Cleanup,
     pub(crate) history: History,
 }
 
@@ -60,13 +62,7 @@ pub(crate) struct Defects {
 }
 
 impl Workload {
-    pub(crate) fn new(
-        mut random: Random,
-        nodes: &[u64],
-        producers: usize,
-        consumers: usize,
-        defects: Defects,
-    ) -> Self {
+    pub(crate) fn new(mut random: Random, nodes: &[u64], plan: &Plan) -> Self {
         let mut producer = |number: usize| {
             let leader = random.pick(nodes);
             match i64::try_from(number).expect("a few") {
@@ -80,8 +76,8 @@ impl Workload {
             }
         };
         Self {
-            producers: (0..producers).map(&mut producer).collect(),
-            consumers: vec![0; consumers],
+            producers: (0..plan.producers).map(&mut producer).collect(),
+            consumers: vec![0; plan.consumers],
             random,
             nodes: nodes.to_vec(),
             acknowledged: BTreeMap::new(),
@@ -89,7 +85,10 @@ impl Workload {
             waiting: BTreeMap::new(),
             repeated: Vec::new(),
             next_token: 0,
-            defects,
+            defects: plan.defects,
+            cleanup: plan
+                .compact_every_millis
+                .map_or(Cleanup::Delete, |_| Cleanup::Compact),
             history: History::default(),
         }
     }
@@ -338,7 +337,7 @@ impl Workload {
             start,
             end,
         } = fetched;
-        if next <= from && from < end {
+        if next <= from && from < end && !ends_in_gap(replica) {
             return Err(format!(
                 "node {node} has nothing at {from}, below its high watermark {end}"
             ));

@@ -123,6 +123,7 @@ fn replicas_that_compact_at_different_times() {
         leaders,
         ..
     } = counts;
+    assert!(counts.tombstone_removals > 0, "{counts}");
     assert!(compacted > 50, "{counts}");
     for happened in [compacted_for_nothing, snapshots, learners, leaders] {
         assert!(happened > 0, "{counts}");

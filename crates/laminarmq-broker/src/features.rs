@@ -40,6 +40,8 @@ pub(crate) enum Feature {
     AllTopicConfigs,
     /// Broker configs that clients change.
     DynamicConfigs,
+    /// Sparse segments, filler entries, and messages between replicas about the progress of compaction.
+    SparseSegments,
 }
 
 impl Feature {
@@ -51,6 +53,7 @@ impl Feature {
             | Self::Compaction
             | Self::DirectoryEpochs => FeatureLevel(2),
             Self::AllTopicConfigs | Self::DynamicConfigs => FeatureLevel(3),
+            Self::SparseSegments => FeatureLevel(4),
         }
     }
 }
@@ -59,7 +62,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub(crate) const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub(crate) const SUPPORTED: Self = Self(3);
+    pub(crate) const SUPPORTED: Self = Self(4);
 
     /// Whether the feature is part of this level.
     pub(crate) const fn has(self, feature: Feature) -> bool {

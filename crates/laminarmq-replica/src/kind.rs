@@ -17,6 +17,9 @@ pub enum EntryKind {
     /// A checkpoint of the producer state: the idempotent producers whose batches are before this
     /// entry.
     Producers = 6,
+    /// Replaces a batch or a checkpoint that compaction has removed. It has no bytes, and the offsets of the batch are skipped:
+    /// the next batch states its own.
+    Filler = 7,
 }
 
 impl EntryKind {
@@ -30,8 +33,27 @@ impl EntryKind {
             4 => Some(Self::Trim),
             5 => Some(Self::Command),
             6 => Some(Self::Producers),
+            7 => Some(Self::Filler),
             _ => None,
         }
+    }
+
+    /// Whether the entry is a record batch, and so has offsets.
+    #[must_use]
+    pub const fn has_offsets(self) -> bool {
+        matches!(self, Self::Data)
+    }
+
+    /// As [`Self::has_offsets`], for the number that the log stores.
+    #[must_use]
+    pub fn stored_has_offsets(number: u8) -> bool {
+        Self::from_u8(number).is_some_and(Self::has_offsets)
+    }
+
+    /// Whether a batch after this entry may skip offsets. A checkpoint can follow fillers if it came from a later leader that
+    /// had not removed it.
+    pub(crate) const fn may_precede_gap(self) -> bool {
+        matches!(self, Self::Filler | Self::Producers)
     }
 
     /// The number on disk and in messages between replicas.
@@ -58,7 +80,7 @@ mod tests {
         for number in 0..=u8::MAX {
             match EntryKind::from_u8(number) {
                 Some(kind) => assert_eq!(kind.as_u8(), number),
-                None => assert!(!(1..=6).contains(&number)),
+                None => assert!(!(1..=7).contains(&number)),
             }
         }
     }

@@ -62,9 +62,10 @@ pub use membership::{
 pub use message::{AppendResult, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, VoteReply};
 pub use producers::{PRODUCERS_BYTES_MAX, PRODUCERS_MAX};
 pub use replica::{
-    AbortedTransaction, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation, OffsetAnswer,
-    OffsetQuery, OffsetSearch, PeerProgress, Piece, ProducerDescription, Proposed, Replica,
-    ReplicaDescription, Sendable, TrimProposed,
+    AbortedTransaction, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation,
+    OFFSETS_PER_COMMAND, OffsetAnswer, OffsetQuery, OffsetSearch, PeerProgress, Piece,
+    ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable, TrimProposed,
+    command_offsets,
 };
 pub use state::{
     GroupState, LogStart, RaftStateFile, StateDir, StateError, StateFs, StateRecovery,

@@ -121,6 +121,16 @@ pub enum PeerBody {
         /// Whether the sender is the leader of the message's term.
         leads: bool,
     },
+    /// A member tells the leader how far it has compacted its log. Does not wake a quiesced group.
+    CompactionReport {
+        /// The entries below this index are compacted, durably.
+        compacted: LogIndex,
+    },
+    /// The leader's reply to [`PeerBody::CompactionReport`].
+    CompactionReply {
+        /// All members have compacted the entries below this index.
+        compacted: LogIndex,
+    },
 }
 
 /// The reply to a vote or pre-vote request.

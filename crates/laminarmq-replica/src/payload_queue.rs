@@ -31,6 +31,14 @@ pub(crate) enum Waiting {
 }
 
 impl Waiting {
+    fn kind(&self) -> EntryKind {
+        match self {
+            Self::Batch(_) => EntryKind::Data,
+            Self::Checkpoint => EntryKind::Producers,
+            Self::Own(kind, _) | Self::Sent { kind, .. } => *kind,
+        }
+    }
+
     fn bytes(&self) -> u64 {
         match self {
             Self::Batch(batch) => batch.size() as u64,
@@ -103,6 +111,12 @@ impl PayloadQueue {
             .rev()
             .find(|queued| queued.at == at)
             .map(|queued| queued.next_offset)
+    }
+
+    /// The kind of the entry at that position, if it is queued.
+    pub(crate) fn kind_at(&self, at: LogPoint) -> Option<EntryKind> {
+        let queued = self.queued.iter().rev().find(|queued| queued.at == at)?;
+        Some(queued.waiting.kind())
     }
 
     /// The offset after the last queued entry.

@@ -79,6 +79,13 @@ impl TailCache {
         self.bytes = 0;
     }
 
+    /// Drops every entry below `end`.
+    pub(crate) fn evict_below(&mut self, end: LogIndex) {
+        while let Some(oldest) = self.entries.pop_front_if(|entry| entry.at.index < end) {
+            self.bytes -= oldest.cost();
+        }
+    }
+
     /// Drops every entry from `from` on.
     pub(crate) fn truncate(&mut self, from: LogIndex) {
         while self
@@ -106,7 +113,10 @@ impl TailCache {
             .entries
             .partition_point(|entry| entry.base_offset <= offset);
         let holder = after.checked_sub(1)?;
-        (self.entries[holder].kind == EntryKind::Data).then(|| self.entries.range(holder..))
+        self.entries[holder]
+            .kind
+            .has_offsets()
+            .then(|| self.entries.range(holder..))
     }
 }
 

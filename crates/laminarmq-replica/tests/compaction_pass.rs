@@ -7,10 +7,10 @@ use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, Compression, HEAD_BYTES, NewRecord, records,
     set_base_offset_and_epoch,
 };
-use laminarmq_replica::EntryKind;
 use laminarmq_replica::compaction::{
-    Backlog, CompactionPolicy, Pass, PassError, PassRules, ResumePoint,
+    Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
 };
+use laminarmq_replica::{EntryKind, LogIndex};
 use std::collections::BTreeMap;
 
 const ALWAYS: CompactionPolicy = CompactionPolicy {
@@ -21,7 +21,9 @@ const ALWAYS: CompactionPolicy = CompactionPolicy {
 
 const RULES: PassRules = PassRules {
     now_ms: 1_000,
-    delete_retention_ms: Some(500),
+    delete_retention_ms: 500,
+    compacted_by_all: LogIndex(u64::MAX),
+    empty_batches: EmptyBatches::Keep,
     limits: BatchLimits {
         batch_bytes_max: 1 << 20,
         decompressed_bytes_max: 1 << 20,
@@ -221,25 +223,21 @@ fn keys_that_do_not_fit_into_memory_take_several_passes() {
 }
 
 #[test]
-fn tombstones_are_removed_after_their_retention_by_the_only_member() {
+fn tombstones_are_removed_after_their_retention_once_all_members_have_compacted() {
     let mut partition = Partition::new();
     partition.batch(Compression::None, &[("a", Some("1")), ("b", Some("1"))]);
     partition.batch(Compression::Lz4, &[("a", None), ("c", Some("1"))]);
     partition.seal();
-    let at = |now_ms, delete_retention_ms| PassRules {
+    let at = |now_ms, by_all| PassRules {
         now_ms,
-        delete_retention_ms,
+        compacted_by_all: LogIndex(by_all),
         ..RULES
     };
-    // With other members, a tombstone is never removed, and its retention does not begin.
-    partition.compact(at(1_000, None));
-    assert_eq!(partition.offsets(), [1, 2, 3]);
-    partition.compact(at(2_000, Some(500)));
-    assert_eq!(partition.offsets(), [1, 2, 3]);
-    partition.compact(at(2_499, Some(500)));
-    partition.compact(at(9_000, None));
-    assert_eq!(partition.offsets(), [1, 2, 3]);
-    partition.compact(at(2_500, Some(500)));
+    for (now_ms, by_all) in [(2_000, 2), (2_499, 2), (9_000, 1)] {
+        partition.compact(at(now_ms, by_all));
+        assert_eq!(partition.offsets(), [1, 2, 3]);
+    }
+    partition.compact(at(2_500, 2));
     assert_eq!(partition.offsets(), [1, 3]);
 }
 

@@ -308,7 +308,7 @@ impl Target {
                 (EntryKind::Producers, 2..6) => {
                     Payload::whole(Bytes::from_static(&[1, 0, 0, 0, 0]))
                 }
-                (EntryKind::Trim | EntryKind::Command | EntryKind::Producers, _) => {
+                (EntryKind::Trim | EntryKind::Command | EntryKind::Producers | EntryKind::Filler, _) => {
                     Payload::whole(Bytes::from_static(b"bytes"))
                 }
             };

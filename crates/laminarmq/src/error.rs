@@ -285,6 +285,14 @@ pub enum TruncateError {
     /// An earlier failure stopped the log.
     #[error(transparent)]
     Poisoned(#[from] Poisoned),
+    /// The end of the log cannot be truncated into a [sparse](crate::SegmentRewrite::sparse) segment. The log is unchanged.
+    #[error(
+        "cannot truncate segment {segment:020}, from which records were removed; truncate after it, or reset the log"
+    )]
+    Sparse {
+        /// Base index of the segment.
+        segment: u64,
+    },
 }
 
 impl TruncateError {

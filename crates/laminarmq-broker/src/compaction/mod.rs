@@ -13,12 +13,13 @@ mod partition;
 
 use crate::context::Context;
 use crate::data_dir::DataDir;
+use crate::features::Feature;
 use crate::limits::COMPACTION_RESUMES_MAX;
 use crate::shard::{CompactableSegments, Input, ShardError};
 use crate::topics::TopicSettings;
 use laminarmq::FileEnv;
 use laminarmq_replica::GroupId;
-use laminarmq_replica::compaction::{Backlog, CompactionPolicy, ResumePoint};
+use laminarmq_replica::compaction::{Backlog, CompactionPolicy, ResumePoint, Tombstones};
 use pace::Pace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,6 +32,8 @@ struct Compactor {
     dir: Arc<DataDir>,
     /// Partitions with more keys than fit into memory.
     resume: BTreeMap<GroupId, ResumePoint>,
+    /// The oldest tombstones that the last pass has left. A partition without an entry is read once to find them.
+    tombstones: BTreeMap<GroupId, Option<Tombstones>>,
     /// Partitions whose last compaction failed. The same warning is not repeated.
     failing: BTreeSet<GroupId>,
 }
@@ -52,6 +55,7 @@ pub(crate) async fn run(context: Arc<Context>, dir: Arc<DataDir>) {
         context,
         dir,
         resume: BTreeMap::new(),
+        tombstones: BTreeMap::new(),
         failing: BTreeSet::new(),
     };
     loop {
@@ -76,7 +80,9 @@ impl Compactor {
         let now_ms = self.context.time.now().earliest_ms;
         let mut due = Vec::new();
         let mut uncompacted_bytes = 0;
-        for topic in self.context.image().topics() {
+        let image = self.context.image();
+        let mut known = std::mem::take(&mut self.tombstones);
+        for topic in image.topics() {
             if !topic.settings.cleanup.compacts() {
                 continue;
             }
@@ -89,7 +95,21 @@ impl Compactor {
                 let infos = compactable.segments.iter().map(|segment| segment.info());
                 let backlog = Backlog::of(infos, &policy, now_ms);
                 uncompacted_bytes += backlog.uncompacted_bytes;
-                if backlog.is_due(&policy) {
+                if image.level().has(Feature::SparseSegments)
+                    && let Some(route) = self.context.router.route(group)
+                {
+                    // If the shard has stopped, so does the compaction.
+                    let _ = self
+                        .context
+                        .router
+                        .send(route.shard, Input::ReportCompaction { group })
+                        .await;
+                }
+                self.tombstones.extend(known.remove_entry(&group));
+                let has_expired = self.tombstones.get(&group).is_none_or(|oldest| {
+                    oldest.is_some_and(|it| it.are_expired(now_ms, compactable.compacted_by_all))
+                });
+                if backlog.is_due(&policy) || (has_expired && backlog.compacted > 0) {
                     due.push(Due {
                         topic: topic.topic.name.clone(),
                         partition,

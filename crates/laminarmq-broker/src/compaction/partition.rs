@@ -2,12 +2,15 @@
 
 use super::{Compactor, Due, Pace, policy};
 use crate::env::millis;
+use crate::features::Feature;
 use crate::limits::{BATCH_BYTES_MAX, LOOKUP_INFLATION_BYTES_MAX};
 use crate::shard::{Input, ShardError};
 use laminarmq::{RewriteError, RewrittenSegment};
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::GroupId;
-use laminarmq_replica::compaction::{Backlog, Pass, PassError, PassRules, ResumePoint};
+use laminarmq_replica::compaction::{
+    Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
+};
 
 /// Why a partition was not compacted, or only in part. The next check continues.
 #[derive(Debug, thiserror::Error)]
@@ -27,7 +30,7 @@ pub(super) enum CompactError {
 impl Compactor {
     /// Compacts the partition once. Returns where to continue, if there were too many keys.
     pub(super) async fn pass(
-        &self,
+        &mut self,
         due: &Due,
         resume: Option<ResumePoint>,
         pace: &mut Pace,
@@ -43,14 +46,20 @@ impl Compactor {
         let segments = compactable.segments;
         let infos = segments.iter().map(|segment| segment.info());
         let backlog = Backlog::of(infos, &policy(settings), now_ms);
-        if !settings.cleanup.compacts() || backlog.uncompacted == 0 {
+        if !settings.cleanup.compacts() || backlog.compacted + backlog.uncompacted == 0 {
             return Ok(None);
         }
         let rules = PassRules {
             now_ms,
-            delete_retention_ms: compactable
-                .is_only_member
-                .then_some(settings.compaction.delete_retention_ms),
+            delete_retention_ms: settings.compaction.delete_retention_ms,
+            compacted_by_all: compactable.compacted_by_all,
+            empty_batches: if image.level().has(Feature::SparseSegments) {
+                EmptyBatches::Merge {
+                    checkpoint: compactable.checkpoint,
+                }
+            } else {
+                EmptyBatches::Keep
+            },
             limits: BatchLimits {
                 batch_bytes_max: BATCH_BYTES_MAX as usize,
                 decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,
@@ -67,6 +76,7 @@ impl Compactor {
             if !self.dir.space().has_room_for_copy(old_bytes) {
                 return Err(CompactError::NoRoom(old_bytes));
             }
+            let _old_store = segment.hold_old_store();
             let Some(rewritten) = pass.rewrite(segment, &mut step)? else {
                 after += old_bytes;
                 continue;
@@ -101,6 +111,7 @@ impl Compactor {
                  `laminarmq log verify`"
             );
         }
+        self.tombstones.insert(due.group, pass.tombstones());
         Ok(pass.resume_point())
     }
 

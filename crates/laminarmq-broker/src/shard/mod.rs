@@ -50,8 +50,8 @@ use bytes::Bytes;
 use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::{
-    FetchQuery, GroupId, Offset, OffsetQuery, PersistDone, Replica, ReplicaDescription, ReplicaId,
-    Term, TrimTo, Tuning,
+    FetchQuery, GroupId, LogIndex, Offset, OffsetQuery, PersistDone, Replica, ReplicaDescription,
+    ReplicaId, Term, TrimTo, Tuning,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,8 +85,10 @@ pub type DescribeReply = Box<dyn FnOnce(Result<ReplicaDescription, ShardError>) 
 pub struct CompactableSegments<E: LogEnv> {
     /// Full segments whose entries are committed, applied and durable on this replica, oldest first.
     pub segments: Vec<SegmentRewrite<E>>,
-    /// Whether the partition has no other replica.
-    pub is_only_member: bool,
+    /// All members have compacted the entries below this index.
+    pub compacted_by_all: LogIndex,
+    /// The producer state does not depend on the entries before this index.
+    pub checkpoint: LogIndex,
     /// Set if more segments can be compacted after this sync. Return its result as [`Input::SealedSynced`].
     pub unsynced: Option<SyncTicket<E>>,
 }
@@ -159,6 +161,11 @@ pub enum Input<O: ShardTypeConfig> {
         group: GroupId,
         /// Receives the segments.
         reply: CompactableReply<O::Env>,
+    },
+    /// Reports the progress of compaction to the leader of a partition.
+    ReportCompaction {
+        /// The partition.
+        group: GroupId,
     },
     /// A sync from [`CompactableSegments::unsynced`] has finished.
     SealedSynced {

@@ -151,6 +151,11 @@ impl<O: ShardTypeConfig> Shard<O> {
                 let result = partition.map(|(partition, _)| partition.compactable());
                 out.push(Output::Compactable { reply, result });
             }
+            Input::ReportCompaction { group } => {
+                if let Ok((partition, _)) = self.partition(group) {
+                    partition.report_compaction();
+                }
+            }
             Input::SealedSynced { group, done } => {
                 let partition = self.partition(group);
                 // The partition was removed meanwhile.

@@ -19,6 +19,8 @@
 //! 12 quiesce reply    u64 commit
 //! 13 log status       u64 nonce, point last
 //! 14 log status reply u64 nonce, point last, u8 leads
+//! 15 compaction report u64 compacted
+//! 16 compaction reply  u64 compacted
 //!
 //! entry    u64 index, u32 term, u8 kind, u8 flags, u32 length, the payload
 //! ```
@@ -28,8 +30,8 @@ use bytes::Bytes;
 use super::input::Input;
 use super::{CodecError, GatherWriter, Unencodable};
 use crate::{
-    AppendResult, EntryKind, LogPoint, MEMBERS_MAX, MembershipAt, Offset, Payload, PeerBody,
-    PeerEntry, PeerMessage, VoteReply,
+    AppendResult, EntryKind, LogIndex, LogPoint, MEMBERS_MAX, MembershipAt, Offset, Payload,
+    PeerBody, PeerEntry, PeerMessage, VoteReply,
 };
 
 /// Maximum number of entries in an append. It limits the memory for decoding, in addition to the
@@ -61,6 +63,8 @@ const QUIESCE: u8 = 11;
 const QUIESCE_REPLY: u8 = 12;
 const LOG_STATUS_REQUEST: u8 = 13;
 const LOG_STATUS_REPLY: u8 = 14;
+const COMPACTION_REPORT: u8 = 15;
+const COMPACTION_REPLY: u8 = 16;
 
 const MATCHED: u8 = 0;
 const REJECTED: u8 = 1;
@@ -141,21 +145,15 @@ impl PeerMessage {
                 members.members.encode(&mut bytes);
                 out.copy(&bytes);
             }
-            PeerBody::Heartbeat { commit } => {
-                out.u8(HEARTBEAT);
-                out.index(*commit);
+            PeerBody::Heartbeat { commit } => encode_index(HEARTBEAT, *commit, out),
+            PeerBody::HeartbeatReply { commit } => encode_index(HEARTBEAT_REPLY, *commit, out),
+            PeerBody::Quiesce { commit } => encode_index(QUIESCE, *commit, out),
+            PeerBody::QuiesceReply { commit } => encode_index(QUIESCE_REPLY, *commit, out),
+            PeerBody::CompactionReport { compacted } => {
+                encode_index(COMPACTION_REPORT, *compacted, out);
             }
-            PeerBody::HeartbeatReply { commit } => {
-                out.u8(HEARTBEAT_REPLY);
-                out.index(*commit);
-            }
-            PeerBody::Quiesce { commit } => {
-                out.u8(QUIESCE);
-                out.index(*commit);
-            }
-            PeerBody::QuiesceReply { commit } => {
-                out.u8(QUIESCE_REPLY);
-                out.index(*commit);
+            PeerBody::CompactionReply { compacted } => {
+                encode_index(COMPACTION_REPLY, *compacted, out);
             }
             PeerBody::TimeoutNow => out.u8(TIMEOUT_NOW),
             PeerBody::LogStatusRequest { nonce, last } => {
@@ -229,6 +227,12 @@ fn decode_body(input: &mut Input<'_>) -> Result<PeerBody, CodecError> {
             last: input.point()?,
             leads: input.bool("leads")?,
         },
+        COMPACTION_REPORT => PeerBody::CompactionReport {
+            compacted: input.index()?,
+        },
+        COMPACTION_REPLY => PeerBody::CompactionReply {
+            compacted: input.index()?,
+        },
         SNAPSHOT => PeerBody::Snapshot {
             at: input.point()?,
             offset: Offset(input.u64()?),
@@ -244,6 +248,11 @@ fn decode_body(input: &mut Input<'_>) -> Result<PeerBody, CodecError> {
             });
         }
     })
+}
+
+fn encode_index(kind: u8, index: LogIndex, out: &mut GatherWriter) {
+    out.u8(kind);
+    out.index(index);
 }
 
 fn encode_vote(kind: u8, vote: VoteReply, out: &mut GatherWriter) {

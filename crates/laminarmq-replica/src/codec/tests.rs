@@ -71,6 +71,12 @@ fn body() -> impl Strategy<Value = PeerBody> {
         (any::<u64>(), point(), any::<bool>())
             .prop_map(|(nonce, last, leads)| PeerBody::LogStatusReply { nonce, last, leads }),
         Just(PeerBody::TimeoutNow),
+        point().prop_map(|at| PeerBody::CompactionReport {
+            compacted: at.index
+        }),
+        point().prop_map(|at| PeerBody::CompactionReply {
+            compacted: at.index
+        }),
         snapshot(),
     ]
 }

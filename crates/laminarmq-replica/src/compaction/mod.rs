@@ -6,15 +6,14 @@
 //! pass.rewrite(segment)       for each segment, oldest first; the caller installs the result before the next one
 //! ```
 //!
-//! - Offsets never change. A batch of which no record remains is stored without records; see
-//!   [`retain_records`](laminarmq_kafka::batch::retain_records).
+//! - Offsets never change. A batch of which no record remains becomes a filler or keeps its header; see [`EmptyBatches`].
 //! - A record is removed only if a later one with the same key is in a segment that may be compacted, too: committed, applied
 //!   and durable. Records without a key are retained.
 //! - A segment is marked as compacted once its records have superseded those in all earlier segments. So after a crash or an
 //!   error, the next pass continues with the first segment without the mark.
 //! - **Tombstones** are removed in two steps, so that a deleted key never returns. The first pass removes the older records
 //!   of the key, and sets the delete horizon of the batch. A later pass removes the tombstone, if the horizon has passed and
-//!   the group has no other member, which might still have older records only.
+//!   all members have compacted their logs past it.
 //! - Memory: the [`KeyMap`], and one batch with its decompressed records. If there are more keys than fit into the map, several
 //!   passes are needed.
 //!
@@ -22,9 +21,11 @@
 //! records.
 
 mod backlog;
+mod gaps;
 mod key_map;
 mod pass;
 
 pub use backlog::{Backlog, CompactionPolicy};
+pub use gaps::EmptyBatches;
 pub use key_map::KeyMap;
-pub use pass::{Pass, PassError, PassRules, ResumePoint, Rewritten};
+pub use pass::{Pass, PassError, PassRules, ResumePoint, Rewritten, Tombstones};

@@ -5,7 +5,8 @@ use laminarmq::{
 };
 use laminarmq_kafka::batch::{BatchHeader, BatchLimits, RecordKey, retain_records, visit_keys};
 
-use super::{Backlog, KeyMap};
+use super::gaps::Removable;
+use super::{Backlog, EmptyBatches, KeyMap};
 use crate::{EntryKind, LogIndex, Offset};
 
 /// The rules and limits of a pass.
@@ -13,9 +14,12 @@ use crate::{EntryKind, LogIndex, Offset};
 pub struct PassRules {
     /// The current time in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// Minimum time for which tombstones are retained after their first compaction, in milliseconds. `None`: they are never
-    /// removed, because the group has other members.
-    pub delete_retention_ms: Option<u64>,
+    /// Minimum time for which tombstones are retained after their first compaction, in milliseconds.
+    pub delete_retention_ms: u64,
+    /// See [`Replica::compacted_by_all`](crate::Replica::compacted_by_all). Tombstones from this entry on are retained.
+    pub compacted_by_all: LogIndex,
+    /// What becomes of batches without records.
+    pub empty_batches: EmptyBatches,
     /// Limits of a batch, before and after the pass. Batches that exceed them are retained as they are.
     pub limits: BatchLimits,
     /// Memory of the key map in bytes.
@@ -32,6 +36,25 @@ pub struct ResumePoint {
     /// The first record whose key was not read.
     pub offset: Offset,
 }
+
+/// The oldest batch with tombstones that a pass has retained.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tombstones {
+    index: LogIndex,
+    horizon_ms: i64,
+}
+
+impl Tombstones {
+    /// Whether a pass would remove them now.
+    #[must_use]
+    pub fn are_expired(self, now_ms: i64, compacted_by_all: LogIndex) -> bool {
+        self.horizon_ms <= now_ms && self.index < compacted_by_all
+    }
+}
+
+const FILLER: Rewrite = Rewrite::Remove {
+    kind: EntryKind::Filler.as_u8(),
+};
 
 /// Why a pass ended early. Everything that was installed before stays in effect.
 #[derive(Debug, thiserror::Error)]
@@ -78,6 +101,7 @@ pub struct Pass {
     resume: Option<ResumePoint>,
     /// See [`Self::undecodable`].
     undecodable: Option<Offset>,
+    tombstones: Option<Tombstones>,
 }
 
 impl Pass {
@@ -101,6 +125,7 @@ impl Pass {
             segments: backlog.compacted,
             resume: None,
             undecodable: None,
+            tombstones: None,
         };
         for (number, segment) in uncompacted.iter().enumerate() {
             let info = *segment.info();
@@ -140,7 +165,7 @@ impl Pass {
             if !pace(record.value.len()) {
                 return Err(PassError::Stopped);
             }
-            if record.kind != EntryKind::Data.as_u8() {
+            if !EntryKind::stored_has_offsets(record.kind) {
                 continue;
             }
             let mut full = None;
@@ -181,6 +206,12 @@ impl Pass {
         self.undecodable
     }
 
+    /// The oldest tombstones that a later pass can remove, once this one is complete.
+    #[must_use]
+    pub fn tombstones(&self) -> Option<Tombstones> {
+        self.tombstones
+    }
+
     /// Where the next pass must continue, once this one is complete.
     #[must_use]
     pub fn resume_point(&self) -> Option<ResumePoint> {
@@ -195,22 +226,20 @@ impl Pass {
     ) -> Result<Option<Rewritten>, PassError> {
         let info = *segment.info();
         let is_complete = info.end_index <= self.complete_to;
-        if info.is_compacted && !self.would_change(&segment, pace)? {
+        let removable = Removable::of(&segment, self.rules.empty_batches)?;
+        if info.is_compacted && !self.would_change(&segment, &removable, pace)? {
             return Ok(None);
         }
+        let segment = match self.rules.empty_batches {
+            EmptyBatches::Keep => segment,
+            EmptyBatches::Merge { .. } => segment.sparse(),
+        };
         let mut removed = 0;
         let segment = segment.run(is_complete, |record| {
             if !pace(record.value.len()) {
                 return Rewrite::Stop;
             }
-            let mut removed_here = 0;
-            match self.compact(record, is_complete, &mut removed_here) {
-                Some(batch) => {
-                    removed += removed_here;
-                    Rewrite::Replace(batch)
-                }
-                None => Rewrite::Keep,
-            }
+            self.change(record, &removable, is_complete, &mut removed)
         })?;
         Ok(Some(Rewritten { segment, removed }))
     }
@@ -219,6 +248,7 @@ impl Pass {
     fn would_change<E: LogEnv>(
         &mut self,
         segment: &SegmentRewrite<E>,
+        removable: &Removable,
         pace: &mut impl FnMut(usize) -> bool,
     ) -> Result<bool, PassError> {
         let mut records = segment.records()?;
@@ -226,11 +256,38 @@ impl Pass {
             if !pace(record.value.len()) {
                 return Err(PassError::Stopped);
             }
-            if self.compact(&record, true, &mut 0).is_some() {
+            let is_filler = record.kind == EntryKind::Filler.as_u8();
+            if !is_filler && self.change(&record, removable, true, &mut 0) != Rewrite::Keep {
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// Decides what becomes of an entry, and adds the number of its removed records to `removed`.
+    fn change(
+        &mut self,
+        record: &RecordRef<'_>,
+        removable: &Removable,
+        is_complete: bool,
+        removed: &mut u64,
+    ) -> Rewrite {
+        match EntryKind::from_u8(record.kind) {
+            Some(EntryKind::Data) => {}
+            Some(EntryKind::Filler) => return FILLER,
+            Some(EntryKind::Producers) if removable.contains(record) => return FILLER,
+            _ => return Rewrite::Keep,
+        }
+        let mut removed_here = 0;
+        let changed = self.compact(record, is_complete, &mut removed_here);
+        if changed.is_some() {
+            *removed += removed_here;
+        }
+        let header = BatchHeader::parse(changed.as_deref().unwrap_or(record.value));
+        if header.is_ok_and(|header| header.record_count == 0) && removable.contains(record) {
+            return FILLER;
+        }
+        changed.map_or(Rewrite::Keep, Rewrite::Replace)
     }
 
     /// Returns the batch without superseded records and expired tombstones, or `None` if it does not change.
@@ -240,20 +297,21 @@ impl Pass {
         is_complete: bool,
         removed: &mut u64,
     ) -> Option<bytes::Bytes> {
-        if record.kind != EntryKind::Data.as_u8() {
-            return None;
-        }
         let Self { rules, newest, .. } = self;
-        let (mut horizon, mut is_expired) = (None, false);
+        let (mut horizon, mut is_expired, mut pending) = (None, false, None);
         // An older record of a deleted key may be in a batch that cannot be decoded.
-        if let Some(retention) = rules
-            .delete_retention_ms
-            .filter(|_| self.undecodable.is_none())
-        {
+        if self.undecodable.is_none() {
+            let index = LogIndex(record.index);
+            let until = |horizon_ms| Tombstones { index, horizon_ms };
             let set = BatchHeader::parse(record.value).ok();
-            let set = set.and_then(|header| header.delete_horizon_ms());
-            is_expired = set.is_some_and(|horizon| horizon <= rules.now_ms);
-            horizon = is_complete.then(|| rules.now_ms.saturating_add_unsigned(retention));
+            let set = set.and_then(|header| header.delete_horizon_ms()).map(until);
+            is_expired = set.is_some_and(|it| it.are_expired(rules.now_ms, rules.compacted_by_all));
+            horizon = is_complete.then(|| {
+                rules
+                    .now_ms
+                    .saturating_add_unsigned(rules.delete_retention_ms)
+            });
+            pending = set.or(horizon.map(until));
         }
         let retains = |record: RecordKey<'_>| {
             let is_retained = record.key.is_none_or(|key| {
@@ -262,6 +320,9 @@ impl Pass {
                 is_newest && (record.has_value || !is_expired)
             });
             *removed += u64::from(!is_retained);
+            if is_retained && record.key.is_some() && !record.has_value {
+                self.tombstones = self.tombstones.or(pending);
+            }
             is_retained
         };
         match retain_records(record.value, &rules.limits, horizon, retains) {

@@ -317,8 +317,11 @@ pub(super) fn incoming(
             MessageType::MsgHeartbeatResponse
         }
         PeerBody::TimeoutNow => MessageType::MsgTimeoutNow,
-        PeerBody::LogStatusRequest { .. } | PeerBody::LogStatusReply { .. } => {
-            unreachable!("what is said of doubt is done with before, and is no matter of the crate")
+        PeerBody::LogStatusRequest { .. }
+        | PeerBody::LogStatusReply { .. }
+        | PeerBody::CompactionReport { .. }
+        | PeerBody::CompactionReply { .. } => {
+            unreachable!("the replica processes these messages itself")
         }
     };
     out.set_msg_type(kind);

@@ -233,6 +233,11 @@ impl Producer {
 }
 
 impl Table {
+    /// Number of producers.
+    pub(crate) fn len(&self) -> usize {
+        self.by_age.len()
+    }
+
     /// The producers with their last batches, ordered by id.
     pub(crate) fn describe(&self) -> Vec<ProducerDescription> {
         let describe = |(id, producer): (&i64, &Producer)| {

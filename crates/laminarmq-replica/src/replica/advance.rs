@@ -99,6 +99,7 @@ impl<E: LogEnv> Replica<E> {
         }
         self.take_visible(effects)?;
         self.settle_doubt(effects);
+        self.send_compaction_progress(effects);
         if self.persisting.doubt == EndOfDoubt::Unsaved {
             self.settle(effects);
         }
@@ -164,6 +165,7 @@ impl<E: LogEnv> Replica<E> {
         let committed = std::mem::take(&mut ready.committed);
         self.consensus.finish(ready)?;
         self.take_committed(&committed, effects)?;
+        self.checkpoint_after_roll();
         self.take_visible(effects)
     }
 
@@ -184,7 +186,11 @@ impl<E: LogEnv> Replica<E> {
                 }
                 EntryKind::Membership => self.take_membership(entry.index)?,
                 EntryKind::Trim => self.take_trim(entry.index)?,
-                EntryKind::Data | EntryKind::Noop | EntryKind::Producers | EntryKind::Command => {}
+                EntryKind::Data
+                | EntryKind::Noop
+                | EntryKind::Producers
+                | EntryKind::Command
+                | EntryKind::Filler => {}
             }
         }
         self.applied = last.index;

@@ -119,7 +119,7 @@ impl<E: LogEnv> Replica<E> {
         } else {
             0
         };
-        let base_offset = self.end_offset;
+        let mut base_offset = self.end_offset;
         let Some(number) = entry.queued else {
             self.own_noop = Some(at);
             let cached = Cached {
@@ -179,10 +179,11 @@ impl<E: LogEnv> Replica<E> {
                 payload,
                 header: Some(header),
             } => {
-                if u64::try_from(header.base_offset) != Ok(base_offset.get()) {
-                    let what = "its offset is not the next one in this log";
-                    return Err(bad(at.index, what));
-                }
+                // A gap before it was validated when the entry was received.
+                let stated = u64::try_from(header.base_offset).ok().map(Offset);
+                base_offset = stated
+                    .filter(|stated| *stated >= base_offset)
+                    .ok_or_else(|| bad(at.index, "its offset is below the end of this log"))?;
                 let records = record_count(&header).ok_or_else(|| bad(at.index, "no records"))?;
                 (kind, flags, payload, Some(header), records)
             }

@@ -5,12 +5,12 @@
 //! - The sender is another member. Terms are in `[1, Term::MAX]`.
 //! - A log position is `(0, 0)` or has both an index and a term.
 //! - Entries follow `prev` without gaps. Terms never decrease, and are at most the message's term. Kinds, flags, sizes
-//!   and batch headers are valid. Offsets continue those of the preceding entries.
+//!   and batch headers are valid. Offsets continue those of the preceding entries, or skip those of removed batches.
 //! - The commit index of a heartbeat and the last index that a follower reports are not past the end of this log. (The
 //!   commit index of an append may be, since a message may hold only some of the committed entries. The crate uses
 //!   the lower of the two.)
 //! - Replies that could win an election are accepted only after the request was sent.
-//! - A snapshot covers at least one entry, and its offset is not below the high watermark.
+//! - A snapshot covers at least one entry.
 //!
 //! Requests and commands are also accepted from replicas that are not known as members, as Raft requires: during a
 //! membership change the sender may know newer members. Replies from them are rejected. A replica that does not know
@@ -18,7 +18,9 @@
 //!
 //! Batch headers and this replica's log are not checked for messages that the crate ignores or rejects anyway.
 
-use laminarmq::LogEnv;
+use std::ops::Range;
+
+use laminarmq::{LogEnv, poll_ready};
 use laminarmq_kafka::batch::BatchHeader;
 
 use crate::config::ENTRY_BYTES_CEILING;
@@ -59,7 +61,7 @@ impl<E: LogEnv> Replica<E> {
             return Err(PeerError::NotMember(own));
         }
         check_alone(&message)?;
-        if self.step_doubt(from, &message) {
+        if self.step_compaction(from, &message) || self.step_doubt(from, &message) {
             return Ok(());
         }
         let term = self.leader_epoch();
@@ -186,12 +188,23 @@ impl<E: LogEnv> Replica<E> {
         // If the log cannot be read, the replica stops elsewhere. Here the message counts as lost.
         let mut offset = self.offset_behind(prev).ok_or(PeerError::Busy)?;
         let mut new = Vec::with_capacity(entries.len());
+        // The preceding entry, with its kind if the log does not have it.
+        let mut before = (prev, None);
         for entry in entries {
             let mut header = None;
-            if entry.kind == EntryKind::Data {
-                let (checked, next) =
-                    check_batch(entry, offset).map_err(|what| at(entry.index, what))?;
-                (header, offset) = (Some(checked), next);
+            if entry.kind.has_offsets() {
+                let (checked, offsets) =
+                    check_batch(entry).map_err(|what| at(entry.index, what))?;
+                let follows_gap = || {
+                    before.1.map_or_else(
+                        || self.may_precede_gap(before.0),
+                        EntryKind::may_precede_gap,
+                    )
+                };
+                if offsets.start < offset || (offsets.start > offset && !follows_gap()) {
+                    return Err(at(entry.index, "an offset that does not follow"));
+                }
+                (header, offset) = (Some(checked), offsets.end);
             }
             let point = LogPoint {
                 index: entry.index,
@@ -203,13 +216,37 @@ impl<E: LogEnv> Replica<E> {
                     next_offset: offset,
                     header,
                 });
-            } else if self.offset_behind(point) != Some(offset) {
+                before = (point, Some(entry.kind));
+                continue;
+            }
+            let local = self.offset_behind(point).ok_or(PeerError::Busy)?;
+            if local != offset && !entry.kind.may_precede_gap() && !self.may_precede_gap(point) {
                 // The same index and term, but a different entry: there were two leaders in one
                 // term.
                 return Err(at(entry.index, "another entry than the one that is there"));
             }
+            (before, offset) = ((point, None), local);
         }
         Ok(new)
+    }
+
+    /// Whether a batch may skip offsets after this entry of the log or of the payload queue.
+    fn may_precede_gap(&self, at: LogPoint) -> bool {
+        if let Some(kind) = self.queue.kind_at(at) {
+            return kind.may_precede_gap();
+        }
+        // A snapshot can end among removed batches.
+        if at.index < self.start.index {
+            return at.index.get() > 0;
+        }
+        let unwritten = self.consensus.store().unwritten();
+        let kind = match unwritten.and_then(|it| it.get(at.index)) {
+            Some(entry) => Some(entry.cached.kind),
+            None => poll_ready(self.log().entry(at.index.get()))
+                .ok()
+                .and_then(|entry| EntryKind::from_u8(entry.kind)),
+        };
+        kind.is_some_and(EntryKind::may_precede_gap)
     }
 
     /// The offset after an entry that is in the log or in the payload queue.
@@ -222,17 +259,15 @@ impl<E: LogEnv> Replica<E> {
     }
 }
 
-/// Validates the header of a batch that must begin at `offset`. Returns it with the offset after the batch.
-fn check_batch(entry: &PeerEntry, offset: Offset) -> Result<(BatchHeader, Offset), &'static str> {
+/// Validates the header of a batch. Returns it with the offsets of the batch.
+fn check_batch(entry: &PeerEntry) -> Result<(BatchHeader, Range<Offset>), &'static str> {
     let header = parse_head(&entry.payload).ok_or("not a record batch")?;
     if u32::try_from(header.partition_leader_epoch) != Ok(entry.term.get()) {
         return Err("a batch of another leader epoch");
     }
-    if u64::try_from(header.base_offset) != Ok(offset.get()) {
-        return Err("an offset that does not follow");
-    }
+    let base = u64::try_from(header.base_offset).map_err(|_| "an offset that does not follow")?;
     let records = record_count(&header).ok_or("an impossible number of records")?;
-    Ok((header, Offset(offset.get() + records)))
+    Ok((header, Offset(base)..Offset(base + records)))
 }
 
 fn is_reply(body: &PeerBody) -> bool {
@@ -242,6 +277,8 @@ fn is_reply(body: &PeerBody) -> bool {
         | PeerBody::AppendReply { .. }
         | PeerBody::HeartbeatReply { .. }
         | PeerBody::QuiesceReply { .. }
+        | PeerBody::CompactionReport { .. }
+        | PeerBody::CompactionReply { .. }
         | PeerBody::LogStatusReply { .. } => true,
         PeerBody::PreVote { .. }
         | PeerBody::Vote { .. }
@@ -336,6 +373,9 @@ fn check_alone(message: &PeerMessage) -> Result<(), PeerError> {
             }
             Ok(())
         }
+        PeerBody::CompactionReport { compacted } | PeerBody::CompactionReply { compacted } => {
+            check_index(*compacted)
+        }
         PeerBody::TimeoutNow => Ok(()),
     }
 }
@@ -365,7 +405,8 @@ fn check_entries_alone(term: Term, prev: LogPoint, entries: &[PeerEntry]) -> Res
             // See `check_batch`.
             EntryKind::Data => {}
             EntryKind::Noop if !entry.payload.is_empty() => return at("a no-op with bytes"),
-            EntryKind::Noop => {}
+            EntryKind::Filler if !entry.payload.is_empty() => return at("a filler with bytes"),
+            EntryKind::Noop | EntryKind::Filler => {}
             EntryKind::Membership => {
                 if !entry.payload.head.is_empty()
                     || MembershipChange::decode(&entry.payload.body).is_err()

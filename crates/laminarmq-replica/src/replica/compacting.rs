@@ -1,24 +1,24 @@
 //! Segments that may be compacted, and their replacement.
 //!
 //! ```text
-//! sync_sealed      only with `Flush::Os`: a ticket for what is not durable yet
+//! sync_sealed      a ticket for what is not durable yet
 //! compactable      the segments; each can be read and rewritten on any thread
 //! install_compacted
 //! ```
 //!
 //! - Only committed and applied entries are compacted, and a record may be removed only because of a later one in such a
 //!   segment: all of them are durable here, so that no crash can lose the later record and leave the other one removed.
-//! - Every entry keeps its index, term, kind, flags, base offset and timestamp, and a batch its last offset and its
-//!   producer. So Raft, offsets, catching up and the producer state do not depend on which replicas have compacted what.
+//! - Every entry keeps its index and term, and every remaining batch its offsets and producer. So Raft, offsets and the producer
+//!   state do not depend on which replicas have compacted what.
 
 use laminarmq::{
     Installed, LogEnv, RewriteError, RewrittenSegment, SegmentInfo, SegmentRewrite, SyncDone,
     SyncTicket,
 };
 
-use crate::Fatal;
 use crate::config::Flush;
 use crate::replica::Replica;
+use crate::{Fatal, LogIndex};
 
 impl<E: LogEnv> Replica<E> {
     /// The sealed segments whose entries are all committed and applied, and durable on this replica; the oldest first.
@@ -32,8 +32,18 @@ impl<E: LogEnv> Replica<E> {
             .collect()
     }
 
+    /// The newest checkpoint of the producer state if it is applied and durable, otherwise index 0. The state does not depend on
+    /// the entries before it.
+    #[must_use]
+    pub fn durable_checkpoint(&self) -> LogIndex {
+        let last = self.checkpoint.last;
+        let is_durable = last <= self.applied && last.get() < self.log().durable_index();
+        if is_durable { last } else { LogIndex(0) }
+    }
+
     /// Returns a ticket if there are segments that could be compacted if they were durable, and nothing else syncs them:
-    /// with [`Flush::Os`](crate::Flush::Os). Run it on another thread, then call [`Replica::on_sealed_synced`].
+    /// with [`Flush::Os`](crate::Flush::Os). Also if the last compacted segment is not durable yet.
+    /// Run it on another thread, then call [`Replica::on_sealed_synced`].
     #[must_use]
     pub fn sync_sealed(&mut self) -> Option<SyncTicket<E>> {
         let durable = self.log().durable_index();
@@ -41,7 +51,7 @@ impl<E: LogEnv> Replica<E> {
             && self
                 .settled_segments()
                 .any(|segment| segment.end_index > durable);
-        if waits {
+        if waits || self.log().has_unsynced_install() {
             self.consensus.store_mut().log_mut().sync_ticket()
         } else {
             None
@@ -65,7 +75,13 @@ impl<E: LogEnv> Replica<E> {
         let segment = rewritten.base_index();
         let log = self.consensus.store_mut().log_mut();
         match log.install(rewritten) {
-            Ok(installed) => Ok(installed == Installed::Yes),
+            Ok(installed) => {
+                // Followers must not receive removed records from the cache: their tombstones may be removed next.
+                let info = log.segments().find(|info| info.base_index == segment);
+                self.tail_cache
+                    .evict_below(LogIndex(info.map_or(0, |info| info.end_index)));
+                Ok(installed == Installed::Yes)
+            }
             Err(RewriteError::Poisoned(poisoned)) => {
                 self.ended = true;
                 Err(poisoned.into())

@@ -1,15 +1,15 @@
 //! Fetches: plans that describe where the requested bytes are. The caller reads and sends them.
 //!
-//! A plan starts with the whole batch that contains the requested offset, and ends before the high
-//! watermark. Internal entries are skipped.
+//! A plan starts with the whole batch that contains the requested offset, or with the next one if compaction has removed it, and
+//! ends before the high watermark. Internal entries are skipped.
 
 use bytes::Bytes;
-use laminarmq::{FileSlice, LogEnv, ReadError, ReadPlan, poll_ready};
+use laminarmq::{EntryInfo, FileSlice, LogEnv, ReadError, ReadPlan, poll_ready};
 use laminarmq_kafka::batch::HEAD_BYTES;
 
 use crate::config::SENT_FROM_FILE_MIN;
 use crate::replica::Replica;
-use crate::{EntryKind, FetchError, Offset};
+use crate::{EntryKind, FetchError, LogIndex, Offset};
 
 /// The isolation level of a consumer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,6 +49,8 @@ pub struct FetchPlan<E: LogEnv> {
     pub start_offset: Offset,
     /// Aborted transactions in the range; always empty, since transactions are not supported.
     pub aborted: Vec<AbortedTransaction>,
+    /// The requested offset, if the log has commands instead of batches. See [`Self::read_entries`].
+    pub commands_from: Option<Offset>,
 }
 
 /// An aborted transaction, whose records a consumer with [`Isolation::ReadCommitted`] skips.
@@ -104,7 +106,8 @@ impl<E: LogEnv> FileRange<E> {
     /// entries are never truncated from the end of the log.
     pub fn read_for_sending(self) -> Result<Vec<Sendable>, ReadError> {
         let records = self.plan.read_starts(HEAD_BYTES, SENT_FROM_FILE_MIN)?;
-        let data = |found: &laminarmq::PartialRecord| found.record.kind == EntryKind::Data.as_u8();
+        let data =
+            |found: &laminarmq::PartialRecord| EntryKind::stored_has_offsets(found.record.kind);
         let mut out = Vec::with_capacity(records.len());
         for found in records.into_iter().filter(data) {
             out.push(Sendable::Memory(found.record.value));
@@ -118,7 +121,7 @@ impl<E: LogEnv> FileRange<E> {
     /// On [`ReadError::Truncated`], fetch again: the end of the log was replaced meanwhile. This
     /// does not affect the requested batches, since visible entries are never replaced.
     pub fn read(self) -> Result<Vec<Bytes>, ReadError> {
-        let data = |record: &laminarmq::Record| record.kind == EntryKind::Data.as_u8();
+        let data = |record: &laminarmq::Record| EntryKind::stored_has_offsets(record.kind);
         let records = self.plan.read()?;
         Ok(records
             .into_iter()
@@ -136,6 +139,17 @@ impl<E: LogEnv> FetchPlan<E> {
             match piece {
                 Piece::Memory(bytes) => out.push(Sendable::Memory(bytes)),
                 Piece::File(range) => out.extend(range.read_for_sending()?),
+            }
+        }
+        Ok(out)
+    }
+
+    /// Reads the entries of a log of commands, of all kinds. See [`command_offsets`](crate::command_offsets).
+    pub fn read_entries(self) -> Result<Vec<laminarmq::Record>, ReadError> {
+        let mut out = Vec::new();
+        for piece in self.pieces {
+            if let Piece::File(range) = piece {
+                out.extend(range.plan.read()?);
             }
         }
         Ok(out)
@@ -160,18 +174,27 @@ impl<E: LogEnv> Replica<E> {
     pub fn fetch(&self, query: FetchQuery) -> Result<FetchPlan<E>, FetchError> {
         let FetchQuery { offset, .. } = query;
         self.must_know_watermark()?;
+        let readable = self.readable_offsets();
+        let mut plan = FetchPlan {
+            pieces: Vec::new(),
+            bytes: 0,
+            high_watermark: readable.end,
+            last_stable_offset: self.visible_end(Isolation::ReadCommitted),
+            start_offset: readable.start,
+            aborted: Vec::new(),
+            commands_from: self.config.state_machine.then_some(offset),
+        };
+        if self.config.state_machine {
+            if let Some(range) = self.plan_commands(&query)? {
+                plan.bytes = range.byte_len();
+                plan.pieces.push(Piece::File(FileRange { plan: range }));
+            }
+            return Ok(plan);
+        }
         if offset < self.start_offset() || offset > self.end_offset() {
             let (start, end) = (self.start_offset(), self.end_offset());
             return Err(FetchError::OutOfRange { offset, start, end });
         }
-        let mut plan = FetchPlan {
-            pieces: Vec::new(),
-            bytes: 0,
-            high_watermark: self.high_watermark(),
-            last_stable_offset: self.last_stable_offset(),
-            start_offset: self.start_offset(),
-            aborted: Vec::new(),
-        };
         if offset < self.visible_end(query.isolation) && !self.plan_from_memory(&query, &mut plan) {
             self.plan_from_files(&query, &mut plan)?;
         }
@@ -181,6 +204,7 @@ impl<E: LogEnv> Replica<E> {
     /// The end offset (exclusive) for a consumer.
     pub(super) fn visible_end(&self, isolation: Isolation) -> Offset {
         match isolation {
+            _ if self.config.state_machine => self.readable_offsets().end,
             Isolation::ReadUncommitted => self.high_watermark(),
             Isolation::ReadCommitted => self.last_stable_offset(),
         }
@@ -193,7 +217,7 @@ impl<E: LogEnv> Replica<E> {
         };
         let end = self.visible_end(query.isolation);
         let batches = entries
-            .filter(|entry| entry.kind == EntryKind::Data)
+            .filter(|entry| entry.kind.has_offsets())
             .take_while(|entry| entry.base_offset < end);
         for batch in batches {
             let bytes = batch.payload.len() as u64;
@@ -222,8 +246,17 @@ impl<E: LogEnv> Replica<E> {
         let end = self.visible.get() + 1;
         let key = query.offset.get();
         let found = poll_ready(self.log().plan_from_key(key, end, query.max_bytes))?;
-        let Some((first, range)) = found.filter(|(first, _)| is_data(first)) else {
-            return Ok(());
+        let (first, range) = match found {
+            Some((first, range)) if is_data(&first) => (first, range),
+            before => {
+                let Some(first) = self.batch_after_gap(before.map(|(entry, _)| entry))? else {
+                    return Ok(());
+                };
+                (
+                    first,
+                    poll_ready(self.log().plan(first.index..end, query.max_bytes))?,
+                )
+            }
         };
         if first.length > query.max_bytes && !query.at_least_one {
             return Ok(());
@@ -233,15 +266,35 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
-    /// The entry that contains an offset before the end of the log.
-    pub(super) fn holder(&self, offset: Offset) -> Result<Option<laminarmq::EntryInfo>, ReadError> {
-        let holder = poll_ready(self.log().last_with_key_at_most(offset.get()))?;
-        Ok(holder.filter(is_data))
+    /// The first visible batch after offsets that were removed. `before` is the last entry with a key that is not above them.
+    fn batch_after_gap(&self, before: Option<EntryInfo>) -> Result<Option<EntryInfo>, ReadError> {
+        let mut index = before.map_or(self.log().start_index(), |entry| entry.index + 1);
+        while index <= self.visible.get() {
+            let entry = poll_ready(self.log().entry(index))?;
+            if is_data(&entry) {
+                return Ok(Some(entry));
+            }
+            let last = poll_ready(self.log().last_with_key_at_most(entry.key))?;
+            index = last.map_or(0, |last| last.index).max(index + 1);
+        }
+        Ok(None)
+    }
+
+    /// The first entry that any replica needs for the records from `offset` on, which is before the end of the log.
+    pub(super) fn first_needed_for(&self, offset: Offset) -> Result<LogIndex, ReadError> {
+        let last_at_most = |key| poll_ready(self.log().last_with_key_at_most(key));
+        let first = match last_at_most(offset.get())? {
+            Some(batch) if is_data(&batch) => Some(batch.index),
+            // It is unknown which of the removed batches had the offset, so all of them stay.
+            Some(gap) if gap.key > 0 => last_at_most(gap.key - 1)?.map(|before| before.index + 1),
+            _ => None,
+        };
+        Ok(first.map_or(self.start.index, LogIndex))
     }
 }
 
 /// Whether an entry that was found by its key contains records. Among entries with the same key, the data entry is the
 /// last, since only a data entry advances the key.
-fn is_data(entry: &laminarmq::EntryInfo) -> bool {
-    entry.kind == EntryKind::Data.as_u8()
+fn is_data(entry: &EntryInfo) -> bool {
+    EntryKind::stored_has_offsets(entry.kind)
 }

@@ -16,7 +16,9 @@
 mod advance;
 mod append;
 mod check;
+mod commands;
 mod compacting;
+mod compaction_progress;
 mod describe;
 mod doubt;
 mod fetch;
@@ -46,6 +48,7 @@ use crate::{
     ReplicaConfig, ReplicaId, Role, Term, Token, Tuning,
 };
 
+pub use commands::{OFFSETS_PER_COMMAND, command_offsets};
 pub use describe::{ProducerDescription, ReplicaDescription};
 pub use fetch::{AbortedTransaction, FetchPlan, FetchQuery, FileRange, Isolation, Piece, Sendable};
 pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch};
@@ -56,6 +59,7 @@ pub use trim::TrimProposed;
 pub(crate) use snapshot::reset_log;
 pub(crate) use trim::drop_prefix;
 
+use compaction_progress::CompactionProgress;
 use doubt::{Askers, Doubt};
 use persisting::Persisting;
 use producer_state::SinceCheckpoint;
@@ -118,6 +122,7 @@ pub struct Replica<E: LogEnv> {
     /// Set while the replica may be missing acknowledged entries.
     doubt: Option<Doubt>,
     askers: Askers,
+    compaction: CompactionProgress,
     /// Uninitialized: no state was ever saved, and the group has other voters. The replica neither
     /// sends nor accepts messages until its first state is saved. A log without a saved state
     /// therefore always means that the state was lost.
@@ -262,8 +267,11 @@ impl<E: LogEnv> Replica<E> {
         }
         let (kind, term) = (HeartbeatKind::of(&message), message.term);
         let before = self.leadership();
+        let wakes = !compaction_progress::is_progress(&message.body);
         self.step_checked(from, message)?;
-        self.update_quiescence(from, term, kind, before);
+        if wakes {
+            self.update_quiescence(from, term, kind, before);
+        }
         Ok(())
     }
 
@@ -294,7 +302,7 @@ impl<E: LogEnv> Replica<E> {
     /// Whether record batches are among the entries that wait for free disk space.
     pub fn has_unwritten_data(&self) -> bool {
         let unwritten = self.consensus.store().unwritten();
-        unwritten.is_some_and(|it| it.iter().any(|entry| entry.cached.kind == EntryKind::Data))
+        unwritten.is_some_and(|it| it.iter().any(|entry| entry.cached.kind.has_offsets()))
     }
 
     /// Reports that there may be free disk space again: the next [`Replica::advance`] retries the pending writes.

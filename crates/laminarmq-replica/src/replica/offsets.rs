@@ -136,6 +136,7 @@ impl<E: LogEnv> OffsetSearch<E> {
         };
         add(&mut ranges, first.index + 1..self.entries.end)?;
         while let Some((time, Reverse(index), start, end)) = ranges.pop()
+            && time > NO_TIMESTAMP
             && newest.is_none_or(|found| found.timestamp < Some(time))
         {
             let found = self.newest_in_batch(&self.log.entry(index)?, limits)?;
@@ -178,7 +179,7 @@ impl<E: LogEnv> OffsetSearch<E> {
             offset: base_offset,
             what: error.to_string(),
         };
-        let records = if entry.kind == EntryKind::Data.as_u8() {
+        let records = if EntryKind::stored_has_offsets(entry.kind) {
             let stored = self.log.read(entry.index)?;
             Some(batch::records(&stored.value, limits).map_err(bad)?)
         } else {
@@ -235,14 +236,19 @@ impl<E: LogEnv> Replica<E> {
             return Ok(OffsetAnswer::NotFound);
         }
         let (epoch, next) = terms.up_to(asked);
+        let readable = self.readable_offsets();
         let end = match (epoch, next) {
-            (None, _) => self.start_offset(),
+            // Unlike its first offset, the first entry of a log of commands moves.
+            (None, _) if self.config.state_machine => {
+                self.readable_after(LogIndex(self.start.index.get() - 1))?
+            }
+            (None, _) => readable.start,
             // The start may have moved past the start of the next epoch. Consumers see the high watermark as the end of
             // the log.
             (Some(_), Some(next)) => self
-                .offset_after(LogIndex(next.get() - 1))?
-                .clamp(self.start_offset(), self.high_watermark()),
-            (Some(_), None) => self.high_watermark(),
+                .readable_after(LogIndex(next.get() - 1))?
+                .clamp(readable.start, readable.end),
+            (Some(_), None) => readable.end,
         };
         Ok(OffsetAnswer::Found(FoundOffset {
             offset: end,

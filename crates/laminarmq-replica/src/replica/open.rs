@@ -9,6 +9,7 @@ use crate::config::Flush;
 use crate::consensus::{Consensus, Saved, VoteState};
 use crate::payload_queue::PayloadQueue;
 use crate::replica::Replica;
+use crate::replica::compaction_progress::CompactionProgress;
 use crate::replica::doubt::{Askers, Doubt};
 use crate::replica::persisting::Persisting;
 use crate::replica::producer_state::read_producers;
@@ -157,6 +158,7 @@ impl<E: LogEnv> Replica<E> {
             quiescence: Quiescence::default(),
             doubt,
             askers: Askers::new(),
+            compaction: CompactionProgress::default(),
             uninitialized,
             first_campaign_ticks,
             start_waits: false,

@@ -13,7 +13,8 @@ use crate::replica::Replica;
 use crate::replica::append::parse_head;
 use crate::unwritten::Unwritten;
 use crate::{
-    EntryKind, FLAG_PRODUCER, Fatal, LogIndex, Offset, OpenError, Payload, ProposeError, Token,
+    EntryKind, FLAG_PRODUCER, FLAG_ROLL, Fatal, LogIndex, Offset, OpenError, Payload, ProposeError,
+    Token,
 };
 
 /// Size in bytes of the batches between two checkpoints; after a crash, at most this much is read
@@ -23,6 +24,9 @@ const CHECKPOINT_BYTES: u64 = 64 << 20;
 const CHECKPOINT_ENTRIES: u64 = 1 << 16;
 /// Minimum number of entries since the last checkpoint for a checkpoint when the log is closed.
 const CLOSING_ENTRIES: u64 = 1 << 12;
+/// Minimum number of batches of idempotent producers for a checkpoint after a roll: in total, and per known producer.
+const ROLL_BATCHES: u64 = 256;
+const ROLL_BATCHES_PER_PRODUCER: u64 = 32;
 
 // A checkpoint must be small compared with the data between two checkpoints.
 const _: () = assert!(PRODUCERS_BYTES_MAX * 16 <= CHECKPOINT_BYTES);
@@ -55,12 +59,15 @@ pub(super) struct SinceCheckpoint {
     flagged: u64,
     /// Whether a checkpoint is proposed and not in the log yet.
     queued: bool,
+    /// Whether one of the entries of the current `Ready` began a segment.
+    rolled: bool,
 }
 
 impl SinceCheckpoint {
     pub(super) fn count(&mut self, flags: u8, bytes: u64) {
         self.bytes += bytes;
         self.entries += 1;
+        self.rolled |= flags & FLAG_ROLL != 0;
         self.flagged += u64::from(flags & FLAG_PRODUCER != 0);
     }
 
@@ -166,6 +173,18 @@ impl<E: LogEnv> Replica<E> {
     pub fn prepare_close(&mut self) -> bool {
         let worth = self.checkpoint.flagged > 0 || self.checkpoint.entries >= CLOSING_ENTRIES;
         worth && self.may_propose(0).is_ok() && self.propose_checkpoint()
+    }
+
+    /// Proposes a checkpoint after a full segment: compaction removes the batches of idempotent producers only before one.
+    pub(super) fn checkpoint_after_roll(&mut self) {
+        if !std::mem::take(&mut self.checkpoint.rolled) {
+            return;
+        }
+        let least =
+            ROLL_BATCHES.max(ROLL_BATCHES_PER_PRODUCER * self.producers.table().len() as u64);
+        if self.checkpoint.flagged >= least && self.may_propose(0).is_ok() {
+            self.propose_checkpoint();
+        }
     }
 
     /// Proposes a checkpoint, which is created when its entry is appended. Returns whether one is
@@ -321,7 +340,7 @@ pub(super) fn read_producers<E: LogEnv>(
     for index in first..end.get() {
         let entry = poll_ready(log.entry(index))?;
         since.count(entry.flags, entry.length);
-        if entry.kind != EntryKind::Data.as_u8() || entry.flags & FLAG_PRODUCER == 0 {
+        if !EntryKind::stored_has_offsets(entry.kind) || entry.flags & FLAG_PRODUCER == 0 {
             continue;
         }
         let value = poll_ready(log.read(index))?.value;

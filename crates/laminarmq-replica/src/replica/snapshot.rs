@@ -61,9 +61,8 @@ impl<E: LogEnv> Replica<E> {
         else {
             return self.consensus.step(from, &message, |_| None);
         };
-        if at.index >= self.consensus.commit() && *offset < self.high_watermark {
-            return Err(PeerError::Malformed("a snapshot below the high watermark"));
-        }
+        // Among removed batches, the leader knows only where their offsets begin.
+        *offset = self.high_watermark.max(*offset);
         if members.index < self.members.index {
             // A replica that joins was started with members that are newer than the log it
             // receives.

@@ -82,8 +82,7 @@ impl<E: LogEnv> Replica<E> {
         let first = if offset == high_watermark {
             LogIndex(self.visible.get() + 1)
         } else {
-            let holder = self.holder(offset)?.ok_or(TrimError::NotAvailable)?;
-            LogIndex(holder.index)
+            self.first_needed_for(offset)?
         };
         Ok(Trim { first, offset })
     }

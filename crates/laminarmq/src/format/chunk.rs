@@ -8,7 +8,8 @@
 //! - `crc`: CRC-32C of the other 52 bytes, starting from the segment's seed, so that a chunk that was copied from
 //!   the file of another segment is invalid.
 //! - `flags`: bit 0: first chunk of its record, bit 1: last one. A record that was appended as a whole has one
-//!   chunk with both flags; a streamed record has several, all with its index and the caller's fields.
+//!   chunk with both flags; a streamed record has several, all with its index and the caller's fields. Bit 2: a
+//!   gap, which represents `behind` removed records from `index` on, and has no payload.
 //! - `kind`, `eflag`, `key`, `time`, `term`: the caller's fields.
 //! - `length`: length of the payload that follows. `checksum`: checksum of the payload, a CRC-32C in the low half.
 //! - `behind`: number of records before this one that were not yet durable when it was written. So a chunk proves
@@ -28,7 +29,9 @@ pub(crate) const CHUNK_HEADER_LENGTH: usize = 56;
 pub(crate) const FIRST: u16 = 1;
 /// Last chunk of a record.
 pub(crate) const LAST: u16 = 2;
-const KNOWN_FLAGS: u16 = FIRST | LAST;
+/// All flags of a chunk that represents consecutive removed records. Only sparse segments have such gaps.
+pub(crate) const GAP: u16 = 4 | FIRST | LAST;
+const RECORD_FLAGS: u16 = FIRST | LAST;
 /// Value of `behind` if there are more records than fit.
 const UNKNOWN: u32 = u32::MAX;
 
@@ -126,7 +129,7 @@ impl ChunkHeader {
         let flags = u16_at(bytes, AT_FLAGS);
         // The flags are checked first: that is cheap, and avoids computing a checksum at nearly every position of a
         // search for headers.
-        if flags & !KNOWN_FLAGS != 0 || crc != sum(bytes, seed) {
+        if (flags & !RECORD_FLAGS != 0 && flags != GAP) || crc != sum(bytes, seed) {
             return None;
         }
         let [kind, entry_flags] = field(bytes, AT_KIND);
@@ -159,11 +162,22 @@ impl ChunkHeader {
 
     /// Records below this index were durable when the chunk was written.
     pub(crate) fn durable_index(&self) -> u64 {
-        if self.behind == UNKNOWN {
+        if self.behind == UNKNOWN || self.is_gap() {
             0
         } else {
             self.index.saturating_sub(u64::from(self.behind))
         }
+    }
+
+    pub(crate) fn is_gap(&self) -> bool {
+        self.flags == GAP
+    }
+
+    /// One past the last record of the chunk.
+    #[inline]
+    pub(crate) fn end(&self) -> u64 {
+        let records = if self.is_gap() { self.behind.max(1) } else { 1 };
+        self.index.saturating_add(records.into())
     }
 
     pub(crate) fn is_first(&self) -> bool {

@@ -13,7 +13,8 @@
 //! - `previous`: base index of the previous segment, or the file's own base if there is none. It distinguishes a
 //!   missing segment from one that lost its unsynced end.
 //! - `comp`: if the optional feature `COMPACTED` is set, the number of records that the segment had when it was
-//!   compacted, otherwise 0. Records that were appended since, after a truncation, are not compacted.
+//!   compacted, otherwise 0. Records that were appended since, after a truncation, are not compacted. If the required
+//!   feature `SPARSE` is set, the number of its records, which never changes.
 //! - `crc`: CRC-32C of the 60 bytes before it.
 
 use super::{FORMAT_VERSION, FormatError, field, i64_at, u16_at, u32_at, u64_at};
@@ -29,8 +30,10 @@ pub(crate) const CHECKSUM_CRC32C: u8 = 1;
 const CHECKSUM_OTHER: u8 = 255;
 /// Values are stored unchanged.
 pub(crate) const ENCODING_PLAIN: u8 = 0;
-/// Required features that this build supports: none yet.
-const REQUIRED_KNOWN: u16 = 0;
+/// Required feature: a chunk can represent several removed records.
+const SPARSE: u16 = 1;
+/// Required features that this build supports.
+const REQUIRED_KNOWN: u16 = SPARSE;
 /// Optional feature: the segment was compacted.
 const COMPACTED: u16 = 1;
 
@@ -59,6 +62,8 @@ pub(crate) struct FileHeader {
     pub(crate) checksum: ChecksumKind,
     /// Number of records when the segment was compacted; 0 if it was not.
     pub(crate) compacted: u32,
+    /// Number of records of a sparse segment, including removed ones; 0 for other segments.
+    pub(crate) sparse: u32,
 }
 
 /// Result of decoding the first bytes of a store file.
@@ -95,6 +100,10 @@ impl FileHeader {
         if self.compacted > 0 {
             out[AT_OPTIONAL..AT_BASE].copy_from_slice(&COMPACTED.to_le_bytes());
             out[AT_COMPACTED..AT_CRC].copy_from_slice(&self.compacted.to_le_bytes());
+        }
+        if self.sparse > 0 {
+            out[AT_REQUIRED..AT_OPTIONAL].copy_from_slice(&SPARSE.to_le_bytes());
+            out[AT_COMPACTED..AT_CRC].copy_from_slice(&self.sparse.to_le_bytes());
         }
         let crc = checksum::crc32c(&out[..AT_CRC]);
         out[AT_CRC..].copy_from_slice(&crc.to_le_bytes());
@@ -147,17 +156,20 @@ impl FileHeader {
             return Err(FormatError::RequiredFlags { unknown });
         }
         let is_compacted = u16_at(bytes, AT_OPTIONAL) & COMPACTED != 0;
+        let is_sparse = u16_at(bytes, AT_REQUIRED) & SPARSE != 0;
+        let records = u32_at(bytes, AT_COMPACTED);
+        let end = u64_at(bytes, AT_BASE).checked_add(records.into());
+        if is_sparse && (records == 0 || end.is_none()) {
+            return Ok(FoundHeader::Damaged);
+        }
         let header = Self {
             base_index: u64_at(bytes, AT_BASE),
             created_ms: i64_at(bytes, AT_CREATED),
             durable_index: u64_at(bytes, AT_DURABLE),
             previous_base: u64_at(bytes, AT_PREVIOUS),
             checksum,
-            compacted: if is_compacted {
-                u32_at(bytes, AT_COMPACTED)
-            } else {
-                0
-            },
+            compacted: if is_compacted { records } else { 0 },
+            sparse: if is_sparse { records } else { 0 },
         };
         Ok(FoundHeader::Whole(header, crc))
     }
@@ -174,6 +186,7 @@ mod tests {
         previous_base: 3,
         checksum: ChecksumKind::Crc32c,
         compacted: 0,
+        sparse: 0,
     };
 
     fn seal(bytes: &mut [u8; FILE_HEADER_LENGTH]) {

@@ -7,6 +7,7 @@
 //!
 //! - `position`: position of the record's first chunk header in the store. `length`: length of its value.
 //!   `checksum`: checksum of the value.
+//!   In a sparse segment, the high half of `length` is the index of the chunk minus the base index.
 //! - `max timestamp`: running maximum, the largest timestamp of the segment up to this record, so that the entries
 //!   are sorted by it.
 //! - `check`: low half of the CRC-32C of the record's index and the 46 bytes before. A lookup that does not read

@@ -187,7 +187,7 @@ pub(super) trait Segments {
 
     async fn read_many(&self, range: Range<u64>, max_bytes: u64) -> Result<Vec<Record>, ReadError> {
         let pieces = self.pieces(range, max_bytes, &mut Block::default()).await?;
-        let count: u64 = pieces.iter().map(|(_, piece)| piece.count).sum();
+        let count: u64 = pieces.iter().map(|(_, piece)| piece.results_max()).sum();
         let mut records = Vec::with_capacity(usize::try_from(count).unwrap_or_default());
         for (number, piece) in &pieces {
             let view = self.view(*number);

@@ -104,7 +104,8 @@ impl<E: SegmentEnv> Log<E> {
             scratch: Scratch::default(),
             buffer: Vec::new(),
         };
-        if log.write_segment().footer == SegmentEnd::Sealed {
+        let last = log.write_segment();
+        if last.footer == SegmentEnd::Sealed || last.framing.is_sparse {
             // A crash removed the segment that followed. A sealed segment is never changed again.
             log.roll().await.map_err(|error| {
                 io("create a segment after a sealed one")(std::io::Error::other(error))
@@ -151,6 +152,7 @@ async fn first_segment<E: SegmentEnv>(
         previous_base: base,
         checksum: env.value_checksum().kind(),
         compacted: 0,
+        sparse: 0,
     };
     let mut segment = match create(env, header).await {
         Ok(segment) => segment,

@@ -132,7 +132,7 @@ impl<E: SegmentEnv> Log<E> {
     /// Returns the records of `range` in order, with one read per segment; their values share the buffer of that
     /// read. A range that ends after the log is shortened to its end. Returns at least one record, then as many
     /// as fit into `max_bytes`. The stored size counts: the value and 56 bytes per chunk; a record that was
-    /// appended as a whole has one chunk.
+    /// appended as a whole has one chunk. Of consecutive [removed](crate::Rewrite::Remove) records, it returns the last one.
     ///
     /// # Errors
     ///

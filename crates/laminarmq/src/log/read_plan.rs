@@ -150,7 +150,11 @@ impl<E: LogEnv> ReadPlan<E> {
     }
 
     fn count(&self) -> usize {
-        let count: u64 = self.parts.iter().map(|(_, piece)| piece.count).sum();
+        let count: u64 = self
+            .parts
+            .iter()
+            .map(|(_, piece)| piece.results_max())
+            .sum();
         usize::try_from(count).unwrap_or_default()
     }
 

@@ -96,7 +96,8 @@ fn check_order<F: LogFile>(all: &VecDeque<SegmentProbe<F>>) -> Result<(), OpenEr
         if next.has_header && next.segment.header.previous_base != base {
             let end = before
                 .footer
-                .map_or(base, |footer| base.saturating_add(footer.count));
+                .map_or(base, |footer| base.saturating_add(footer.count))
+                .max(before.segment.end());
             return Err(OpenError::SegmentMissing {
                 before: base,
                 end,
@@ -270,7 +271,7 @@ async fn rebuild<E: SegmentEnv>(
     env.sync(segment.base(), &mut segment.files, Part::Store)
         .await?;
     segment.reset_index().await?;
-    if is_last {
+    if is_last && !segment.framing.is_sparse {
         if segment.flush_index().await.is_ok() {
             segment.forget_written();
         }

@@ -7,14 +7,15 @@
 //! install   the owner renames the new files over the old ones, without waiting for the disk
 //! ```
 //!
-//! - Indices, terms, kinds, flags, keys and timestamps stay; only values change. So everything that refers to a record,
-//!   apart from its position, holds for both versions of the segment.
+//! - Indices, terms, kinds, flags, keys and timestamps stay; only values change. A removed record keeps its index and term.
 //! - A crash leaves the old store or the new one, complete in both cases. An index of the other one is detected by its
 //!   footer, which contains the checksum of the last chunk, and is rebuilt.
 //! - Rewritten segments become durable in the order in which they were installed, as long as each is installed before the
 //!   next one is run: `run` syncs the directory last. Otherwise, `install` waits for that sync. A caller may rely on it: what
 //!   a rewrite removed does not return after a crash if a later rewrite did not.
 //! - If the segment is truncated, removed or rewritten by another one, the rewrite is outdated, and has no effect.
+
+mod copy;
 
 use std::fmt;
 use std::io;
@@ -24,19 +25,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 
 use super::Log;
+use super::lookup::Segments;
 use super::new_part::NewPart;
 use super::reader::Snapshot;
-use super::roll::write_headers;
 use super::stream::{Cursor, RecordRef};
 use crate::checksum::ValueChecksum;
 use crate::env::{
-    InstallError, LogEnv, LogFile, NewFile, Part, ReaderOf, SegmentFiles, SyncNow, poll_ready,
+    InstallError, LogEnv, LogFile, NewFile, Part, ReadAt, ReaderOf, SegmentFiles, SyncNow,
+    poll_ready,
 };
 use crate::error::{Poisoned, ReadError, is_out_of_room};
 use crate::format::{FileHeader, Footer};
-use crate::limits::REWRITE_SYNC_BYTES;
-use crate::record::{Append, SegmentInfo};
-use crate::segment::{Run, Scratch, Segment, SegmentEnd, Token, Tokens};
+use crate::record::{EntryInfo, SegmentInfo};
+use crate::segment::{Block, Segment, Token, Tokens, describe};
 
 /// What becomes of a record when its segment is rewritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +48,15 @@ pub enum Rewrite {
     Replace(Bytes),
     /// The rewrite ends here, without an effect.
     Stop,
+    /// It becomes a placeholder with the same index and term, no value, no flags, and the timestamp `i64::MIN`.
+    ///
+    /// In a [sparse](SegmentRewrite::sparse) segment, consecutive placeholders of one term and kind take the space of one, and
+    /// have the key of the first one. Each can be read by its index. Reads of ranges, and later rewrites, get only the last one;
+    /// they stay removed.
+    Remove {
+        /// The kind of the placeholder.
+        kind: u8,
+    },
 }
 
 /// Result of [`Log::install`].
@@ -242,6 +252,52 @@ impl<E: LogEnv> SegmentRewrite<E> {
         self.old.records()
     }
 
+    /// Calls `visit` with the index entries in order, without reading the store. Of consecutive removed records, it visits the
+    /// first one. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// As [`Log::entry`].
+    pub fn visit_entries(&self, mut visit: impl FnMut(&EntryInfo)) -> Result<(), ReadError> {
+        let (view, mut block) = (self.old.segment.view(0), Block::default());
+        let (mut index, end) = (view.base, view.end());
+        while index < end {
+            let (entry, next) = if view.framing.is_sparse {
+                let span = poll_ready(view.sparse_span(index, &mut block))?;
+                (span.entry, span.records.end)
+            } else {
+                (
+                    poll_ready(view.entry_and_next(index, end, &mut block))?,
+                    index + 1,
+                )
+            };
+            visit(&describe(index, &entry));
+            index = next;
+        }
+        Ok(())
+    }
+
+    /// Makes the new segment sparse: consecutive [removed](Rewrite::Remove) records take the space of one. Has no effect on a
+    /// segment with 2^32 or more records.
+    ///
+    /// A sparse segment stays sparse, and [`Log::truncate_suffix`] rejects its records. Versions without this function cannot
+    /// open the log.
+    #[must_use]
+    pub fn sparse(mut self) -> Self {
+        let records = self.old.info.end_index - self.old.info.base_index;
+        self.old.header.sparse = u32::try_from(records).unwrap_or(0);
+        self
+    }
+
+    /// Keeps the old store open until the result is dropped, if the limit of open files permits it. The system frees a replaced
+    /// file on the thread that closes it last, which takes long for a large one: drop the result after [`Log::install`] to spare
+    /// the owner of the log that.
+    #[must_use]
+    pub fn hold_old_store(&self) -> impl Sized + use<E> {
+        let mut store = self.old.segment.view(0).store.0.clone();
+        store.hold().ok().map(|()| store)
+    }
+
     /// Writes and syncs the new files. Blocks. Calls `change` with each record in order, and keeps one of them in memory;
     /// the caller can limit the rate there. `is_compacted` is stored in the new file, see [`SegmentInfo::is_compacted`].
     ///
@@ -283,114 +339,6 @@ impl<E: LogEnv> SegmentRewrite<E> {
     }
 }
 
-impl<E: LogEnv> Old<E> {
-    fn records(&self) -> Result<SegmentRecords<'_, E>, ReadError> {
-        let segment = &self.segment;
-        let cursor = Cursor::new(segment, ..)?;
-        Ok(SegmentRecords { segment, cursor })
-    }
-
-    fn write(
-        &self,
-        files: SegmentFiles<NewPart>,
-        token: Token,
-        is_compacted: bool,
-        mut change: impl FnMut(&RecordRef<'_>) -> Rewrite,
-    ) -> Result<RewrittenSegment, RewriteError> {
-        let base = self.info.base_index;
-        let io = |source| RewriteError::Io {
-            segment: base,
-            source,
-        };
-        let sync = |source| RewriteError::Sync {
-            segment: base,
-            source,
-        };
-        let count = self.info.end_index - base;
-        let mut synced = 0;
-        let header = FileHeader {
-            compacted: u32::try_from(count).map_or(0, |count| count * u32::from(is_compacted)),
-            ..self.header
-        };
-        let mut new = Segment::new(files, header, self.values);
-        poll_ready(write_headers(&mut new)).map_err(io)?;
-        let mut scratch = Scratch::default();
-        let mut records = self.records()?;
-        while let Some(record) = records.next()? {
-            let changed = match change(&record) {
-                Rewrite::Keep => None,
-                Rewrite::Replace(value) => Some(value),
-                Rewrite::Stop => return Err(RewriteError::Stopped { segment: base }),
-            };
-            let value = changed.as_deref().unwrap_or(record.value);
-            let (bytes, max) = (value.len() as u64, self.value_bytes_max);
-            if bytes > max {
-                let index = record.index;
-                return Err(RewriteError::TooLarge { index, bytes, max });
-            }
-            let append = Append {
-                term: record.term,
-                kind: record.kind,
-                flags: record.flags,
-                key: record.key,
-                timestamp: record.timestamp,
-                value: &[value],
-            };
-            // Everything before it is durable.
-            let durable = new.end();
-            let written = poll_ready(new.append_run(&[append], durable, &mut scratch));
-            written.map_err(|(Run::Undone(error) | Run::Stuck(error))| io(error))?;
-            if poll_ready(new.flush_index_block()) {
-                new.forget_written();
-            }
-            new.files.index.check().map_err(io)?;
-            let unsynced = new.files.store.length - synced;
-            if unsynced >= REWRITE_SYNC_BYTES {
-                if !token.is_valid() {
-                    return Err(RewriteError::Outdated { segment: base });
-                }
-                new.files.store.flush().map_err(io)?;
-                new.files.store.file.sync().map_err(sync)?;
-                synced += unsynced;
-            }
-        }
-        if new.count != count {
-            return Err(RewriteError::Outdated { segment: base });
-        }
-        self.finish(new, token)
-    }
-
-    /// Syncs the new files: the records before the index, and that before its footer.
-    fn finish(
-        &self,
-        mut new: Segment<NewPart>,
-        token: Token,
-    ) -> Result<RewrittenSegment, RewriteError> {
-        let segment = new.base();
-        let io = |source| RewriteError::Io { segment, source };
-        let sync = |source| RewriteError::Sync { segment, source };
-        new.files.store.flush().map_err(io)?;
-        new.files.store.file.sync().map_err(sync)?;
-        poll_ready(new.flush_index()).map_err(io)?;
-        new.files.index.flush().map_err(io)?;
-        new.files.index.file.sync().map_err(sync)?;
-        poll_ready(new.write_footer(SegmentEnd::Sealed)).map_err(io)?;
-        new.files.index.flush().map_err(io)?;
-        new.files.index.file.sync().map_err(sync)?;
-        let durable_installs = self.installs.load(Ordering::SeqCst);
-        new.files.store.file.sync_names().map_err(sync)?;
-        Ok(RewrittenSegment {
-            base: segment,
-            header: new.header,
-            header_crc: new.header_crc,
-            footer: new.footer_as(SegmentEnd::Sealed),
-            token,
-            durable_installs,
-            _files: new.into_files(),
-        })
-    }
-}
-
 impl<E: LogEnv> Log<E> {
     /// Prepares to rewrite a sealed segment, whose records are all durable. Returns `None` if there is no such segment,
     /// or if the storage does not support it. See [`SegmentRewrite`].
@@ -421,6 +369,12 @@ impl<E: LogEnv> Log<E> {
                 index: self.env.new_file(base_index, Part::Index)?,
             },
         })
+    }
+
+    /// Whether a crash may still bring back the old files of a rewritten segment. The next sync ends that.
+    #[must_use]
+    pub fn has_unsynced_install(&self) -> bool {
+        self.installed_at > self.synced
     }
 
     /// Puts a rewritten segment in place. Does not wait for the disk, unless another segment was installed since this one

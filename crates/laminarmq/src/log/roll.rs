@@ -47,6 +47,7 @@ impl<E: SegmentEnv> Log<E> {
             previous_base,
             checksum: self.env.value_checksum().kind(),
             compacted: 0,
+            sparse: 0,
         };
         let segment = match create(&mut self.env, header).await {
             Ok(segment) => segment,
@@ -95,6 +96,7 @@ impl<E: SegmentEnv> Log<E> {
             created_ms: self.env.now_ms(),
             durable_index: self.durable,
             compacted: 0,
+            sparse: 0,
             ..self.write_segment().header
         };
         let segment = self.write_segment_mut();

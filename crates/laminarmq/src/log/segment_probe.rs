@@ -41,7 +41,13 @@ impl<F: LogFile> SegmentProbe<F> {
             .footer
             .map_or(0, |footer| self.segment.base().saturating_add(footer.count));
         if self.has_header {
-            by_footer.max(self.segment.header.durable_index)
+            // A sparse store was synced before it got its name.
+            let header = &self.segment.header;
+            let by_count =
+                (header.sparse > 0).then(|| header.base_index + u64::from(header.sparse));
+            by_footer
+                .max(header.durable_index)
+                .max(by_count.unwrap_or(0))
         } else {
             by_footer
         }
@@ -104,6 +110,7 @@ pub(crate) async fn find<E: SegmentEnv>(
                     previous_base,
                     checksum: env.value_checksum().kind(),
                     compacted: 0,
+                    sparse: 0,
                 },
                 None,
             )
@@ -133,7 +140,7 @@ pub(crate) async fn find<E: SegmentEnv>(
             .await
             .map_err(io_in("read", base))?
         {
-            Agreement::Fits => trusted = next.is_none_or(|next| said.count == next - base),
+            Agreement::Fits => trusted = next.is_none_or(|next| segment.end() == next),
             Agreement::Differs => {}
             Agreement::Stale => footer = None,
         }
@@ -194,6 +201,9 @@ async fn compare<F: LogFile>(
                 }
             }
         });
+    }
+    if segment.framing.is_sparse {
+        return Ok(Agreement::Differs);
     }
     // An unreadable index is rebuilt; the footer has its own checksum.
     let (base, view) = (segment.base(), segment.view());

@@ -34,7 +34,7 @@ pub struct RecordRef<'a> {
 
 /// Streams the records of a range in order and verifies each. It never skips a record: if one cannot be read it
 /// returns an error, and the same error from then on. Keeps one window of 256 KiB in memory, or one record if
-/// that is longer.
+/// that is longer. Of consecutive [removed](crate::Rewrite::Remove) records, it returns the last one.
 ///
 /// ```
 /// use laminarmq::{Append, Log, LogOptions, MemEnv, poll_ready};
@@ -160,7 +160,6 @@ impl Cursor {
         if self.next >= self.end {
             return Ok(None);
         }
-        let index = self.next;
         let (head, value) = match self.single() {
             Some((head, crc, value)) => {
                 self.pass(value.end, crc);
@@ -169,6 +168,10 @@ impl Cursor {
             // Boxed, so that the future of all other calls stays small: every call moves it.
             None => Box::pin(self.any(log)).await?,
         };
+        if head.is_gap() {
+            self.next = head.end().min(self.end);
+        }
+        let index = self.next - 1;
         Ok(Some(Found { index, head, value }))
     }
 

@@ -136,7 +136,7 @@ async fn each_timestamp<R: ReadFile>(
             if visit(index, header.timestamp).is_break() {
                 return Ok(());
             }
-            index += 1;
+            index = header.end();
         }
     }
     Ok(())

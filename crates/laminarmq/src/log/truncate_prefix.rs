@@ -179,6 +179,7 @@ impl<E: SegmentEnv> Log<E> {
             previous_base: start,
             checksum: self.env.value_checksum().kind(),
             compacted: 0,
+            sparse: 0,
         };
         // There is always at least one segment, so that a log that stops during the reset still has one.
         while self.segments.len() > 1 {

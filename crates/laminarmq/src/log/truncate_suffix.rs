@@ -25,12 +25,12 @@ use crate::segment::{Fence, IndexCut, SegmentEnd};
 
 impl<E: SegmentEnv> Log<E> {
     /// Deletes all records from index `from` on. The segment with the previous record becomes the write segment
-    /// again; call [`Log::roll`] to start a new one at `from` instead.
+    /// again; call [`Log::roll`] to start a new one at `from` instead. A sparse segment stays sealed.
     ///
     /// # Errors
     ///
-    /// [`TruncateError::OutOfBounds`] outside `[start_index, end_index]`. After [`TruncateError::NoRoom`] the log
-    /// is unchanged; after [`TruncateError::Io`] it is poisoned.
+    /// [`TruncateError::OutOfBounds`] outside `[start_index, end_index]`. After [`TruncateError::NoRoom`] and
+    /// [`TruncateError::Sparse`] the log is unchanged; after [`TruncateError::Io`] it is poisoned.
     pub async fn truncate_suffix(&mut self, from: u64) -> Result<(), TruncateError> {
         self.begin_change().await?;
         let (start, end) = (self.start_index(), self.end_index());
@@ -50,7 +50,9 @@ impl<E: SegmentEnv> Log<E> {
             .iter()
             .rposition(|segment| segment.base() < from)
             .unwrap_or(0);
-        self.cut(target, from).await
+        let segment = &self.segments[target];
+        let stays_sealed = segment.framing.is_sparse && segment.end() == from;
+        self.cut(target + usize::from(stays_sealed), from).await
     }
 
     /// Deletes all records from index `from` on, which is in segment number `target` or its end. That segment
@@ -70,6 +72,14 @@ impl<E: SegmentEnv> Log<E> {
 
     /// Makes `target` the write segment, with `from` as its end.
     pub(super) async fn cut(&mut self, target: usize, from: u64) -> Result<(), TruncateError> {
+        if let Some(sparse) = self
+            .segments
+            .range(target..)
+            .find(|it| it.framing.is_sparse)
+        {
+            let segment = sparse.base();
+            return Err(TruncateError::Sparse { segment });
+        }
         let segment = &self.segments[target];
         assert!(
             (segment.base()..=segment.end()).contains(&from),

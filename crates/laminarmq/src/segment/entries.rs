@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use super::Summary;
 use super::entry_list::EntryList;
+use super::sparse::Span;
 use crate::format::{CHUNK_HEADER_LENGTH, IndexEntry};
 
 #[derive(Debug)]
@@ -25,6 +26,8 @@ struct Held {
     list: EntryList,
     store_length: u64,
     summary: Summary,
+    /// The gap of the last lookup, in a sparse segment: its records are often requested one by one.
+    recent_gap: Option<Box<Span>>,
 }
 
 /// Position and length of a record in the store, from its index entry.
@@ -110,6 +113,7 @@ impl Held {
             list: EntryList::default(),
             store_length: bounds.store_length,
             summary: bounds.summary,
+            recent_gap: None,
         }
     }
 }
@@ -160,6 +164,7 @@ impl Entries {
             list: entries.into(),
             store_length: bounds.store_length,
             summary: bounds.summary,
+            recent_gap: None,
         };
     }
 
@@ -180,6 +185,19 @@ impl Entries {
         held.first -= entries.len() as u64;
         entries.extend(held.list.iter_from(0));
         held.list = entries.into();
+    }
+
+    /// Returns the gap of the last lookup, if it contains record `index`.
+    pub(super) fn recent_gap(&self, index: u64) -> Option<Span> {
+        let held = self.lock();
+        held.recent_gap
+            .as_deref()
+            .filter(|gap| gap.records.contains(&index))
+            .cloned()
+    }
+
+    pub(super) fn set_recent_gap(&self, gap: Span) {
+        self.lock().recent_gap = Some(Box::new(gap));
     }
 
     /// Current size of the segment.

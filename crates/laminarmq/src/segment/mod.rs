@@ -19,6 +19,7 @@ mod index;
 mod read;
 mod scan;
 mod search;
+mod sparse;
 mod view;
 mod write;
 
@@ -39,6 +40,7 @@ pub(crate) use read::{
 };
 pub(crate) use scan::{Scan, Step, Window, entry_of, scan, search, step};
 pub(crate) use search::{Block, Wanted};
+pub(crate) use sparse::stored_entry;
 pub(crate) use view::{ReadFile, ReaderFile, View, describe};
 pub(crate) use write::{Run, Scratch};
 
@@ -56,6 +58,8 @@ pub(crate) struct Summary {
     /// Number of chunks in addition to one per record. Also 0 for a segment that was opened by its footer, which
     /// does not contain this number.
     pub(crate) extra_chunks: u64,
+    /// Number of records without an index entry: all but the first one of each gap.
+    pub(crate) skipped: u64,
 }
 
 /// Parameters for verifying the chunks of one segment.
@@ -65,12 +69,25 @@ pub(crate) struct Framing {
     pub(crate) seed: u32,
     /// Checksum type of payloads.
     pub(crate) values: ValueChecksum,
+    /// Whether the segment may have gaps.
+    pub(crate) is_sparse: bool,
 }
 
 impl Framing {
     pub(crate) fn new(base_index: u64, values: ValueChecksum) -> Self {
         let seed = chunk::seed(base_index);
-        Self { seed, values }
+        Self {
+            seed,
+            values,
+            is_sparse: false,
+        }
+    }
+
+    fn of(header: &FileHeader, values: ValueChecksum) -> Self {
+        Self {
+            is_sparse: header.sparse > 0,
+            ..Self::new(header.base_index, values)
+        }
     }
 }
 
@@ -83,6 +100,7 @@ impl Summary {
             last_chunk_crc: header_crc,
             last_chunk_at: 0,
             extra_chunks: 0,
+            skipped: 0,
         }
     }
 
@@ -101,6 +119,7 @@ impl Summary {
             last_chunk_crc: last_chunk.1,
             last_chunk_at: last_chunk.0,
             extra_chunks,
+            skipped: 0,
         }
     }
 
@@ -133,6 +152,7 @@ pub struct Segment<F> {
     pub(crate) header: FileHeader,
     pub(crate) header_crc: u32,
     pub(crate) framing: Framing,
+    /// Number of index entries: one per record or gap.
     pub(crate) count: u64,
     pub(crate) store_length: u64,
     /// From this position on, this process has written the store's bytes, or has compared them with their checksums.
@@ -187,7 +207,7 @@ impl<F> Segment<F> {
             files,
             header,
             header_crc,
-            framing: Framing::new(header.base_index, values),
+            framing: Framing::of(&header, values),
             count: 0,
             store_length: bounds.store_length,
             verified_from: Arc::new(AtomicU64::new(u64::MAX)),
@@ -210,7 +230,7 @@ impl<F> Segment<F> {
     pub(crate) fn restart(&mut self, header: FileHeader) {
         let (_, header_crc) = header.encode();
         (self.header, self.header_crc) = (header, header_crc);
-        self.framing = Framing::new(header.base_index, self.framing.values);
+        self.framing = Framing::of(&header, self.framing.values);
         self.set_cut(0, FILE_HEADER_LENGTH as u64, Summary::empty(header_crc));
         self.changed_at = 0;
     }
@@ -239,6 +259,7 @@ impl<F> Segment<F> {
             last_chunk_crc: footer.last_chunk_crc,
             last_chunk_at: footer.last_chunk_at,
             extra_chunks: 0,
+            skipped: u64::from(self.header.sparse).saturating_sub(footer.count),
         };
         self.entries.restart(self.bounds());
         self.entries_written = footer.count;
@@ -278,7 +299,7 @@ impl<F> Segment<F> {
 
     /// One past the last record.
     pub(crate) fn end(&self) -> u64 {
-        self.base() + self.count
+        self.base() + self.count + self.summary.skipped
     }
 
     /// Returns the files, which are about to be removed.
@@ -295,7 +316,8 @@ impl<F> Segment<F> {
             created_ms: self.header.created_ms,
             max_timestamp: (self.count > 0).then_some(self.summary.max_timestamp),
             is_write,
-            is_compacted: self.count > 0 && u64::from(self.header.compacted) == self.count,
+            is_compacted: self.count > 0
+                && u64::from(self.header.compacted) == self.end() - self.base(),
         }
     }
 

@@ -52,6 +52,11 @@ impl Piece {
         }
     }
 
+    /// Maximum number of records that a read returns: one per gap.
+    pub(crate) fn results_max(&self) -> u64 {
+        self.count.min(self.length / CHUNK_HEADER_LENGTH as u64)
+    }
+
     /// Number of bytes to read. A range larger than the address space cannot have been planned.
     pub(crate) fn byte_count(&self) -> usize {
         usize::try_from(self.length).unwrap_or(usize::MAX)
@@ -94,7 +99,9 @@ pub(crate) fn check_chunk(
         return Err("no valid chunk header");
     };
     // The last index is never assigned, so that the index after any record is a valid number.
-    if header.index != index || index == u64::MAX {
+    if (header.index != index && !(header.index..header.end()).contains(&index))
+        || index == u64::MAX
+    {
         return Err("the chunk belongs to another record");
     }
     if header.is_first() != is_first {
@@ -298,7 +305,7 @@ pub(crate) fn read_starts<R: ReadAt>(
         let found = ChunkHeader::decode(&bytes, piece.framing.seed);
         let (head, crc) = check_chunk(found, index, true, link, end - at).map_err(damaged)?;
         let value = at + CHUNK_HEADER_LENGTH as u64;
-        if !head.is_last() {
+        if !head.is_last() || head.is_gap() {
             let rest = Piece {
                 first_index: index,
                 count: piece.first_index + piece.count - index,
@@ -341,18 +348,20 @@ pub(crate) fn read_whole<R: ReadAt>(
 }
 
 /// Decodes the records in `bytes`, the byte range that `piece` describes, and appends them to `out`. Values
-/// are slices, except for records with several chunks.
+/// are slices, except for records with several chunks. Of a gap, only the last record is appended.
 pub(crate) fn parse_records(
     piece: &Piece,
     bytes: &Bytes,
     out: &mut Vec<impl From<Record>>,
 ) -> Result<(), ReadError> {
     let (mut at, mut link) = (0, None);
-    for index in piece.first_index..piece.first_index + piece.count {
+    let (mut index, end) = (piece.first_index, piece.first_index + piece.count);
+    while index < end {
         let parsed = parse_record(bytes, at, index, link, piece.framing)
             .map_err(|(at, what)| piece.damaged(index, piece.position + at as u64, what))?;
         (at, link) = (parsed.end, Some(parsed.last_crc));
-        out.push(parsed.into_record(bytes, index).into());
+        index = parsed.head.end().min(end);
+        out.push(parsed.into_record(bytes, index - 1).into());
     }
     Ok(())
 }

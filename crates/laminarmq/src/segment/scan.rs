@@ -16,7 +16,7 @@ use std::io;
 use bytes::Bytes;
 
 use super::read::{Extent, check_chunk};
-use super::{Framing, Summary};
+use super::{Framing, Summary, stored_entry};
 use crate::checksum::{self, ValueChecksum};
 use crate::env::LogFile;
 use crate::format::{CHUNK_HEADER_LENGTH, ChunkHeader, FILE_HEADER_LENGTH, IndexEntry, chunk};
@@ -25,7 +25,7 @@ use crate::limits::SCAN_WINDOW_BYTES;
 /// Result of a scan.
 #[derive(Debug)]
 pub(crate) struct Scan {
-    /// One entry per valid record.
+    /// One entry per valid record or gap.
     pub(crate) entries: Vec<IndexEntry>,
     pub(crate) summary: Summary,
     /// Length of the store in bytes up to the end of the last valid record.
@@ -151,7 +151,8 @@ pub(crate) async fn step<F: LogFile>(
         let link = extent.map_or(link, |extent| extent.last_crc);
         let left = store.len().saturating_sub(at);
         let bytes = window.at(store, at, CHUNK_HEADER_LENGTH).await?;
-        let decoded = ChunkHeader::decode(bytes, framing.seed);
+        let decoded = ChunkHeader::decode(bytes, framing.seed)
+            .filter(|(it, _)| !it.is_gap() || (framing.is_sparse && it.index == index));
         let (header, crc) = match check_chunk(decoded, index, is_first, Some(link), left) {
             Ok(found) => found,
             Err(_) if left == 0 => {
@@ -237,7 +238,7 @@ async fn walk<F: LogFile>(
 ) -> io::Result<u64> {
     loop {
         let position = found.valid_length;
-        let index = base + found.entries.len() as u64;
+        let index = base + found.entries.len() as u64 + found.summary.skipped;
         let place = (position, index, found.summary.last_chunk_crc);
         let extent = match step(window, store, place, framing, true).await? {
             Step::Record(extent) => extent,
@@ -253,7 +254,10 @@ async fn walk<F: LogFile>(
             .summary
             .push(found.entries.is_empty(), &entry, last_chunk);
         found.summary.extra_chunks += extent.extra;
-        found.entries.push(entry);
+        found.summary.skipped += extent.head.end() - index - 1;
+        found
+            .entries
+            .push(stored_entry(entry, index - base, framing));
         found.proven = found.proven.max(extent.head.durable_index());
         found.valid_length = position + extent.stored;
     }

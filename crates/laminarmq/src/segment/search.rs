@@ -16,7 +16,7 @@ use crate::limits::SEARCH_BLOCK_ENTRIES;
 /// Consecutive index entries that an operation has read from the file. They are verified when they are used.
 #[derive(Debug, Default)]
 pub(crate) struct Block {
-    /// Index of the first record.
+    /// Slot of the first entry.
     first: u64,
     bytes: Bytes,
 }
@@ -65,11 +65,23 @@ impl<R: ReadFile> View<'_, R> {
         index: u64,
         block: &Block,
     ) -> Result<IndexEntry, ReadError> {
-        match block.get(index) {
-            Some(bytes) if (self.base..self.end()).contains(&index) => {
-                IndexEntry::decode(bytes, index).ok_or_else(|| self.not_written(index))
+        if self.framing.is_sparse {
+            return Ok(self.find_span(index).await?.entry);
+        }
+        self.slot_entry_in(index, block).await
+    }
+
+    /// As [`View::slot_entry`], but uses the block if it contains the entry.
+    pub(super) async fn slot_entry_in(
+        &self,
+        slot: u64,
+        block: &Block,
+    ) -> Result<IndexEntry, ReadError> {
+        match block.get(slot) {
+            Some(bytes) if self.slots().contains(&slot) => {
+                IndexEntry::decode(bytes, slot).ok_or_else(|| self.not_written(slot))
             }
-            _ => self.entry(index).await,
+            _ => self.slot_entry(slot).await,
         }
     }
 
@@ -79,7 +91,9 @@ impl<R: ReadFile> View<'_, R> {
         index: u64,
         block: &Block,
     ) -> Result<u64, ReadError> {
-        if index + 1 < self.end() {
+        if self.framing.is_sparse {
+            Ok(self.find_span(index).await?.end_position)
+        } else if index + 1 < self.end() {
             Ok(self.entry_in(index + 1, block).await?.position)
         } else {
             Ok(self.bounds.store_length)
@@ -122,6 +136,9 @@ impl<R: ReadFile> View<'_, R> {
         if !(self.base..self.end()).contains(&index) {
             return Err(ReadError::Truncated);
         }
+        if self.framing.is_sparse {
+            return Ok(Box::pin(self.sparse_span(index, block)).await?.entry);
+        }
         if let Some(entry) = self.entries.get(index - self.base) {
             return Ok(entry);
         }
@@ -136,6 +153,21 @@ impl<R: ReadFile> View<'_, R> {
 
     /// Returns the first index in `range` whose field is larger than the wanted value, or the end of `range`.
     pub(crate) async fn first_above(
+        &self,
+        range: Range<u64>,
+        wanted: Wanted,
+        block: &mut Block,
+    ) -> Result<u64, ReadError> {
+        if !self.framing.is_sparse {
+            return self.first_slot_above(range, wanted, block).await;
+        }
+        let slot = self.first_slot_above(self.slots(), wanted, block).await?;
+        let (index, _) = self.slot_start(slot, block).await?;
+        Ok(index.min(range.end).max(range.start))
+    }
+
+    /// As [`Self::first_above`], for a range of slots.
+    pub(super) async fn first_slot_above(
         &self,
         mut range: Range<u64>,
         wanted: Wanted,
@@ -190,17 +222,17 @@ impl<R: ReadFile> View<'_, R> {
             let (mut low, mut high) = (known.start, known.end);
             while low < high {
                 let middle = low + (high - low) / 2;
-                if wanted.is_at_most(&self.entry_in(middle, block).await?) {
+                if wanted.is_at_most(&self.slot_entry_in(middle, block).await?) {
                     low = middle + 1;
                 } else {
                     high = middle;
                 }
             }
             if low == known.start {
-                wanted.between.1 = (wanted.field)(&self.entry_in(low, block).await?);
+                wanted.between.1 = (wanted.field)(&self.slot_entry_in(low, block).await?);
                 range.end = low;
             } else if low == known.end {
-                wanted.between.0 = (wanted.field)(&self.entry_in(low - 1, block).await?);
+                wanted.between.0 = (wanted.field)(&self.slot_entry_in(low - 1, block).await?);
                 range.start = low;
             } else {
                 return Ok(low);

@@ -1,12 +1,13 @@
 //! Lookups in one segment, for its owner and for concurrent readers.
 
 use std::io;
+use std::ops::Range;
 
 use bytes::Bytes;
 
 use super::entries::{Bounds, Entries, Place};
 use super::read::{Piece, check_chunk};
-use super::{Framing, Segment, Summary};
+use super::{Block, Framing, Segment, Summary};
 use crate::env::{LogFile, ReadAt};
 use crate::error::{Damage, ReadError};
 use crate::format::{
@@ -68,16 +69,30 @@ const INDEX_SHORT: &str = "the index file is too short; \
 impl<R: ReadFile> View<'_, R> {
     /// One past the last record.
     pub(crate) fn end(&self) -> u64 {
-        self.base + self.bounds.count
+        self.slots().end + self.bounds.summary.skipped
+    }
+
+    /// The indices of the records, unless the segment is [sparse](super::sparse).
+    pub(super) fn slots(&self) -> Range<u64> {
+        self.base..self.base + self.bounds.count
     }
 
     /// Returns one entry, from memory or from the file.
     pub(crate) async fn entry(&self, index: u64) -> Result<IndexEntry, ReadError> {
+        if self.framing.is_sparse {
+            return Ok(self.find_span(index).await?.entry);
+        }
+        self.slot_entry(index).await
+    }
+
+    /// Returns the entry of a slot as it is stored.
+    #[inline]
+    pub(super) async fn slot_entry(&self, slot: u64) -> Result<IndexEntry, ReadError> {
         // The owner checks the bounds; for a concurrent reader they may have changed since.
-        if !(self.base..self.end()).contains(&index) {
+        if !self.slots().contains(&slot) {
             return Err(ReadError::Truncated);
         }
-        let number = index - self.base;
+        let number = slot - self.base;
         if let Some(entry) = self.entries.get(number) {
             return Ok(entry);
         }
@@ -87,6 +102,10 @@ impl<R: ReadFile> View<'_, R> {
 
     /// Returns the entry of record `index`, and the end of the record in the store.
     pub(crate) async fn span(&self, index: u64) -> Result<(IndexEntry, u64), ReadError> {
+        if self.framing.is_sparse {
+            let span = self.find_span(index).await?;
+            return Ok((span.entry, span.end_position));
+        }
         // For a concurrent reader, a truncation may have removed the record from the previous segment.
         let number = index.checked_sub(self.base).ok_or(ReadError::Truncated)?;
         if let Some(found) = self.entries.get_with_end(number) {
@@ -97,7 +116,9 @@ impl<R: ReadFile> View<'_, R> {
 
     /// End of record `index` in the store.
     pub(crate) async fn end_position(&self, index: u64) -> Result<u64, ReadError> {
-        if index + 1 < self.end() {
+        if self.framing.is_sparse {
+            Ok(self.find_span(index).await?.end_position)
+        } else if index + 1 < self.end() {
             Ok(self.entry(index + 1).await?.position)
         } else {
             Ok(self.bounds.store_length)
@@ -171,6 +192,10 @@ impl<R: ReadFile> View<'_, R> {
         places: &mut Vec<Place>,
     ) -> Result<(), ReadError> {
         places.clear();
+        if self.framing.is_sparse {
+            places.push(Place::from(&self.find_span(first).await?.entry));
+            return Ok(());
+        }
         self.entries.places(first - self.base, most, places);
         if !places.is_empty() {
             return Ok(());
@@ -189,6 +214,22 @@ impl<R: ReadFile> View<'_, R> {
     /// up to some entry and false after it.
     pub(crate) async fn partition_point(
         &self,
+        low: u64,
+        high: u64,
+        is_before: impl FnMut(&IndexEntry) -> bool,
+    ) -> Result<u64, ReadError> {
+        if !self.framing.is_sparse {
+            return self.slot_partition_point(low, high, is_before).await;
+        }
+        let slot = self
+            .slot_partition_point(self.base, self.slots().end, is_before)
+            .await?;
+        let (index, _) = self.slot_start(slot, &Block::default()).await?;
+        Ok(index.min(high).max(low))
+    }
+
+    async fn slot_partition_point(
+        &self,
         mut low: u64,
         mut high: u64,
         mut is_before: impl FnMut(&IndexEntry) -> bool,
@@ -201,7 +242,7 @@ impl<R: ReadFile> View<'_, R> {
         }
         while low < high && high - low > SEARCH_BLOCK_ENTRIES {
             let middle = low + (high - low) / 2;
-            if is_before(&self.entry(middle).await?) {
+            if is_before(&self.slot_entry(middle).await?) {
                 low = middle + 1;
             } else {
                 high = middle;
@@ -218,7 +259,7 @@ impl<R: ReadFile> View<'_, R> {
                 return Ok(low);
             }
         }
-        while low < high && is_before(&self.entry(low).await?) {
+        while low < high && is_before(&self.slot_entry(low).await?) {
             low += 1;
         }
         Ok(low)
@@ -283,6 +324,10 @@ impl<F: LogFile> Segment<F> {
     /// Returns the length and the summary of the store after a truncation to the records below `end`.
     pub(crate) async fn cut_at(&self, end: u64) -> Result<(u64, Summary), ReadError> {
         let (view, base) = (self.view(), self.base());
+        if self.framing.is_sparse {
+            let what = "the next segment begins inside this sparse segment";
+            return Err(Piece::one(&view, end, 0, 0).damaged(end, 0, what));
+        }
         if end == base {
             let length = FILE_HEADER_LENGTH as u64;
             return Ok((length, Summary::empty(self.header_crc)));

@@ -75,7 +75,7 @@ fn headers(found: &SegmentProbe<StoredFile>) -> std::io::Result<(u64, i64)> {
             return Ok((index, max_timestamp));
         };
         position += extent.stored;
-        (index, link) = (index + 1, extent.last_crc);
+        (index, link) = (extent.head.end(), extent.last_crc);
         max_timestamp = max_timestamp.max(extent.head.timestamp);
     }
 }

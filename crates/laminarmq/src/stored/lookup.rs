@@ -105,13 +105,13 @@ fn walk_to(probe: &SegmentProbe<StoredFile>, index: u64) -> io::Result<Option<(I
         let Step::Record(extent) = poll_ready(next)? else {
             return Ok(None);
         };
-        let (position, at, _) = place;
+        let (position, ..) = place;
         let entry = entry_of(&extent, position, max_timestamp);
         let end = position + extent.stored;
-        if at == index {
+        if index < extent.head.end() {
             return Ok(Some((entry, end)));
         }
         max_timestamp = entry.max_timestamp;
-        place = (end, at + 1, extent.last_crc);
+        place = (end, extent.head.end(), extent.last_crc);
     }
 }

@@ -32,6 +32,8 @@ struct Current {
     window: Window,
     position: u64,
     index: u64,
+    /// First record of the chunk at `position`; below `index` inside a gap.
+    chunk_index: u64,
     link: u32,
     /// Only zeros follow.
     has_ended: bool,
@@ -131,6 +133,7 @@ impl StoredRecords {
             window,
             position: FILE_HEADER_LENGTH as u64,
             index: base,
+            chunk_index: base,
             link: segment.header_crc,
             has_ended: false,
             segment,
@@ -150,7 +153,7 @@ impl Current {
             source,
         };
         let (store, window) = (&segment.files.store, &mut self.window);
-        let place = (at, self.index, self.link);
+        let place = (at, self.chunk_index, self.link);
         let found = step(window, store, place, segment.framing, true);
         let extent = match poll_ready(found).map_err(failed)? {
             Step::Record(extent) => extent,
@@ -176,9 +179,11 @@ impl Current {
             }
         };
         let index = self.index;
-        self.position = at + extent.stored;
         self.index += 1;
-        self.link = extent.last_crc;
+        if self.index == extent.head.end() {
+            (self.position, self.chunk_index) = (at + extent.stored, self.index);
+            self.link = extent.last_crc;
+        }
         if !wanted {
             return Ok(None);
         }

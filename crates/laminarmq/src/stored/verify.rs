@@ -16,7 +16,7 @@ use crate::format::{
 use crate::limits::SCAN_WINDOW_BYTES;
 use crate::log::open::io_in;
 use crate::log::segment_probe::SegmentProbe;
-use crate::segment::{Segment, Step, Summary, Window, entry_of, search, step};
+use crate::segment::{Segment, Step, Summary, Window, entry_of, search, step, stored_entry};
 
 /// Progress of a verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -222,12 +222,14 @@ fn walk(
             }
         };
         let entry = entry_of(&extent, walked.position, summary.max_timestamp);
-        index.compare(segment, walked.end, &entry)?;
+        let entry = stored_entry(entry, walked.end - base, segment.framing);
+        index.compare(segment, walked.end - summary.skipped, &entry)?;
         let last_chunk = (walked.position + extent.last_at, extent.last_crc);
         summary.push(walked.end == base, &entry, last_chunk);
         walked.proven = walked.proven.max(extent.head.durable_index());
         walked.position += extent.stored;
-        walked.end += 1;
+        summary.skipped += extent.head.end() - walked.end - 1;
+        walked.end = extent.head.end();
     }
     index.finish(found, walked.end, walked.position, &summary);
     walked.index = index.wrong;
@@ -327,7 +329,7 @@ impl IndexWalk {
         let segment = &found.segment;
         let Some(footer) = found
             .footer
-            .filter(|footer| footer.count == end - segment.base())
+            .filter(|footer| footer.count == end - summary.skipped - segment.base())
         else {
             return;
         };

@@ -7,12 +7,16 @@ use laminarmq_replica::Fatal;
 
 impl<O: ShardTypeConfig> Partition<O> {
     pub(in crate::shard) fn compactable(&mut self) -> CompactableSegments<O::Env> {
-        let members = self.replica.members();
         CompactableSegments {
-            is_only_member: members.is_sole_voter(self.replica.id()) && members.learners.is_empty(),
+            compacted_by_all: self.replica.compacted_by_all(),
+            checkpoint: self.replica.durable_checkpoint(),
             unsynced: self.replica.sync_sealed(),
             segments: self.replica.compactable(),
         }
+    }
+
+    pub(in crate::shard) fn report_compaction(&mut self) {
+        self.replica.report_compaction();
     }
 
     pub(in crate::shard) fn sealed_synced(&mut self, done: SyncDone) -> Result<(), Fatal> {

@@ -12,7 +12,7 @@ use crate::controller::METADATA_GROUP;
 use crate::shard::{ShardError, ShardTypeConfig};
 use crate::space::{Level, Need};
 use laminarmq_kafka::batch::CheckedBatch;
-use laminarmq_replica::{EntryKind, PeerBody, PeerMessage, ReplicaId};
+use laminarmq_replica::{PeerBody, PeerMessage, ReplicaId};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Checks that there is disk space for a batch. Duplicates need none. A replica that is not the leader
@@ -55,7 +55,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let PeerBody::Append { entries, .. } = &message.body else {
             return false;
         };
-        entries.iter().any(|entry| entry.kind == EntryKind::Data)
+        entries.iter().any(|entry| entry.kind.has_offsets())
     }
 
     /// Retries writes that wait for disk space, and transfers the leadership to a node that has space.

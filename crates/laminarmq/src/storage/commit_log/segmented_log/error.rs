@@ -102,6 +102,7 @@ impl<SE, SDE, CE> SegmentedLogError<SE, SDE, CE> {
             TruncateError::Read(error) => Self::SegmentError(SegmentError::of_index(error, aside)),
             TruncateError::StartFile { .. }
             | TruncateError::NoRoom { .. }
+            | TruncateError::Sparse { .. }
             | TruncateError::Io { .. } => Self::of_storage(&error, aside),
             TruncateError::Poisoned(_) => Self::WriteSegmentLost,
         }

@@ -1,0 +1,70 @@
+//! Decides which entries of a segment may become fillers once they have no records.
+//!
+//! Fillers have no offsets, so the next batch must state where offsets continue, before any entry whose offset matters. The last
+//! batch of a segment therefore stays, and so does the last one before a new term, a trim or a membership change. That also
+//! moves consumers to the end of the segment.
+
+use std::ops::Range;
+
+use laminarmq::{LogEnv, ReadError, RecordRef, SegmentRewrite};
+
+use crate::{EntryKind, FLAG_PRODUCER, FLAG_ROLL, LogIndex};
+
+/// What becomes of batches of which no record remains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EmptyBatches {
+    /// Each keeps its header, so that earlier versions can read the log.
+    Keep,
+    /// They become fillers, and neighbours take the space of one.
+    Merge {
+        /// See [`Replica::durable_checkpoint`](crate::Replica::durable_checkpoint). Batches of idempotent producers after it
+        /// keep their headers; checkpoints before it become fillers, too.
+        checkpoint: LogIndex,
+    },
+}
+
+/// The entries of one segment that may become fillers.
+#[derive(Debug, Default)]
+pub(super) struct Removable {
+    /// In order. Each ends at a batch.
+    ranges: Vec<Range<u64>>,
+    checkpoint: u64,
+}
+
+impl Removable {
+    pub(super) fn of<E: LogEnv>(
+        segment: &SegmentRewrite<E>,
+        rule: EmptyBatches,
+    ) -> Result<Self, ReadError> {
+        let EmptyBatches::Merge { checkpoint } = rule else {
+            return Ok(Self::default());
+        };
+        let checkpoint = checkpoint.get();
+        let mut ranges: Vec<Range<u64>> = Vec::new();
+        let mut start = segment.info().base_index;
+        segment.visit_entries(|entry| match EntryKind::from_u8(entry.kind) {
+            Some(EntryKind::Data) => {
+                ranges.pop_if(|range| range.start == start);
+                ranges.push(start..entry.index);
+            }
+            Some(EntryKind::Filler) => {}
+            Some(EntryKind::Producers) if entry.index < checkpoint => {}
+            _ => start = entry.index + 1,
+        })?;
+        Ok(Self { ranges, checkpoint })
+    }
+
+    pub(super) fn contains(&self, record: &RecordRef<'_>) -> bool {
+        let has_producer_state =
+            record.flags & FLAG_PRODUCER != 0 || record.kind == EntryKind::Producers.as_u8();
+        let is_needed = has_producer_state && record.index >= self.checkpoint;
+        let at = self
+            .ranges
+            .partition_point(|range| range.end <= record.index);
+        let precedes_batch = self
+            .ranges
+            .get(at)
+            .is_some_and(|range| range.contains(&record.index));
+        precedes_batch && !is_needed && record.flags & FLAG_ROLL == 0
+    }
+}
