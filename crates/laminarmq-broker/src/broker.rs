@@ -22,6 +22,7 @@ use crate::handlers::ProducerIds;
 use crate::http::{AppState, Health, HttpServer, Phase};
 use crate::limits::DRAIN_WAIT_MAX;
 use crate::listeners::Listeners;
+use crate::log_levels::LogLevels;
 use crate::metrics::{Metrics, Serving};
 use crate::net::{Admission, ListenError, Listener, Port, Sockets};
 use crate::peer::PeerLimits;
@@ -110,6 +111,7 @@ pub struct BrokerFailure {
 #[derive(Debug)]
 pub struct Running {
     kafka_addrs: Vec<SocketAddr>,
+    log_levels: LogLevels,
     health: Health,
     http: Option<HttpServer>,
     dir: Arc<DataDir>,
@@ -297,6 +299,11 @@ impl Broker {
             "the broker is ready to accept connections"
         );
         Ok(Running {
+            log_levels: LogLevels::new(
+                &context.config.log_levels,
+                context.node_id.unsigned_abs(),
+                context.image.clone(),
+            ),
             kafka_addrs,
             health,
             http,
@@ -456,6 +463,12 @@ impl Running {
     #[must_use]
     pub fn data_dir(&self) -> &Path {
         self.dir.root()
+    }
+
+    /// The log levels of this node, which clients can change.
+    #[must_use]
+    pub fn log_levels(&self) -> LogLevels {
+        self.log_levels.clone()
     }
 
     /// Waits until the broker fails. It acknowledges nothing from then on.

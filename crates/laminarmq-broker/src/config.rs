@@ -4,6 +4,7 @@ use crate::budget::Descriptors;
 use crate::cluster::{Member, NodeId};
 use crate::limits::{self, Limits};
 use crate::listeners::ListenerConfig;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -249,6 +250,9 @@ pub struct BrokerConfig {
     pub limits: Limits,
     /// Build information for the metrics.
     pub build: BuildInfo,
+    /// The log levels with which the program was started, by module path, or `root` for all others. Clients see them as the
+    /// configs of loggers; see [`Running::log_levels`](crate::Running::log_levels).
+    pub log_levels: BTreeMap<String, String>,
 }
 
 impl Default for BrokerConfig {
@@ -281,6 +285,7 @@ impl Default for BrokerConfig {
             scrub_rate: limits::SCRUB_RATE_DEFAULT,
             limits: Limits::default(),
             build: BuildInfo::default(),
+            log_levels: BTreeMap::new(),
         }
     }
 }

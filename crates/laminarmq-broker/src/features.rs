@@ -42,6 +42,8 @@ pub(crate) enum Feature {
     DynamicConfigs,
     /// Sparse segments, filler entries, and messages between replicas about the progress of compaction.
     SparseSegments,
+    /// Configs of groups, and log levels that clients change.
+    GroupAndLoggerConfigs,
 }
 
 impl Feature {
@@ -53,7 +55,7 @@ impl Feature {
             | Self::Compaction
             | Self::DirectoryEpochs => FeatureLevel(2),
             Self::AllTopicConfigs | Self::DynamicConfigs => FeatureLevel(3),
-            Self::SparseSegments => FeatureLevel(4),
+            Self::SparseSegments | Self::GroupAndLoggerConfigs => FeatureLevel(4),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! http        HTTP port: metrics, liveness, readiness
 //! metrics     counters, and the metrics page
 //! handlers    request handlers, one file per API
+//! partitions  produce, fetch, offset lookups and trims, for all protocols and background tasks
 //! peer        connections between nodes: frames, messages, RPCs
 //! routing     maps partitions to shards, and wakes requests that wait for a partition
 //! shard       owns partitions; a synchronous state machine without clock, locks or I/O of its own
@@ -44,9 +45,11 @@ mod handlers;
 mod http;
 pub mod limits;
 mod listeners;
+mod log_levels;
 mod metrics;
 mod net;
 mod parallel;
+mod partitions;
 mod peer;
 mod ports;
 mod preferred_leaders;
@@ -72,6 +75,7 @@ pub use data_dir::DataDirError;
 pub use env::{Clock, Entropy, Env};
 pub use limits::Limits;
 pub use listeners::ListenerConfig;
+pub use log_levels::LogLevels;
 pub use peer::{Envelope, Lane};
 pub use recover::{
     OnProgress, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryProgress, RecoveryTarget,

@@ -4,9 +4,8 @@
 //! Partitions are processed one at a time, which keeps the load on other requests low.
 
 use crate::context::Context;
-use crate::shard::Input;
+use crate::partitions::{PartitionService, Principal};
 use std::sync::Arc;
-use tokio::sync::oneshot;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Runs the check periodically until the broker stops.
@@ -28,39 +27,20 @@ pub(crate) async fn run(context: Arc<Context>) {
 }
 
 async fn check_all(context: &Context) {
-    let now = context.time.now();
-    let steady = context.env.monotonic();
-    for topic in context.image().topics() {
-        let retention = topic.settings.retention_in_effect();
+    let image = context.image();
+    let service = PartitionService::new(context, &image, Principal::Broker);
+    for topic in image.topics() {
+        let (name, retention) = (&topic.topic.name, topic.settings.retention_in_effect());
         for (number, partition) in topic.topic.partitions.iter().enumerate() {
-            let group = partition.group;
-            let Some(route) = context.router.route(group) else {
-                continue;
-            };
-            let before = route.watch.status().start_offset;
-            let (reply, answer) = oneshot::channel();
-            let input = Input::Retain {
-                group,
-                retention,
-                now_ms: now.earliest_ms,
-                latest_ms: now.latest_ms,
-                steady,
-                reply,
-            };
-            if context.router.send(route.shard, input).await.is_err() {
-                return;
-            }
-            let name = &topic.topic.name;
-            match answer.await {
-                Ok(Ok(start)) if start > before => {
+            match service.retain(name, partition.group, retention).await {
+                Ok(Some(start)) => {
                     tracing::info!(topic = name, partition = number, %start, "deleted expired records; `start` is the new log start offset");
                 }
-                Ok(Ok(_)) => {}
+                Ok(None) => {}
                 // The partition was deleted or has no leader. The next check handles it.
-                Ok(Err(error)) => {
+                Err(error) => {
                     tracing::debug!(topic = name, partition = number, %error, "cannot delete expired records, retrying at the next check");
                 }
-                Err(_) => return,
             }
         }
     }

@@ -308,9 +308,10 @@ impl Target {
                 (EntryKind::Producers, 2..6) => {
                     Payload::whole(Bytes::from_static(&[1, 0, 0, 0, 0]))
                 }
-                (EntryKind::Trim | EntryKind::Command | EntryKind::Producers | EntryKind::Filler, _) => {
-                    Payload::whole(Bytes::from_static(b"bytes"))
-                }
+                (
+                    EntryKind::Trim | EntryKind::Command | EntryKind::Producers | EntryKind::Filler,
+                    _,
+                ) => Payload::whole(Bytes::from_static(b"bytes")),
             };
             if kind == EntryKind::Data {
                 offset = offset.saturating_add(2);

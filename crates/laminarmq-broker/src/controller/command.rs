@@ -11,7 +11,7 @@
 //! described in `docs/formats/metadata-commands.md`.
 
 use crate::features::FeatureLevel;
-use crate::topics::{NameError, check_name};
+use crate::topics::{NameError, Resource, check_name};
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 
@@ -27,6 +27,8 @@ const REGISTER_NODE: u8 = 6;
 const REPLACE_NODE: u8 = 7;
 const FINALIZE_LEVEL: u8 = 8;
 const ALTER_BROKER: u8 = 9;
+const ALTER_LOGGERS: u8 = 10;
+const ALTER_GROUP: u8 = 11;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,9 +67,9 @@ pub(crate) enum Command {
     },
     /// Finalizes a feature level. Programs that support only level 1 do not know this command.
     FinalizeLevel { level: u16 },
-    /// Replaces the dynamic configs of a node, or with `None` those of all nodes. From level 3 on.
-    AlterBroker {
-        node: Option<u32>,
+    /// Replaces the dynamic configs of a resource. See [`Resource::feature`].
+    AlterResource {
+        resource: Resource,
         settings: BTreeMap<String, String>,
     },
 }
@@ -160,9 +162,8 @@ impl Command {
                 out.u32(*incarnation);
                 out.text(directory);
             }
-            Command::AlterBroker { node, settings } => {
-                out.0.push(ALTER_BROKER);
-                out.u32(node.unwrap_or(0));
+            Command::AlterResource { resource, settings } => {
+                out.resource(resource);
                 out.settings(settings);
             }
             Command::FinalizeLevel { level } => {
@@ -216,8 +217,8 @@ impl Command {
             FINALIZE_LEVEL => Command::FinalizeLevel {
                 level: u16::from_le_bytes(input.array()?),
             },
-            ALTER_BROKER => Command::AlterBroker {
-                node: Some(input.u32()?).filter(|node| *node != 0),
+            ALTER_BROKER | ALTER_LOGGERS | ALTER_GROUP => Command::AlterResource {
+                resource: input.resource(kind)?,
                 settings: input.settings()?,
             },
             other => return Err(CommandError::Kind(other)),
@@ -245,6 +246,23 @@ impl Encoder {
         let length = u16::try_from(text.len()).expect("names and settings are checked to be short");
         self.0.extend_from_slice(&length.to_le_bytes());
         self.0.extend_from_slice(text.as_bytes());
+    }
+
+    fn resource(&mut self, resource: &Resource) {
+        match resource {
+            Resource::Broker(node) => {
+                self.0.push(ALTER_BROKER);
+                self.u32(node.unwrap_or(0));
+            }
+            Resource::Loggers(node) => {
+                self.0.push(ALTER_LOGGERS);
+                self.u32(*node);
+            }
+            Resource::Group(group) => {
+                self.0.push(ALTER_GROUP);
+                self.text(group);
+            }
+        }
     }
 
     fn replicas(&mut self, replicas: &[Vec<u32>]) {
@@ -288,6 +306,15 @@ impl Decoder<'_> {
         let length = u16::from_le_bytes(self.array()?);
         let bytes = self.take(length.into())?;
         String::from_utf8(bytes.to_vec()).map_err(|_| CommandError::Text)
+    }
+
+    fn resource(&mut self, kind: u8) -> Result<Resource, CommandError> {
+        Ok(match kind {
+            ALTER_BROKER => Resource::Broker(Some(self.u32()?).filter(|node| *node != 0)),
+            ALTER_LOGGERS => Resource::Loggers(self.u32()?),
+            ALTER_GROUP => Resource::Group(self.text()?),
+            other => return Err(CommandError::Kind(other)),
+        })
     }
 
     fn topic_name(&mut self) -> Result<String, CommandError> {
@@ -378,8 +405,16 @@ mod tests {
             registration(),
             replacement(),
             Command::FinalizeLevel { level: 2 },
-            Command::AlterBroker {
-                node: None,
+            Command::AlterResource {
+                resource: Resource::Loggers(2),
+                settings: BTreeMap::new(),
+            },
+            Command::AlterResource {
+                resource: Resource::Group("g".to_owned()),
+                settings: BTreeMap::new(),
+            },
+            Command::AlterResource {
+                resource: Resource::Broker(None),
                 settings: BTreeMap::from([("a".to_owned(), "b".to_owned())]),
             },
         ] {

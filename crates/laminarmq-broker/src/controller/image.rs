@@ -3,10 +3,10 @@
 //!
 //! A topic is part of the image only while its partitions on this node are open.
 
-use super::state::{Topic, TopicPartition};
+use super::state::{ResourceConfigs, Topic, TopicPartition};
 use crate::config::HostPort;
 use crate::features::FeatureLevel;
-use crate::topics::{Described, DynamicConfigs, TopicDefaults, TopicSettings};
+use crate::topics::{Described, DynamicConfigs, Resource, TopicDefaults, TopicSettings};
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ pub(crate) struct Image {
     nodes: BTreeMap<u32, HostPort>,
     level: FeatureLevel,
     dynamic: DynamicConfigs,
+    configs: Arc<ResourceConfigs>,
 }
 
 /// A topic with its effective settings.
@@ -43,8 +44,7 @@ impl Image {
 
     /// Returns a partition by its number, which may be any value from a request.
     pub(crate) fn partition(&self, topic: &str, number: i32) -> Option<&TopicPartition> {
-        let number = usize::try_from(number).ok()?;
-        self.topic(topic)?.topic.partitions.get(number)
+        self.topic(topic)?.topic.partition(number)
     }
 
     /// Returns the topic with this name, else the one with this id. Some clients know topics only by id, and
@@ -77,8 +77,22 @@ impl Image {
         &self.dynamic
     }
 
-    pub(crate) fn set_dynamic_configs(&mut self, configs: DynamicConfigs) {
-        self.dynamic = configs;
+    pub(crate) fn set_dynamic_configs(
+        &mut self,
+        of_node: DynamicConfigs,
+        all: Arc<ResourceConfigs>,
+    ) {
+        (self.dynamic, self.configs) = (of_node, all);
+    }
+
+    /// The resources that have dynamic configs.
+    pub(crate) fn configured(&self) -> impl Iterator<Item = &Resource> {
+        self.configs.keys()
+    }
+
+    /// The dynamic configs that are set for a resource.
+    pub(crate) fn configs_of(&self, resource: &Resource) -> Arc<BTreeMap<String, String>> {
+        self.configs.get(resource).cloned().unwrap_or_default()
     }
 
     /// Returns all configs of a topic with their values and sources.

@@ -9,8 +9,8 @@
 //! proposed it. Validation uses the state of the local node, which may lag; conflicts are detected when the
 //! command is applied.
 
-mod alter_broker;
 mod alter_plan;
+mod alter_resource;
 mod alter_topics;
 mod command;
 mod create_plan;
@@ -25,8 +25,8 @@ mod recovered;
 mod service;
 mod state;
 
-pub(crate) use alter_broker::BrokerAlteration;
 pub(crate) use alter_plan::{AlterError, Alteration, GrowError, Growth, SettingsChange};
+pub(crate) use alter_resource::ResourceAlteration;
 pub(crate) use create_plan::{CreateError, CreatePolicy, DeleteError, NewTopic, TopicRef};
 pub(crate) use image::{Image, TopicImage};
 pub(crate) use levels::{LevelError, LevelRequest};
@@ -88,8 +88,8 @@ pub(crate) enum Request {
         validate_only: bool,
         reply: oneshot::Sender<Vec<Result<(), AlterError>>>,
     },
-    AlterBroker {
-        change: BrokerAlteration,
+    AlterResource {
+        change: ResourceAlteration,
         /// Only validate.
         validate_only: bool,
         reply: oneshot::Sender<Result<(), AlterError>>,
@@ -155,12 +155,12 @@ impl ControllerHandle {
     }
 
     /// Changes dynamic broker configs. They are then in effect on this node.
-    pub(crate) async fn alter_broker(
+    pub(crate) async fn alter_resource(
         &self,
-        change: BrokerAlteration,
+        change: ResourceAlteration,
         validate_only: bool,
     ) -> Result<(), AlterError> {
-        self.ask(|reply| Request::AlterBroker {
+        self.ask(|reply| Request::AlterResource {
             change,
             validate_only,
             reply,

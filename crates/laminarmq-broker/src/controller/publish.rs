@@ -45,8 +45,8 @@ impl Controller {
                     tracing::info!(%level, "finalized the feature level: nodes cannot return to versions that do not support it");
                     self.publish_level();
                 }
-                Applied::BrokerAltered => {
-                    tracing::info!("dynamic broker configs changed");
+                Applied::ResourceAltered => {
+                    tracing::info!("dynamic configs of a broker, logger or group changed");
                     self.publish_broker_configs().await;
                 }
                 Applied::OtherIncarnation

@@ -8,6 +8,7 @@ use super::state::{Applied, MetadataState, Topic};
 use crate::cluster::{NodeId, spread};
 use crate::features::FeatureLevel;
 use crate::limits::RECOVERED_PRODUCER_IDS;
+use crate::topics::Resource;
 use laminarmq_replica::GroupId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -86,12 +87,16 @@ impl RecoveredMetadata {
         if level > FeatureLevel::FIRST {
             commands.push(Command::FinalizeLevel { level: level.0 });
         }
-        let numbers = nodes.iter().map(|node| Some(node.get().unsigned_abs()));
-        for node in numbers.chain([None]) {
-            let settings = Arc::unwrap_or_clone(self.state.broker_configs(node));
-            if !settings.is_empty() {
-                commands.push(Command::AlterBroker { node, settings });
+        for (resource, settings) in self.state.configs().iter() {
+            if let Resource::Broker(Some(of)) | Resource::Loggers(of) = resource
+                && !nodes.iter().any(|node| node.get().unsigned_abs() == *of)
+            {
+                continue;
             }
+            commands.push(Command::AlterResource {
+                resource: resource.clone(),
+                settings: (**settings).clone(),
+            });
         }
         let encoded = commands.iter().map(Command::encode).collect();
         let mut state = MetadataState::new();

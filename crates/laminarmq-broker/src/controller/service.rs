@@ -250,12 +250,12 @@ impl Controller {
             } => {
                 let _ = reply.send(self.grow(growths, validate_only).await);
             }
-            Request::AlterBroker {
+            Request::AlterResource {
                 change,
                 validate_only,
                 reply,
             } => {
-                let _ = reply.send(self.alter_broker(change, validate_only).await);
+                let _ = reply.send(self.alter_resource(change, validate_only).await);
             }
             Request::FinalizeLevel { requested, reply } => {
                 let _ = reply.send(self.finalize_level(requested).await);

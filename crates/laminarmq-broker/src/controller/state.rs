@@ -8,7 +8,7 @@ use super::command::{Command, CreateTopic};
 use crate::cluster::{Incarnations, NodeId};
 use crate::config::HostPort;
 use crate::features::FeatureLevel;
-use crate::topics::DynamicConfigs;
+use crate::topics::{DynamicConfigs, Resource};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, Membership, ReplicaId};
 use std::collections::BTreeMap;
@@ -65,6 +65,11 @@ impl TopicPartition {
 }
 
 impl Topic {
+    /// Returns a partition by its number, which may be any value from a request.
+    pub(crate) fn partition(&self, number: i32) -> Option<&TopicPartition> {
+        self.partitions.get(usize::try_from(number).ok()?)
+    }
+
     /// Returns the topic that a command will create, without its group ids: they are assigned when the
     /// command is applied.
     pub(crate) fn planned(create: &CreateTopic) -> Self {
@@ -107,9 +112,12 @@ pub(crate) enum Applied {
     OtherIncarnation,
     /// The feature level of the cluster after the command.
     LevelFinalized(FeatureLevel),
-    /// Dynamic broker configs were replaced.
-    BrokerAltered,
+    /// The dynamic configs of a resource were replaced.
+    ResourceAltered,
 }
+
+/// The dynamic configs of all resources that have some.
+pub(crate) type ResourceConfigs = BTreeMap<Resource, Arc<BTreeMap<String, String>>>;
 
 /// The directory that replaced a lost one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -128,8 +136,7 @@ pub(crate) struct MetadataState {
     nodes: BTreeMap<u32, HostPort>,
     /// The nodes that lost their data directories, with their current ones.
     replaced: BTreeMap<u32, Replacement>,
-    /// Dynamic broker configs by node; `None`: of all nodes.
-    broker_configs: BTreeMap<Option<u32>, Arc<BTreeMap<String, String>>>,
+    configs: Arc<ResourceConfigs>,
     level: FeatureLevel,
     /// Number of registrations of nodes: each start adds one.
     registrations: usize,
@@ -147,7 +154,7 @@ impl MetadataState {
             names: BTreeMap::new(),
             nodes: BTreeMap::new(),
             replaced: BTreeMap::new(),
-            broker_configs: BTreeMap::new(),
+            configs: Arc::default(),
             level: FeatureLevel::FIRST,
             registrations: 0,
             next_group: METADATA_GROUP.0 + 1,
@@ -165,16 +172,20 @@ impl MetadataState {
         &self.nodes
     }
 
-    /// Returns the dynamic configs that are set for a node, or with `None` for all nodes.
-    pub(crate) fn broker_configs(&self, node: Option<u32>) -> Arc<BTreeMap<String, String>> {
-        self.broker_configs.get(&node).cloned().unwrap_or_default()
+    pub(crate) fn configs(&self) -> &Arc<ResourceConfigs> {
+        &self.configs
+    }
+
+    /// Returns the dynamic configs that are set for a resource.
+    pub(crate) fn configs_of(&self, resource: &Resource) -> Arc<BTreeMap<String, String>> {
+        self.configs.get(resource).cloned().unwrap_or_default()
     }
 
     /// Returns the dynamic configs that apply to a node.
     pub(crate) fn dynamic_configs(&self, node: NodeId) -> DynamicConfigs {
         DynamicConfigs {
-            of_all: self.broker_configs(None),
-            of_node: self.broker_configs(Some(node.get().unsigned_abs())),
+            of_all: self.configs_of(&Resource::Broker(None)),
+            of_node: self.configs_of(&Resource::Broker(Some(node.get().unsigned_abs()))),
         }
     }
 
@@ -258,9 +269,14 @@ impl MetadataState {
                 present,
                 replicas,
             } => self.add_partitions(topic_id, present, replicas),
-            Command::AlterBroker { node, settings } => {
-                self.broker_configs.insert(node, Arc::new(settings));
-                Applied::BrokerAltered
+            Command::AlterResource { resource, settings } => {
+                let configs = Arc::make_mut(&mut self.configs);
+                if settings.is_empty() {
+                    configs.remove(&resource);
+                } else {
+                    configs.insert(resource, Arc::new(settings));
+                }
+                Applied::ResourceAltered
             }
             Command::FinalizeLevel { level } => {
                 self.level = self.level.max(FeatureLevel(level));

@@ -18,6 +18,7 @@ mod checkpoint;
 mod command;
 mod coordinator;
 mod group;
+mod kafka_records;
 mod partitioner;
 mod proposals;
 mod record;
@@ -29,6 +30,7 @@ mod subscription;
 mod timers;
 
 pub(crate) use coordinator::Coordinator;
+pub(crate) use kafka_records::{record_times, to_batches};
 pub(crate) use partitioner::{GROUPS_PARTITIONS, GROUPS_TOPIC, partition_for};
 pub(crate) use proposals::ProposalToken;
 pub(crate) use record::{CommittedOffset, OffsetKey};

@@ -1,15 +1,16 @@
 //! Maps errors to Kafka error codes, with one match per operation. No other module does this. The code
 //! determines whether a client retries ([`ErrorCode::retriable`]).
 
-use super::produce::ProduceError;
 use crate::controller::{AlterError, CreateError, DeleteError, GrowError};
 use crate::groups::GroupError;
+use crate::partitions::ProduceError;
 use crate::shard::ShardError;
 use crate::topics::SettingError;
 use laminarmq_kafka::ErrorCode;
 
 pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
     match error {
+        ShardError::InternalTopic => ErrorCode::INVALID_TOPIC_EXCEPTION,
         ShardError::NoPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         // The client refreshes its metadata and finds the new leader.
         ShardError::NotLeader | ShardError::Closing => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -38,7 +39,6 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
 pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
     match error {
         ProduceError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        ProduceError::Internal => ErrorCode::INVALID_TOPIC_EXCEPTION,
         ProduceError::RequiredAcks(_) => ErrorCode::INVALID_REQUIRED_ACKS,
         // Fatal for every client, which is correct: transactions are not supported.
         ProduceError::Transactional => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -86,6 +86,7 @@ pub(super) fn alter_code(error: &AlterError) -> ErrorCode {
         AlterError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         AlterError::Setting(
             SettingError::Unknown(_)
+            | SettingError::NotListed { .. }
             | SettingError::Invalid { .. }
             | SettingError::TooLong { .. }
             | SettingError::Level { .. }

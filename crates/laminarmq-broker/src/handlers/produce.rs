@@ -11,53 +11,21 @@
 
 use super::change_wait_of;
 use super::error_codes::produce_code;
-use super::produce_compression::convert_and_append;
-use super::produce_keys::MissingKeys;
-use super::produce_timestamps::InvalidTimestamps;
 use crate::context::Context;
 use crate::controller::Image;
-use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES, PRODUCE_WAIT_MAX};
+use crate::limits::PRODUCE_WAIT_MAX;
 use crate::metrics::{Amount, Metrics};
 use crate::net::timer::Timer;
-use crate::shard::{Ack, Append, Appended, Input, ShardError};
-use crate::topics::{TimestampType, TopicSettings, is_internal};
+use crate::partitions::{Appending, PartitionService, Principal, ProduceError, Wait};
+use crate::shard::{Appended, ShardError};
 use bytes::Bytes;
 use laminarmq_kafka::RequestHeader;
-use laminarmq_kafka::batch::{BatchError, BatchLimits, CheckedBatch, validate};
 use laminarmq_kafka::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
     TopicProduceData, TopicProduceResponse,
 };
-use laminarmq_replica::GroupId;
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
-
-/// Why a batch was rejected.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum ProduceError {
-    #[error("there is no such topic or partition")]
-    UnknownPartition,
-    #[error("the topic belongs to the broker")]
-    Internal,
-    #[error("invalid acks={0}: must be -1, 0 or 1")]
-    RequiredAcks(i16),
-    #[error("transactions are not supported")]
-    Transactional,
-    #[error("the request has no records for the partition")]
-    NoRecords,
-    #[error(transparent)]
-    Batch(#[from] BatchError),
-    #[error(transparent)]
-    Keys(#[from] MissingKeys),
-    #[error(transparent)]
-    Timestamps(#[from] InvalidTimestamps),
-    #[error(
-        "request timed out before the batch was acknowledged by the replicas; it may still be committed"
-    )]
-    TimedOut,
-    #[error(transparent)]
-    Refused(#[from] ShardError),
-}
 
 /// A request whose batches were handed to their partitions.
 #[derive(Debug)]
@@ -88,22 +56,6 @@ pub(super) struct StartedPartition {
 enum Pending {
     Appending(oneshot::Receiver<Result<Appended, ShardError>>),
     Known(Result<Appended, ProduceError>),
-}
-
-/// The acknowledgement that the client requested.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Wait {
-    Leader,
-    Quorum,
-}
-
-/// A validated batch.
-struct Checked<'a> {
-    group: GroupId,
-    batch: CheckedBatch,
-    /// The topic config `min.insync.replicas`.
-    min_in_sync: u32,
-    settings: &'a TopicSettings,
 }
 
 pub(super) async fn start(
@@ -141,16 +93,6 @@ pub(super) async fn start(
     }
 }
 
-impl Wait {
-    pub(super) fn of(acks: i16) -> Result<Self, ProduceError> {
-        match acks {
-            0 | 1 => Ok(Self::Leader),
-            -1 => Ok(Self::Quorum),
-            other => Err(ProduceError::RequiredAcks(other)),
-        }
-    }
-}
-
 /// Maximum time to wait for the batches of a request.
 pub(super) fn wait_max(acks: i16, timeout_ms: i32) -> Duration {
     // Only `acks=all` waits for other replicas, so the client's timeout applies only to it.
@@ -170,97 +112,33 @@ impl StartedPartition {
         wait: Result<Wait, ProduceError>,
         frame_length: usize,
     ) -> Self {
-        let mut started = Self {
-            index: data.index,
-            append_time_ms: -1,
-            amount: Amount::default(),
-            result: Pending::Known(Err(ProduceError::TimedOut)),
-        };
-        let checked = wait.and_then(|wait| {
-            let checked = check(context, image, topic, data, frame_length)?;
-            Ok((wait, checked))
-        });
-        let appending = match checked {
-            Ok((wait, checked)) => {
-                let Checked {
-                    group,
-                    batch,
-                    min_in_sync,
-                    settings,
-                } = checked;
-                if batch.attributes().is_log_append_time() {
-                    started.append_time_ms = batch.max_timestamp();
-                }
-                started.amount = Amount {
-                    bytes: batch.size() as u64,
-                    batches: 1,
-                    records: batch.record_count().into(),
-                };
-                let ack = match wait {
-                    Wait::Leader => Ack::Leader,
-                    Wait::Quorum => Ack::Quorum { min_in_sync },
-                };
-                append(context, group, batch, ack, settings).await
-            }
+        let service = PartitionService::new(context, image, Principal::Anonymous);
+        let (index, records) = (
+            data.index,
+            detach(data.records.unwrap_or_default(), frame_length),
+        );
+        let appending = match wait {
+            Ok(wait) => service.produce(topic, index, records, wait).await,
             Err(error) => Err(error),
         };
-        started.result =
-            appending.map_or_else(|error| Pending::Known(Err(error)), Pending::Appending);
-        started
-    }
-}
-
-/// Looks up the partition and validates the batch.
-fn check<'a>(
-    context: &Context,
-    image: &'a Image,
-    topic: &str,
-    data: PartitionProduceData,
-    frame_length: usize,
-) -> Result<Checked<'a>, ProduceError> {
-    if context.failure.is_set() {
-        return Err(ShardError::Failed.into());
-    }
-    if is_internal(topic) {
-        return Err(ProduceError::Internal);
-    }
-    let topic = image.topic(topic).ok_or(ProduceError::UnknownPartition)?;
-    let partition = usize::try_from(data.index)
-        .ok()
-        .and_then(|n| topic.topic.partitions.get(n));
-    let partition = partition.ok_or(ProduceError::UnknownPartition)?;
-    let records = data
-        .records
-        .filter(|records| !records.is_empty())
-        .ok_or(ProduceError::NoRecords)?;
-    let records = detach(records, frame_length);
-    let mut batch = validate(records, &limits(&topic.settings))?;
-    if topic.settings.cleanup.compacts() {
-        MissingKeys::check(&batch)?;
-    }
-    if topic.settings.timestamp_type == TimestampType::LogAppend {
-        batch.set_log_append_time(context.time.now().latest_ms);
-    } else {
-        if let Some(ahead_max_ms) = topic.settings.timestamp_after_max_ms {
-            InvalidTimestamps::check_future(&batch, context, ahead_max_ms)?;
+        match appending {
+            Ok(Appending {
+                append_time_ms,
+                amount,
+                result,
+            }) => Self {
+                index,
+                append_time_ms: append_time_ms.unwrap_or(-1),
+                amount,
+                result: Pending::Appending(result),
+            },
+            Err(error) => Self {
+                index,
+                append_time_ms: -1,
+                amount: Amount::default(),
+                result: Pending::Known(Err(error)),
+            },
         }
-        if let Some(behind_max_ms) = topic.settings.timestamp_before_max_ms {
-            InvalidTimestamps::check_past(&batch, context, behind_max_ms)?;
-        }
-    }
-    Ok(Checked {
-        group: partition.group,
-        batch,
-        min_in_sync: topic.settings.min_in_sync(partition.nodes.len()),
-        settings: &topic.settings,
-    })
-}
-
-fn limits(settings: &TopicSettings) -> BatchLimits {
-    let max = u64::from(settings.max_message_bytes);
-    BatchLimits {
-        batch_bytes_max: settings.max_message_bytes as usize,
-        decompressed_bytes_max: (max * BATCH_INFLATION_MAX).max(BATCH_INFLATION_MIN_BYTES),
     }
 }
 
@@ -272,44 +150,6 @@ fn detach(records: Bytes, frame_length: usize) -> Bytes {
     } else {
         records
     }
-}
-
-async fn append(
-    context: &Context,
-    group: GroupId,
-    batch: CheckedBatch,
-    ack: Ack,
-    settings: &TopicSettings,
-) -> Result<oneshot::Receiver<Result<Appended, ShardError>>, ProduceError> {
-    let route = context
-        .router
-        .route(group)
-        .ok_or_else(|| ProduceError::from(context.elsewhere()))?;
-    let (reply, appended) = oneshot::channel();
-    let append = Append {
-        group,
-        batch,
-        ack,
-        reply,
-    };
-    if let Some(target) = settings.compression.target(append.batch.codec()) {
-        // Boxed, so that the future of every other batch stays small.
-        Box::pin(convert_and_append(
-            context,
-            route.shard,
-            append,
-            target,
-            limits(settings),
-        ))
-        .await?;
-        return Ok(appended);
-    }
-    let place = match context.router.try_reserve(route.shard) {
-        Ok(place) => place,
-        Err(_) => context.router.reserve(route.shard).await?,
-    };
-    place.send(Input::Append(append));
-    Ok(appended)
 }
 
 /// Waits for the batches, at most for the client's timeout. Returns `None` if the client expects no

@@ -1,10 +1,11 @@
 //! Fast path for Produce requests with a single batch, the most common case: like [`super::produce`],
 //! without the nested lists of topics and partitions.
 
-use super::produce::{StartedPartition, Wait, failed_silently, wait_max};
+use super::produce::{StartedPartition, failed_silently, wait_max};
 use super::{encode, unwritable};
 use crate::context::Context;
 use crate::net::timer::Timer;
+use crate::partitions::Wait;
 use laminarmq_kafka::messages::ProduceResponse;
 use laminarmq_kafka::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, TopicProduceResponse,

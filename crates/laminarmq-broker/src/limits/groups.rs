@@ -114,3 +114,6 @@ pub const GROUP_OUTBOX_LEN: usize = 1024;
 /// Capacity of the queue from the shards to the group coordinator, for committed commands and results of
 /// proposals.
 pub const GROUP_EVENTS_LEN: usize = 256;
+
+/// Maximum number of groups with configs. Every node keeps them in memory.
+pub const GROUPS_WITH_CONFIGS_MAX: usize = 4096;

@@ -9,6 +9,9 @@ pub enum ShardError {
     /// The shard does not own this partition, or no longer.
     #[error("this node has no such partition")]
     NoPartition,
+    /// A client tried to change a topic of the broker.
+    #[error("the topic belongs to the broker")]
+    InternalTopic,
     /// This replica is not the leader of the partition.
     #[error("this replica is not the leader of the partition")]
     NotLeader,
@@ -102,6 +105,14 @@ pub enum ShardError {
     /// The broker is shutting down.
     #[error("the broker is shutting down")]
     Closing,
+}
+
+impl ShardError {
+    /// The error for an offset that is invalid in any log.
+    pub const NEGATIVE_OFFSET: Self = Self::OutOfRange {
+        start: Offset(0),
+        end: Offset(0),
+    };
 }
 
 impl From<ProposeError> for ShardError {

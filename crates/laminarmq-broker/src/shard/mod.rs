@@ -356,6 +356,8 @@ pub struct PartitionStatus {
     pub start_offset: Offset,
     /// The high watermark: the first offset that is not committed. `None` while it is unknown.
     pub high_watermark: Option<Offset>,
+    /// The end offset for consumers. Differs from the high watermark in a log of commands.
+    pub readable_end: Offset,
     /// The current leader epoch.
     pub epoch: Term,
     /// Whether this replica is the leader.

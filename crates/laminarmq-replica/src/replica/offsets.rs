@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
-use laminarmq::{EntryInfo, LogEnv, LogReader, ReadError};
+use laminarmq::{EntryInfo, LogEnv, LogReader, ReadError, Record};
 use laminarmq_kafka::batch::{self, BatchLimits, NO_TIMESTAMP};
 
 use crate::replica::{FetchPlan, Isolation, Replica};
@@ -73,6 +73,7 @@ pub struct OffsetSearch<E: LogEnv> {
     /// The first readable offset; the first entry may begin before it.
     start: Offset,
     wanted: Wanted,
+    is_of_commands: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -100,6 +101,44 @@ impl<E: LogEnv> OffsetSearch<E> {
             }
             found => found,
         }
+    }
+
+    /// Whether the log has commands instead of batches. Use [`Self::run_on_commands`] then.
+    #[must_use]
+    pub fn is_of_commands(&self) -> bool {
+        self.is_of_commands
+    }
+
+    /// Searches a log of commands, which checkpoints keep short. `times` returns the offsets and timestamps of the records that
+    /// consumers get for an entry.
+    pub fn run_on_commands(
+        self,
+        times: impl Fn(&Record) -> Vec<(Offset, i64)>,
+    ) -> Result<Option<FoundOffset>, FetchError> {
+        let mut newest: Option<FoundOffset> = None;
+        for index in self.entries {
+            let entry = match self.log.read(index) {
+                Err(ReadError::OutOfBounds(_) | ReadError::Truncated) => {
+                    return Err(FetchError::NotAvailable);
+                }
+                entry => entry?,
+            };
+            for (offset, time) in times(&entry) {
+                let found = FoundOffset {
+                    offset,
+                    timestamp: Some(time),
+                    epoch: Term(entry.term),
+                };
+                match self.wanted {
+                    Wanted::AtOrAfter(wanted) if time >= wanted => return Ok(Some(found)),
+                    Wanted::Newest if newest.is_none_or(|it| it.timestamp < Some(time)) => {
+                        newest = Some(found)
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Ok(newest)
     }
 
     fn at_or_after(
@@ -268,6 +307,7 @@ impl<E: LogEnv> Replica<E> {
             entries,
             start: self.start_offset(),
             wanted,
+            is_of_commands: self.config.state_machine,
         })
     }
 }

@@ -6,8 +6,12 @@
 //! off,laminarmq_broker::net=trace
 //! ```
 
+use std::collections::BTreeMap;
+
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
+
+const ROOT: &str = "root";
 
 const LEVELS: [(&str, LevelFilter); 6] = [
     ("off", LevelFilter::OFF),
@@ -63,14 +67,36 @@ impl LogFilter {
         })
     }
 
-    pub(crate) fn text(&self) -> &str {
-        &self.text
+    /// The levels by module, as the broker describes them to clients.
+    pub(crate) fn levels(&self) -> BTreeMap<String, String> {
+        let all = self
+            .parts
+            .iter()
+            .cloned()
+            .chain([(ROOT.to_owned(), self.default)]);
+        all.map(|(module, level)| (module, level.to_string()))
+            .collect()
     }
 
     pub(crate) fn targets(&self) -> Targets {
-        Targets::new()
-            .with_default(self.default)
-            .with_targets(self.parts.iter().cloned())
+        Self::targets_of(&self.levels())
+    }
+
+    pub(crate) fn targets_of(levels: &BTreeMap<String, String>) -> Targets {
+        levels
+            .iter()
+            .fold(Targets::new(), |targets, (module, level)| {
+                // The only other level that the broker accepts is Kafka's FATAL.
+                let level = parse_level(level).unwrap_or(LevelFilter::ERROR);
+                match module.as_str() {
+                    ROOT => targets.with_default(level),
+                    _ => targets.with_target(module, level),
+                }
+            })
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
     }
 }
 

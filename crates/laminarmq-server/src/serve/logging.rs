@@ -10,18 +10,26 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal as _};
 use std::panic;
+use std::sync::OnceLock;
 
+use laminarmq_broker::LogLevels;
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{Registry, reload};
 
 use crate::config::{LogFilter, LogFormat};
 use crate::failure::Failure;
 use crate::output;
 use crate::output::log_lines::LogLines;
 
+static FILTER: OnceLock<reload::Handle<Targets, Registry>> = OnceLock::new();
+
 /// Initialises the logging of this process. A second call has no effect.
 pub(super) fn start(filter: &LogFilter, format: LogFormat) {
-    let registry = tracing_subscriber::registry().with(filter.targets());
+    let (filter, handle) = reload::Layer::new(filter.targets());
+    let _ = FILTER.set(handle);
+    let registry = tracing_subscriber::registry().with(filter);
     let styled = output::styled(io::stderr().is_terminal());
     let writer = match format {
         LogFormat::Text if styled => LogLines::Coloured,
@@ -42,6 +50,15 @@ pub(super) fn start(filter: &LogFilter, format: LogFormat) {
             registry.with(lines).try_init()
         }
     };
+}
+
+/// Applies the levels that clients set, until the broker stops.
+pub(super) async fn follow(mut levels: LogLevels) {
+    while let (Some(levels), Some(filter)) = (levels.changed().await, FILTER.get()) {
+        tracing::info!(?levels, "applying the log levels that a client has set");
+        // An error means that another subscriber is installed.
+        let _ = filter.reload(LogFilter::targets_of(&levels));
+    }
 }
 
 /// With JSON logging, writes the final error as a log event.

@@ -64,8 +64,10 @@ async fn serve(settings: &ServeSettings) -> Result<(), Failure> {
     // Installed before the broker starts: a signal must not kill it during recovery.
     let mut signals = Signals::listen()
         .map_err(|error| Failure::failed(format_args!("cannot listen for signals: {error}")))?;
+    let mut config = settings.broker.clone();
+    config.log_levels = settings.log_filter.levels();
     let broker = tokio::select! {
-        started = Broker::start(settings.broker.clone()) => {
+        started = Broker::start(config) => {
             started.map_err(|error| errors::explain(&error, &settings.broker))?
         }
         name = signals.next() => {
@@ -73,6 +75,7 @@ async fn serve(settings: &ServeSettings) -> Result<(), Failure> {
             return Ok(());
         }
     };
+    tokio::spawn(logging::follow(broker.log_levels()));
     warn_if_open_to_all(&broker, settings.log_format);
     banner::print(settings, &broker);
     notify::send(notify::READY);

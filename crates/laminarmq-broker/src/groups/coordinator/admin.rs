@@ -1,7 +1,6 @@
 //! DescribeGroups, ListGroups, DeleteGroups, and the overview for metrics and tools.
 
 use super::Coordinator;
-use crate::groups::command::Change;
 use crate::groups::group::{Group, Phase};
 use crate::groups::record::GroupRecord;
 use crate::groups::request::{
@@ -84,8 +83,7 @@ impl<R> Coordinator<R> {
             out.push(Output::Reply { reply, answer });
             return;
         }
-        let group = name.to_owned();
-        let token = self.proposals.propose(Change::RemoveGroup { group });
+        let token = self.remove_group(name.to_owned());
         self.proposals.hold(token, reply, answer);
     }
 }

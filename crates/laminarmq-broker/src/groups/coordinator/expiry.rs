@@ -33,13 +33,21 @@ impl<R> Coordinator<R> {
             match old {
                 None => {
                     tracing::info!(group, "deleting an expired group and its offsets");
-                    self.proposals.propose(Change::RemoveGroup { group });
+                    self.remove_group(group);
                 }
                 Some(keys) => {
                     self.remove_offsets(&group, &keys);
                 }
             }
         }
+    }
+
+    /// Proposes to remove a group. Its offsets are removed by name first, so that readers of the log get a tombstone for each.
+    pub(super) fn remove_group(&mut self, group: String) -> ProposalToken {
+        let stored = self.state.group(&group).into_iter();
+        let keys: Vec<_> = stored.flat_map(|it| it.offsets.keys().copied()).collect();
+        self.remove_offsets(&group, &keys);
+        self.proposals.propose(Change::RemoveGroup { group })
     }
 
     /// Proposes to remove offsets; returns `None` if there are none to remove.

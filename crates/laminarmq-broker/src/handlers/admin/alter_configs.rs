@@ -1,9 +1,9 @@
 //! AlterConfigs and IncrementalAlterConfigs: the first replaces all configs of a topic or broker, the second
 //! changes some. Both respond once the configs are persisted and in effect.
 
-use super::{GROUP, LOGGER, NODE, Refused, TOPIC};
+use super::{Refused, TOPIC, resource_of};
 use crate::context::Context;
-use crate::controller::{AlterError, Alteration, BrokerAlteration, SettingsChange};
+use crate::controller::{AlterError, Alteration, ResourceAlteration, SettingsChange};
 use crate::handlers::error_codes::{alter_code, change_code};
 use crate::limits::{CHANGE_WAIT_MAX, TOPICS_PER_CHANGE_MAX};
 use crate::topics::{Edit, Operation};
@@ -113,11 +113,11 @@ async fn alter(
     let mut answers = Vec::with_capacity(many);
     let mut alterations = Vec::new();
     for ResourceChange { resource, change } in requests {
-        let refused = check(&resource, many, seen[&resource]);
+        let refused = check(many, seen[&resource]);
         let refused = match (refused, change) {
             (Err(refused), _) | (Ok(()), Err(refused)) => Some(refused),
-            (Ok(()), Ok(change)) if resource.0 == NODE => {
-                alter_broker(context, &resource.1, change, validate_only)
+            (Ok(()), Ok(change)) if resource.0 != TOPIC => {
+                alter_resource(context, &resource, change, validate_only)
                     .await
                     .err()
             }
@@ -139,7 +139,7 @@ async fn alter(
 }
 
 /// Checks that do not depend on the topics.
-fn check(resource: &(i8, String), many: usize, times: usize) -> Result<(), Refused> {
+fn check(many: usize, times: usize) -> Result<(), Refused> {
     let refused = |why: String| Err((ErrorCode::INVALID_REQUEST, why));
     if many > TOPICS_PER_CHANGE_MAX {
         let why =
@@ -149,32 +149,20 @@ fn check(resource: &(i8, String), many: usize, times: usize) -> Result<(), Refus
     if times > 1 {
         return refused("duplicate resource in the request".to_owned());
     }
-    match resource {
-        (TOPIC | NODE, _) => Ok(()),
-        (LOGGER | GROUP, _) => {
-            let why = "loggers and groups have no configs on this broker";
-            Err((ErrorCode::INVALID_CONFIG, why.to_owned()))
-        }
-        (other, _) => refused(format!("unsupported resource type {other}")),
-    }
+    Ok(())
 }
 
-/// Changes the dynamic configs of this node, or with an empty name those of all nodes.
-async fn alter_broker(
+/// Changes the dynamic configs of another resource than a topic.
+async fn alter_resource(
     context: &Context,
-    name: &str,
+    (kind, name): &(i8, String),
     change: SettingsChange,
     validate_only: bool,
 ) -> Result<(), Refused> {
-    let own = context.node_id;
-    if !name.is_empty() && name != own.to_string() {
-        let why = format!("this is node {own}; send the request to node {name:?}");
-        return Err((ErrorCode::INVALID_REQUEST, why));
-    }
-    let node = (!name.is_empty()).then_some(own.unsigned_abs());
+    let resource = resource_of(context, *kind, name)?;
     let altering = context
         .controller
-        .alter_broker(BrokerAlteration { node, change }, validate_only);
+        .alter_resource(ResourceAlteration { resource, change }, validate_only);
     let altered = timeout(CHANGE_WAIT_MAX, altering)
         .await
         .map_err(|_| timed_out())?;

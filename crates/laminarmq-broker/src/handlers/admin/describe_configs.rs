@@ -1,12 +1,15 @@
-//! DescribeConfigs: returns the configs of topics and of the broker, with their sources.
+//! DescribeConfigs: returns the configs of topics, the broker, its loggers and groups, with their sources.
 
-use super::{NODE, Refused, TOPIC, node_settings};
+use super::{NODE, Refused, TOPIC, node_settings, resource_of};
 use crate::context::Context;
 use crate::controller::Image;
 use crate::handlers::Peer;
 use crate::handlers::metadata::missing_code;
 use crate::limits::SETTINGS_RESOURCES_MAX;
-use crate::topics::{Described, TopicDefaults, find_dynamic};
+use crate::log_levels;
+use crate::topics::{
+    Described, Resource, TopicDefaults, describe_group, describe_loggers, find_dynamic,
+};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_configs::{
     DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult,
@@ -71,19 +74,16 @@ fn find(
             let topic = image.topic(name).ok_or_else(unknown)?;
             image.describe_configs(topic, TopicDefaults::of(&context.config))
         }
-        NODE if name.is_empty() => image.dynamic_configs().describe_all_nodes(),
-        NODE if *name == context.node_id.to_string() => node_settings::describe(context, peer),
-        NODE => {
-            let node = context.node_id;
-            let why = format!(
-                "this is node {node}, which does not know the configs of node {name:?}; send the request to that node"
-            );
-            return Err((ErrorCode::INVALID_REQUEST, why));
-        }
-        other => {
-            let why = format!("unsupported resource type {other}");
-            return Err((ErrorCode::INVALID_REQUEST, why));
-        }
+        kind => match resource_of(context, kind, name)? {
+            Resource::Broker(None) => image.dynamic_configs().describe_all_nodes(),
+            Resource::Broker(Some(_)) => node_settings::describe(context, peer),
+            group @ Resource::Group(_) => describe_group(&image.configs_of(&group)),
+            Resource::Loggers(node) => describe_loggers(&log_levels::in_effect(
+                &context.config.log_levels,
+                image,
+                node,
+            )),
+        },
     };
     let keys = resource.configuration_keys.as_deref().unwrap_or_default();
     let is_wanted = |name: &str| keys.is_empty() || keys.iter().any(|key| key == name);

@@ -3,8 +3,7 @@
 
 use crate::context::Context;
 use crate::controller::Image;
-use crate::limits::READS_PER_INPUT;
-use crate::shard::{Input, ShardError};
+use crate::partitions::{PartitionService, Principal};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -13,15 +12,18 @@ use laminarmq_kafka::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse}
 use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use tokio::sync::oneshot;
 
 pub(super) async fn handle(
     context: &Context,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
-    let wanted = wanted(&context.image(), request.topics);
+    let image = context.image();
+    let service = PartitionService::new(context, &image, Principal::Anonymous);
+    let wanted = wanted(&image, request.topics);
     let groups = wanted.iter().flat_map(|topic| &topic.partitions);
-    let bytes = measure(context, groups.map(|(_, group)| *group).collect()).await;
+    let bytes = service
+        .measure(groups.map(|(_, group)| *group).collect())
+        .await;
     let topic = |topic: WantedTopic| {
         let partitions = topic.partitions.iter();
         let partition = |(number, group): &(i32, GroupId)| {
@@ -96,36 +98,6 @@ fn wanted(image: &Image, asked: Option<Vec<DescribableLogDirTopic>>) -> Vec<Want
         WantedTopic { name, partitions }
     };
     names.into_iter().map(topic).collect()
-}
-
-/// Requests the sizes of these partitions from the shards. Deleted partitions are left out.
-async fn measure(context: &Context, groups: Vec<GroupId>) -> BTreeMap<GroupId, u64> {
-    let mut by_shard = BTreeMap::<usize, Vec<GroupId>>::new();
-    for group in groups {
-        if let Some(route) = context.router.route(group) {
-            by_shard.entry(route.shard).or_default().push(group);
-        }
-    }
-    let mut asked = Vec::new();
-    for (shard, groups) in by_shard {
-        for groups in groups.chunks(READS_PER_INPUT) {
-            let (reply, answer) = oneshot::channel();
-            let input = Input::Measure {
-                groups: groups.to_vec(),
-                reply,
-            };
-            if context.router.send(shard, input).await.is_ok() {
-                asked.push((groups.to_vec(), answer));
-            }
-        }
-    }
-    let mut bytes = BTreeMap::new();
-    for (groups, answer) in asked {
-        let results: Vec<Result<u64, ShardError>> = answer.await.unwrap_or_default();
-        let known = groups.into_iter().zip(results);
-        bytes.extend(known.filter_map(|(group, result)| Some((group, result.ok()?))));
-    }
-    bytes
 }
 
 /// The absolute path of a directory, and the total and free bytes of its file system.

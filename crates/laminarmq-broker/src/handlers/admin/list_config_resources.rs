@@ -4,6 +4,7 @@ use super::{CLIENT_METRICS, GROUP, LOGGER, NODE, TOPIC};
 use crate::context::Context;
 use crate::handlers::Peer;
 use crate::handlers::node::brokers;
+use crate::topics::Resource;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_config_resources::ConfigResource;
 use laminarmq_kafka::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
@@ -18,7 +19,7 @@ pub(super) fn handle(
     version: i16,
 ) -> ListConfigResourcesResponse {
     let types = &request.resource_types;
-    // There are no resources of the last three types.
+    // There are no client metrics subscriptions.
     let is_known = |kind: &i8| [TOPIC, NODE, LOGGER, CLIENT_METRICS, GROUP].contains(kind);
     if !types.iter().all(is_known) {
         return ListConfigResourcesResponse {
@@ -39,9 +40,14 @@ pub(super) fn handle(
             add(TOPIC, topic.topic.name.clone());
         }
     }
-    if is_wanted(NODE) {
+    for kind in [NODE, LOGGER].into_iter().filter(|kind| is_wanted(*kind)) {
         for broker in brokers(context, peer) {
-            add(NODE, broker.id.to_string());
+            add(kind, broker.id.to_string());
+        }
+    }
+    for resource in context.image().configured().filter(|_| is_wanted(GROUP)) {
+        if let Resource::Group(group) = resource {
+            add(GROUP, group.clone());
         }
     }
     ListConfigResourcesResponse {

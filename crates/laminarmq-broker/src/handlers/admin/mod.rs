@@ -12,6 +12,7 @@ mod describe_log_dirs;
 mod list_config_resources;
 mod node_settings;
 mod offset_for_leader_epoch;
+mod resources;
 mod update_features;
 
 use super::{Peer, Started, encode, ready, security};
@@ -21,6 +22,7 @@ use laminarmq_kafka::messages::{
     DeleteRecordsRequest, DescribeLogDirsRequest, OffsetForLeaderEpochRequest,
 };
 use laminarmq_kafka::{AnyRequest, EncodeError, RequestHeader};
+use resources::{CLIENT_METRICS, GROUP, LOGGER, NODE, Refused, TOPIC, resource_of};
 
 /// A request that needs data from partitions.
 #[derive(Debug)]
@@ -107,13 +109,3 @@ pub(super) async fn finish(
         ),
     }
 }
-
-/// Resource types of configs in the protocol.
-const TOPIC: i8 = 2;
-const NODE: i8 = 4;
-const LOGGER: i8 = 8;
-const CLIENT_METRICS: i8 = 16;
-const GROUP: i8 = 32;
-
-/// Error code and message.
-type Refused = (laminarmq_kafka::ErrorCode, String);

@@ -20,6 +20,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let mut status = PartitionStatus {
             start_offset: self.replica.start_offset(),
             high_watermark: known.then(|| self.replica.high_watermark()),
+            readable_end: self.replica.readable_offsets().end,
             epoch,
             leads,
             leader: self.replica.leader(),

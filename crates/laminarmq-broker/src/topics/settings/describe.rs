@@ -15,6 +15,10 @@ pub(crate) enum Source {
     Node = 4,
     /// The built-in default.
     Default = 5,
+    /// The level of a logger.
+    Logger = 6,
+    /// Set for the group.
+    Group = 8,
 }
 
 /// A config with its value.

@@ -2,8 +2,8 @@
 
 use super::table::find;
 use super::{
-    Setting, SettingError, TopicDefaults, TopicSettings, ValueType, check_count, check_length,
-    find_dynamic,
+    Resource, Setting, SettingError, TopicDefaults, TopicSettings, ValueType, check_count,
+    check_length,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,27 +33,26 @@ pub(crate) fn edit_pairs(
     pairs: &BTreeMap<String, String>,
     edits: Vec<Edit>,
 ) -> Result<BTreeMap<String, String>, SettingError> {
-    edit_all(pairs, edits, |name| {
+    edit_all(pairs, edits, &|name| {
         find(name).ok_or_else(|| SettingError::Unknown(name.to_owned()))
     })
 }
 
-/// The same for dynamic broker configs.
+/// The same for other resources.
 pub(crate) fn edit_dynamic(
+    resource: &Resource,
     pairs: &BTreeMap<String, String>,
     edits: Vec<Edit>,
 ) -> Result<BTreeMap<String, String>, SettingError> {
-    edit_all(pairs, edits, |name| {
-        find_dynamic(name).ok_or_else(|| SettingError::NotDynamic(name.to_owned()))
-    })
+    edit_all(pairs, edits, &|name| resource.find(name))
 }
 
-type Lookup = fn(&str) -> Result<&'static Setting, SettingError>;
+type Lookup<'a> = &'a dyn Fn(&str) -> Result<&'static Setting, SettingError>;
 
 fn edit_all(
     pairs: &BTreeMap<String, String>,
     edits: Vec<Edit>,
-    lookup: Lookup,
+    lookup: Lookup<'_>,
 ) -> Result<BTreeMap<String, String>, SettingError> {
     check_count(edits.len())?;
     let mut pairs = pairs.clone();
@@ -70,7 +69,7 @@ fn edit_all(
 fn apply(
     pairs: &mut BTreeMap<String, String>,
     edit: Edit,
-    lookup: Lookup,
+    lookup: Lookup<'_>,
 ) -> Result<(), SettingError> {
     let Edit {
         name,

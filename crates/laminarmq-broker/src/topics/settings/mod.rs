@@ -9,6 +9,7 @@ mod describe;
 mod dynamic;
 mod edit;
 mod levels;
+mod resources;
 mod setting;
 mod table;
 #[cfg(test)]
@@ -21,6 +22,7 @@ pub(crate) use describe::Described;
 pub(crate) use dynamic::{DynamicConfigs, check_dynamic, find_dynamic};
 pub(crate) use edit::{Edit, Operation, edit_dynamic, edit_pairs};
 pub(crate) use levels::fit_to_level;
+pub(crate) use resources::{Resource, describe_group, describe_loggers};
 pub(crate) use setting::ValueType;
 
 use describe::{Source, Synonym};
@@ -124,6 +126,10 @@ pub(crate) enum SettingError {
         "{0:?} is not a broker config that clients can change; `laminarmq serve --help` lists the settings that the broker reads when it starts"
     )]
     NotDynamic(String),
+    #[error("unknown {what} {name:?}: describe the resource to list the valid ones")]
+    NotListed { what: &'static str, name: String },
+    #[error("{max} groups have configs already: delete those of another group first", max = limits::GROUPS_WITH_CONFIGS_MAX)]
+    TooManyGroups,
     #[error(
         "the value of {name:?} is longer than {} bytes",
         limits::CONFIG_VALUE_BYTES_MAX

@@ -293,7 +293,7 @@ pub(crate) static TOPIC_CONFIGS: &[Setting] = &[
         rule: Rule::Field {
             get: |s| s.min_insync_replicas.to_string(),
             set: |s, value| {
-                let replicas = number(value, 1, limits::NODES_MAX as u64)?;
+                let replicas = number(value, 1, i32::MAX.unsigned_abs().into())?;
                 s.min_insync_replicas = u32::try_from(replicas).expect("the range is one of u32");
                 Ok(())
             },

@@ -7,13 +7,13 @@ use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
 /// The records for which a batch was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("one or more records have no key, which compacted topics require")]
-pub(super) struct MissingKeys {
+pub(crate) struct MissingKeys {
     /// Indexes in the batch.
     records: Vec<u32>,
 }
 
 impl MissingKeys {
-    pub(super) fn check(batch: &CheckedBatch) -> Result<(), Self> {
+    pub(crate) fn check(batch: &CheckedBatch) -> Result<(), Self> {
         if batch.has_all_keys() {
             return Ok(());
         }
@@ -23,7 +23,7 @@ impl MissingKeys {
     }
 
     /// The records in the format of the response.
-    pub(super) fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
+    pub(crate) fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
         let record = |index: &u32| BatchIndexAndErrorMessage {
             batch_index: index.cast_signed(),
             batch_index_error_message: Some(

@@ -2,7 +2,7 @@
 //!
 //! The work runs on a blocking thread. The connection waits for it, so its batches keep their order.
 
-use super::produce::ProduceError;
+use super::ProduceError;
 use crate::context::Context;
 use crate::runtime::BrokerTypeConfig;
 use crate::shard::{Append, Input, ShardError};

@@ -9,7 +9,7 @@ use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
 /// The records for which a batch was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("one or more records have a timestamp that is too far in the {}; timestamps are in milliseconds", .limit.explanation())]
-pub(super) struct InvalidTimestamps {
+pub(crate) struct InvalidTimestamps {
     /// Index in the batch, and timestamp.
     records: Vec<(u32, i64)>,
     limit: Limit,
@@ -34,7 +34,7 @@ impl Limit {
 impl InvalidTimestamps {
     /// Checks that no timestamp of the batch is more than `behind_max_ms` behind the clock. The header does not have the
     /// earliest timestamp, so this reads all records.
-    pub(super) fn check_past(
+    pub(crate) fn check_past(
         batch: &CheckedBatch,
         context: &Context,
         behind_max_ms: i64,
@@ -51,7 +51,7 @@ impl InvalidTimestamps {
     }
 
     /// Checks that no timestamp of the batch is more than `ahead_max_ms` ahead of the clock.
-    pub(super) fn check_future(
+    pub(crate) fn check_future(
         batch: &CheckedBatch,
         context: &Context,
         ahead_max_ms: i64,
@@ -75,7 +75,7 @@ impl InvalidTimestamps {
     }
 
     /// The records in the format of the response.
-    pub(super) fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
+    pub(crate) fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
         let record = |(index, timestamp): &(u32, i64)| BatchIndexAndErrorMessage {
             batch_index: index.cast_signed(),
             batch_index_error_message: Some(match self.limit {

@@ -1,0 +1,31 @@
+//! Errors of produce requests.
+
+use super::keys::MissingKeys;
+use super::timestamps::InvalidTimestamps;
+use crate::shard::ShardError;
+use laminarmq_kafka::batch::BatchError;
+
+/// Why a batch was rejected.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ProduceError {
+    #[error("there is no such topic or partition")]
+    UnknownPartition,
+    #[error("invalid acks={0}: must be -1, 0 or 1")]
+    RequiredAcks(i16),
+    #[error("transactions are not supported")]
+    Transactional,
+    #[error("the request has no records for the partition")]
+    NoRecords,
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error(transparent)]
+    Keys(#[from] MissingKeys),
+    #[error(transparent)]
+    Timestamps(#[from] InvalidTimestamps),
+    #[error(
+        "request timed out before the batch was acknowledged by the replicas; it may still be committed"
+    )]
+    TimedOut,
+    #[error(transparent)]
+    Refused(#[from] ShardError),
+}

@@ -1,0 +1,58 @@
+//! Offset lookups. Searches by timestamp read batches, so they run off the shard threads.
+
+use super::{PartitionService, Pending};
+use crate::groups::record_times;
+use crate::limits::LOOKUP_INFLATION_BYTES_MAX;
+use crate::shard::{Input, Lookup, ShardError};
+use laminarmq::FileEnv;
+use laminarmq_kafka::batch::BatchLimits;
+use laminarmq_replica::{FoundOffset, OffsetAnswer, OffsetQuery};
+use tokio::task::spawn_blocking;
+
+/// Accepts every batch that was valid under the limits at the time of its append.
+const LIMITS: BatchLimits = BatchLimits {
+    batch_bytes_max: usize::MAX,
+    decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,
+};
+
+impl PartitionService<'_> {
+    /// Sends a lookup to the shard. A negative `epoch` matches every leader. See [`Self::found`].
+    pub(crate) async fn look_up(
+        self,
+        topic: &str,
+        partition: i32,
+        query: OffsetQuery,
+        epoch: i32,
+    ) -> Pending<OffsetAnswer<FileEnv>> {
+        let epoch = (epoch >= 0).then_some(epoch);
+        let input = |group, reply| Input::Lookup {
+            lookup: Lookup {
+                group,
+                query,
+                epoch,
+            },
+            reply,
+        };
+        self.send(self.group(topic, partition), input).await
+    }
+
+    /// Completes a lookup. `None`: there is no such offset.
+    pub(crate) async fn found(
+        self,
+        lookup: Pending<OffsetAnswer<FileEnv>>,
+    ) -> Result<Option<FoundOffset>, ShardError> {
+        let search = match lookup.result().await? {
+            OffsetAnswer::Found(found) => return Ok(Some(found)),
+            OffsetAnswer::NotFound => return Ok(None),
+            OffsetAnswer::Search(search) => search,
+        };
+        let permit = self.context.batch_jobs.acquire().await;
+        let _permit = permit.expect("the semaphore is never closed");
+        let searching = spawn_blocking(|| match search.is_of_commands() {
+            true => search.run_on_commands(record_times),
+            false => search.run(&LIMITS),
+        });
+        let interrupted = |_| ShardError::Unreadable("reading was interrupted".to_owned());
+        Ok(searching.await.map_err(interrupted)??)
+    }
+}
