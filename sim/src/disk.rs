@@ -10,7 +10,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use laminarmq::{
-    InstallError, LogEnv, MemEnv, NewFile, Part, SegmentEnv, SegmentFiles, SyncNow, poll_ready,
+    InstallError, LogEnv, MemEnv, NewFile, Part, Remover, SegmentEnv, SegmentFiles, SyncNow,
+    poll_ready,
 };
 
 use crate::random::Random;
@@ -326,6 +327,21 @@ impl SegmentEnv for Disk {
     }
 }
 
+impl Remover for Disk {
+    fn remove_segment(&mut self, base_index: u64) -> io::Result<()> {
+        let files = poll_ready(self.open(base_index))?;
+        poll_ready(self.remove(base_index, files))
+    }
+
+    fn store_start(&mut self, bytes: &[u8]) -> io::Result<()> {
+        poll_ready(self.write_start(bytes))
+    }
+
+    fn sync_directory(&mut self) -> io::Result<()> {
+        poll_ready(self.sync_names())
+    }
+}
+
 impl LogEnv for Disk {
     type Sync = DiskSync;
 
@@ -335,6 +351,10 @@ impl LogEnv for Disk {
             power: Arc::clone(&self.power),
             of_file: true,
         }
+    }
+
+    fn remover(&self) -> Option<Box<dyn Remover>> {
+        Some(Box::new(self.clone()))
     }
 
     fn names_sync_handle(&self) -> DiskSync {

@@ -8,12 +8,11 @@ use crate::disk::DiskFaults;
 use crate::faults::SLOWEST_TICK_MICROS;
 use crate::liveness::NODE_TIMEOUT_TICKS;
 use crate::network::NetworkFaults;
-use crate::node::ELECTION_TICKS;
 use crate::random::Random;
 use crate::report::{Counts, Outcome};
 use crate::trace::Hash;
 use crate::workload::Defects;
-use laminarmq_replica::Flush;
+use laminarmq_replica::{ELECTION_TICKS, Flush};
 
 /// Number of events in the report of a failure.
 const LAST_EVENTS: usize = 200;

@@ -16,7 +16,7 @@ use crate::limits::{
 };
 use crate::metrics::Metrics;
 use crate::routing::Router;
-use crate::runtime::{FailStop, ShardThread, ShardWiring};
+use crate::runtime::{FailStop, Removals, ShardThread, ShardWiring};
 use crate::shard::Input;
 use crate::topics::TopicDefaults;
 use laminarmq::OpenFiles;
@@ -53,7 +53,8 @@ pub(crate) struct Engine {
     /// The files of all partitions.
     files: OpenFiles,
     files_thread: JoinHandle<()>,
-    /// Stops that thread.
+    removals_thread: JoinHandle<()>,
+    /// Stops these two threads.
     stop_files: watch::Sender<bool>,
     /// Keeps the data directory locked until all threads have stopped.
     _dir: Arc<DataDir>,
@@ -86,6 +87,7 @@ impl Engine {
         let flush = flusher
             .start(config.flush_threads, journal, &router, failure)
             .map_err(StartError::Thread)?;
+        let removals = Arc::new(Removals::default());
         let mut shards = Vec::with_capacity(receivers.len());
         for (number, mailbox) in receivers.into_iter().enumerate() {
             let wiring = ShardWiring {
@@ -93,6 +95,7 @@ impl Engine {
                 mailbox,
                 router: Arc::clone(&router),
                 flusher: flusher.clone(),
+                removals: Arc::clone(&removals),
                 applied: applied_sender.clone(),
                 groups: events_sender.clone(),
                 failure: failure.clone(),
@@ -128,6 +131,14 @@ impl Engine {
             files.clone(),
         );
         let (stop_files, stopping) = watch::channel(false);
+        let removing = removals.run(failure.clone(), stopping.clone());
+        let removals_thread = spawn(
+            "removals",
+            removing,
+            failure,
+            "the removal of segments panicked",
+        )
+        .map_err(StartError::Thread)?;
         let tend = tend_files(files.clone(), failure.clone(), stopping);
         let files_thread = spawn(
             "files",
@@ -169,6 +180,7 @@ impl Engine {
                 flusher,
                 files,
                 files_thread,
+                removals_thread,
                 stop_files,
                 _dir,
             },
@@ -232,6 +244,7 @@ impl Engine {
         self.flush.finish();
         let _ = self.stop_files.send(true);
         let _ = self.files_thread.join();
+        let _ = self.removals_thread.join();
     }
 }
 

@@ -30,6 +30,18 @@ pub enum Flush {
     Os,
 }
 
+/// The minimum election timeout, in ticks.
+pub const ELECTION_TICKS: u32 = 8;
+
+/// Who deletes the files before the start of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Removal {
+    /// The replica, which waits for the disk.
+    Inline,
+    /// The caller: see [`Replica::take_removal`](crate::Replica::take_removal).
+    Background,
+}
+
 /// Configuration of one replica.
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
@@ -82,8 +94,10 @@ pub struct ReplicaConfig {
     pub tail_cache_bytes: u64,
     /// Minimum election timeout in ticks: a follower campaigns when it has received nothing from
     /// the leader for this long. The actual timeout is random, from this value to twice as much.
-    /// Default 10.
+    /// Default [`ELECTION_TICKS`].
     pub election_ticks: u32,
+    /// Who deletes the files before the start of the log.
+    pub removal: Removal,
     /// Heartbeat interval in ticks; less than `election_ticks`. Default 2.
     pub heartbeat_ticks: u32,
     /// Minimum time in ticks for which an idle group is quiesced (no heartbeats). 0, the default, disables this. If it
@@ -151,7 +165,8 @@ impl ReplicaConfig {
             catch_up_bytes: 256 << 10,
             joined_append_bytes: 32 << 10,
             tail_cache_bytes: 4 << 20,
-            election_ticks: 10,
+            election_ticks: ELECTION_TICKS,
+            removal: Removal::Inline,
             heartbeat_ticks: 2,
             quiesce_ticks: 0,
             possible_data_loss: false,

@@ -46,8 +46,8 @@ mod unwritten;
 mod wire;
 
 pub use config::{
-    ConfigError, ELECTION_TICKS_MAX, ENTRY_BYTES_CEILING, Flush, ReplicaConfig, SEGMENT_BYTES_MIN,
-    Tuning,
+    ConfigError, ELECTION_TICKS, ELECTION_TICKS_MAX, ENTRY_BYTES_CEILING, Flush, Removal,
+    ReplicaConfig, SEGMENT_BYTES_MIN, Tuning,
 };
 pub use consensus::Role;
 pub use directory::{DirectoryEpoch, DirectoryOrigin, DirectoryState, EpochReply};

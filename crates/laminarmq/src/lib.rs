@@ -67,7 +67,7 @@ pub use checksum::{ChecksumKind, Crc32cHasher, ValueChecksum};
 pub use env::{
     Calls, CrashPoint, DirEnv, Direct, FileEnv, FileSlice, InstallError, LocalFile, LocalReader,
     LocalSync, LogEnv, LogFile, MemEnv, MemFile, MemReader, MemSync, NewFile, OpenFiles, Part,
-    ReadAt, SegmentEnv, SegmentFiles, SyncNow, poll_ready, sync_directory,
+    ReadAt, Remover, SegmentEnv, SegmentFiles, SyncNow, poll_ready, sync_directory,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use env::{Uring, UringEnv};
@@ -77,10 +77,10 @@ pub use error::{
 };
 pub use format::FormatError;
 pub use log::{
-    Commit, CommitError, FlushPolicy, IndexCache, Installed, Log, LogOptions, LogReader, ReadPlan,
-    ReaderStream, RecordReader, RecordRef, RecordStream, RecordWriter, Rewrite, RewriteError,
-    RewrittenSegment, ScrubStep, SegmentRecords, SegmentRewrite, SegmentScrub, SharedLog, SyncDone,
-    SyncTicket,
+    Commit, CommitError, FlushPolicy, IndexCache, Installed, Log, LogOptions, LogReader,
+    PrefixRemoval, ReadPlan, ReaderStream, RecordReader, RecordRef, RecordStream, RecordWriter,
+    Rewrite, RewriteError, RewrittenSegment, ScrubStep, SegmentRecords, SegmentRewrite,
+    SegmentScrub, SharedLog, SyncDone, SyncTicket,
 };
 pub use record::{Append, EntryInfo, PartialRecord, Record, Recovery, SegmentInfo};
 pub use stored::{

@@ -7,14 +7,14 @@ use crate::data_dir::{DataDir, DataDirError, PartitionMeta, PartitionName};
 use crate::env::{Env, millis};
 use crate::groups::GROUPS_TOPIC;
 use crate::limits::{
-    BATCH_BYTES_MAX, COMMAND_BYTES_MAX, ELECTION_TICKS, GROUP_COMMAND_BYTES_MAX,
-    GROUP_UNCOMMITTED_BYTES_MAX, HEARTBEAT_TICKS, PARTITION_TAIL_BYTES_MAX, QUIESCE_TICKS,
+    BATCH_BYTES_MAX, COMMAND_BYTES_MAX, GROUP_COMMAND_BYTES_MAX, GROUP_UNCOMMITTED_BYTES_MAX,
+    HEARTBEAT_TICKS, PARTITION_TAIL_BYTES_MAX, QUIESCE_TICKS,
 };
 use crate::topics::TopicSettings;
 use laminarmq::{FileEnv, Log, LogOptions, OpenFiles, Recovery, poll_ready};
 use laminarmq_replica::{
-    Flush, GroupId, GroupState, Membership, PRODUCERS_BYTES_MAX, Replica, ReplicaConfig, ReplicaId,
-    Tuning,
+    Flush, GroupId, GroupState, Membership, PRODUCERS_BYTES_MAX, Removal, Replica, ReplicaConfig,
+    ReplicaId, Tuning,
 };
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -238,7 +238,7 @@ impl Opener {
     ) -> ReplicaConfig {
         let mut config = ReplicaConfig::new(group, replica, members);
         config.tail_cache_bytes = 0;
-        config.election_ticks = ELECTION_TICKS;
+        config.removal = Removal::Background;
         config.heartbeat_ticks = HEARTBEAT_TICKS;
         config.quiesce_ticks = QUIESCE_TICKS;
         // A lost data directory is detected before any replica is opened (see `cluster::bootstrap`), and a

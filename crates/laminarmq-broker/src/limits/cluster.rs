@@ -21,7 +21,7 @@ pub const TICK: Duration = Duration::from_millis(100);
 
 /// Minimum election timeout in ticks. The actual value is random, between this and twice as much: 0.8 to
 /// 1.6 s.
-pub const ELECTION_TICKS: u32 = 8;
+pub const ELECTION_TICKS: u32 = laminarmq_replica::ELECTION_TICKS;
 
 /// Heartbeat interval of a leader in ticks. Together with the ticks, heartbeats are the cost of an idle
 /// group.

@@ -2,9 +2,11 @@
 //! when the data directory fails.
 
 mod fail_stop;
+mod removals;
 mod shard_thread;
 
 pub(crate) use fail_stop::FailStop;
+pub(crate) use removals::Removals;
 pub(crate) use shard_thread::{ShardThread, ShardWiring};
 
 use crate::groups::ProposalToken;

@@ -3,7 +3,9 @@
 //! It blocks only on its mailbox, and while the controller or the group coordinators have no room for further commands.
 //! The flusher's queue always has room, because each partition has at most one job in flight.
 
-use super::{AppliedCommand, BrokerTypeConfig, CommandReply, FailStop, LogEvent, ShardInput};
+use super::{
+    AppliedCommand, BrokerTypeConfig, CommandReply, FailStop, LogEvent, Removals, ShardInput,
+};
 use crate::cluster::{Cluster, Isr, NodeId, PartitionLeader};
 use crate::controller::METADATA_GROUP;
 use crate::flusher::{FlushJob, Flusher};
@@ -23,6 +25,7 @@ pub(crate) struct ShardWiring {
     pub(crate) mailbox: mpsc::Receiver<ShardInput>,
     pub(crate) router: Arc<Router>,
     pub(crate) flusher: Flusher,
+    pub(crate) removals: Arc<Removals>,
     /// Committed commands of the metadata group.
     pub(crate) applied: mpsc::Sender<AppliedCommand>,
     /// Events of the partitions of `__consumer_offsets`.
@@ -118,6 +121,7 @@ impl Runner {
                     shard,
                 });
             }
+            Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
             Output::Appended { reply, result } => drop(reply.send(result)),
             Output::Read { reply, results } => drop(reply.send(results)),
             Output::Lookup { reply, result } => drop(reply.send(result)),

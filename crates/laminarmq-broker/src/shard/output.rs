@@ -6,6 +6,7 @@ use super::{
 };
 use crate::peer::Envelope;
 use bytes::Bytes;
+use laminarmq::PrefixRemoval;
 use laminarmq_replica::{
     FetchPlan, GroupId, GroupState, LogIndex, Offset, OffsetAnswer, PersistJob, ReplicaDescription,
     ReplicaId, Term,
@@ -21,6 +22,13 @@ pub enum Output<O: ShardTypeConfig> {
         job: PersistJob<O::Env>,
         /// Number of log entries that it makes durable.
         entries: u64,
+    },
+    /// Run this job on another thread. It includes the work of earlier jobs of the partition. An error is fatal.
+    RemoveSegments {
+        /// The partition.
+        group: GroupId,
+        /// The job.
+        job: PrefixRemoval,
     },
     /// Send this message to another replica. It may be lost. Messages to one replica keep their order
     /// within a lane.

@@ -146,6 +146,7 @@ impl Bench {
 
     fn see(&mut self, output: Output<Test>) -> Seen {
         match output {
+            Output::RemoveSegments { job, .. } => job.run().unwrap(),
             Output::Persist { group, job, .. } => {
                 self.jobs.push((group, job));
                 Seen::Persist(group)

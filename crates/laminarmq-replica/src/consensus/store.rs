@@ -7,7 +7,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use laminarmq::{Log, LogEnv, poll_ready};
+use laminarmq::{Log, LogEnv, PrefixRemoval, poll_ready};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
@@ -17,7 +17,7 @@ use crate::replica::{drop_prefix, reset_log};
 use crate::state::LogStart;
 use crate::terms::TermRuns;
 use crate::unwritten::{Placed, Unwritten};
-use crate::{EntryKind, Fatal, LogIndex, Membership, Term};
+use crate::{EntryKind, Fatal, LogIndex, Membership, Removal, Term};
 
 /// Approximate size in bytes of a stored entry's descriptor as a protobuf message.
 const DESCRIPTOR_BYTES: u64 = 24;
@@ -42,6 +42,7 @@ pub(crate) struct Store<E: LogEnv> {
     /// Terms of all entries, including unwritten ones.
     terms: TermRuns,
     unwritten: Option<Unwritten>,
+    pub(crate) removal: Option<PrefixRemoval>,
     start: LogStart,
     first_state: (HardState, ConfState),
     error: RefCell<Option<Fatal>>,
@@ -62,6 +63,7 @@ impl<E: LogEnv> Store<E> {
             log,
             terms: saved.terms,
             unwritten: None,
+            removal: None,
             start: saved.start,
             first_state: (hard, convert::conf_state(&saved.members)),
             error: RefCell::new(None),
@@ -145,8 +147,15 @@ impl<E: LogEnv> Store<E> {
 
     /// Deletes the entries before the saved start. Returns false if the disk is too full; the log then starts at an
     /// earlier segment.
-    pub(crate) fn trim(&mut self, start: LogStart) -> Result<bool, Fatal> {
-        let is_done = drop_prefix(&mut self.log, start.index)?;
+    pub(crate) fn trim(&mut self, start: LogStart, removal: Removal) -> Result<bool, Fatal> {
+        if removal == Removal::Background
+            && let Some(job) = self.log.detach_prefix(start.index.get())
+        {
+            // It also does the work of the previous one.
+            self.removal = Some(job);
+        }
+        let is_done =
+            self.log.start_index() >= start.index.get() || drop_prefix(&mut self.log, start.index)?;
         let index = if is_done {
             start.index
         } else {

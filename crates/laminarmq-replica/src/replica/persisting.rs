@@ -208,7 +208,9 @@ impl<E: LogEnv> Replica<E> {
         let want_log = std::mem::take(&mut self.persisting.log) && self.config.flush == Flush::Sync;
         let want_state =
             std::mem::take(&mut self.persisting.state) || self.uninitialized || installs;
-        let ticket = if want_log {
+        // Only durable entries can be deleted without waiting for the disk.
+        let trims_unsynced = want_state && self.start.index.get() > self.log().durable_index();
+        let ticket = if want_log || trims_unsynced {
             self.consensus.store_mut().log_mut().sync_ticket()
         } else {
             None

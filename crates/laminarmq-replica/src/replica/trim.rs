@@ -5,7 +5,7 @@
 //! If a crash interrupts this, opening the log completes it.
 
 use bytes::Bytes;
-use laminarmq::{Log, LogEnv, TruncateError, poll_ready};
+use laminarmq::{Log, LogEnv, PrefixRemoval, TruncateError, poll_ready};
 
 use crate::payload_queue::Waiting;
 use crate::replica::Replica;
@@ -46,6 +46,12 @@ impl<E: LogEnv> Replica<E> {
         let waiting = Waiting::Own(EntryKind::Trim, Payload::whole(Bytes::from(trim.encode())));
         self.propose(EntryKind::Trim, 0, token, waiting)?;
         Ok(TrimProposed::Queued)
+    }
+
+    /// With [`Removal::Background`](crate::Removal::Background): returns the job that deletes the files of trimmed entries, if there
+    /// are new ones. Run it on another thread; an error is fatal.
+    pub fn take_removal(&mut self) -> Option<PrefixRemoval> {
+        self.consensus.store_mut().removal.take()
     }
 
     /// Computes the first entry to keep.
@@ -120,7 +126,11 @@ impl<E: LogEnv> Replica<E> {
         let Some(start) = self.persisting.take_saved_start() else {
             return Ok(());
         };
-        if !self.consensus.store_mut().trim(start)? {
+        if !self
+            .consensus
+            .store_mut()
+            .trim(start, self.config.removal)?
+        {
             self.start_waits = true;
             self.persisting.keep_saved_start(start);
         }

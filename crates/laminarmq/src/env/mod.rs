@@ -274,6 +274,18 @@ pub(crate) async fn cut_in_place<E: SegmentEnv + ?Sized>(
     synced.map_err(sync_failed)
 }
 
+/// Deletes files before the start of a log, concurrently with its owner. All calls block.
+pub trait Remover: Send {
+    /// As [`SegmentEnv::remove`], for a segment whose files were dropped.
+    fn remove_segment(&mut self, base_index: u64) -> io::Result<()>;
+
+    /// As [`SegmentEnv::write_start`].
+    fn store_start(&mut self, bytes: &[u8]) -> io::Result<()>;
+
+    /// As [`SegmentEnv::sync_names`].
+    fn sync_directory(&mut self) -> io::Result<()>;
+}
+
 /// An environment whose files can be read and synced on any thread, concurrently with the log's owner.
 pub trait LogEnv: SegmentEnv<File: LogFile<Reader: ReadAt>> {
     /// Syncs a file or the directory concurrently with its writer.
@@ -288,6 +300,11 @@ pub trait LogEnv: SegmentEnv<File: LogFile<Reader: ReadAt>> {
     /// Returns the writer of a file that is to replace one of a sealed segment. Creates nothing yet. `None` if the
     /// storage does not support that.
     fn new_file(&self, _base_index: u64, _part: Part) -> Option<Box<dyn NewFile>> {
+        None
+    }
+
+    /// Returns a handle that deletes files on another thread. `None` if the storage does not support that.
+    fn remover(&self) -> Option<Box<dyn Remover>> {
         None
     }
 

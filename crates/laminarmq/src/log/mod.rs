@@ -29,6 +29,7 @@ mod reader;
 mod record_reader;
 mod record_writer;
 mod recover;
+mod removal;
 mod rewrite;
 mod roll;
 mod scrub;
@@ -59,6 +60,7 @@ pub use read_plan::ReadPlan;
 pub use reader::{LogReader, ReaderStream};
 pub use record_reader::RecordReader;
 pub use record_writer::RecordWriter;
+pub use removal::PrefixRemoval;
 pub use rewrite::{
     Installed, Rewrite, RewriteError, RewrittenSegment, SegmentRecords, SegmentRewrite,
 };
@@ -90,6 +92,8 @@ pub use sync::{SyncDone, SyncTicket};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub struct Log<E: SegmentEnv = FileEnv> {
+    /// Before `env`, so that it is dropped while the directory is locked.
+    removals: Option<removal::Removals>,
     env: E,
     options: LogOptions,
     recovery: Recovery,

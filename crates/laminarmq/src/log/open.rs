@@ -81,6 +81,7 @@ impl<E: SegmentEnv> Log<E> {
         let (truncations, installs) = (Arc::default(), Arc::default());
         let mut log = Self {
             flush_scheduler: FlushScheduler::starting(env.now_ms()),
+            removals: None,
             env,
             options,
             recovery,

@@ -214,6 +214,7 @@ impl<E: SegmentEnv> Log<E> {
     /// If a sync or the last write to an index fails.
     pub async fn close(mut self) -> Result<(), SyncError> {
         self.begin_change().await?;
+        self.finish_removals()?;
         self.sync().await?;
         let last = self.segments.len() - 1;
         for (number, segment) in self.segments.iter_mut().enumerate() {

@@ -22,8 +22,9 @@ use std::sync::atomic::Ordering;
 
 use super::Log;
 use super::open::{io, io_in};
+use super::removal::{PrefixRemoval, Removals};
 use super::roll::{Failed, create, write_headers};
-use crate::env::{Part, SegmentEnv};
+use crate::env::{LogEnv, Part, SegmentEnv};
 use crate::error::{
     OpenError, OutOfBounds, Poisoned, SyncError, TruncateError, is_out_of_room, sync_failed,
 };
@@ -44,6 +45,7 @@ impl<E: SegmentEnv> Log<E> {
     /// after [`TruncateError::Io`] it is poisoned.
     pub async fn truncate_prefix(&mut self, index: u64) -> Result<(), TruncateError> {
         self.begin_change().await?;
+        self.finish_removals()?;
         let (start, end) = (self.start_index(), self.end_index());
         if index > end {
             return Err(OutOfBounds { index, start, end }.into());
@@ -110,6 +112,7 @@ impl<E: SegmentEnv> Log<E> {
     ///
     /// If the storage fails. The remaining part is then the same as after a crash.
     pub async fn remove(mut self) -> Result<(), TruncateError> {
+        self.finish_removals()?;
         while let Some(segment) = self.segments.pop_back() {
             let base = segment.base();
             let at = |source| TruncateError::Io {
@@ -126,8 +129,17 @@ impl<E: SegmentEnv> Log<E> {
         synced.map_err(|source| TruncateError::StartFile { source })
     }
 
+    /// Completes the work of [`Log::detach_prefix`] on this thread.
+    pub(super) fn finish_removals(&mut self) -> Result<(), Poisoned> {
+        if self.removals.take().is_none_or(Removals::finish) {
+            return Ok(());
+        }
+        Err(self.poison("removing segments", io::ErrorKind::Other))
+    }
+
     async fn begin_reset(&mut self, index: u64) -> Result<(), TruncateError> {
         self.begin_change().await?;
+        self.finish_removals()?;
         self.write_start(index, true).await
     }
 
@@ -214,6 +226,34 @@ impl<E: SegmentEnv> Log<E> {
         self.names_changed_at = 0;
         self.segments_changed();
         Ok(())
+    }
+}
+
+impl<E: LogEnv> Log<E> {
+    /// As [`Log::truncate_prefix`], without waiting for the disk: the log starts at `index` at once, and the result deletes the
+    /// files on any thread. Until it has, a crash brings records back, so store `index` elsewhere first.
+    ///
+    /// Returns `None` and changes nothing if `index` is not after the start, if a record before it is not durable, or if the
+    /// storage does not support it.
+    pub fn detach_prefix(&mut self, index: u64) -> Option<PrefixRemoval> {
+        if index <= self.start || index > self.durable || self.poisoned.is_some() {
+            return None;
+        }
+        let removals = self
+            .removals
+            .take()
+            .or_else(|| self.env.remover().map(Removals::new))?;
+        let dead = self
+            .segments
+            .iter()
+            .skip(1)
+            .take_while(|next| next.base() <= index)
+            .count();
+        self.set_start(index);
+        let bases = self.segments.drain(..dead).map(|it| it.base()).collect();
+        self.segments_changed();
+        let inside = (index > self.segments[0].base()).then_some(index);
+        Some(self.removals.insert(removals).add(bases, inside))
     }
 }
 

@@ -37,6 +37,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         if std::mem::take(&mut self.isr_shrank) {
             self.refuse_out_of_sync(out);
         }
+        let group = self.group;
+        out.extend(
+            self.replica
+                .take_removal()
+                .map(|job| Output::RemoveSegments { group, job }),
+        );
         self.report_full_disk();
         self.publish_status(out);
         Ok(())

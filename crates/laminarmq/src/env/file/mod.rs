@@ -17,6 +17,7 @@ mod mapped;
 pub(crate) mod names;
 mod new_file;
 mod open_files;
+mod remover;
 mod slice;
 mod slot;
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
@@ -30,7 +31,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{InstallError, LogEnv, NewFile, Part, SegmentEnv, SegmentFiles};
+use super::{InstallError, LogEnv, NewFile, Part, Remover, SegmentEnv, SegmentFiles};
 use crate::error::sync_failed;
 
 pub use calls::{Calls, Direct};
@@ -355,6 +356,11 @@ impl<C: Calls> LogEnv for DirEnv<C> {
 
     fn sync_handle(&self, file: &LocalFile<C>) -> LocalSync<C> {
         LocalSync::content(file)
+    }
+
+    fn remover(&self) -> Option<Box<dyn Remover>> {
+        let (dir, files) = (self.dir.clone(), self.files.clone());
+        Some(Box::new(remover::DirRemover { dir, files }))
     }
 
     fn names_sync_handle(&self) -> LocalSync<C> {

@@ -14,7 +14,10 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
-use super::{InstallError, LogEnv, NewFile, Part, SegmentEnv, SegmentFiles, SyncNow, file_name};
+use super::{
+    InstallError, LogEnv, NewFile, Part, Remover, SegmentEnv, SegmentFiles, SyncNow, file_name,
+    poll_ready,
+};
 use disk::{Disk, Node, lock};
 use new_file::NewMemFile;
 
@@ -276,6 +279,21 @@ impl SegmentEnv for MemEnv {
     }
 }
 
+impl Remover for MemEnv {
+    fn remove_segment(&mut self, base_index: u64) -> io::Result<()> {
+        let files = poll_ready(self.open(base_index))?;
+        poll_ready(self.remove(base_index, files))
+    }
+
+    fn store_start(&mut self, bytes: &[u8]) -> io::Result<()> {
+        poll_ready(self.write_start(bytes))
+    }
+
+    fn sync_directory(&mut self) -> io::Result<()> {
+        poll_ready(self.sync_names())
+    }
+}
+
 impl LogEnv for MemEnv {
     type Sync = MemSync;
 
@@ -285,6 +303,10 @@ impl LogEnv for MemEnv {
             generation: file.reader.generation,
             node: Some(Arc::clone(&file.reader.node)),
         }
+    }
+
+    fn remover(&self) -> Option<Box<dyn Remover>> {
+        Some(Box::new(self.clone()))
     }
 
     fn names_sync_handle(&self) -> MemSync {

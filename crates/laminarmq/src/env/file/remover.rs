@@ -1,0 +1,37 @@
+//! Deletes files of a log's directory on another thread than the owner's.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::PathBuf;
+
+use super::directory::sync_directory;
+use super::names;
+use super::open_files::OpenFiles;
+use crate::env::{Part, Remover};
+
+pub(super) struct DirRemover {
+    pub(super) dir: PathBuf,
+    pub(super) files: OpenFiles,
+}
+
+impl Remover for DirRemover {
+    fn remove_segment(&mut self, base_index: u64) -> io::Result<()> {
+        let [store, index] = [Part::Store, Part::Index]
+            .map(|part| self.dir.join(names::file_name(base_index, part)));
+        fs::remove_file(&store)?;
+        // A rewrite of the segment may have been in progress.
+        let rest = [names::new_name(&store), names::new_name(&index), index];
+        rest.iter()
+            .try_for_each(|path| names::remove_if_there(path))
+    }
+
+    fn store_start(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.files
+            .with_room(|| names::write_start(&self.dir, bytes))
+    }
+
+    // Not through the owner's handle, whose count of changes has a single writer.
+    fn sync_directory(&mut self) -> io::Result<()> {
+        sync_directory(&self.files.with_room(|| File::open(&self.dir))?)
+    }
+}

@@ -1,0 +1,110 @@
+//! Deletes the files before the start of a log on another thread.
+//!
+//! - The files stay a valid log at any time: segments are removed oldest first, with a sync after each.
+//! - Jobs of one log run one at a time, and each does all the work that is pending.
+//! - The owner completes the pending work before it changes the start itself, and before it closes the log. Once the log is
+//!   dropped, no job touches the directory, so it may be deleted or used for another log.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::env::Remover;
+use crate::error::{TruncateError, is_out_of_room};
+use crate::format::StartFile;
+
+#[derive(Default)]
+struct Work {
+    /// Base indices, oldest first.
+    segments: VecDeque<u64>,
+    /// A start inside a segment, which the start file does not have yet.
+    start: Option<u64>,
+}
+
+struct Shared {
+    work: Mutex<Work>,
+    /// Locked while files are changed. `None` after an error, and once the log is dropped.
+    remover: Mutex<Option<Box<dyn Remover>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The pending work of a log.
+pub(super) struct Removals(Arc<Shared>);
+
+/// Deletes the files of records that a log has dropped. See [`Log::detach_prefix`](crate::Log::detach_prefix).
+#[must_use = "the files stay until this is run or the log is closed"]
+pub struct PrefixRemoval(Arc<Shared>);
+
+impl fmt::Debug for PrefixRemoval {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PrefixRemoval").finish_non_exhaustive()
+    }
+}
+
+impl Removals {
+    pub(super) fn new(remover: Box<dyn Remover>) -> Self {
+        let (work, remover) = (Mutex::default(), Mutex::new(Some(remover)));
+        Self(Arc::new(Shared { work, remover }))
+    }
+
+    pub(super) fn add(&self, segments: Vec<u64>, start: Option<u64>) -> PrefixRemoval {
+        let mut work = lock(&self.0.work);
+        work.segments.extend(segments);
+        work.start = start;
+        PrefixRemoval(Arc::clone(&self.0))
+    }
+
+    /// Does the pending work on this thread. Returns false if it fails, or has failed on another thread.
+    pub(super) fn finish(self) -> bool {
+        PrefixRemoval(Arc::clone(&self.0)).run().is_ok() && lock(&self.0.remover).is_some()
+    }
+}
+
+impl Drop for Removals {
+    fn drop(&mut self) {
+        // First, so that a running job ends after its current file.
+        *lock(&self.0.work) = Work::default();
+        *lock(&self.0.remover) = None;
+    }
+}
+
+impl PrefixRemoval {
+    /// Deletes the files, durably. Blocks. On a full disk, the stored log may start at the base of its first segment.
+    ///
+    /// # Errors
+    ///
+    /// [`TruncateError::Io`] if a removal or a sync fails. Stop using the log then.
+    pub fn run(self) -> Result<(), TruncateError> {
+        let mut held = lock(&self.0.remover);
+        let Some(mut remover) = held.take() else {
+            return Ok(());
+        };
+        loop {
+            let mut work = lock(&self.0.work);
+            let base = work.segments.pop_front();
+            let start = work.start.take_if(|_| base.is_none());
+            drop(work);
+            let (segment, changed) = match (base, start) {
+                (Some(base), _) => (base, remover.remove_segment(base)),
+                (None, Some(start)) => match remover.store_start(
+                    &StartFile {
+                        start,
+                        resetting: false,
+                    }
+                    .encode(),
+                ) {
+                    Err(error) if is_out_of_room(&error) => continue,
+                    stored => (start, stored),
+                },
+                (None, None) => break,
+            };
+            let synced = changed.and_then(|()| remover.sync_directory());
+            synced.map_err(|source| TruncateError::Io { segment, source })?;
+        }
+        *held = Some(remover);
+        Ok(())
+    }
+}
