@@ -10,14 +10,12 @@
 
 use crate::budget::{Descriptors, Memory};
 use crate::cluster::{self, BootstrapError, ClusterHandle, cluster_id};
-use crate::compaction;
 use crate::config::{BrokerConfig, ConfigError};
 use crate::context::{Context, byte_budget};
 use crate::controller::ControllerError;
 use crate::data_dir::{DataDir, DataDirError, Owner};
 use crate::engine::{self, Engine, Joined, Started};
-use crate::env::{Env, millis};
-use crate::features;
+use crate::env::Env;
 use crate::handlers::ProducerIds;
 use crate::http::{AppState, Health, HttpServer, Phase};
 use crate::limits::DRAIN_WAIT_MAX;
@@ -27,13 +25,10 @@ use crate::metrics::{Metrics, Serving};
 use crate::net::{Admission, ListenError, Listener, Port, Sockets};
 use crate::peer::PeerLimits;
 use crate::ports::Ports;
-use crate::preferred_leaders;
-use crate::retention;
 use crate::runtime::FailStop;
-use crate::scrub;
-use crate::space;
-use crate::timekeeping;
+use crate::{compaction, features, preferred_leaders, retention, scrub, space, timekeeping};
 use laminarmq::OpenFiles;
+use laminarmq_core::time::millis;
 use laminarmq_replica::StateError;
 use std::io;
 use std::net::SocketAddr;
@@ -328,7 +323,7 @@ async fn join(
     let owner = match &config.cluster {
         None => Owner::alone(),
         Some(cluster) => Owner {
-            node: cluster.node,
+            node: cluster.node.0,
             cluster_id: Some(cluster_id(cluster)),
         },
     };

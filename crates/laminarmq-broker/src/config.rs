@@ -1,9 +1,18 @@
 //! Broker configuration. These are plain data types: nothing here does any I/O.
 
+mod address;
+mod groups;
+
+pub use address::{HostPort, Member};
+pub use groups::GroupConfig;
+
 use crate::budget::Descriptors;
-use crate::cluster::{Member, NodeId};
 use crate::limits::{self, Limits};
 use crate::listeners::ListenerConfig;
+use crate::node_id::NodeId;
+use laminarmq_core::time::millis;
+use laminarmq_core::topics::TopicDefaults;
+use laminarmq_replica::Flush;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -46,80 +55,6 @@ impl FromStr for FlushMode {
 impl fmt::Display for FlushMode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
-    }
-}
-
-/// A host name or address with a port, written `host:port` (`[::1]:9092` for IPv6).
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct HostPort {
-    /// Host name or address, without brackets.
-    pub host: String,
-    /// TCP port.
-    pub port: u16,
-}
-
-impl FromStr for HostPort {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not HOST:PORT");
-        let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
-        let port = port.parse().map_err(|_| wrong())?;
-        let host = match host.strip_prefix('[') {
-            Some(inner) => inner.strip_suffix(']').ok_or_else(wrong)?,
-            None if host.contains(':') => return Err(wrong()),
-            None => host,
-        };
-        if host.is_empty() {
-            return Err(wrong());
-        }
-        Ok(Self {
-            host: host.to_owned(),
-            port,
-        })
-    }
-}
-
-impl fmt::Display for HostPort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
-    }
-}
-
-/// Configuration of consumer groups.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupConfig {
-    /// How long the first member of an empty group waits for others. Each new member restarts the delay,
-    /// within the group's rebalance timeout. Zero disables it. Default
-    /// [`limits::GROUP_INITIAL_DELAY_DEFAULT`], at most [`limits::GROUP_INITIAL_DELAY_MAX`].
-    pub initial_rebalance_delay: Duration,
-    /// Minimum session timeout that a member may request. Default [`limits::GROUP_SESSION_MIN_DEFAULT`], at
-    /// least 1 ms.
-    pub session_timeout_min: Duration,
-    /// Maximum session timeout that a member may request. Default [`limits::GROUP_SESSION_MAX_DEFAULT`], at
-    /// most [`limits::GROUP_SESSION_CEILING`].
-    pub session_timeout_max: Duration,
-    /// How long the committed offsets of a group without members are retained. Default
-    /// [`limits::OFFSETS_RETENTION_DEFAULT`], at most [`limits::OFFSETS_RETENTION_MAX`].
-    pub offsets_retention: Duration,
-    /// Memory limit for the groups of one partition of `__consumer_offsets`, in bytes. Default and maximum
-    /// [`limits::GROUP_STATE_BYTES_MAX`].
-    pub state_bytes: u64,
-}
-
-impl Default for GroupConfig {
-    fn default() -> Self {
-        Self {
-            initial_rebalance_delay: limits::GROUP_INITIAL_DELAY_DEFAULT,
-            session_timeout_min: limits::GROUP_SESSION_MIN_DEFAULT,
-            session_timeout_max: limits::GROUP_SESSION_MAX_DEFAULT,
-            offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
-            state_bytes: limits::GROUP_STATE_BYTES_MAX,
-        }
     }
 }
 
@@ -314,6 +249,17 @@ pub enum ConfigError {
 }
 
 impl BrokerConfig {
+    pub(crate) fn topic_defaults(&self) -> TopicDefaults {
+        TopicDefaults {
+            flush: match self.default_flush {
+                FlushMode::Sync => Flush::Sync,
+                FlushMode::Os => Flush::Os,
+            },
+            min_insync_replicas: self.default_min_insync_replicas,
+            retention_ms: self.default_retention.map(millis),
+        }
+    }
+
     /// Validates all settings. No other code does.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let check = |setting, value: u64, min: u64, max: u64| {

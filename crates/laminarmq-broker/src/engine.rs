@@ -1,11 +1,11 @@
 //! The threads of a broker below the network layer: shards, flusher, controller and group coordinator.
 
 use crate::broker::StartError;
-use crate::cluster::{Cluster, NodeId};
+use crate::cluster::Cluster;
 use crate::config::{BrokerConfig, HostPort};
 use crate::controller::{
-    Controller, ControllerError, ControllerHandle, ControllerWiring, CreatePolicy, Image,
-    LocalPartitions, Opener, Request,
+    Controller, ControllerError, ControllerHandle, ControllerWiring, LocalPartitions, Opener,
+    Request,
 };
 use crate::data_dir::DataDir;
 use crate::env::Env;
@@ -17,9 +17,10 @@ use crate::limits::{
 use crate::metrics::Metrics;
 use crate::routing::Router;
 use crate::runtime::{FailStop, Removals, ShardThread, ShardWiring};
-use crate::shard::Input;
-use crate::topics::TopicDefaults;
 use laminarmq::OpenFiles;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{CreatePolicy, Image};
+use laminarmq_core::shard::Input;
 use laminarmq_replica::{RaftStateFile, StateDir};
 use std::future::Future;
 use std::io;
@@ -310,12 +311,12 @@ fn policy(config: &BrokerConfig, dir: &DataDir) -> CreatePolicy {
     CreatePolicy {
         node,
         nodes: cluster.map_or(vec![node], |cluster| {
-            cluster.members.iter().map(|member| member.node).collect()
+            cluster.members.iter().map(|member| member.node.0).collect()
         }),
         without_directory: Vec::new(),
         default_replication: cluster.map_or(1, |cluster| cluster.default_replication.into()),
         default_partitions: config.default_partitions,
-        defaults: TopicDefaults::of(config),
+        defaults: config.topic_defaults(),
         partitions_max: config.limits.partitions,
     }
 }

@@ -92,11 +92,6 @@ impl Env {
     }
 }
 
-/// A duration in milliseconds, for log lines.
-pub(crate) fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
 struct SystemClock {
     start: Instant,
 }

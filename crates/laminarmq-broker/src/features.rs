@@ -1,88 +1,14 @@
-//! Feature levels: which additions to the metadata log, the partitions and the topic configs may be written.
-//!
-//! - Nodes stop on metadata commands, log entries and topic configs that they do not know. So each addition belongs to a level,
-//!   and is written only once the cluster has finalized that level. Until then, nodes can return to the previous version.
-//! - Each node sends the highest level that its program supports when it connects to another node.
-//! - A level is finalized by a command of the metadata group, never lowered, and only while all nodes support it: at once in a
-//!   new cluster or a new data directory of a single node, otherwise on request, or after all nodes have supported it for a day.
-//! - Nodes whose program does not support the finalized level are not connected.
-//!
-//! To add a feature: add it to [`Feature`], and check [`FeatureLevel::has`] before it is written.
+//! Finalizes [feature levels](laminarmq_core::features) once all nodes support them.
 
-use crate::cluster::{Cluster, NodeId};
+use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::controller::{LevelError, LevelRequest};
 use crate::limits::{FEATURE_CHECK_EVERY, FINALIZE_AFTER};
-use std::fmt;
+use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::ids::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
-
-/// Name of the level in the Kafka protocol (ApiVersions, UpdateFeatures).
-pub(crate) const NAME: &str = "laminarmq.level";
-
-/// A feature level. Level 1 is the first version, which cannot finalize a level.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct FeatureLevel(pub(crate) u16);
-
-/// An addition since the first version that earlier programs do not know.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Feature {
-    /// Requests between nodes about offline replicas.
-    OfflineReplicas,
-    /// Requests between nodes about their addresses for clients.
-    ClientAddresses,
-    /// Topics with `cleanup.policy=compact`, and batches without some of their records.
-    Compaction,
-    /// Requests between nodes about the epochs of their data directories.
-    DirectoryEpochs,
-    /// All topic configs of Kafka 4 with other values than their defaults.
-    AllTopicConfigs,
-    /// Broker configs that clients change.
-    DynamicConfigs,
-    /// Sparse segments, filler entries, and messages between replicas about the progress of compaction.
-    SparseSegments,
-    /// Configs of groups, and log levels that clients change.
-    GroupAndLoggerConfigs,
-}
-
-impl Feature {
-    /// The level that the feature belongs to.
-    pub(crate) const fn level(self) -> FeatureLevel {
-        match self {
-            Self::OfflineReplicas
-            | Self::ClientAddresses
-            | Self::Compaction
-            | Self::DirectoryEpochs => FeatureLevel(2),
-            Self::AllTopicConfigs | Self::DynamicConfigs => FeatureLevel(3),
-            Self::SparseSegments | Self::GroupAndLoggerConfigs => FeatureLevel(4),
-        }
-    }
-}
-
-impl FeatureLevel {
-    /// The level of the first version, and of every cluster until another one is finalized.
-    pub(crate) const FIRST: Self = Self(1);
-    /// The highest level that this program supports.
-    pub(crate) const SUPPORTED: Self = Self(4);
-
-    /// Whether the feature is part of this level.
-    pub(crate) const fn has(self, feature: Feature) -> bool {
-        feature.level().0 <= self.0
-    }
-}
-
-impl Default for FeatureLevel {
-    fn default() -> Self {
-        Self::FIRST
-    }
-}
-
-impl fmt::Display for FeatureLevel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
 
 /// Returns the highest level that all nodes support, or a node that cannot be reached.
 pub(crate) fn common_level(cluster: Option<&Cluster>) -> Result<FeatureLevel, NodeId> {

@@ -48,6 +48,7 @@ mod listeners;
 mod log_levels;
 mod metrics;
 mod net;
+mod node_id;
 mod parallel;
 mod partitions;
 mod peer;
@@ -58,17 +59,15 @@ mod retention;
 mod routing;
 mod runtime;
 mod scrub;
-pub mod shard;
 mod space;
 #[cfg(feature = "test-util")]
 pub mod test_util;
 mod timekeeping;
-mod topics;
 
 pub use broker::{Broker, BrokerFailure, Running, StartError};
-pub use cluster::{BootstrapError, Member, NodeId, NodeIdError};
+pub use cluster::BootstrapError;
 pub use config::{
-    BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort,
+    BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort, Member,
 };
 pub use controller::{ControllerError, OpenError};
 pub use data_dir::DataDirError;
@@ -76,7 +75,7 @@ pub use env::{Clock, Entropy, Env};
 pub use limits::Limits;
 pub use listeners::ListenerConfig;
 pub use log_levels::LogLevels;
-pub use peer::{Envelope, Lane};
+pub use node_id::{NodeId, NodeIdError};
 pub use recover::{
     OnProgress, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryProgress, RecoveryTarget,
 };

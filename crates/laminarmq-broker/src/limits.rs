@@ -12,6 +12,7 @@ mod recovery;
 mod renamed;
 mod requests;
 mod resources;
+mod shared;
 mod topics;
 
 pub use batches::*;
@@ -23,6 +24,7 @@ pub use recovery::*;
 pub use renamed::*;
 pub use requests::*;
 pub use resources::*;
+pub use shared::*;
 pub use topics::*;
 
 use std::time::Duration;

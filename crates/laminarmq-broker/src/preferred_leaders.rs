@@ -3,10 +3,11 @@
 //! The preferred replica is the first one of a partition, as in Kafka; placement spreads these evenly over the nodes. Each node
 //! decides for the partitions that it leads, so nothing is stored, and the metadata group is not involved.
 
-use crate::cluster::{Cluster, NodeId, Transfer};
+use crate::cluster::{Cluster, Transfer};
 use crate::context::Context;
-use crate::controller::TopicPartition;
 use crate::limits::{LEADER_REBALANCE_EVERY, LEADER_TRANSFER_WAIT_MAX, LEADER_TRANSFERS_MAX};
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

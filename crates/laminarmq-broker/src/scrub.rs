@@ -6,8 +6,8 @@
 
 use crate::context::Context;
 use crate::limits::{SCRUB_FIRST_DELAY, SCRUB_SEGMENT_BYTES_MIN, SCRUB_STEP_BYTES};
-use crate::shard::Input;
 use laminarmq::{FileEnv, ReadError, ScrubStep, SegmentScrub};
+use laminarmq_core::shard::Input;
 use laminarmq_replica::GroupId;
 use std::future::pending;
 use std::sync::Arc;

@@ -5,12 +5,12 @@
 //! without lookups by timestamp and conversions to another codec, which need memory for the largest batch.
 
 use crate::config::BrokerConfig;
-use crate::groups::GROUPS_PARTITIONS;
 use crate::limits::{
     COMPACTION_BYTES_MAX, CONNECTION_MEMORY_BYTES, FETCH_BYTES_MAX, GROUP_STATE_BYTES_MIN,
     MEMORY_FIXED_BYTES, MEMORY_MIN, PARTITION_MEMORY_BYTES, PEER_QUEUE_BYTES, PEER_QUEUE_BYTES_MIN,
     SEARCH_MEMORY_BYTES, SEARCHES_MAX,
 };
+use laminarmq_core::groups::GROUPS_PARTITIONS;
 
 /// Shares in percent of the memory that remains after the fixed part. The rest covers fragmentation in the allocator
 /// and the pages of `/metrics`.

@@ -15,8 +15,7 @@
 
 use super::directory_ids::{DirectoryReply, read_answer};
 use super::rpc::read_proposal_answer;
-use super::{Cluster, NodeId, Rpc, epochs, rejection};
-use crate::controller::{REPLICAS_TO_REPLACE, replace_node};
+use super::{Cluster, Rpc, epochs, rejection};
 use crate::data_dir::{DataDir, DataDirError, cluster_id_of, is_recovered};
 use crate::env::Env;
 use crate::limits::{
@@ -24,6 +23,8 @@ use crate::limits::{
     REPLACE_AFTER_ATTEMPTS,
 };
 use bytes::Bytes;
+use laminarmq_core::ids::{NodeId, REPLICAS_TO_REPLACE};
+use laminarmq_core::metadata::replace_node;
 use laminarmq_replica::{DirectoryState, EpochReply};
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;

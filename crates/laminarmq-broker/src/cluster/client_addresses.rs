@@ -8,11 +8,12 @@
 //! u8 count, count x { u8 length, name, u16 length, host, u16 port }
 //! ```
 
-use super::{Cluster, NodeId, Rpc};
+use super::{Cluster, Rpc};
 use crate::config::HostPort;
-use crate::features::{Feature, FeatureLevel};
 use crate::limits::{HOST_BYTES_MAX, LEADER_UPDATE_RETRY, LISTENER_NAME_BYTES_MAX, LISTENERS_MAX};
 use bytes::Bytes;
+use laminarmq_core::features::{Feature, FeatureLevel};
+use laminarmq_core::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 use tokio::sync::watch;

@@ -1,9 +1,9 @@
 //! The data directory ids of the nodes, as far as this node knows them, and the response to a node that sends its own.
 
-use super::NodeId;
-use crate::controller::Replacement;
 use crate::data_dir::DataDir;
 use bytes::Bytes;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::Replacement;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 

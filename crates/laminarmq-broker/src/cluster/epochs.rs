@@ -10,12 +10,13 @@
 //!                  response  the same of the latest epoch that was received before
 //! ```
 
-use super::{Cluster, NodeId, Rpc};
+use super::{Cluster, Rpc};
 use crate::data_dir::{DataDirError, DirectoryEpochs};
-use crate::features::{Feature, FeatureLevel};
 use crate::limits::{EPOCH_LENGTH, EPOCH_REPORT_RETRY};
 use crate::runtime::FailStop;
 use bytes::Bytes;
+use laminarmq_core::features::{Feature, FeatureLevel};
+use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{DirectoryEpoch, EpochReply, PeerBody};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,16 +5,15 @@ use super::client_addresses::ClientAddresses;
 use super::inbox::PeerInbox;
 use super::receive_budget::ReceiveBudget;
 use super::{
-    Cluster, DirectoryIds, EpochReports, LeaderCache, Member, NodeLiveness, Rooms, leader_updates,
-    liveness,
+    Cluster, DirectoryIds, EpochReports, LeaderCache, NodeLiveness, Rooms, leader_updates, liveness,
 };
-use crate::config::{ClusterConfig, HostPort};
+use crate::config::{ClusterConfig, HostPort, Member};
 use crate::data_dir::{DataDir, cluster_id_of};
 use crate::env::Env;
-use crate::features::FeatureLevel;
 use crate::net::Sockets;
 use crate::peer::{PeerConfig, PeerLimits, Peers};
 use crate::routing::Router;
+use laminarmq_core::features::FeatureLevel;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
@@ -32,10 +31,10 @@ pub(crate) fn cluster_id(config: &ClusterConfig) -> String {
     let given = config.cluster_id.clone();
     given.unwrap_or_else(|| {
         let mut members: Vec<&Member> = config.members.iter().collect();
-        members.sort_by_key(|member| member.node);
+        members.sort_by_key(|member| member.node.0);
         let text: Vec<_> = members
             .iter()
-            .map(|member| format!("{}@{}", member.node, member.peer))
+            .map(|member| format!("{}@{}", member.node.0, member.peer))
             .collect();
         cluster_id_of(fnv1a(text.join(",").as_bytes()).to_be_bytes())
     })
@@ -60,15 +59,15 @@ pub(crate) async fn join(
 ) -> Result<ClusterHandle, BootstrapError> {
     let leaders = Arc::new(LeaderCache::new());
     let directories = Arc::new(DirectoryIds::new(dir));
-    let liveness = Arc::new(NodeLiveness::new(config.node, &config.members));
-    let others = config.members.iter().map(|member| member.node);
-    let others = others.filter(|node| *node != config.node);
+    let liveness = Arc::new(NodeLiveness::new(config.node.0, &config.members));
+    let others = config.members.iter().map(|member| member.node.0);
+    let others = others.filter(|node| *node != config.node.0);
     let epochs = Arc::new(EpochReports::new(dir.epochs(), others.clone()));
     let rooms = Arc::new(Rooms::new(others.clone()));
-    let client_addresses = Arc::new(ClientAddresses::new(config.node, clients));
+    let client_addresses = Arc::new(ClientAddresses::new(config.node.0, clients));
     let router = Arc::new(OnceLock::new());
     let inbox = PeerInbox {
-        me: config.node,
+        me: config.node.0,
         leaders: Arc::clone(&leaders),
         directories: Arc::clone(&directories),
         epochs: Arc::clone(&epochs),
@@ -82,10 +81,10 @@ pub(crate) async fn join(
     let nodes: BTreeMap<_, HostPort> = config
         .members
         .iter()
-        .map(|member| (member.node, member.peer.clone()))
+        .map(|member| (member.node.0, member.peer.clone()))
         .collect();
     let peer_config = PeerConfig {
-        node: config.node,
+        node: config.node.0,
         cluster_id: dir.meta().cluster_id.clone(),
         feature_level: FeatureLevel::SUPPORTED.0,
         directory: dir.meta().directory_id.clone().unwrap_or_default(),
@@ -95,7 +94,7 @@ pub(crate) async fn join(
     };
     let peers = Peers::start(peer_config, env.clone(), Arc::new(inbox));
     let cluster = Cluster {
-        me: config.node,
+        me: config.node.0,
         members: config.members.clone().into(),
         peers,
         leaders,
@@ -140,7 +139,7 @@ impl ClusterHandle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::NodeId;
+    use crate::node_id::NodeId;
 
     #[test]
     fn default_cluster_id_depends_only_on_members() {

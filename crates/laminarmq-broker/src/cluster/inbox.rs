@@ -7,16 +7,18 @@
 use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
-    ClientAddresses, DirectoryIds, EpochReports, LeaderCache, NodeId, NodeLiveness,
-    PartitionLeader, ProposeAnswer, Rooms, Rpc, decode_isrs, decode_leaders, leader_discovery,
-    proposal_answer,
+    ClientAddresses, DirectoryIds, EpochReports, LeaderCache, NodeLiveness, PartitionLeader,
+    ProposeAnswer, Rooms, Rpc, decode_isrs, decode_leaders, leader_discovery, proposal_answer,
 };
-use crate::controller::{confirmed, is_command_of, propose_here};
-use crate::peer::{AnswerFuture, Delivered, Envelope, Inbox, RequestKind};
+use crate::controller::{confirmed, propose_here};
+use crate::peer::{AnswerFuture, Delivered, Inbox, RequestKind};
 use crate::routing::{MailboxError, Router};
-use crate::shard::{Input, ShardError};
 use crate::timekeeping::{self, Timekeeper};
 use bytes::Bytes;
+use laminarmq_core::envelope::Envelope;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::is_command_of;
+use laminarmq_core::shard::{Input, ShardError};
 use std::sync::{Arc, OnceLock};
 
 /// See the module's documentation.

@@ -7,9 +7,10 @@
 //!   restarted.
 
 use super::rpc::GroupIsr;
-use super::{Cluster, Isr, LeaderCache, NodeId, Rpc, encode_isrs};
+use super::{Cluster, Isr, LeaderCache, Rpc, encode_isrs};
 use crate::limits::{ISR_UPDATE_GROUPS_MAX, ISR_UPDATE_INTERVAL, LEADER_UPDATE_FULL_INTERVAL};
 use bytes::Bytes;
+use laminarmq_core::ids::NodeId;
 use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, HashMap};
 use tokio::sync::watch;

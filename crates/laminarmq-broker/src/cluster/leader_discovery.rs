@@ -4,10 +4,11 @@
 //! No requests are sent while all nodes are reachable.
 
 use super::rpc::Rpc;
-use super::{Cluster, LeaderCache, NodeId, PartitionLeader};
+use super::{Cluster, LeaderCache, PartitionLeader};
 use crate::limits::{FIND_LEADERS_GROUPS_MAX, LEADER_UPDATE_RETRY, PEER_CALL_BYTES_MAX};
 use crate::routing::Router;
 use bytes::Bytes;
+use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{GroupId, Term};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,11 +3,12 @@
 //! A request has no result of its own: the leader ignores it unless the other node can take over at once, and a transfer is visible
 //! as a new leader.
 
-use super::{Cluster, NodeId, Rpc};
+use super::{Cluster, Rpc};
 use crate::limits::LEADER_TRANSFERS_MAX;
 use crate::routing::Router;
-use crate::shard::Input;
 use bytes::{Buf, BufMut, Bytes};
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::shard::Input;
 use laminarmq_replica::GroupId;
 
 /// A partition, and the node that should lead it.

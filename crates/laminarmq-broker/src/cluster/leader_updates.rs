@@ -7,11 +7,11 @@
 //! a restarted node has lost it. Without changes nothing is computed in between.
 
 use super::{
-    Cluster, NodeId, Rpc, client_addresses, encode_leaders, isr_updates, leader_discovery, offline,
-    room,
+    Cluster, Rpc, client_addresses, encode_leaders, isr_updates, leader_discovery, offline, room,
 };
 use crate::limits::{LEADER_UPDATE_FULL_INTERVAL, LEADER_UPDATE_RETRY};
 use crate::routing::Router;
+use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{GroupId, Term};
 use std::collections::BTreeMap;
 use std::sync::Arc;

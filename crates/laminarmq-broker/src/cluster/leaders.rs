@@ -6,9 +6,9 @@
 //! - The ISR is kept for the current term only. The latest update from the leader applies.
 //! - The ISR always includes the leader. An update without it is ignored.
 
-use super::NodeId;
 use super::offline::OfflineReplicas;
 use crate::limits::LED_GROUPS_MAX;
+use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{GroupId, Term};
 use std::collections::HashMap;
 use std::sync::{Arc, RwLock};

@@ -7,11 +7,12 @@
 //! - A node is unreachable if no heartbeat was received from it for [`NODE_TIMEOUT_TICKS`]. Each tick carries the
 //!   unreachable nodes, and the shards unquiesce the groups that have a replica there.
 
-use super::{Member, NodeId};
+use crate::config::Member;
 use crate::limits::{HEARTBEAT_TICKS, NODE_TIMEOUT_TICKS, SHARDS_MAX, TICK};
 use crate::peer::Peers;
 use crate::routing::Router;
-use crate::shard::Input;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::shard::Input;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,7 +32,7 @@ pub(crate) struct NodeLiveness {
 
 impl NodeLiveness {
     pub(super) fn new(me: NodeId, members: &[Member]) -> Self {
-        let others = members.iter().map(|member| member.node);
+        let others = members.iter().map(|member| member.node.0);
         Self {
             now: AtomicU64::new(0),
             heartbeats: others
@@ -129,7 +130,7 @@ mod tests {
     fn node_without_heartbeats_is_unreachable() {
         let [one, two, three] = [1, 2, 3].map(|number| NodeId::new(number).expect("positive"));
         let member = |node| Member {
-            node,
+            node: crate::NodeId(node),
             peer: "a:1".parse().expect("an address"),
         };
         let liveness = NodeLiveness::new(one, &[one, two, three].map(member));

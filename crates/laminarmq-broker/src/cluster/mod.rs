@@ -15,7 +15,6 @@ mod client_addresses;
 mod directory_ids;
 mod epochs;
 mod handle;
-mod ids;
 mod inbox;
 mod isr_updates;
 mod leader_discovery;
@@ -24,24 +23,22 @@ mod leader_updates;
 mod leaders;
 mod liveness;
 mod offline;
-mod placement;
 mod receive_budget;
 mod rejection;
 mod room;
 mod rpc;
 
+use crate::config::Member;
 pub use bootstrap::BootstrapError;
 pub(crate) use bootstrap::{REPLACED, was_replaced};
 pub(crate) use client_addresses::ClientAddresses;
 pub(crate) use directory_ids::DirectoryIds;
 pub(crate) use epochs::{EpochReports, run as report_epochs};
 pub(crate) use handle::{ClusterHandle, cluster_id, join};
-pub(crate) use ids::Incarnations;
-pub use ids::{NodeId, NodeIdError};
+use laminarmq_core::ids::NodeId;
 pub(crate) use leader_transfer::Transfer;
 pub(crate) use leaders::{Isr, LeaderCache, PartitionLeader};
 pub(crate) use liveness::NodeLiveness;
-pub(crate) use placement::spread;
 pub(crate) use rejection::run as watch_rejections;
 pub(crate) use room::Rooms;
 pub(crate) use rpc::{
@@ -49,18 +46,8 @@ pub(crate) use rpc::{
     read_proposal_answer,
 };
 
-use crate::config::HostPort;
 use crate::peer::Peers;
 use std::sync::Arc;
-
-/// A node of the cluster, as configured.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
-    /// Node id.
-    pub node: NodeId,
-    /// Address for connections from other nodes.
-    pub peer: HostPort,
-}
 
 /// State of a node in a cluster of several nodes, shared by its components.
 #[derive(Debug, Clone)]
@@ -84,7 +71,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// All nodes except this one.
     pub(crate) fn others(&self) -> impl Iterator<Item = NodeId> {
-        let nodes = self.members.iter().map(|member| member.node);
+        let nodes = self.members.iter().map(|member| member.node.0);
         nodes.filter(|node| *node != self.me)
     }
 

@@ -4,12 +4,13 @@
 //! Each node reports its own to the others: after the start, after each change, and periodically while there are any, because a
 //! restarted node has lost them.
 
-use super::{Cluster, NodeId, Rpc};
-use crate::features::{Feature, FeatureLevel};
+use super::{Cluster, Rpc};
 use crate::limits::{
     LEADER_UPDATE_FULL_INTERVAL, LEADER_UPDATE_RETRY, PARTITIONS_MAX, PEER_CALL_BYTES_MAX,
 };
 use bytes::Bytes;
+use laminarmq_core::features::{Feature, FeatureLevel};
+use laminarmq_core::ids::NodeId;
 use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};

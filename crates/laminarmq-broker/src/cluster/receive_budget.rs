@@ -3,10 +3,10 @@
 //! A leader limits its entries in flight per partition only. With many partitions, a follower whose shard is slow would
 //! otherwise keep a full mailbox of large batches in memory.
 
-use super::NodeId;
 use crate::context::byte_budget;
 use crate::limits::PEER_UNCOUNTED_BYTES;
-use crate::peer::{Envelope, Lane};
+use laminarmq_core::envelope::{Envelope, Lane};
+use laminarmq_core::ids::NodeId;
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

@@ -4,9 +4,10 @@
 //! is sent. A leader whose own disk is full transfers its leadership to a node that has space. No leader accepts batches
 //! that a majority has no space for.
 
-use super::{Cluster, NodeId, Rpc};
+use super::{Cluster, Rpc};
 use crate::limits::{FULL_DISK_REPORT_INTERVAL, FULL_DISK_REPORT_TICKS};
 use bytes::Bytes;
+use laminarmq_core::ids::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

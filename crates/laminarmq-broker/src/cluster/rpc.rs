@@ -18,11 +18,12 @@
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
 //! can be sent to nodes of any version.
 
-use super::{Cluster, Isr, NodeId};
+use super::{Cluster, Isr};
 use crate::limits::{ISR_UPDATE_GROUPS_MAX, NODES_MAX, PEER_CALL_BYTES_MAX, RPC_WAIT_MAX};
 use crate::peer::{CallError, RequestKind};
-use crate::shard::ShardError;
 use bytes::Bytes;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::shard::ShardError;
 use laminarmq_replica::{GroupId, LogIndex, Term};
 use std::sync::Arc;
 use tokio::task::JoinSet;

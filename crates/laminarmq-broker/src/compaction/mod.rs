@@ -13,11 +13,11 @@ mod partition;
 
 use crate::context::Context;
 use crate::data_dir::DataDir;
-use crate::features::Feature;
 use crate::limits::COMPACTION_RESUMES_MAX;
-use crate::shard::{CompactableSegments, Input, ShardError};
-use crate::topics::TopicSettings;
 use laminarmq::FileEnv;
+use laminarmq_core::features::Feature;
+use laminarmq_core::shard::{CompactableSegments, Input, ShardError};
+use laminarmq_core::topics::TopicSettings;
 use laminarmq_replica::GroupId;
 use laminarmq_replica::compaction::{Backlog, CompactionPolicy, ResumePoint, Tombstones};
 use pace::Pace;

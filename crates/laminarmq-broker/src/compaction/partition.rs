@@ -1,11 +1,11 @@
 //! One pass over a partition: reads the keys, then rewrites the segments one by one.
 
 use super::{Compactor, Due, Pace, policy};
-use crate::env::millis;
-use crate::features::Feature;
 use crate::limits::{BATCH_BYTES_MAX, LOOKUP_INFLATION_BYTES_MAX};
-use crate::shard::{Input, ShardError};
 use laminarmq::{RewriteError, RewrittenSegment};
+use laminarmq_core::features::Feature;
+use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_core::time::millis;
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::GroupId;
 use laminarmq_replica::compaction::{

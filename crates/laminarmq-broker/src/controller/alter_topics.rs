@@ -6,12 +6,11 @@
 //!   that fails, those of this node are closed again. They stay in the state, and a repeated request for the
 //!   same number of partitions opens them.
 
-use super::alter_plan::{
-    AlterError, Alteration, GrowError, GrowPlan, Growth, plan_alter, plan_grow,
-};
-use super::command::Command;
 use super::service::Controller;
-use super::state::{Applied, Topic};
+use laminarmq_core::metadata::{
+    AlterError, Alteration, Applied, Command, GrowError, GrowPlan, Growth, Topic, plan_alter,
+    plan_grow,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

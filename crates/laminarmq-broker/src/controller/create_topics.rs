@@ -1,17 +1,15 @@
 //! Executes CreateTopics and DeleteTopics requests.
 
-use super::command::Command;
-use super::create_plan::{
-    CreateError, CreatePolicy, DeleteError, NewTopic, TopicRef, plan_create, plan_delete,
-};
-use super::image::TopicImage;
 use super::publish::Failed;
 use super::service::Controller;
-use super::state::{Applied, Topic, flatten};
-use crate::cluster::NodeId;
-use crate::groups::GROUPS_TOPIC;
-use crate::shard::ShardError;
-use crate::space::Level;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{
+    Applied, Command, CreateError, CreatePolicy, DeleteError, NewTopic, Topic, TopicImage,
+    TopicRef, flatten, plan_create, plan_delete,
+};
+use laminarmq_core::shard::ShardError;
+use laminarmq_core::space::{DiskSpace, Level};
+use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 use std::sync::Arc;

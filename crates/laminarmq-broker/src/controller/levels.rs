@@ -1,11 +1,11 @@
 //! Finalizes feature levels.
 
-use super::command::Command;
 use super::service::Controller;
-use super::state::Applied;
-use crate::cluster::NodeId;
-use crate::features::{FeatureLevel, common_level};
-use crate::shard::ShardError;
+use crate::features::common_level;
+use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{Applied, Command};
+use laminarmq_core::shard::ShardError;
 use std::sync::Arc;
 
 /// A request to finalize a feature level.

@@ -1,17 +1,17 @@
 //! This node's partitions: opens them, assigns them to shards, and removes them.
 
-use super::image::TopicImage;
 use super::opener::{OpenError, Opener, tuning};
 use super::service::ControllerError;
-use super::state::{Topic, TopicPartition};
-use crate::cluster::{Incarnations, LeaderCache, NodeId};
+use crate::cluster::LeaderCache;
 use crate::data_dir::PartitionName;
 use crate::flusher::Flusher;
 use crate::limits::LEADERS_WAIT_MAX;
 use crate::parallel::in_parallel;
 use crate::routing::Router;
-use crate::shard::{AssignedPartition, Input, Readiness, ShardError};
 use laminarmq::FileEnv;
+use laminarmq_core::ids::{Incarnations, NodeId};
+use laminarmq_core::metadata::{Topic, TopicImage, TopicPartition};
+use laminarmq_core::shard::{AssignedPartition, Input, OnRecovered, Readiness, ShardError};
 use laminarmq_replica::{GroupId, Replica};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -77,7 +77,8 @@ impl LocalPartitions {
         let shard = self.router.add(group).shard;
         let doubt = replica
             .is_in_doubt()
-            .then(|| self.opener.dir().shutdown_state().doubt());
+            .then(|| self.opener.dir().shutdown_state().doubt())
+            .map(|doubt| Box::new(|| doubt.mark_recovered()) as OnRecovered);
         let assigned = Box::new(AssignedPartition {
             replica,
             group,

@@ -9,65 +9,33 @@
 //! proposed it. Validation uses the state of the local node, which may lag; conflicts are detected when the
 //! command is applied.
 
-mod alter_plan;
 mod alter_resource;
 mod alter_topics;
-mod command;
-mod create_plan;
 mod create_topics;
-mod image;
 mod levels;
 mod local;
 mod opener;
 mod proposer;
 mod publish;
-mod recovered;
 mod service;
-mod state;
 
-pub(crate) use alter_plan::{AlterError, Alteration, GrowError, Growth, SettingsChange};
-pub(crate) use alter_resource::ResourceAlteration;
-pub(crate) use create_plan::{CreateError, CreatePolicy, DeleteError, NewTopic, TopicRef};
-pub(crate) use image::{Image, TopicImage};
+use laminarmq_core::metadata::{
+    AlterError, Alteration, CreateError, DeleteError, GrowError, Growth, NewTopic,
+    ResourceAlteration, Topic, TopicImage, TopicRef,
+};
 pub(crate) use levels::{LevelError, LevelRequest};
 pub(crate) use local::LocalPartitions;
 pub use opener::OpenError;
 pub(crate) use opener::Opener;
 pub(crate) use proposer::{confirmed, propose_here};
-pub(crate) use recovered::{NewMetadata, RecoveredMetadata};
 pub use service::ControllerError;
 pub(crate) use service::{Controller, ControllerWiring};
-pub(crate) use state::{METADATA_GROUP, REPLICAS_TO_REPLACE, Replacement, Topic, TopicPartition};
 
-use crate::cluster::NodeId;
-use crate::features::FeatureLevel;
-use crate::shard::ShardError;
-use bytes::Bytes;
-use command::Command;
+use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::shard::ShardError;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
-
-/// Whether `bytes` are a valid command of the metadata group that `node` may propose. Commands about a node
-/// may only come from that node.
-pub(crate) fn is_command_of(node: NodeId, bytes: &[u8]) -> bool {
-    match Command::decode(bytes) {
-        Ok(
-            Command::RegisterNode { node: about, .. } | Command::ReplaceNode { node: about, .. },
-        ) => about == node.get().unsigned_abs(),
-        other => other.is_ok(),
-    }
-}
-
-/// Encodes the command that registers a new data directory for a node that lost the previous one.
-pub(crate) fn replace_node(node: NodeId, incarnation: u32, directory: &str) -> Bytes {
-    let command = Command::ReplaceNode {
-        node: node.get().unsigned_abs(),
-        incarnation,
-        directory: directory.to_owned(),
-    };
-    command.encode().into()
-}
 
 /// A request to the controller.
 #[derive(Debug)]

@@ -1,17 +1,16 @@
 //! Opens the replicas of this node's partitions: directory, log, and persisted Raft state.
 
-use super::state::{METADATA_GROUP, Topic, TopicPartition};
-use crate::cluster::NodeId;
-use crate::config::FlushMode;
 use crate::data_dir::{DataDir, DataDirError, PartitionMeta, PartitionName};
-use crate::env::{Env, millis};
-use crate::groups::GROUPS_TOPIC;
+use crate::env::Env;
 use crate::limits::{
     BATCH_BYTES_MAX, COMMAND_BYTES_MAX, GROUP_COMMAND_BYTES_MAX, GROUP_UNCOMMITTED_BYTES_MAX,
     HEARTBEAT_TICKS, PARTITION_TAIL_BYTES_MAX, QUIESCE_TICKS,
 };
-use crate::topics::TopicSettings;
 use laminarmq::{FileEnv, Log, LogOptions, OpenFiles, Recovery, poll_ready};
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::metadata::{Topic, TopicPartition};
+use laminarmq_core::time::millis;
+use laminarmq_core::topics::{GROUPS_TOPIC, TopicSettings};
 use laminarmq_replica::{
     Flush, GroupId, GroupState, Membership, PRODUCERS_BYTES_MAX, Removal, Replica, ReplicaConfig,
     ReplicaId, Tuning,
@@ -358,10 +357,7 @@ impl Opener {
 /// Returns the replica settings that follow from topic configs.
 pub(super) fn tuning(settings: &TopicSettings) -> Tuning {
     Tuning {
-        flush: match settings.flush {
-            FlushMode::Sync => Flush::Sync,
-            FlushMode::Os => Flush::Os,
-        },
+        flush: settings.flush,
         segment_bytes: settings.segment_bytes,
         entry_bytes_max: settings.max_message_bytes,
     }

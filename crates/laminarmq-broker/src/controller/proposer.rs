@@ -1,12 +1,12 @@
 //! Forwards metadata commands to the leader of the metadata group, local or remote.
 
-use super::state::METADATA_GROUP;
-use crate::cluster::{Cluster, NodeId, ProposeAnswer, Rpc, read_proposal_answer};
+use crate::cluster::{Cluster, ProposeAnswer, Rpc, read_proposal_answer};
 use crate::limits::{PROPOSE_RETRY_WAIT, PROPOSE_WAIT_MAX};
 use crate::routing::Router;
 use crate::runtime::CommandReply;
-use crate::shard::{Input, ShardError};
 use bytes::Bytes;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_replica::LogIndex;
 use std::future::Future;
 use std::pin::Pin;

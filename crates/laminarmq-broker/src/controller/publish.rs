@@ -4,10 +4,9 @@
 //! - A failure affects this node only. It is logged, and returned to the client if the request was sent to
 //!   this node.
 
-use super::image::TopicImage;
 use super::local::ToOpen;
 use super::service::{Controller, ControllerError};
-use super::state::{Applied, Topic};
+use laminarmq_core::metadata::{Applied, Topic, TopicImage};
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,26 +1,26 @@
 //! The controller service: processes one request at a time, on its own thread.
 
-use super::command::Command;
-use super::create_plan::CreatePolicy;
-use super::image::{Image, TopicImage};
 use super::levels::LevelRequest;
 use super::local::{LocalPartitions, ToOpen};
 use super::opener::OpenError;
 use super::proposer::Proposer;
-use super::state::{Applied, METADATA_GROUP, MetadataState, Topic};
 use super::{ControllerHandle, Request};
 use crate::cluster::{Cluster, REPLACED, was_replaced};
 use crate::config::HostPort;
 use crate::data_dir::{DataDirError, DeletedGroups};
 use crate::env::Env;
-use crate::features::FeatureLevel;
 use crate::limits::{
     APPLIED_QUEUE_LEN, CONTROLLER_QUEUE_LEN, PRODUCER_ID_BLOCK, PROPOSE_WAIT_MAX,
     REGISTER_RETRY_WAIT, TOPICS_PER_CHANGE_MAX,
 };
 use crate::runtime::{AppliedCommand, FailStop};
-use crate::shard::{Readiness, ShardError};
 use bytes::Bytes;
+use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_core::metadata::{
+    Applied, Command, CreatePolicy, Image, MetadataState, Topic, TopicImage,
+};
+use laminarmq_core::shard::{Readiness, ShardError};
 use laminarmq_replica::LogIndex;
 use std::ops::Range;
 use std::sync::Arc;

@@ -7,7 +7,7 @@
 
 use super::error::DataDirError;
 use super::files;
-use crate::cluster::NodeId;
+use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{DirectoryEpoch, DirectoryOrigin};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

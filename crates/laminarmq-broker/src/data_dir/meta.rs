@@ -2,8 +2,8 @@
 
 use super::error::DataDirError;
 use super::files;
-use crate::cluster::NodeId;
 use crate::env::Env;
+use laminarmq_core::ids::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -31,23 +31,20 @@ pub(crate) use leftovers::DeletedGroups;
 pub(crate) use meta::{Meta, Owner, cluster_id as cluster_id_of};
 pub(crate) use partition::{PartitionMeta, PartitionName};
 pub(crate) use predecessor::{is_recovered, recovered_cluster_id};
-pub(crate) use shutdown_state::{InDoubt, ShutdownState};
+pub(crate) use shutdown_state::ShutdownState;
 pub(crate) use stopped::StoppedDir;
 pub(crate) use unfinished::UnfinishedDir;
 
-use crate::cluster::NodeId;
 use crate::env::Env;
 use crate::space::{Space, was_out_of_room};
 use crate::timekeeping::Timekeeper;
+use laminarmq_core::ids::NodeId;
 use lock::DirLock;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-
-/// Topic name of the metadata group's partition directory.
-pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// An open, locked data directory.
 #[derive(Debug)]

@@ -1,8 +1,9 @@
 //! The directory of a partition: its name, and `partition.meta`, which identifies its data.
 
 use super::error::DataDirError;
-use super::{METADATA_TOPIC, files};
-use crate::cluster::NodeId;
+use super::files;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::topics::METADATA_TOPIC;
 use laminarmq_replica::ReplicaId;
 use serde::{Deserialize, Serialize};
 use std::fmt;

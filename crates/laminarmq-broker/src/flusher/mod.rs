@@ -13,8 +13,8 @@ use crate::limits::PARTITIONS_MAX;
 use crate::metrics::Metrics;
 use crate::routing::Router;
 use crate::runtime::{BrokerTypeConfig, FailStop};
-use crate::shard::{Input, ShardTypeConfig};
 use laminarmq::{SyncDone, SyncTicket};
+use laminarmq_core::shard::{Input, ShardTypeConfig};
 use laminarmq_replica::{
     GroupId, GroupState, PersistDone, PersistId, PersistJob, RaftStateFile, StateFs,
 };

@@ -1,8 +1,8 @@
 //! ApiVersions: returns the supported versions of each API, and the feature levels. A request with an unsupported version gets a
 //! version 0 response, which every client can read.
 
-use crate::features::{self, FeatureLevel};
 use bytes::Bytes;
+use laminarmq_core::features::{self, FeatureLevel};
 use laminarmq_kafka::api::api_versions_answer;
 use laminarmq_kafka::frame::encode_response_as;
 use laminarmq_kafka::messages::api_versions::{FinalizedFeatureKey, SupportedFeatureKey};

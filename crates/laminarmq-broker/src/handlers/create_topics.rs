@@ -3,9 +3,9 @@
 use super::change_wait_of;
 use super::error_codes::{change_code, create_code};
 use crate::context::Context;
-use crate::controller::{CreateError, NewTopic, Topic, TopicImage};
 use crate::limits::{CHANGE_WAIT_MAX, TOPICS_PER_CHANGE_MAX};
-use crate::topics::{Described, TopicDefaults};
+use laminarmq_core::metadata::{CreateError, NewTopic, Topic, TopicImage};
+use laminarmq_core::topics::Described;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
@@ -111,7 +111,7 @@ fn replication_factor(topic: &Topic) -> i16 {
 
 /// All configs of a topic, with their sources.
 fn configs(context: &Context, image: &TopicImage) -> Vec<CreatableTopicConfigs> {
-    let defaults = TopicDefaults::of(&context.config);
+    let defaults = context.config.topic_defaults();
     let described = context.image().describe_configs(image, defaults);
     let config = |described: Described| CreatableTopicConfigs {
         name: described.name.to_owned(),

@@ -3,8 +3,8 @@
 use super::change_wait_of;
 use super::error_codes::{change_code, delete_code};
 use crate::context::Context;
-use crate::controller::{DeleteError, Topic, TopicRef};
 use crate::limits::{CHANGE_WAIT_MAX, TOPICS_PER_CHANGE_MAX};
+use laminarmq_core::metadata::{DeleteError, Topic, TopicRef};
 use laminarmq_kafka::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse,
 };

@@ -1,11 +1,11 @@
 //! Maps errors to Kafka error codes, with one match per operation. No other module does this. The code
 //! determines whether a client retries ([`ErrorCode::retriable`]).
 
-use crate::controller::{AlterError, CreateError, DeleteError, GrowError};
-use crate::groups::GroupError;
 use crate::partitions::ProduceError;
-use crate::shard::ShardError;
-use crate::topics::SettingError;
+use laminarmq_core::groups::GroupError;
+use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError};
+use laminarmq_core::shard::ShardError;
+use laminarmq_core::topics::SettingError;
 use laminarmq_kafka::ErrorCode;
 
 pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {

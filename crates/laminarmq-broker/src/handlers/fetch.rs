@@ -10,7 +10,7 @@ use super::{Frame, Peer, wait_of};
 use crate::context::Context;
 use crate::limits::FETCH_WAIT_MAX;
 use crate::partitions::{Batches, Bounds, PartitionService, Principal, Target};
-use crate::shard::ShardError;
+use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
 };

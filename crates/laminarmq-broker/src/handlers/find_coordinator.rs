@@ -7,9 +7,10 @@
 use super::Peer;
 use super::node::{Broker, brokers, leader};
 use crate::context::Context;
-use crate::controller::{CreateError, NewTopic};
-use crate::groups::{GROUPS_PARTITIONS, GROUPS_TOPIC, partition_for};
 use crate::limits::GROUP_SEGMENT_BYTES;
+use laminarmq_core::groups::{GROUPS_PARTITIONS, partition_for};
+use laminarmq_core::metadata::{CreateError, NewTopic};
+use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::find_coordinator::{
     Coordinator, KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION,

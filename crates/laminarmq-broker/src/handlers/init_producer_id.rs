@@ -4,7 +4,7 @@
 use super::error_codes::change_code;
 use crate::context::Context;
 use crate::controller::ControllerHandle;
-use crate::shard::ShardError;
+use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use std::ops::Range;

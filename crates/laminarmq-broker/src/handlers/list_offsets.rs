@@ -5,7 +5,7 @@
 use super::error_codes::shard_error_code;
 use crate::context::Context;
 use crate::partitions::{PartitionService, Principal};
-use crate::shard::ShardError;
+use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_offsets::{
     EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIERED_TIMESTAMP, LATEST_TIMESTAMP,

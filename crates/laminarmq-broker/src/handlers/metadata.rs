@@ -7,11 +7,11 @@ use super::node::{
     Broker, CLUSTER_OPERATIONS, TOPIC_OPERATIONS, brokers_for_clients, controller, in_sync, leader,
     operations,
 };
-use crate::cluster::NodeId;
 use crate::context::Context;
-use crate::controller::{CreateError, NewTopic, TopicImage};
 use crate::limits::TOPICS_PER_CHANGE_MAX;
-use crate::topics::{check_name, is_internal};
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{CreateError, NewTopic, TopicImage};
+use laminarmq_core::topics::{check_name, is_internal};
 use laminarmq_kafka::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,

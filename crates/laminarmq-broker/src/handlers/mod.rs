@@ -27,11 +27,11 @@ mod transactions;
 pub(crate) use init_producer_id::ProducerIds;
 
 use crate::context::Context;
-use crate::features::FeatureLevel;
 use crate::limits::CHANGE_WAIT_MIN;
 use crate::net::Activity;
 use crate::net::timer::Timer;
 use bytes::Bytes;
+use laminarmq_core::features::FeatureLevel;
 use laminarmq_kafka::api::supported_range;
 use laminarmq_kafka::messages::{FetchRequest, InitProducerIdRequest, ListOffsetsRequest};
 use laminarmq_kafka::{

@@ -1,11 +1,11 @@
 //! Data about nodes and authorized operations that several responses contain.
 
 use super::Peer;
-use crate::cluster::{Cluster, NodeId, PartitionLeader};
+use crate::cluster::{Cluster, PartitionLeader};
 use crate::config::HostPort;
 use crate::context::Context;
-use crate::controller::METADATA_GROUP;
 use crate::net::is_neighbour;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_replica::{GroupId, Term};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub(super) fn brokers(context: &Context, peer: &Peer) -> Vec<Broker> {
     };
     let others = image.nodes().iter().map(|(node, registered)| {
         let id = node.cast_signed();
-        let address = of_listener(id).unwrap_or_else(|| registered.clone());
+        let address = of_listener(id).unwrap_or_else(|| HostPort::registered(registered));
         Broker { id, address }
     });
     let mut brokers: Vec<_> = others.collect();

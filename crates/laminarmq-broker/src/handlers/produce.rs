@@ -12,13 +12,13 @@
 use super::change_wait_of;
 use super::error_codes::produce_code;
 use crate::context::Context;
-use crate::controller::Image;
 use crate::limits::PRODUCE_WAIT_MAX;
 use crate::metrics::{Amount, Metrics};
 use crate::net::timer::Timer;
 use crate::partitions::{Appending, PartitionService, Principal, ProduceError, Wait};
-use crate::shard::{Appended, ShardError};
 use bytes::Bytes;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::shard::{Appended, ShardError};
 use laminarmq_kafka::RequestHeader;
 use laminarmq_kafka::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,

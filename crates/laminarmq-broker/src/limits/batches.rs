@@ -1,19 +1,6 @@
 //! Limits of record batches and their timestamps.
 
-/// Size of the header of a record batch, in bytes.
-pub const BATCH_OVERHEAD_BYTES: u32 = 61;
-
-/// Default of the topic config `max.message.bytes`: 1 MiB of records and 12 bytes of log overhead, as in
-/// Kafka, so that the defaults of clients fit.
-pub const BATCH_BYTES_DEFAULT: u32 = (1 << 20) + 12;
-
-/// Maximum of the topic config `max.message.bytes`.
-pub const BATCH_BYTES_MAX: u32 = 64 << 20;
-
-/// How far the timestamp of a record may be ahead of the clock, in milliseconds: an hour, as in Kafka
-/// (`message.timestamp.after.max.ms`). Timestamps in microseconds or nanoseconds are far beyond it.
-pub const TIMESTAMP_AFTER_MAX_MS: i64 = 3_600_000;
-
+use super::BATCH_BYTES_MAX;
 /// Maximum number of records that the response to a rejected batch lists.
 pub const RECORD_ERRORS_MAX: usize = 100;
 

@@ -1,6 +1,6 @@
 //! Limits of the cluster: elections, heartbeats, and updates between nodes.
 
-use super::PARTITIONS_MAX;
+use super::{HEARTBEAT_TICKS, NODE_TIMEOUT_TICKS, NODES_MAX, PARTITIONS_MAX};
 use std::time::Duration;
 
 /// Maximum interval between comparisons of the clocks.
@@ -23,9 +23,6 @@ pub const TICK: Duration = Duration::from_millis(100);
 /// 1.6 s.
 pub const ELECTION_TICKS: u32 = laminarmq_replica::ELECTION_TICKS;
 
-/// Heartbeat interval of a leader in ticks. Together with the ticks, heartbeats are the cost of an idle
-/// group.
-pub const HEARTBEAT_TICKS: u32 = 2;
 const _: () = assert!(
     HEARTBEAT_TICKS * 3 <= ELECTION_TICKS,
     "two heartbeats may be lost"
@@ -35,9 +32,6 @@ const _: () = assert!(
 /// as much more. Then the leader proposes quiescence again.
 pub const QUIESCE_TICKS: u32 = 20;
 
-/// Number of ticks without a heartbeat after which a node counts as unreachable. The groups that have a
-/// replica on it are no longer quiesced.
-pub const NODE_TIMEOUT_TICKS: u32 = 6;
 const _: () = assert!(
     HEARTBEAT_TICKS * 2 < NODE_TIMEOUT_TICKS && NODE_TIMEOUT_TICKS <= ELECTION_TICKS,
     "one heartbeat may be lost, and elections start no later than without this detection"
@@ -98,9 +92,6 @@ pub const FIND_LEADERS_GROUPS_MAX: usize = 16 << 10;
 
 /// Capacity of a node's leader cache: all partitions of the largest possible cluster.
 pub const LED_GROUPS_MAX: usize = PARTITIONS_MAX * NODES_MAX;
-
-/// Maximum number of nodes in a cluster.
-pub const NODES_MAX: usize = 32;
 
 /// Default time for which the preferred replica of a partition must be in sync before the leadership returns to it. A node that
 /// fails soon after each start thus gets no leaderships.

@@ -20,9 +20,6 @@ pub const ADMISSION_ROUND: Duration = Duration::from_secs(1);
 /// one.
 pub const IDLE_ROUNDS_MIN: u32 = 2;
 
-/// Default number of pending requests per connection.
-pub const REQUESTS_IN_FLIGHT_DEFAULT: usize = 128;
-
 /// Default limit of the request bytes in memory, over all connections.
 pub const BYTES_IN_FLIGHT_DEFAULT: u32 = 512 << 20;
 

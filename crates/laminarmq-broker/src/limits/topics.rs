@@ -37,14 +37,6 @@ pub const PROPOSE_RETRY_WAIT: Duration = Duration::from_millis(50);
 /// them.
 pub const LEADERS_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// Maximum number of delayed appends per partition: batches that are in the log and wait for more replicas
-/// than a quorum, or for the commit of the batch that they duplicate. At the limit, appends that might be
-/// delayed are rejected.
-pub const DELAYED_APPENDS_MAX: usize = 64 * super::REQUESTS_IN_FLIGHT_DEFAULT;
-
-/// Maximum number of partitions per topic.
-pub const TOPIC_PARTITIONS_MAX: u32 = 4096;
-
 /// Maximum number of partitions per node.
 pub const PARTITIONS_MAX: usize = 32 << 10;
 
@@ -60,39 +52,12 @@ pub const DESCRIBED_PARTITIONS_MAX: usize = 2000;
 /// Maximum number of producers in a DescribeProducers response.
 pub const DESCRIBED_PRODUCERS_MAX: usize = 100_000;
 
-/// Default of the topic config `retention.ms`: seven days, as in Kafka.
-pub const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
-
 /// Maximum of that default.
 pub const RETENTION_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Default interval of the retention check.
 pub const RETENTION_CHECK_DEFAULT: Duration = Duration::from_secs(30);
 
-/// Default of the topic config `segment.ms`: seven days, as in Kafka.
-pub const SEGMENT_AGE_DEFAULT_MS: u64 = 7 * 24 * 3600 * 1000;
-
-/// Default of the topic config `segment.bytes`.
-pub const SEGMENT_BYTES_DEFAULT: u64 = 1 << 30;
-
-/// Minimum of the topic config `segment.bytes`.
-pub const SEGMENT_BYTES_MIN: u64 = 1 << 10;
-
-/// Maximum of the topic config `segment.bytes`.
-pub const SEGMENT_BYTES_MAX: u64 = 64 << 30;
-
 /// Number of producer ids that the metadata group allocates to a node at a time. Ids that are unused when
 /// the node stops are never used.
 pub const PRODUCER_ID_BLOCK: u64 = 1000;
-
-/// Maximum length of a topic name, in bytes.
-pub const TOPIC_NAME_BYTES_MAX: usize = 249;
-
-/// Maximum number of configs per topic in a request.
-pub const TOPIC_CONFIGS_MAX: usize = 64;
-
-/// Maximum size of a command of the metadata group, in bytes.
-pub const COMMAND_BYTES_MAX: usize = 1 << 20;
-
-/// Maximum length of the value of a config, in bytes. All configs of a topic fit into one command.
-pub const CONFIG_VALUE_BYTES_MAX: usize = 16_000;

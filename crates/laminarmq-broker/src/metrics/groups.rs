@@ -4,8 +4,8 @@
 
 use super::exposition::{Exposition, Kind, Labels};
 use super::partitions::Partitions;
-use crate::controller::Image;
-use crate::groups::GroupOverview;
+use laminarmq_core::groups::GroupOverview;
+use laminarmq_core::metadata::Image;
 use std::collections::BTreeMap;
 
 /// Snapshot of a group.

@@ -1,9 +1,10 @@
 //! Topic and partition metrics: those of kafka_exporter, with its names, and our own.
 
 use super::exposition::{Exposition, Kind, Labels};
-use crate::controller::{Image, METADATA_GROUP, TopicImage};
 use crate::routing::Router;
-use crate::shard::PartitionStatus;
+use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_core::metadata::{Image, TopicImage};
+use laminarmq_core::shard::PartitionStatus;
 use laminarmq_replica::GroupId;
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Metrics of the connections between nodes. A single-node broker has none.
 
 use super::exposition::{Exposition, Kind, Labels};
-use crate::cluster::NodeId;
 use crate::peer::PeerCounts;
+use laminarmq_core::ids::NodeId;
 
 /// A metric family: name, help text, and the function that reads its value.
 type Family = (&'static str, &'static str, fn(&PeerCounts) -> u64);

@@ -1,9 +1,9 @@
 use super::partitions::Partitions;
 use super::*;
-use crate::controller::{Image, Topic, TopicImage, TopicPartition};
 use crate::routing::Router;
-use crate::shard::PartitionStatus;
-use crate::topics::{TopicDefaults, TopicSettings};
+use laminarmq_core::metadata::{ClientAddress, Image, Topic, TopicImage, TopicPartition};
+use laminarmq_core::shard::PartitionStatus;
+use laminarmq_core::topics::{TopicDefaults, TopicSettings};
 use laminarmq_kafka::{ApiKey, ErrorCode, Uuid};
 use laminarmq_replica::{GroupId, Offset, ReplicaId, Term};
 use std::collections::BTreeMap;

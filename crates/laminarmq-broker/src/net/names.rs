@@ -1,8 +1,8 @@
 //! Resolves host names to socket addresses.
 
 use crate::config::HostPort;
-use crate::env::millis;
 use crate::limits::{RESOLVE_RETRY_WAIT, RESOLVE_WARN_EVERY};
+use laminarmq_core::time::millis;
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

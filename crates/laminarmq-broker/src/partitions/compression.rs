@@ -5,7 +5,7 @@
 use super::ProduceError;
 use crate::context::Context;
 use crate::runtime::BrokerTypeConfig;
-use crate::shard::{Append, Input, ShardError};
+use laminarmq_core::shard::{Append, Input, ShardError};
 use laminarmq_kafka::batch::{BatchLimits, Compression};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;

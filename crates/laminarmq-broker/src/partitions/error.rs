@@ -2,7 +2,7 @@
 
 use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
-use crate::shard::ShardError;
+use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchError;
 
 /// Why a batch was rejected.

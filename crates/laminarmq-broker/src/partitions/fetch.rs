@@ -10,7 +10,7 @@ use super::read::{Batches, Plan, read};
 use crate::context::Context;
 use crate::limits::READS_PER_INPUT;
 use crate::routing::{Route, Waiter};
-use crate::shard::{Input, Read, ShardError};
+use laminarmq_core::shard::{Input, Read, ShardError};
 use laminarmq_replica::{FetchQuery, GroupId};
 use std::pin::pin;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Offset lookups. Searches by timestamp read batches, so they run off the shard threads.
 
 use super::{PartitionService, Pending};
-use crate::groups::record_times;
 use crate::limits::LOOKUP_INFLATION_BYTES_MAX;
-use crate::shard::{Input, Lookup, ShardError};
 use laminarmq::FileEnv;
+use laminarmq_core::groups::record_times;
+use laminarmq_core::shard::{Input, Lookup, ShardError};
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::{FoundOffset, OffsetAnswer, OffsetQuery};
 use tokio::task::spawn_blocking;

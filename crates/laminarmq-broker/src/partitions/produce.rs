@@ -7,9 +7,9 @@ use super::{PartitionService, ProduceError};
 use crate::context::Context;
 use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use crate::metrics::Amount;
-use crate::shard::{Ack, Append, Appended, Input, ShardError};
-use crate::topics::{TimestampType, TopicSettings};
 use bytes::Bytes;
+use laminarmq_core::shard::{Ack, Append, Appended, Input, ShardError};
+use laminarmq_core::topics::{TimestampType, TopicSettings};
 use laminarmq_kafka::batch::{BatchLimits, CheckedBatch, validate};
 use tokio::sync::oneshot;
 

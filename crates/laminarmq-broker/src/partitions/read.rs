@@ -1,10 +1,10 @@
 //! Runs the reads that the shards have planned.
 
 use crate::context::Context;
-use crate::controller::Image;
-use crate::groups::to_batches;
-use crate::shard::ShardError;
 use laminarmq::{FileEnv, ReadError};
+use laminarmq_core::groups::to_batches;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
 use laminarmq_replica::{FetchPlan, Offset, Piece, Sendable};
 

@@ -1,12 +1,12 @@
 //! Finds partitions for a principal, and sends requests to their shards.
 
 use crate::context::Context;
-use crate::controller::Image;
 use crate::limits::READS_PER_INPUT;
 use crate::routing::Route;
 use crate::runtime::ShardInput;
-use crate::shard::{Input, Retention, ShardError};
-use crate::topics::is_internal;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::shard::{Input, Retention, ShardError};
+use laminarmq_core::topics::is_internal;
 use laminarmq_replica::{GroupId, Offset, TrimTo};
 use std::collections::BTreeMap;
 use std::sync::Arc;

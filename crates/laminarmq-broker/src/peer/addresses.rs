@@ -3,12 +3,13 @@
 //! Each address has its own timeout, so an unresponsive one delays the connection but does not prevent it. The address
 //! that worked last is tried first.
 
+use super::NodeId;
 use super::handshake::Identity;
 use super::outgoing::{LinkError, Outgoing, handshake};
-use super::{Lane, NodeId};
 use crate::config::HostPort;
 use crate::limits::{PEER_ADDRESSES_MAX, PEER_CONNECT_WAIT_MAX, PEER_HELLO_WAIT_MAX};
 use crate::net::resolve;
+use laminarmq_core::envelope::Lane;
 use std::net::SocketAddr;
 use tokio::net::TcpStream;
 use tokio::time::timeout;

@@ -1,9 +1,10 @@
 //! Maintains the connection of one lane to one node: connects, sends, and reconnects.
 
 use super::addresses::Dialer;
+use super::backoff::Backoff;
 use super::outgoing::LinkError;
 use super::peers::{Node, Plan, Shared};
-use super::{Lane, backoff::Backoff};
+use laminarmq_core::envelope::Lane;
 use std::future::pending;
 use std::sync::Arc;
 use tokio::sync::watch;

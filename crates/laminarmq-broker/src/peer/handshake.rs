@@ -11,8 +11,9 @@
 //! Bytes after these fields belong to later versions and are ignored. The connection uses the highest version that both
 //! nodes support.
 
-use super::{Lane, NodeId};
+use super::NodeId;
 use bytes::{Buf, Bytes};
+use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
 use std::fmt;
 use std::net::SocketAddr;

@@ -13,11 +13,11 @@
 use super::calls::CALL_OVERHEAD;
 use super::frame::{FrameKind, seal};
 use super::queue::Item;
-use super::{Envelope, Lane};
 use crate::limits::{
     PEER_BEATS_PER_FRAME_MAX, PEER_CALL_BYTES_MAX, PEER_FRAME_BYTES_MAX, PEER_GATHER_BYTES,
 };
 use bytes::{Buf, Bytes};
+use laminarmq_core::envelope::{Envelope, Lane};
 use laminarmq_replica::codec::{
     CodecError, GatherWriter, HeartbeatReader, HeartbeatWriter, PackedHeartbeat,
 };

@@ -46,41 +46,13 @@ mod tests;
 
 pub(crate) use calls::CallError;
 pub(crate) use counters::PeerCounts;
+use laminarmq_core::envelope::Envelope;
 pub(crate) use peers::{PeerConfig, PeerLimits, Peers, Rejection};
 
-use crate::cluster::NodeId;
 use bytes::Bytes;
-use laminarmq_replica::{GroupId, PeerMessage, ReplicaId};
+use laminarmq_core::ids::NodeId;
 use std::collections::VecDeque;
 use std::pin::Pin;
-
-/// One of the two connections to a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Lane {
-    /// Heartbeats, votes, new records, calls.
-    Live,
-    /// Old records for followers that lag, and snapshots.
-    Bulk,
-}
-
-impl Lane {
-    const BOTH: [Self; 2] = [Self::Live, Self::Bulk];
-}
-
-/// A Raft message between two replicas of one group.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Envelope {
-    /// The Raft group (partition).
-    pub group: GroupId,
-    /// The sending replica.
-    pub from: ReplicaId,
-    /// The receiving replica.
-    pub to: ReplicaId,
-    /// The connection to send it on.
-    pub lane: Lane,
-    /// The message.
-    pub message: PeerMessage,
-}
 
 /// Identifies the type of a call. The transport does not interpret it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,5 +1,6 @@
 //! Handles a connection to another node: writes queued messages, and reads pongs and responses.
 
+use super::NodeId;
 use super::calls::{Answer, CALL_OVERHEAD};
 use super::frame::{Frame, FrameError, FrameKind, FrameReader, seal};
 use super::handshake::{HandshakeError, Hello, Identity, Reason};
@@ -7,12 +8,12 @@ use super::messages::Encoder;
 use super::peers::{Node, PeerLimits, Plan, Shared};
 use super::queue::Item;
 use super::throttle::CatchUpThrottle;
-use super::{Lane, NodeId};
 use crate::limits::{
     PEER_CALL_BYTES_MAX, PEER_FINISH_MAX, PEER_HELLO_BYTES_MAX, PEER_HELLO_WAIT_MAX,
 };
 use crate::net::buf_list::BufList;
 use bytes::Buf;
+use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
 use std::future::pending;
 use std::io;

@@ -5,9 +5,9 @@
 //! - A drain takes all items up to a limit. Items that were queued during a write are sent together in the next one,
 //!   without a timer.
 
-use super::Envelope;
 use super::calls::Call;
 use crate::limits::{PEER_DRAIN_BYTES, PEER_DRAIN_LEN};
+use laminarmq_core::envelope::Envelope;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};

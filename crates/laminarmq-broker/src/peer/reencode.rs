@@ -1,11 +1,11 @@
 //! Decodes frames of any kind and encodes them again. Only for tests and fuzzers.
 
-use super::Lane;
 use super::calls::{Answer, Call};
 use super::frame::FrameKind;
 use super::handshake::{HandshakeError, Hello};
 use super::messages::Envelopes;
 use bytes::Bytes;
+use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::{GatherWriter, HeartbeatWriter, PackedHeartbeat};
 
 /// Returns whether the frame is valid. Decodes one message at a time, like a connection.

@@ -4,9 +4,10 @@
 //! - Only one process can have the id of a node. While it sends frames, another process is rejected. If only one of the two
 //!   has the registered data directory of the node, that one is accepted.
 
+use super::NodeId;
 use super::handshake::{HandshakeError, Process};
-use super::{Lane, NodeId};
 use crate::limits::PEER_LINKS_MAX;
+use laminarmq_core::envelope::Lane;
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -63,7 +64,8 @@ pub(super) struct LastFrame(Arc<AtomicU64>);
 
 impl LastFrame {
     pub(super) fn set(&self, now: Duration) {
-        self.0.store(crate::env::millis(now), Ordering::Relaxed);
+        self.0
+            .store(laminarmq_core::time::millis(now), Ordering::Relaxed);
     }
 
     fn age(&self, now: Duration) -> Duration {

@@ -18,14 +18,15 @@ mod write;
 
 pub use error::RecoverError;
 
-use crate::cluster::NodeId;
-use crate::controller::{METADATA_GROUP, NewMetadata, RecoveredMetadata, Topic};
 use crate::data_dir::{DataDirError, StoppedDir, UnfinishedDir, recovered_cluster_id};
 use crate::env::Env;
 use crate::limits::RECOVERED_TERMS;
+use crate::node_id::NodeId;
 use crate::parallel::in_parallel;
 use candidate::{Candidate, Choice, choose};
 use copy::Ownership;
+use laminarmq_core::ids::{self, METADATA_GROUP};
+use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
 use laminarmq_replica::{EntryKind, GroupId, Term};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -235,11 +236,11 @@ impl RecoveryPlan {
 }
 
 impl RecoveryTarget {
-    fn node_ids(&self) -> Vec<NodeId> {
+    fn node_ids(&self) -> Vec<ids::NodeId> {
         if self.nodes.is_empty() {
-            vec![NodeId::ALONE]
+            vec![ids::NodeId::ALONE]
         } else {
-            self.nodes.clone()
+            self.nodes.iter().map(|node| node.0).collect()
         }
     }
 

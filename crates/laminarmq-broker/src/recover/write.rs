@@ -3,11 +3,11 @@
 use super::candidate::Candidate;
 use super::copy::{can_link, copy_log, segment_file};
 use super::{Meter, OnProgress, RecoverError, RecoveryPlan};
-use crate::cluster::NodeId;
-use crate::controller::{METADATA_GROUP, TopicPartition};
 use crate::data_dir::{Meta, Owner, PartitionMeta, PartitionName, UnfinishedDir};
 use crate::parallel::in_parallel;
 use laminarmq::{Append, Log, LogOptions, poll_ready};
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::metadata::TopicPartition;
 use laminarmq_kafka::batch::NO_TIMESTAMP;
 use laminarmq_replica::{
     EntryKind, GroupState, LogIndex, LogStart, Membership, MembershipAt, RaftStateFile, ReplicaId,
@@ -44,6 +44,7 @@ impl RecoveryPlan {
     pub fn write(&self, progress: OnProgress<'_>) -> Result<(), RecoverError> {
         let mut nodes = Vec::new();
         for (node, path) in self.target.directories() {
+            let node = node.0;
             nodes.push(NewNode {
                 node,
                 dir: UnfinishedDir::create(&path)?,

@@ -5,7 +5,7 @@ mod watch;
 pub(crate) use watch::{PartitionWatch, Waiter};
 
 use crate::runtime::{Mailbox, ShardInput};
-use crate::shard::{PartitionStatus, ShardError};
+use laminarmq_core::shard::{PartitionStatus, ShardError};
 use laminarmq_replica::GroupId;
 use std::collections::HashMap;
 use std::sync::{Arc, RwLock};

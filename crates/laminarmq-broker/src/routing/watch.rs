@@ -4,7 +4,7 @@
 //! [`Waiter::watch`] if the response was not sufficient. If the partition has changed since, the waiter wakes
 //! immediately.
 
-use crate::shard::PartitionStatus;
+use laminarmq_core::shard::PartitionStatus;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;

@@ -9,10 +9,10 @@ pub(crate) use fail_stop::FailStop;
 pub(crate) use removals::Removals;
 pub(crate) use shard_thread::{ShardThread, ShardWiring};
 
-use crate::groups::ProposalToken;
-use crate::shard::{Appended, Input, ShardError, ShardTypeConfig};
 use bytes::Bytes;
 use laminarmq::FileEnv;
+use laminarmq_core::groups::ProposalToken;
+use laminarmq_core::shard::{Appended, Input, ShardError, ShardTypeConfig};
 use laminarmq_replica::{FetchPlan, GroupId, LogIndex, Offset, OffsetAnswer};
 use tokio::sync::{mpsc, oneshot};
 

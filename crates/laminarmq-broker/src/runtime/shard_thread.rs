@@ -6,13 +6,13 @@
 use super::{
     AppliedCommand, BrokerTypeConfig, CommandReply, FailStop, LogEvent, Removals, ShardInput,
 };
-use crate::cluster::{Cluster, Isr, NodeId, PartitionLeader};
-use crate::controller::METADATA_GROUP;
+use crate::cluster::{Cluster, Isr, PartitionLeader};
 use crate::flusher::{FlushJob, Flusher};
 use crate::limits::SHARD_BATCH_LEN;
 use crate::routing::Router;
-use crate::shard::{Output, Shard};
 use crate::space::Space;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::shard::{Output, Shard};
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -67,7 +67,7 @@ struct Runner {
 impl Runner {
     fn new(wiring: ShardWiring) -> Self {
         Self {
-            shard: Shard::on(Arc::clone(&wiring.space)),
+            shard: Shard::on(wiring.space.clone()),
             wiring,
             inputs: Vec::with_capacity(SHARD_BATCH_LEN),
             outputs: Vec::new(),

@@ -1,10 +1,11 @@
 //! The keeper checks the free disk space periodically, and whenever a write finds no space.
 
-use super::{Level, Space};
+use super::Space;
 use crate::cluster::Cluster;
 use crate::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
 use crate::routing::Router;
-use crate::shard::Input;
+use laminarmq_core::shard::Input;
+use laminarmq_core::space::{DiskSpace, Level};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};

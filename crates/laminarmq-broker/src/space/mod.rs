@@ -18,12 +18,13 @@ mod keeper;
 mod reserve;
 
 pub(crate) use keeper::run;
+use laminarmq_core::space::{DiskSpace, Level, Need};
 
-use crate::cluster::NodeId;
 use crate::limits::{
     PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN, RESERVE_PART, SPACE_WARNING_PART,
 };
 use laminarmq::is_out_of_room;
+use laminarmq_core::ids::NodeId;
 use reserve::Reserve;
 use std::fmt;
 use std::io;
@@ -31,24 +32,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
-
-/// What the free disk space allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[repr(u8)]
-pub(crate) enum Level {
-    Open = 0,
-    Stopped = 1,
-    Exhausted = 2,
-}
-
-/// The kind of write that found no space.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need {
-    /// Batches that were accepted before.
-    Data,
-    /// Writes that free space or keep replicas running.
-    Upkeep,
-}
 
 /// Free and total size of a file system, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -127,6 +110,48 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("no holder panics")
 }
 
+impl DiskSpace for Space {
+    fn level(&self) -> Level {
+        match self.level.load(Ordering::Relaxed) {
+            0 => Level::Open,
+            1 => Level::Stopped,
+            _ => Level::Exhausted,
+        }
+    }
+
+    #[inline]
+    fn admits(&self, bytes: usize) -> bool {
+        let size = i64::try_from(bytes).unwrap_or(i64::MAX);
+        if self.level() == Level::Open {
+            if self.budget.fetch_sub(size, Ordering::Relaxed) >= size {
+                return true;
+            }
+            self.budget.fetch_add(size, Ordering::Relaxed);
+        }
+        self.rejected.fetch_max(bytes as u64, Ordering::Relaxed);
+        self.wake.notify_one();
+        false
+    }
+
+    fn is_short(&self, need: Need) {
+        let waits = match need {
+            Need::Data => &self.data_waits,
+            Need::Upkeep => &self.upkeep_waits,
+        };
+        if !waits.swap(true, Ordering::Relaxed) {
+            self.wake.notify_one();
+        }
+    }
+
+    fn has_full_nodes(&self) -> bool {
+        self.has_full_nodes.load(Ordering::Relaxed)
+    }
+
+    fn full_nodes(&self) -> Arc<[NodeId]> {
+        Arc::clone(&lock(&self.full_nodes))
+    }
+}
+
 impl Space {
     /// Checks the disk of a locked data directory, and frees enough space for the start: from the reserve
     /// or, if there is none yet, by deleting files that can be rebuilt.
@@ -156,20 +181,6 @@ impl Space {
         Ok(Arc::new(space))
     }
 
-    /// For shards without a disk of their own: space is never exhausted.
-    pub(crate) fn unlimited() -> Arc<Self> {
-        let state = State {
-            reserve: Reserve::none(),
-            measure: Measure::default(),
-            warned: false,
-            was_refused: false,
-        };
-        let probe = Probe(Box::new(|| Ok(Measure::default())));
-        let space = Self::with(Path::new(""), probe, state);
-        space.budget.store(i64::MAX / 2, Ordering::Relaxed);
-        Arc::new(space)
-    }
-
     fn with(root: &Path, probe: Probe, state: State) -> Self {
         Self {
             root: root.to_owned(),
@@ -186,33 +197,6 @@ impl Space {
         }
     }
 
-    pub(crate) fn level(&self) -> Level {
-        match self.level.load(Ordering::Relaxed) {
-            0 => Level::Open,
-            1 => Level::Stopped,
-            _ => Level::Exhausted,
-        }
-    }
-
-    pub(crate) fn set_level(&self, level: Level) {
-        self.level.store(level as u8, Ordering::Relaxed);
-    }
-
-    /// Returns whether there is space for a client's batch, and subtracts it from the budget.
-    #[inline]
-    pub(crate) fn admits(&self, bytes: usize) -> bool {
-        let size = i64::try_from(bytes).unwrap_or(i64::MAX);
-        if self.level() == Level::Open {
-            if self.budget.fetch_sub(size, Ordering::Relaxed) >= size {
-                return true;
-            }
-            self.budget.fetch_add(size, Ordering::Relaxed);
-        }
-        self.rejected.fetch_max(bytes as u64, Ordering::Relaxed);
-        self.wake.notify_one();
-        false
-    }
-
     /// Whether a file of this size can be written without taking the space that producers or deletions need.
     pub(crate) fn has_room_for_copy(&self, bytes: u64) -> bool {
         let measure = self.probe.0().unwrap_or_default();
@@ -220,31 +204,14 @@ impl Space {
         self.level() == Level::Open && measure.free >= needed
     }
 
-    /// Reports that a replica waits for space.
-    pub(crate) fn is_short(&self, need: Need) {
-        let waits = match need {
-            Need::Data => &self.data_waits,
-            Need::Upkeep => &self.upkeep_waits,
-        };
-        if !waits.swap(true, Ordering::Relaxed) {
-            self.wake.notify_one();
-        }
-    }
-
-    /// Whether [`Self::full_nodes`] are any; it takes no lock.
-    pub(crate) fn has_full_nodes(&self) -> bool {
-        self.has_full_nodes.load(Ordering::Relaxed)
-    }
-
-    /// Other nodes that reject produce requests because their disks are full.
-    pub(crate) fn full_nodes(&self) -> Arc<[NodeId]> {
-        Arc::clone(&lock(&self.full_nodes))
-    }
-
     pub(crate) fn set_full_nodes(&self, nodes: Arc<[NodeId]>) {
         self.has_full_nodes
             .store(!nodes.is_empty(), Ordering::Relaxed);
         *lock(&self.full_nodes) = nodes;
+    }
+
+    pub(crate) fn set_level(&self, level: Level) {
+        self.level.store(level as u8, Ordering::Relaxed);
     }
 
     pub(crate) fn numbers(&self) -> SpaceNumbers {

@@ -6,14 +6,14 @@
 //! time.
 
 mod task;
-mod wall_clock;
 
 pub(crate) use task::{answer, run};
 
 use crate::data_dir::{SavedClock, SavedTime};
-use crate::env::{Env, millis};
+use crate::env::Env;
+use laminarmq_core::time::millis;
+use laminarmq_core::wall_clock::{self, Event, Reading, Time, WallClock};
 use std::sync::{Mutex, MutexGuard};
-use wall_clock::{Event, Reading, Time, WallClock};
 
 /// The earliest and the latest possible time, in milliseconds since 1970-01-01 UTC. They are the same unless the clock
 /// has jumped.

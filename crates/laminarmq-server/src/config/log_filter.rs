@@ -90,7 +90,9 @@ impl LogFilter {
                 let level = parse_level(level).unwrap_or(LevelFilter::ERROR);
                 match module.as_str() {
                     ROOT => targets.with_default(level),
-                    _ => targets.with_target(module, level),
+                    _ => targets
+                        .with_target(module, level)
+                        .with_targets(core_modules(module).map(|core| (core, level))),
                 }
             })
     }
@@ -98,6 +100,15 @@ impl LogFilter {
     pub(crate) fn text(&self) -> &str {
         &self.text
     }
+}
+
+/// The modules of the internal crate that the level of a module of the broker also applies to.
+fn core_modules(module: &str) -> Option<String> {
+    let rest = module.strip_prefix("laminarmq_broker")?;
+    Some(format!(
+        "laminarmq_core{}",
+        rest.replace("::controller", "::metadata")
+    ))
 }
 
 fn parse_level(text: &str) -> Result<LevelFilter, String> {

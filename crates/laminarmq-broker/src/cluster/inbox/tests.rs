@@ -1,8 +1,8 @@
 use super::*;
-use crate::controller::replace_node;
 use crate::env::Env;
-use crate::peer::Lane;
 use crate::runtime::ShardInput;
+use laminarmq_core::envelope::Lane;
+use laminarmq_core::metadata::replace_node;
 use laminarmq_replica::{
     EntryKind, GroupId, LogIndex, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, ReplicaId,
     Term,

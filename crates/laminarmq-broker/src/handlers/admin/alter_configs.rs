@@ -3,10 +3,10 @@
 
 use super::{Refused, TOPIC, resource_of};
 use crate::context::Context;
-use crate::controller::{AlterError, Alteration, ResourceAlteration, SettingsChange};
 use crate::handlers::error_codes::{alter_code, change_code};
 use crate::limits::{CHANGE_WAIT_MAX, TOPICS_PER_CHANGE_MAX};
-use crate::topics::{Edit, Operation};
+use laminarmq_core::metadata::{AlterError, Alteration, ResourceAlteration, SettingsChange};
+use laminarmq_core::topics::{Edit, Operation};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,

@@ -2,10 +2,10 @@
 
 use super::Refused;
 use crate::context::Context;
-use crate::controller::{GrowError, Growth};
 use crate::handlers::change_wait_of;
 use crate::handlers::error_codes::{change_code, grow_code};
 use crate::limits::{CHANGE_WAIT_MAX, TOPICS_PER_CHANGE_MAX};
+use laminarmq_core::metadata::{GrowError, Growth};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsTopic, CreatePartitionsTopicResult,

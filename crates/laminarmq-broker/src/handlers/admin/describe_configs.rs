@@ -2,14 +2,12 @@
 
 use super::{NODE, Refused, TOPIC, node_settings, resource_of};
 use crate::context::Context;
-use crate::controller::Image;
 use crate::handlers::Peer;
 use crate::handlers::metadata::missing_code;
 use crate::limits::SETTINGS_RESOURCES_MAX;
 use crate::log_levels;
-use crate::topics::{
-    Described, Resource, TopicDefaults, describe_group, describe_loggers, find_dynamic,
-};
+use laminarmq_core::metadata::Image;
+use laminarmq_core::topics::{Described, Resource, describe_group, describe_loggers, find_dynamic};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_configs::{
     DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult,
@@ -72,7 +70,7 @@ fn find(
         TOPIC => {
             let unknown = || (missing_code(name), "there is no such topic".to_owned());
             let topic = image.topic(name).ok_or_else(unknown)?;
-            image.describe_configs(topic, TopicDefaults::of(&context.config))
+            image.describe_configs(topic, context.config.topic_defaults())
         }
         kind => match resource_of(context, kind, name)? {
             Resource::Broker(None) => image.dynamic_configs().describe_all_nodes(),

@@ -2,8 +2,8 @@
 //! disk.
 
 use crate::context::Context;
-use crate::controller::Image;
 use crate::partitions::{PartitionService, Principal};
+use laminarmq_core::metadata::Image;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -71,7 +71,7 @@ struct WantedTopic {
 /// The requested partitions that exist. `None` requests all.
 fn wanted(image: &Image, asked: Option<Vec<DescribableLogDirTopic>>) -> Vec<WantedTopic> {
     let Some(asked) = asked else {
-        let all = |topic: &std::sync::Arc<crate::controller::TopicImage>| WantedTopic {
+        let all = |topic: &std::sync::Arc<laminarmq_core::metadata::TopicImage>| WantedTopic {
             name: topic.topic.name.clone(),
             partitions: (0..)
                 .zip(

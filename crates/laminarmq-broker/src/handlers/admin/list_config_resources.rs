@@ -4,7 +4,7 @@ use super::{CLIENT_METRICS, GROUP, LOGGER, NODE, TOPIC};
 use crate::context::Context;
 use crate::handlers::Peer;
 use crate::handlers::node::brokers;
-use crate::topics::Resource;
+use laminarmq_core::topics::Resource;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_config_resources::ConfigResource;
 use laminarmq_kafka::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};

@@ -2,12 +2,12 @@
 
 use crate::config::{BrokerConfig, HostPort};
 use crate::context::Context;
-use crate::groups::GROUPS_PARTITIONS;
 use crate::handlers::Peer;
 use crate::handlers::node::brokers;
 use crate::limits;
 use crate::listeners::ListenerConfig;
-use crate::topics::{Described, TopicDefaults, TopicSettings, ValueType};
+use laminarmq_core::groups::GROUPS_PARTITIONS;
+use laminarmq_core::topics::{Described, TopicSettings, ValueType};
 
 /// The Kafka version with the same features. Tools derive the supported requests from it.
 const PROTOCOL_VERSION: &str = "3.0-IV1";
@@ -188,7 +188,7 @@ pub(super) fn describe(context: &Context, peer: &Peer) -> Vec<Described> {
     }
     let config = &config;
     let mut all =
-        TopicSettings::describe_node(TopicDefaults::of(config), context.image().dynamic_configs());
+        TopicSettings::describe_node(config.topic_defaults(), context.image().dynamic_configs());
     all.extend(BROKER_CONFIGS.iter().map(|setting| {
         Described::of_node(
             setting.name,

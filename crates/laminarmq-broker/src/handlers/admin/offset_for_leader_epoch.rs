@@ -4,7 +4,7 @@
 use crate::context::Context;
 use crate::handlers::error_codes::shard_error_code;
 use crate::partitions::{PartitionService, Principal};
-use crate::shard::ShardError;
+use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderTopic, OffsetForLeaderTopicResult,
 };

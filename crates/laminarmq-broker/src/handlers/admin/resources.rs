@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use crate::limits::GROUP_ID_BYTES_MAX;
-use crate::topics::Resource;
+use laminarmq_core::topics::Resource;
 use laminarmq_kafka::ErrorCode;
 
 /// Resource types of configs in the protocol.

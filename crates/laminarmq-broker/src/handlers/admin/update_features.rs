@@ -3,10 +3,10 @@
 use super::Refused;
 use crate::context::Context;
 use crate::controller::{LevelError, LevelRequest};
-use crate::features::{self, FeatureLevel};
 use crate::handlers::change_wait_of;
 use crate::handlers::error_codes::change_code;
 use crate::limits::CHANGE_WAIT_MAX;
+use laminarmq_core::features::{self, FeatureLevel};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::update_features::{FeatureUpdateKey, UpdatableFeatureResult};
 use laminarmq_kafka::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};

@@ -2,7 +2,7 @@
 
 use super::{code, mismatch};
 use crate::context::Context;
-use crate::groups::{Answer, Request};
+use laminarmq_core::groups::{Answer, Request};
 use laminarmq_kafka::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };

@@ -2,8 +2,8 @@
 
 use super::{group_code, mismatch};
 use crate::context::Context;
-use crate::groups::{Answer, Description, GroupStateName, MemberDescription, Request};
 use crate::handlers::node::{GROUP_OPERATIONS, operations};
+use laminarmq_core::groups::{Answer, Description, GroupStateName, MemberDescription, Request};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,

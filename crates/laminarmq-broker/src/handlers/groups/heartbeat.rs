@@ -2,7 +2,7 @@
 
 use super::{code, member, mismatch};
 use crate::context::Context;
-use crate::groups::{Answer, Request};
+use laminarmq_core::groups::{Answer, Request};
 use laminarmq_kafka::messages::{HeartbeatRequest, HeartbeatResponse};
 
 pub(super) async fn handle(context: &Context, request: HeartbeatRequest) -> HeartbeatResponse {

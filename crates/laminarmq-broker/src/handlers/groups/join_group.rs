@@ -2,9 +2,9 @@
 
 use super::{ask_patiently, group_code, member, mismatch};
 use crate::context::Context;
-use crate::groups::{Answer, Join, JoinRefused, Joined, MemberRef, Request};
 use crate::handlers::Peer;
 use bytes::Bytes;
+use laminarmq_core::groups::{Answer, Join, JoinRefused, Joined, MemberRef, Request};
 use laminarmq_kafka::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, JoinGroupResponseMember,
 };

@@ -2,7 +2,7 @@
 
 use super::{code, group_code, member, mismatch};
 use crate::context::Context;
-use crate::groups::{Answer, MemberRef, Request};
+use laminarmq_core::groups::{Answer, MemberRef, Request};
 use laminarmq_kafka::messages::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberResponse,
 };

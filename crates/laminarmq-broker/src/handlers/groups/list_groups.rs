@@ -2,7 +2,7 @@
 
 use super::group_code;
 use crate::context::Context;
-use crate::groups::GroupSummary;
+use laminarmq_core::groups::GroupSummary;
 use laminarmq_kafka::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 
 /// The only supported group type, by its name in the protocol.

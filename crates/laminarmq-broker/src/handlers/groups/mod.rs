@@ -17,9 +17,9 @@ mod sync_group;
 use super::error_codes::group_code;
 use super::{Peer, Started, admin, encode};
 use crate::context::Context;
-use crate::controller::Image;
-use crate::groups::{Answer, GroupError, MemberRef, OffsetKey, Request};
 use bytes::Bytes;
+use laminarmq_core::groups::{Answer, GroupError, MemberRef, OffsetKey, Request};
+use laminarmq_core::metadata::Image;
 use laminarmq_kafka::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest,
     LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest,

@@ -3,9 +3,9 @@
 
 use super::{code, member, mismatch, offset_key};
 use crate::context::Context;
-use crate::controller::Image;
-use crate::groups::{Answer, Commit, NewOffset, Request};
 use crate::limits::OFFSET_METADATA_BYTES_MAX;
+use laminarmq_core::groups::{Answer, Commit, NewOffset, Request};
+use laminarmq_core::metadata::Image;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,

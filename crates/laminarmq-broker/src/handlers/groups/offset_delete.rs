@@ -2,7 +2,7 @@
 
 use super::{code, group_code, mismatch, offset_key};
 use crate::context::Context;
-use crate::groups::{Answer, OffsetKey, Request};
+use laminarmq_core::groups::{Answer, OffsetKey, Request};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,

@@ -4,8 +4,8 @@
 
 use super::{group_code, mismatch};
 use crate::context::Context;
-use crate::controller::Image;
-use crate::groups::{Answer, CommittedOffset, OffsetKey, Request};
+use laminarmq_core::groups::{Answer, CommittedOffset, OffsetKey, Request};
+use laminarmq_core::metadata::Image;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,

@@ -2,8 +2,8 @@
 
 use super::{ask_patiently, group_code, member, mismatch};
 use crate::context::Context;
-use crate::groups::{Answer, Request, Sync};
 use crate::handlers::Peer;
+use laminarmq_core::groups::{Answer, Request, Sync};
 use laminarmq_kafka::messages::sync_group::{
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };

@@ -2,11 +2,11 @@
 //! a leader as soon as a majority of the replicas is available.
 
 use crate::context::Context;
-use crate::controller::{Image, TopicPartition};
 use crate::handlers::change_wait_of;
 use crate::handlers::node::leader;
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::preferred_leaders;
+use laminarmq_core::metadata::{Image, TopicPartition};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,

@@ -1,10 +1,10 @@
 //! DescribeProducers: the idempotent producers of partitions that this node leads.
 
 use crate::context::Context;
-use crate::controller::Image;
 use crate::handlers::error_codes::shard_error_code;
 use crate::limits::DESCRIBED_PRODUCERS_MAX;
-use crate::shard::ShardError;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_producers::{
     PartitionResponse, ProducerState, TopicRequest, TopicResponse,

@@ -1,9 +1,8 @@
 //! DescribeQuorum: the Raft group of the cluster metadata. Only its leader knows how far the other voters are.
 
-use crate::cluster::NodeId;
 use crate::context::Context;
-use crate::controller::METADATA_GROUP;
 use crate::handlers::error_codes::shard_error_code;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_quorum::{
     PartitionData, QuorumPartition, QuorumTopic, ReplicaState, TopicData,

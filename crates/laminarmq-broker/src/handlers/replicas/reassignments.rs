@@ -2,7 +2,7 @@
 //! reassignments, and only a request for the present replicas succeeds.
 
 use crate::context::Context;
-use crate::controller::TopicPartition;
+use laminarmq_core::metadata::TopicPartition;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_partition_reassignments::{
     ReassignablePartition, ReassignablePartitionResponse, ReassignableTopic,

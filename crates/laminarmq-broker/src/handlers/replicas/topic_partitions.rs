@@ -1,11 +1,11 @@
 //! DescribeTopicPartitions: the partitions of topics in pages, so that a response is small however many there are.
 
 use crate::context::Context;
-use crate::controller::Image;
 use crate::handlers::metadata::{describe_partitions, missing_code};
 use crate::handlers::node::TOPIC_OPERATIONS;
 use crate::limits::DESCRIBED_PARTITIONS_MAX;
-use crate::topics::is_internal;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };

@@ -11,8 +11,12 @@ use super::handshake::{Hello, Identity, Process};
 use super::*;
 use crate::config::HostPort;
 use crate::env::Env;
+use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
-use laminarmq_replica::{EntryKind, LogIndex, LogPoint, Payload, PeerBody, PeerEntry, Term};
+use laminarmq_replica::{
+    EntryKind, GroupId, LogIndex, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, ReplicaId,
+    Term,
+};
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -1,0 +1,50 @@
+//! Settings of consumer groups.
+
+use crate::limits;
+use laminarmq_core::groups::CoordinatorConfig;
+use std::time::Duration;
+
+/// Configuration of consumer groups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupConfig {
+    /// How long the first member of an empty group waits for others. Each new member restarts the delay,
+    /// within the group's rebalance timeout. Zero disables it. Default
+    /// [`limits::GROUP_INITIAL_DELAY_DEFAULT`], at most [`limits::GROUP_INITIAL_DELAY_MAX`].
+    pub initial_rebalance_delay: Duration,
+    /// Minimum session timeout that a member may request. Default [`limits::GROUP_SESSION_MIN_DEFAULT`], at
+    /// least 1 ms.
+    pub session_timeout_min: Duration,
+    /// Maximum session timeout that a member may request. Default [`limits::GROUP_SESSION_MAX_DEFAULT`], at
+    /// most [`limits::GROUP_SESSION_CEILING`].
+    pub session_timeout_max: Duration,
+    /// How long the committed offsets of a group without members are retained. Default
+    /// [`limits::OFFSETS_RETENTION_DEFAULT`], at most [`limits::OFFSETS_RETENTION_MAX`].
+    pub offsets_retention: Duration,
+    /// Memory limit for the groups of one partition of `__consumer_offsets`, in bytes. Default and maximum
+    /// [`limits::GROUP_STATE_BYTES_MAX`].
+    pub state_bytes: u64,
+}
+
+impl Default for GroupConfig {
+    fn default() -> Self {
+        Self {
+            initial_rebalance_delay: limits::GROUP_INITIAL_DELAY_DEFAULT,
+            session_timeout_min: limits::GROUP_SESSION_MIN_DEFAULT,
+            session_timeout_max: limits::GROUP_SESSION_MAX_DEFAULT,
+            offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
+            state_bytes: limits::GROUP_STATE_BYTES_MAX,
+        }
+    }
+}
+
+impl GroupConfig {
+    pub(crate) fn to_coordinator(&self) -> CoordinatorConfig {
+        CoordinatorConfig {
+            initial_rebalance_delay: self.initial_rebalance_delay,
+            session_timeout_min: self.session_timeout_min,
+            session_timeout_max: self.session_timeout_max,
+            offsets_retention: self.offsets_retention,
+            state_bytes: self.state_bytes,
+        }
+    }
+}

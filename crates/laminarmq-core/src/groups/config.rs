@@ -1,0 +1,26 @@
+//! The settings of a group coordinator.
+
+use crate::limits;
+use std::time::Duration;
+
+/// See `GroupConfig` of the broker, which documents and validates them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CoordinatorConfig {
+    pub initial_rebalance_delay: Duration,
+    pub session_timeout_min: Duration,
+    pub session_timeout_max: Duration,
+    pub offsets_retention: Duration,
+    pub state_bytes: u64,
+}
+
+impl Default for CoordinatorConfig {
+    fn default() -> Self {
+        Self {
+            initial_rebalance_delay: limits::GROUP_INITIAL_DELAY_DEFAULT,
+            session_timeout_min: limits::GROUP_SESSION_MIN_DEFAULT,
+            session_timeout_max: limits::GROUP_SESSION_MAX_DEFAULT,
+            offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
+            state_bytes: limits::GROUP_STATE_BYTES_MAX,
+        }
+    }
+}

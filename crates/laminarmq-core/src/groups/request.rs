@@ -1,0 +1,278 @@
+//! Requests to a coordinator and their responses.
+
+use super::record::{CommittedOffset, OffsetKey};
+use bytes::Bytes;
+
+/// A request about one group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Request {
+    Join(Join),
+    Sync(Sync),
+    Heartbeat {
+        generation: i32,
+        member: MemberRef,
+    },
+    Leave {
+        members: Vec<MemberRef>,
+    },
+    Commit(Commit),
+    /// `None`: all offsets.
+    Fetch {
+        keys: Option<Vec<OffsetKey>>,
+    },
+    Describe,
+    Delete,
+    /// The name of each topic, by which members subscribe, and its partitions.
+    DeleteOffsets {
+        topics: Vec<(String, Vec<OffsetKey>)>,
+    },
+}
+
+/// Identifies a member in a request.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MemberRef {
+    /// Empty if the member has no id yet.
+    pub id: String,
+    /// `group.instance.id` of a static member.
+    pub instance: Option<String>,
+}
+
+/// JoinGroup: join the next generation.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Join {
+    pub member: MemberRef,
+    pub client_id: String,
+    pub client_host: String,
+    pub session_timeout_ms: i32,
+    /// Negative: same as the session timeout.
+    pub rebalance_timeout_ms: i32,
+    pub protocol_type: String,
+    /// Name and metadata, in the member's order of preference.
+    pub protocols: Vec<(String, Bytes)>,
+    /// A member without an id first receives one, and must join again with it.
+    pub id_first: bool,
+    /// The client supports `skip_assignment` in the response.
+    pub may_skip_assignment: bool,
+}
+
+/// SyncGroup: get the assignment. The leader sends the assignments of all members.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Sync {
+    pub generation: i32,
+    pub member: MemberRef,
+    pub protocol_type: Option<String>,
+    pub protocol: Option<String>,
+    pub assignments: Vec<(String, Bytes)>,
+}
+
+/// OffsetCommit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Commit {
+    /// Negative if the client is not a member of the group.
+    pub generation: i32,
+    pub member: MemberRef,
+    pub offsets: Vec<NewOffset>,
+    /// Retention time that the client requests, in milliseconds.
+    pub retention_ms: Option<i64>,
+}
+
+/// An offset to commit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewOffset {
+    pub key: OffsetKey,
+    pub offset: i64,
+    pub leader_epoch: i32,
+    pub metadata: Option<String>,
+}
+
+/// Why a request failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum GroupError {
+    /// Retriable: the request may succeed shortly.
+    #[error("this node is not the coordinator of the group; look up the coordinator and retry")]
+    NotCoordinator,
+    #[error("the coordinator is loading the group; retry")]
+    Loading,
+    #[error("a group id must have 1 to {max} bytes", max = crate::limits::GROUP_ID_BYTES_MAX)]
+    GroupId,
+    #[error("the group has no such member")]
+    UnknownMember,
+    #[error("another member has joined with the same group.instance.id")]
+    FencedInstance,
+    #[error("this is not the current generation of the group")]
+    IllegalGeneration,
+    #[error("the group is rebalancing")]
+    Rebalancing,
+    #[error("the other members of the group do not support these protocols")]
+    InconsistentProtocol,
+    #[error("the session timeout is outside the allowed range")]
+    SessionTimeout,
+    #[error("join again with the assigned member id")]
+    MemberIdRequired,
+    #[error("the group or the node has reached its size limit")]
+    Full,
+    #[error("the size limit for groups and offsets is reached")]
+    NoRoomForOffsets,
+    #[error("the assignments exceed the size limit")]
+    AssignmentTooLarge,
+    #[error("a name is too long, or a list has too many elements")]
+    Invalid,
+    #[error("the group has members")]
+    NotEmpty,
+    #[error("there is no such group")]
+    NotFound,
+    #[error("members of the group are subscribed to the topic")]
+    Subscribed,
+}
+
+/// The response to the [`Request`] of the same name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    Join(Result<Joined, JoinRefused>),
+    Sync(Result<Synced, GroupError>),
+    Heartbeat(Result<(), GroupError>),
+    /// One result per member, in the order of the request.
+    Leave(Result<Vec<Result<(), GroupError>>, GroupError>),
+    Commit(Result<(), GroupError>),
+    /// The requested offsets in the order of the request, or all offsets.
+    Fetch(Result<Vec<(OffsetKey, Option<CommittedOffset>)>, GroupError>),
+    Describe(Result<Description, GroupError>),
+    Delete(Result<(), GroupError>),
+    /// One result per topic, in the order of the request.
+    DeleteOffsets(Result<Vec<Result<(), GroupError>>, GroupError>),
+}
+
+/// Response to a member that has joined a generation.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Joined {
+    pub generation: i32,
+    pub protocol_type: String,
+    pub protocol: String,
+    pub leader: String,
+    pub member_id: String,
+    /// For the leader: all members, with their metadata for the chosen protocol.
+    pub members: Vec<(MemberRef, Bytes)>,
+    /// The leader must keep the current assignment.
+    pub skip_assignment: bool,
+}
+
+/// Response to a member that has not joined.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JoinRefused {
+    pub error: GroupError,
+    /// The id of the member. With [`GroupError::MemberIdRequired`], the id that it must join with.
+    pub member_id: String,
+}
+
+/// The assignment of a member.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Synced {
+    pub protocol_type: String,
+    pub protocol: String,
+    pub assignment: Bytes,
+}
+
+/// Response to DescribeGroups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Description {
+    pub state: GroupStateName,
+    pub protocol_type: String,
+    /// Empty unless the group is stable.
+    pub protocol: String,
+    pub members: Vec<MemberDescription>,
+}
+
+/// A member of a [`Description`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberDescription {
+    pub member: MemberRef,
+    pub client_id: String,
+    pub client_host: String,
+    /// Empty unless the group is stable.
+    pub metadata: Bytes,
+    pub assignment: Bytes,
+}
+
+/// An entry of ListGroups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupSummary {
+    pub group: String,
+    pub state: GroupStateName,
+    pub protocol_type: String,
+}
+
+/// A group with its committed offsets, for metrics and tools.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupOverview {
+    pub group: String,
+    pub description: Description,
+    /// Committed offsets by topic id and partition. The topics may have been deleted.
+    pub offsets: Vec<(OffsetKey, i64)>,
+}
+
+/// The states of a group in Kafka's protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GroupStateName {
+    Empty,
+    PreparingRebalance,
+    CompletingRebalance,
+    Stable,
+    /// The group does not exist.
+    Dead,
+}
+
+impl GroupStateName {
+    /// The name of the state in responses.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Empty => "Empty",
+            Self::PreparingRebalance => "PreparingRebalance",
+            Self::CompletingRebalance => "CompletingRebalance",
+            Self::Stable => "Stable",
+            Self::Dead => "Dead",
+        }
+    }
+}
+
+impl Request {
+    /// Returns the error response to this request.
+    pub fn refuse(&self, error: GroupError) -> Answer {
+        match self {
+            Request::Join(join) => Answer::Join(Err(JoinRefused {
+                error,
+                member_id: join.member.id.clone(),
+            })),
+            Request::Sync(_) => Answer::Sync(Err(error)),
+            Request::Heartbeat { .. } => Answer::Heartbeat(Err(error)),
+            Request::Leave { .. } => Answer::Leave(Err(error)),
+            Request::Commit(_) => Answer::Commit(Err(error)),
+            Request::Fetch { .. } => Answer::Fetch(Err(error)),
+            Request::Describe => Answer::Describe(Err(error)),
+            Request::Delete => Answer::Delete(Err(error)),
+            Request::DeleteOffsets { .. } => Answer::DeleteOffsets(Err(error)),
+        }
+    }
+}
+
+impl Answer {
+    /// Replaces this response with an error response of the same kind.
+    pub(super) fn into_refusal(self, error: GroupError) -> Self {
+        match self {
+            Answer::Join(answer) => Answer::Join(Err(JoinRefused {
+                error,
+                member_id: match answer {
+                    Ok(joined) => joined.member_id,
+                    Err(refused) => refused.member_id,
+                },
+            })),
+            Answer::Sync(_) => Answer::Sync(Err(error)),
+            Answer::Heartbeat(_) => Answer::Heartbeat(Err(error)),
+            Answer::Leave(_) => Answer::Leave(Err(error)),
+            Answer::Commit(_) => Answer::Commit(Err(error)),
+            Answer::Fetch(_) => Answer::Fetch(Err(error)),
+            Answer::Describe(_) => Answer::Describe(Err(error)),
+            Answer::Delete(_) => Answer::Delete(Err(error)),
+            Answer::DeleteOffsets(_) => Answer::DeleteOffsets(Err(error)),
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! The decisions of a laminarmq node, without files, sockets, threads, clocks or an async runtime. The broker carries them out,
+//! and the simulator runs them. This crate is internal: its interface may change in any release.
+
+#![expect(
+    missing_docs,
+    reason = "an internal crate: only what a name does not say is documented"
+)]
+
+pub mod envelope;
+pub mod features;
+pub mod groups;
+pub mod ids;
+pub mod limits;
+pub mod metadata;
+pub mod shard;
+pub mod space;
+pub mod time;
+pub mod topics;
+pub mod wall_clock;

@@ -1,0 +1,147 @@
+//! The limits that the decisions of this crate depend on. `laminarmq_broker::limits` has all limits.
+
+use std::time::Duration;
+
+/// Size of the header of a record batch, in bytes.
+pub const BATCH_OVERHEAD_BYTES: u32 = 61;
+
+/// Default of the topic config `max.message.bytes`: 1 MiB of records and 12 bytes of log overhead, as in
+/// Kafka, so that the defaults of clients fit.
+pub const BATCH_BYTES_DEFAULT: u32 = (1 << 20) + 12;
+
+/// Maximum of the topic config `max.message.bytes`.
+pub const BATCH_BYTES_MAX: u32 = 64 << 20;
+
+/// How far the timestamp of a record may be ahead of the clock, in milliseconds: an hour, as in Kafka
+/// (`message.timestamp.after.max.ms`). Timestamps in microseconds or nanoseconds are far beyond it.
+pub const TIMESTAMP_AFTER_MAX_MS: i64 = 3_600_000;
+
+/// Heartbeat interval of a leader in ticks. Together with the ticks, heartbeats are the cost of an idle
+/// group.
+pub const HEARTBEAT_TICKS: u32 = 2;
+
+/// Number of ticks without a heartbeat after which a node counts as unreachable. The groups that have a
+/// replica on it are no longer quiesced.
+pub const NODE_TIMEOUT_TICKS: u32 = 6;
+
+/// Maximum number of nodes in a cluster.
+pub const NODES_MAX: usize = 32;
+
+/// Maximum length of a group id, in bytes.
+pub const GROUP_ID_BYTES_MAX: usize = 1024;
+
+/// Maximum length of a member id, group instance id or protocol name, in bytes.
+pub const GROUP_NAME_BYTES_MAX: usize = 1024;
+
+/// Maximum length of the part of the client id that is used as the prefix of the member id, in bytes.
+pub const GROUP_CLIENT_ID_BYTES_MAX: usize = 255;
+
+/// Maximum number of consumer groups per partition of `__consumer_offsets`.
+pub const GROUPS_PER_PARTITION_MAX: usize = 32 << 10;
+
+/// Maximum number of members per group. The same limit applies to member ids that were assigned and have
+/// not joined yet.
+pub const GROUP_MEMBERS_MAX: usize = 4096;
+
+/// Maximum number of protocols per member.
+pub const GROUP_PROTOCOLS_MAX: usize = 64;
+
+/// Maximum size of the subscriptions and assignments of all members of a group, in bytes: about the size of
+/// the group's record.
+pub const GROUP_BYTES_MAX: u64 = 8 << 20;
+
+/// Maximum memory for the groups of one partition of `__consumer_offsets`, in bytes: their stored state and
+/// their active members.
+pub const GROUP_STATE_BYTES_MAX: u64 = 128 << 20;
+
+/// Maximum size of the offsets in one command, in bytes. A longer list is split.
+pub const GROUP_OFFSETS_BYTES: u64 = 256 << 10;
+
+/// Maximum size of a checkpoint chunk in bytes, unless it contains a single larger record.
+pub const GROUP_CHUNK_BYTES: u64 = 256 << 10;
+
+/// Maximum size of the uncommitted commands of a partition of `__consumer_offsets`, in bytes. A single
+/// larger command is allowed.
+pub const GROUP_PROPOSED_BYTES_MAX: usize = 8 << 20;
+
+/// Maximum number of uncommitted commands of a partition of `__consumer_offsets`.
+pub const GROUP_PROPOSED_MAX: usize = 256;
+
+/// Maximum number of commands of a partition of `__consumer_offsets` that wait to be proposed. At the
+/// limit, no further requests are accepted.
+pub const GROUP_QUEUED_MAX: usize = 4096;
+
+/// Maximum size of these commands, in bytes. At the limit, no further requests are accepted.
+pub const GROUP_QUEUED_BYTES_MAX: usize = 32 << 20;
+
+/// Minimum size of the commands since the last checkpoint of a partition's groups that triggers the next
+/// one, in bytes. They must also have twice the size of the stored state.
+pub const GROUP_CHECKPOINT_BYTES_MIN: u64 = 1 << 20;
+
+/// Maximum time that a new member without a member id waits for the rebalance: its client may have
+/// disconnected.
+pub const GROUP_NEW_MEMBER_WAIT_MAX: Duration = Duration::from_secs(300);
+
+/// Interval at which expired offsets and empty groups are deleted.
+pub const GROUP_EXPIRY_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Default of `groups.initial_rebalance_delay`.
+///
+/// The first member of an empty group waits this long for others, so that a deployment of many consumers
+/// causes one rebalance instead of one per consumer. Each new member restarts the delay. Kafka uses 3 s,
+/// which is a noticeable delay when a topic is read interactively. The members of a deployment usually join
+/// within half a second of each other. A later one only causes another rebalance.
+pub const GROUP_INITIAL_DELAY_DEFAULT: Duration = Duration::from_millis(500);
+
+/// Default minimum of the session timeout that a member may request. The same as in Kafka.
+pub const GROUP_SESSION_MIN_DEFAULT: Duration = Duration::from_secs(6);
+
+/// Default maximum of the session timeout that a member may request. The same as in Kafka.
+pub const GROUP_SESSION_MAX_DEFAULT: Duration = Duration::from_secs(1800);
+
+/// Default retention time of the offsets of a group without members: seven days, as in Kafka.
+pub const OFFSETS_RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Maximum number of groups with configs. Every node keeps them in memory.
+pub const GROUPS_WITH_CONFIGS_MAX: usize = 4096;
+
+/// Number of producer ids that are not allocated again, after the highest known one.
+pub const RECOVERED_PRODUCER_IDS: u64 = 1 << 32;
+
+/// Maximum number of delayed appends per partition: batches that are in the log and wait for more replicas
+/// than a quorum, or for the commit of the batch that they duplicate. At the limit, appends that might be
+/// delayed are rejected.
+pub const DELAYED_APPENDS_MAX: usize = 64 * REQUESTS_IN_FLIGHT_DEFAULT;
+
+/// Maximum number of partitions per topic.
+pub const TOPIC_PARTITIONS_MAX: u32 = 4096;
+
+/// Default of the topic config `segment.ms`: seven days, as in Kafka.
+pub const SEGMENT_AGE_DEFAULT_MS: u64 = 7 * 24 * 3600 * 1000;
+
+/// Default of the topic config `segment.bytes`.
+pub const SEGMENT_BYTES_DEFAULT: u64 = 1 << 30;
+
+/// Minimum of the topic config `segment.bytes`.
+pub const SEGMENT_BYTES_MIN: u64 = 1 << 10;
+
+/// Maximum of the topic config `segment.bytes`.
+pub const SEGMENT_BYTES_MAX: u64 = 64 << 30;
+
+/// Maximum length of a topic name, in bytes.
+pub const TOPIC_NAME_BYTES_MAX: usize = 249;
+
+/// Maximum number of configs per topic in a request.
+pub const TOPIC_CONFIGS_MAX: usize = 64;
+
+/// Maximum size of a command of the metadata group, in bytes.
+pub const COMMAND_BYTES_MAX: usize = 1 << 20;
+
+/// Maximum length of the value of a config, in bytes. All configs of a topic fit into one command.
+pub const CONFIG_VALUE_BYTES_MAX: usize = 16_000;
+
+/// Default number of pending requests per connection.
+pub const REQUESTS_IN_FLIGHT_DEFAULT: usize = 128;
+
+/// Default of the topic config `retention.ms`: seven days, as in Kafka.
+pub const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);

@@ -1,0 +1,136 @@
+//! The cluster metadata of a stopped cluster, and the commands that create the same topics in a new one.
+//!
+//! The new cluster has other nodes, so its metadata log is written from the state: same topic ids, names, configs and numbers
+//! of partitions, with new group ids.
+
+use super::command::{Command, CreateTopic};
+use super::state::{Applied, MetadataState, Topic};
+use crate::features::FeatureLevel;
+use crate::ids::NodeId;
+use crate::limits::RECOVERED_PRODUCER_IDS;
+use crate::metadata::spread;
+use crate::topics::Resource;
+use laminarmq_replica::GroupId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub struct RecoveredMetadata {
+    state: MetadataState,
+    deleted: BTreeSet<GroupId>,
+}
+
+/// The metadata of the new cluster.
+#[derive(Debug)]
+pub struct NewMetadata {
+    /// The encoded commands, in order.
+    pub commands: Vec<Vec<u8>>,
+    state: MetadataState,
+}
+
+impl RecoveredMetadata {
+    pub fn new() -> Self {
+        Self {
+            state: MetadataState::new(),
+            deleted: BTreeSet::new(),
+        }
+    }
+
+    /// Applies the next command of the log. An error is human-readable.
+    pub fn apply(&mut self, command: &[u8]) -> Result<(), String> {
+        let command = Command::decode(command).map_err(|error| error.to_string())?;
+        match self.state.apply(command) {
+            Applied::TopicDeleted(topic) => {
+                let groups = topic.partitions.iter().map(|partition| partition.group);
+                self.deleted.extend(groups);
+            }
+            Applied::LevelFinalized(level) if level > FeatureLevel::SUPPORTED => {
+                return Err(format!(
+                    "the cluster has feature level {level}, and this program supports levels up to {}: use a newer version",
+                    FeatureLevel::SUPPORTED
+                ));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        self.state.topics()
+    }
+
+    /// Whether the partition belonged to a topic that was deleted.
+    pub fn was_deleted(&self, group: GroupId) -> bool {
+        self.deleted.contains(&group)
+    }
+
+    /// Returns the metadata of a new cluster of these nodes. Partitions keep their nodes if the new cluster has all nodes of
+    /// the topic.
+    pub fn renew(mut self, nodes: &[NodeId]) -> NewMetadata {
+        let first = nodes[0].get().unsigned_abs();
+        let allocate = |count| Command::AllocateProducerIds { node: first, count };
+        let Applied::ProducerIds(used) = self.state.apply(allocate(0)) else {
+            unreachable!("the result of that command");
+        };
+        // The lost nodes may have allocated more.
+        let used = used.end.saturating_add(RECOVERED_PRODUCER_IDS);
+        let mut commands = vec![allocate(used)];
+        for topic in self.state.topics() {
+            commands.push(Command::CreateTopic(CreateTopic {
+                topic_id: topic.id,
+                name: topic.name.clone(),
+                replicas: placement(topic, nodes),
+                settings: topic.settings.clone(),
+            }));
+        }
+        let level = self.state.level();
+        if level > FeatureLevel::FIRST {
+            commands.push(Command::FinalizeLevel { level: level.0 });
+        }
+        for (resource, settings) in self.state.configs().iter() {
+            if let Resource::Broker(Some(of)) | Resource::Loggers(of) = resource
+                && !nodes.iter().any(|node| node.get().unsigned_abs() == *of)
+            {
+                continue;
+            }
+            commands.push(Command::AlterResource {
+                resource: resource.clone(),
+                settings: (**settings).clone(),
+            });
+        }
+        let encoded = commands.iter().map(Command::encode).collect();
+        let mut state = MetadataState::new();
+        for command in commands {
+            state.apply(command);
+        }
+        NewMetadata {
+            commands: encoded,
+            state,
+        }
+    }
+}
+
+impl NewMetadata {
+    pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
+        self.state.topic(name)
+    }
+}
+
+/// Returns the nodes of each partition.
+fn placement(topic: &Topic, nodes: &[NodeId]) -> Vec<Vec<u32>> {
+    let number = |node: &NodeId| node.get().unsigned_abs();
+    let known: BTreeSet<u32> = nodes.iter().map(number).collect();
+    let before = topic.partitions.iter().map(|partition| &partition.nodes);
+    if before.clone().flatten().all(|node| known.contains(node)) {
+        return before.cloned().collect();
+    }
+    let replicas = before.clone().map(Vec::len).max().unwrap_or(1);
+    let count = u32::try_from(topic.partitions.len()).expect("topics have a limited size");
+    let placed = spread(topic.id, 0..count, nodes, replicas.min(nodes.len()));
+    let numbers = |nodes: &Vec<NodeId>| nodes.iter().map(number).collect();
+    placed.iter().map(numbers).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,405 @@
+//! State machine of the metadata group: the topics, and the addresses of the nodes.
+//!
+//! - It depends only on the applied commands: not on a clock, random numbers or the settings of a node.
+//! - Group ids and producer ids are never reused, even after a topic is deleted.
+//! - A topic name is unique among the existing topics; a topic id is never reused.
+
+use super::command::{Command, CreateTopic};
+use crate::features::FeatureLevel;
+use crate::ids::{Incarnations, METADATA_GROUP, NodeId, REPLICAS_TO_REPLACE};
+use crate::topics::{DynamicConfigs, Resource};
+use laminarmq_kafka::Uuid;
+use laminarmq_replica::{GroupId, Membership, ReplicaId};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The address of a node for Kafka clients.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientAddress {
+    pub host: String,
+    pub port: u16,
+}
+
+/// A topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Topic {
+    pub id: Uuid,
+    pub name: String,
+    pub partitions: Vec<TopicPartition>,
+    /// Topic configs, as given in the last request that set them.
+    pub settings: BTreeMap<String, String>,
+}
+
+/// A partition of a topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TopicPartition {
+    pub group: GroupId,
+    /// The nodes that have a replica.
+    pub nodes: Vec<u32>,
+    /// The initial voters of its group. Replicas that have replaced them are not included.
+    pub founders: Vec<ReplicaId>,
+}
+
+impl TopicPartition {
+    /// The initial voter on `node`.
+    pub fn founder_on(&self, node: NodeId) -> Option<ReplicaId> {
+        let is_there = |founder: &ReplicaId| NodeId::of(*founder) == Some(node);
+        self.founders.iter().copied().find(is_there)
+    }
+
+    /// Whether the group can replace a lost replica.
+    pub fn can_replace(&self) -> bool {
+        self.founders.len() > REPLICAS_TO_REPLACE
+    }
+
+    /// Whether `node` has a replica.
+    pub fn is_on(&self, node: NodeId) -> bool {
+        self.nodes.contains(&node.get().unsigned_abs())
+    }
+
+    /// The initial membership of its group.
+    pub fn founding_members(&self) -> Membership {
+        Membership::of_voters(self.founders.iter().copied())
+    }
+}
+
+impl Topic {
+    /// Returns a partition by its number, which may be any value from a request.
+    pub fn partition(&self, number: i32) -> Option<&TopicPartition> {
+        self.partitions.get(usize::try_from(number).ok()?)
+    }
+
+    /// Returns the topic that a command will create, without its group ids: they are assigned when the
+    /// command is applied.
+    pub fn planned(create: &CreateTopic) -> Self {
+        let partition = |nodes: &Vec<u32>| TopicPartition {
+            group: METADATA_GROUP,
+            nodes: nodes.clone(),
+            founders: Vec::new(),
+        };
+        Self {
+            id: create.topic_id,
+            name: create.name.clone(),
+            partitions: create.replicas.iter().map(partition).collect(),
+            settings: create.settings.clone(),
+        }
+    }
+}
+
+/// The result of applying a command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Applied {
+    TopicCreated(Arc<Topic>),
+    /// The name or the id is already used; nothing changed.
+    TopicExists,
+    TopicDeleted(Arc<Topic>),
+    /// The topic after the change.
+    TopicAltered(Arc<Topic>),
+    /// The topic after the change.
+    PartitionsAdded(Arc<Topic>),
+    /// The topic does not have the expected number of partitions; nothing changed.
+    OtherPartitions,
+    /// There is no such topic; nothing changed.
+    TopicUnknown,
+    /// The producer ids that were allocated.
+    ProducerIds(Range<u64>),
+    /// The address of this node for Kafka clients was registered.
+    NodeRegistered(u32),
+    /// A new data directory of this node was registered.
+    NodeReplaced(u32),
+    /// The incarnation is not the node's next one; nothing changed.
+    OtherIncarnation,
+    /// The feature level of the cluster after the command.
+    LevelFinalized(FeatureLevel),
+    /// The dynamic configs of a resource were replaced.
+    ResourceAltered,
+}
+
+/// The dynamic configs of all resources that have some.
+pub type ResourceConfigs = BTreeMap<Resource, Arc<BTreeMap<String, String>>>;
+
+/// The directory that replaced a lost one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replacement {
+    pub incarnation: u32,
+    /// Id of the data directory.
+    pub directory: String,
+}
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub struct MetadataState {
+    topics: BTreeMap<String, Arc<Topic>>,
+    names: BTreeMap<Uuid, String>,
+    /// Addresses of the nodes for Kafka clients.
+    nodes: BTreeMap<u32, ClientAddress>,
+    /// The nodes that lost their data directories, with their current ones.
+    replaced: BTreeMap<u32, Replacement>,
+    configs: Arc<ResourceConfigs>,
+    level: FeatureLevel,
+    /// Number of registrations of nodes: each start adds one.
+    registrations: usize,
+    next_group: u64,
+    next_producer_id: u64,
+    partitions: usize,
+    /// Number of topics per [folded](fold) name.
+    flattened: BTreeMap<String, u32>,
+}
+
+impl MetadataState {
+    pub fn new() -> Self {
+        Self {
+            topics: BTreeMap::new(),
+            names: BTreeMap::new(),
+            nodes: BTreeMap::new(),
+            replaced: BTreeMap::new(),
+            configs: Arc::default(),
+            level: FeatureLevel::FIRST,
+            registrations: 0,
+            next_group: METADATA_GROUP.0 + 1,
+            next_producer_id: 0,
+            partitions: 0,
+            flattened: BTreeMap::new(),
+        }
+    }
+
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        self.topics.values()
+    }
+
+    pub fn nodes(&self) -> &BTreeMap<u32, ClientAddress> {
+        &self.nodes
+    }
+
+    pub fn configs(&self) -> &Arc<ResourceConfigs> {
+        &self.configs
+    }
+
+    /// Returns the dynamic configs that are set for a resource.
+    pub fn configs_of(&self, resource: &Resource) -> Arc<BTreeMap<String, String>> {
+        self.configs.get(resource).cloned().unwrap_or_default()
+    }
+
+    /// Returns the dynamic configs that apply to a node.
+    pub fn dynamic_configs(&self, node: NodeId) -> DynamicConfigs {
+        DynamicConfigs {
+            of_all: self.configs_of(&Resource::Broker(None)),
+            of_node: self.configs_of(&Resource::Broker(Some(node.get().unsigned_abs()))),
+        }
+    }
+
+    /// Returns the finalized feature level.
+    pub fn level(&self) -> FeatureLevel {
+        self.level
+    }
+
+    /// Returns how often nodes were started.
+    pub fn registrations(&self) -> usize {
+        self.registrations
+    }
+
+    /// Returns the nodes that lost their data directories, with their current ones.
+    pub fn replaced(&self) -> &BTreeMap<u32, Replacement> {
+        &self.replaced
+    }
+
+    /// Returns how many times each node lost its data directory.
+    pub fn incarnations(&self) -> Incarnations {
+        let known = self.replaced.iter();
+        known
+            .filter_map(|(node, now)| Some((node_id(*node)?, now.incarnation)))
+            .collect()
+    }
+
+    pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
+        self.topics.get(name)
+    }
+
+    pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
+        self.topic(self.names.get(&id)?)
+    }
+
+    /// Returns a topic whose name differs from `name` at most in dots and underscores.
+    pub fn lookalike(&self, name: &str) -> Option<&Arc<Topic>> {
+        self.like(name, |other| flatten(other) == flatten(name))
+    }
+
+    /// Returns another topic whose name differs from `name` only in case.
+    pub fn differs_in_case(&self, name: &str) -> Option<&Arc<Topic>> {
+        self.like(name, |other| {
+            other != name && other.eq_ignore_ascii_case(name)
+        })
+    }
+
+    fn like(&self, name: &str, is_like: impl Fn(&str) -> bool) -> Option<&Arc<Topic>> {
+        // The common case without a match avoids a scan of all topics.
+        self.flattened.get(&fold(name))?;
+        self.topics().find(|topic| is_like(&topic.name))
+    }
+
+    /// Returns the number of partitions of all topics.
+    pub fn partitions(&self) -> usize {
+        self.partitions
+    }
+
+    pub fn apply(&mut self, command: Command) -> Applied {
+        match command {
+            Command::CreateTopic(create) => self.create_topic(create),
+            Command::DeleteTopic { topic_id } => self.delete_topic(topic_id),
+            Command::AllocateProducerIds { node: _, count } => {
+                let first = self.next_producer_id;
+                // The protocol allows 2^63 ids, which is enough for the lifetime of any cluster.
+                self.next_producer_id = first.saturating_add(count).min(i64::MAX.unsigned_abs());
+                Applied::ProducerIds(first..self.next_producer_id)
+            }
+            Command::AlterTopic { topic_id, settings } => self.alter_topic(topic_id, settings),
+            Command::RegisterNode { node, host, port } => {
+                self.nodes.insert(node, ClientAddress { host, port });
+                self.registrations += 1;
+                Applied::NodeRegistered(node)
+            }
+            Command::ReplaceNode {
+                node,
+                incarnation,
+                directory,
+            } => self.replace_node(node, incarnation, directory),
+            Command::AddPartitions {
+                topic_id,
+                present,
+                replicas,
+            } => self.add_partitions(topic_id, present, replicas),
+            Command::AlterResource { resource, settings } => {
+                let configs = Arc::make_mut(&mut self.configs);
+                if settings.is_empty() {
+                    configs.remove(&resource);
+                } else {
+                    configs.insert(resource, Arc::new(settings));
+                }
+                Applied::ResourceAltered
+            }
+            Command::FinalizeLevel { level } => {
+                self.level = self.level.max(FeatureLevel(level));
+                Applied::LevelFinalized(self.level)
+            }
+        }
+    }
+
+    fn create_topic(&mut self, create: CreateTopic) -> Applied {
+        let CreateTopic {
+            topic_id,
+            name,
+            replicas,
+            settings,
+        } = create;
+        if self.topics.contains_key(&name) || self.names.contains_key(&topic_id) {
+            return Applied::TopicExists;
+        }
+        let partitions = self.new_partitions(replicas);
+        let topic = Arc::new(Topic {
+            id: topic_id,
+            name: name.clone(),
+            partitions,
+            settings,
+        });
+        *self.flattened.entry(fold(&name)).or_default() += 1;
+        self.names.insert(topic_id, name.clone());
+        self.topics.insert(name, Arc::clone(&topic));
+        Applied::TopicCreated(topic)
+    }
+
+    fn replace_node(&mut self, node: u32, incarnation: u32, directory: String) -> Applied {
+        let present = self.replaced.get(&node).map_or(0, |now| now.incarnation);
+        if present.checked_add(1) != Some(incarnation) {
+            return Applied::OtherIncarnation;
+        }
+        let now = Replacement {
+            incarnation,
+            directory,
+        };
+        self.replaced.insert(node, now);
+        Applied::NodeReplaced(node)
+    }
+
+    /// Creates partitions on these nodes and assigns the next group ids.
+    fn new_partitions(&mut self, replicas: Vec<Vec<u32>>) -> Vec<TopicPartition> {
+        let groups = self.next_group..;
+        let incarnations = self.incarnations();
+        let replica = |node: &u32| Some(incarnations.replica_of(node_id(*node)?));
+        let partitions: Vec<_> = groups
+            .zip(replicas)
+            .map(|(group, nodes)| TopicPartition {
+                group: GroupId(group),
+                founders: nodes.iter().filter_map(replica).collect(),
+                nodes,
+            })
+            .collect();
+        self.next_group += partitions.len() as u64;
+        self.partitions += partitions.len();
+        partitions
+    }
+
+    fn topic_mut(&mut self, id: Uuid) -> Option<&mut Arc<Topic>> {
+        self.topics.get_mut(self.names.get(&id)?)
+    }
+
+    fn alter_topic(&mut self, id: Uuid, settings: BTreeMap<String, String>) -> Applied {
+        let Some(topic) = self.topic_mut(id) else {
+            return Applied::TopicUnknown;
+        };
+        Arc::make_mut(topic).settings = settings;
+        Applied::TopicAltered(Arc::clone(topic))
+    }
+
+    fn add_partitions(&mut self, id: Uuid, present: u32, replicas: Vec<Vec<u32>>) -> Applied {
+        let Some(topic) = self.topic_by_id(id) else {
+            return Applied::TopicUnknown;
+        };
+        if topic.partitions.len() != present as usize {
+            return Applied::OtherPartitions;
+        }
+        let added = self.new_partitions(replicas);
+        let topic = self.topic_mut(id).expect("it was there above");
+        Arc::make_mut(topic).partitions.extend(added);
+        Applied::PartitionsAdded(Arc::clone(topic))
+    }
+
+    fn delete_topic(&mut self, id: Uuid) -> Applied {
+        let Some(name) = self.names.remove(&id) else {
+            return Applied::TopicUnknown;
+        };
+        let topic = self
+            .topics
+            .remove(&name)
+            .expect("each id has its name's topic");
+        self.partitions -= topic.partitions.len();
+        let flat = fold(&name);
+        let like_it = self
+            .flattened
+            .get_mut(&flat)
+            .expect("counted when it was made");
+        *like_it -= 1;
+        if *like_it == 0 {
+            self.flattened.remove(&flat);
+        }
+        Applied::TopicDeleted(topic)
+    }
+}
+
+/// Converts a node number from a command.
+fn node_id(number: u32) -> Option<NodeId> {
+    NodeId::new(i32::try_from(number).ok()?)
+}
+
+/// Replaces dots by underscores, as many tools do in the names of metrics.
+pub fn flatten(name: &str) -> String {
+    name.replace('.', "_")
+}
+
+/// Like [`flatten`], and converts the name to lower case.
+fn fold(name: &str) -> String {
+    flatten(name).to_ascii_lowercase()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,372 @@
+//! A shard owns partitions. Only its own thread accesses them, so they need no locks.
+//!
+//! [`Shard::step`] is a pure state machine: it applies the inputs, lets the affected partitions run until
+//! they have nothing left to do, and appends the required actions to a list. It does not block, sync, read
+//! a clock or depend on an async runtime. Time is passed in as an argument where it is needed.
+//!
+//! - Inputs of one partition take effect in the order in which they arrive.
+//! - Each reply handle is returned exactly once, with its result.
+//! - At most one [`Output::Persist`] job per partition is in flight.
+//! - After a failure no partition of the shard acknowledges anything.
+
+mod delayed_appends;
+mod error;
+mod in_sync;
+mod log_size;
+mod output;
+mod partition;
+mod replica_replacement;
+mod retention;
+mod step;
+
+#[cfg(test)]
+mod fencing_tests;
+#[cfg(test)]
+mod min_insync_tests;
+#[cfg(test)]
+mod producer_tests;
+#[cfg(test)]
+mod rest_tests;
+#[cfg(test)]
+mod room_tests;
+#[cfg(test)]
+mod test_cluster;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod transfer_tests;
+
+pub use error::ShardError;
+pub use output::Output;
+pub use retention::Retention;
+pub use step::Shard;
+
+use crate::envelope::Envelope;
+use crate::ids::{Incarnations, NodeId};
+use bytes::Bytes;
+use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
+use laminarmq_kafka::batch::CheckedBatch;
+use laminarmq_replica::{
+    FetchQuery, GroupId, LogIndex, Offset, OffsetQuery, PersistDone, Replica, ReplicaDescription,
+    ReplicaId, Term, TrimTo, Tuning,
+};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The types that a shard is generic over: its storage, and the reply handles that route results back to
+/// the requester. The shard treats a handle as opaque and returns it with the result.
+pub trait ShardTypeConfig {
+    /// Storage of the partitions' logs.
+    type Env: LogEnv;
+    /// Reply handle of an append.
+    type AppendReply;
+    /// Reply handle of a read.
+    type ReadReply;
+    /// Reply handle of an offset lookup.
+    type LookupReply;
+    /// Reply handle of a request for partition sizes.
+    type MeasureReply;
+    /// Reply handle of a proposed command.
+    type CommandReply;
+    /// Reply handle of a request that moves the start of a partition.
+    type TrimReply;
+    /// Reply handle of a request that opens, configures or removes a partition, or closes the shard.
+    type ChangeReply;
+}
+
+/// Called once a replica that was in doubt has recovered its entries, or was removed.
+pub type OnRecovered = Box<dyn FnOnce() + Send>;
+
+/// Receives the description of a replica.
+pub type DescribeReply = Box<dyn FnOnce(Result<ReplicaDescription, ShardError>) + Send>;
+
+/// The segments of a partition that may be compacted.
+#[derive(Debug)]
+pub struct CompactableSegments<E: LogEnv> {
+    /// Full segments whose entries are committed, applied and durable on this replica, oldest first.
+    pub segments: Vec<SegmentRewrite<E>>,
+    /// All members have compacted the entries below this index.
+    pub compacted_by_all: LogIndex,
+    /// The producer state does not depend on the entries before this index.
+    pub checkpoint: LogIndex,
+    /// Set if more segments can be compacted after this sync. Return its result as [`Input::SealedSynced`].
+    pub unsynced: Option<SyncTicket<E>>,
+}
+
+/// Receives the segments that may be compacted.
+pub type CompactableReply<E> = Box<dyn FnOnce(Result<CompactableSegments<E>, ShardError>) + Send>;
+
+/// Receives whether a compacted segment is in use.
+pub type InstalledReply = Box<dyn FnOnce(Result<bool, ShardError>) + Send>;
+
+/// The next segment to scrub, if there is one, and the end index of its log.
+pub type NextScrub<E> = Option<(SegmentScrub<E>, u64)>;
+
+/// Receives the next segment to scrub.
+pub type ScrubReply<E> = Box<dyn FnOnce(Result<NextScrub<E>, ShardError>) + Send>;
+
+/// An input of a shard.
+pub enum Input<O: ShardTypeConfig> {
+    /// Takes ownership of a partition. [`AssignedPartition::answer`] says when to reply.
+    Assign(Box<AssignedPartition<O>>),
+    /// Removes a partition. Its pending requests get an error.
+    Remove {
+        /// The partition.
+        group: GroupId,
+        /// Reply handle.
+        reply: O::ChangeReply,
+    },
+    /// Appends a batch.
+    Append(Append<O>),
+    /// Plans reads.
+    Read {
+        /// The reads.
+        reads: Vec<Read>,
+        /// Reply handle.
+        reply: O::ReadReply,
+    },
+    /// Looks up an offset.
+    Lookup {
+        /// The partition and the query.
+        lookup: Lookup,
+        /// Reply handle.
+        reply: O::LookupReply,
+    },
+    /// Returns the log sizes of partitions, in bytes.
+    Measure {
+        /// The partitions.
+        groups: Vec<GroupId>,
+        /// Reply handle.
+        reply: O::MeasureReply,
+    },
+    /// Describes a replica.
+    Describe {
+        /// The partition.
+        group: GroupId,
+        /// Receives the description.
+        reply: DescribeReply,
+    },
+    /// Prepares the verification of a segment.
+    Scrub {
+        /// The partition.
+        group: GroupId,
+        /// Selects the first segment that has entries at or after this index.
+        index: u64,
+        /// Receives the segment.
+        reply: ScrubReply<O::Env>,
+    },
+    /// Returns the segments of a partition that may be compacted.
+    Compactable {
+        /// The partition.
+        group: GroupId,
+        /// Receives the segments.
+        reply: CompactableReply<O::Env>,
+    },
+    /// Reports the progress of compaction to the leader of a partition.
+    ReportCompaction {
+        /// The partition.
+        group: GroupId,
+    },
+    /// A sync from [`CompactableSegments::unsynced`] has finished.
+    SealedSynced {
+        /// The partition.
+        group: GroupId,
+        /// Its result.
+        done: SyncDone,
+    },
+    /// Replaces a segment with its compacted version.
+    InstallCompacted {
+        /// The partition.
+        group: GroupId,
+        /// The new files.
+        segment: Box<RewrittenSegment>,
+        /// Receives the result.
+        reply: InstalledReply,
+    },
+    /// Changes the settings of a partition. They apply to all later inputs.
+    Tune {
+        /// The partition.
+        group: GroupId,
+        /// The settings.
+        tuning: Tuning,
+        /// Reply handle.
+        reply: O::ChangeReply,
+    },
+    /// Nodes lost their data directories: replaces their replicas in the partitions that this shard leads.
+    Replaced(Arc<Incarnations>),
+    /// Proposes a command to a group with a state machine.
+    Command {
+        /// The group.
+        group: GroupId,
+        /// The command.
+        command: Bytes,
+        /// Reply handle.
+        reply: O::CommandReply,
+    },
+    /// Moves the log start of a partition forward.
+    Trim {
+        /// The partition.
+        group: GroupId,
+        /// The new log start.
+        to: TrimTo,
+        /// Reply handle.
+        reply: O::TrimReply,
+    },
+    /// Deletes expired records of a partition. The result is that of a trim, also if nothing has expired.
+    Retain {
+        /// The partition.
+        group: GroupId,
+        /// The retention limits.
+        retention: Retention,
+        /// The current time for retention, in milliseconds since the Unix epoch.
+        now_ms: i64,
+        /// Upper bound of the current time. Later timestamps are invalid and are ignored for retention.
+        latest_ms: i64,
+        /// Monotonic time.
+        steady: Duration,
+        /// Reply handle.
+        reply: O::TrimReply,
+    },
+    /// A message from another replica of a partition. The connection has already verified the sender. A
+    /// message for a partition that this shard does not own is dropped.
+    Peer(Box<Envelope>),
+    /// A share of a memory budget for the inputs before it, which the shard drops when it has taken those.
+    Release(Box<dyn Send>),
+    /// The messages last sent to the replicas on this node may be lost.
+    Unreachable {
+        /// The node.
+        node: NodeId,
+    },
+    /// A tick of the clock for heartbeats and elections. The tick length is the same on all nodes. The
+    /// reply is [`Output::Ticked`].
+    Tick {
+        /// Unreachable nodes.
+        unreachable: Arc<[NodeId]>,
+    },
+    /// Transfers the leadership of a partition. Has no effect unless this replica is the leader, and the other node has an in-sync
+    /// voter and free disk space.
+    TransferLeader {
+        /// The partition.
+        group: GroupId,
+        /// The node that should lead it.
+        to: NodeId,
+    },
+    /// Disk space may be available again, on this node or on others.
+    Room,
+    /// A job from [`Output::Persist`] has finished.
+    Persisted {
+        /// The partition.
+        group: GroupId,
+        /// Its result.
+        done: PersistDone,
+    },
+    /// Syncs and closes every log. The reply is sent when all are closed.
+    Close {
+        /// Reply handle.
+        reply: O::ChangeReply,
+    },
+}
+
+/// A partition that a shard takes ownership of.
+pub struct AssignedPartition<O: ShardTypeConfig> {
+    /// The opened replica.
+    pub replica: Replica<O::Env>,
+    /// Its group.
+    pub group: GroupId,
+    /// Set if this replica may be missing acknowledged entries.
+    pub doubt: Option<OnRecovered>,
+    /// When to reply.
+    pub answer: Readiness,
+    /// Reply handle.
+    pub reply: O::ChangeReply,
+}
+
+/// When a partition counts as ready, and the reply to [`Input::Assign`] is sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Readiness {
+    /// When this replica leads and knows the commit index. For partitions without other replicas.
+    Leads,
+    /// Immediately: the replicas elect their leader later.
+    Taken,
+}
+
+/// A batch to append.
+pub struct Append<O: ShardTypeConfig> {
+    /// The partition.
+    pub group: GroupId,
+    /// The validated batch.
+    pub batch: CheckedBatch,
+    /// When to acknowledge it.
+    pub ack: Ack,
+    /// Reply handle.
+    pub reply: O::AppendReply,
+}
+
+/// When an append is acknowledged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ack {
+    /// Once it is in the leader's log, written to the page cache.
+    Leader,
+    /// Once it is committed: persisted on a quorum.
+    Quorum {
+        /// Minimum number of replicas that must have persisted it. As many must be in sync when the batch
+        /// arrives. Values up to the size of a quorum, such as 1, add no further condition.
+        min_in_sync: u32,
+    },
+}
+
+/// An appended batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Appended {
+    /// Offset of its first record.
+    pub base_offset: Offset,
+    /// The log start offset.
+    pub start_offset: Offset,
+    /// Set if the batch is a duplicate: the max timestamp of the original, in milliseconds.
+    pub repeated: Option<i64>,
+}
+
+/// A read request for one partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Read {
+    /// The partition.
+    pub group: GroupId,
+    /// The query.
+    pub query: FetchQuery,
+    /// The leader epoch that the client expects.
+    pub epoch: Option<i32>,
+}
+
+/// An offset lookup in one partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lookup {
+    /// The partition.
+    pub group: GroupId,
+    /// The query.
+    pub query: OffsetQuery,
+    /// The leader epoch that the client expects.
+    pub epoch: Option<i32>,
+}
+
+/// Status of a partition, published to readers whenever a field other than `log_bytes` changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct PartitionStatus {
+    /// The log start offset.
+    pub start_offset: Offset,
+    /// The high watermark: the first offset that is not committed. `None` while it is unknown.
+    pub high_watermark: Option<Offset>,
+    /// The end offset for consumers. Differs from the high watermark in a log of commands.
+    pub readable_end: Offset,
+    /// The current leader epoch.
+    pub epoch: Term,
+    /// Whether this replica is the leader.
+    pub leads: bool,
+    /// The leader, if this replica knows it.
+    pub leader: Option<ReplicaId>,
+    /// Number of in-sync replicas, the leader included; 0 unless this replica is the leader.
+    pub in_sync: u32,
+    /// Whether this replica may be missing acknowledged entries.
+    pub in_doubt: bool,
+    /// Size of the local log in bytes. A change of this field alone is not published.
+    pub log_bytes: u64,
+}

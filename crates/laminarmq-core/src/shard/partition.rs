@@ -1,0 +1,322 @@
+//! One partition of a shard: its replica and the pending requests.
+
+mod acks;
+mod append;
+mod compaction;
+mod effects;
+mod nodes;
+mod room;
+mod sequence_gaps;
+mod status;
+
+use self::sequence_gaps::SequenceGaps;
+use super::delayed_appends::DelayedAppends;
+use super::in_sync::InSync;
+use super::log_size::LogSize;
+use super::retention::{Observed, RetentionTime};
+use super::{
+    Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
+    Readiness, Retention, ShardError, ShardTypeConfig, retention,
+};
+use crate::envelope::Envelope;
+use crate::space::DiskSpace;
+use bytes::Bytes;
+use laminarmq_replica::{
+    ConfigError, Fatal, FetchPlan, GroupId, OffsetAnswer, PersistDone, Replica, ReplicaDescription,
+    Term, Token, TrimProposed, TrimTo, Tuning,
+};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// See the module documentation.
+pub(super) struct Partition<O: ShardTypeConfig> {
+    group: GroupId,
+    replica: Replica<O::Env>,
+    /// Pending proposals by token. Tokens increase in proposal order.
+    waiting: BTreeMap<Token, Waiting<O>>,
+    /// Appends for which the replica had no room, oldest first. Later appends must not be appended before
+    /// them. Bounded by the request bytes in flight: each append holds its frame's share.
+    backlog: VecDeque<Append<O>>,
+    /// Delayed appends, which are in the log and not acknowledged yet: duplicates of uncommitted batches,
+    /// and committed batches that too few replicas have persisted. At
+    /// [`DELAYED_APPENDS_MAX`](crate::limits::DELAYED_APPENDS_MAX) new appends that might be delayed are
+    /// rejected. Appends that wait for their commit have their own bound.
+    delayed: DelayedAppends<O>,
+    /// Reply handle of [`Input::Assign`](super::Input::Assign), until the partition is ready.
+    assigning: Option<(Readiness, O::ChangeReply)>,
+    /// The last published status.
+    reported: Option<PartitionStatus>,
+    /// For a group with a state machine: the last reported leadership, as the term in which this replica
+    /// leads.
+    reported_leadership: Option<Option<Term>>,
+    /// The in-sync voters, as of the last tick or leader change.
+    in_sync: InSync,
+    /// The number of in-sync replicas has decreased.
+    isr_shrank: bool,
+    /// The set of in-sync replicas differs from the last published one.
+    in_sync_moved: bool,
+    size: LogSize,
+    /// A persist job is in flight.
+    persisting: bool,
+    doubt: Option<OnRecovered>,
+    sequence_gaps: SequenceGaps,
+    space: Arc<dyn DiskSpace>,
+    observed: Observed,
+}
+
+enum Waiting<O: ShardTypeConfig> {
+    Append {
+        ack: Ack,
+        reply: O::AppendReply,
+    },
+    /// An append that was acknowledged when it was in the log.
+    Answered,
+    Command {
+        reply: O::CommandReply,
+    },
+    Trim {
+        reply: O::TrimReply,
+    },
+}
+
+type Outputs<O> = Vec<Output<O>>;
+
+impl<O: ShardTypeConfig> Partition<O> {
+    pub(super) fn new(assigned: AssignedPartition<O>, space: Arc<dyn DiskSpace>) -> Self {
+        let AssignedPartition {
+            replica,
+            group,
+            doubt,
+            answer,
+            reply,
+        } = assigned;
+        Self {
+            group,
+            replica,
+            waiting: BTreeMap::new(),
+            backlog: VecDeque::new(),
+            delayed: DelayedAppends::NONE,
+            assigning: Some((answer, reply)),
+            reported: None,
+            reported_leadership: None,
+            in_sync: InSync::default(),
+            isr_shrank: false,
+            in_sync_moved: false,
+            size: LogSize::default(),
+            persisting: false,
+            doubt,
+            sequence_gaps: SequenceGaps::default(),
+            space,
+            observed: Observed::default(),
+        }
+    }
+
+    /// Clears the in-doubt state: all entries that may have been lost are recovered or no longer matter.
+    pub(super) fn forget_doubt(&mut self) {
+        if let Some(on_recovered) = self.doubt.take() {
+            on_recovered();
+        }
+    }
+
+    pub(super) fn is_persisting(&self) -> bool {
+        self.persisting
+    }
+
+    pub(super) fn command(
+        &mut self,
+        command: Bytes,
+        reply: O::CommandReply,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) {
+        let this = next(token);
+        let proposed = self.check_room_for_command().and_then(|()| {
+            let proposed = self.replica.propose_command(command, this);
+            proposed.map_err(ShardError::from)
+        });
+        match proposed {
+            Ok(()) => {
+                self.waiting.insert(this, Waiting::Command { reply });
+            }
+            Err(error) => out.push(Output::Proposed {
+                reply,
+                result: Err(error),
+            }),
+        }
+    }
+
+    pub(super) fn trim(
+        &mut self,
+        to: TrimTo,
+        reply: O::TrimReply,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) {
+        let this = next(token);
+        let result = match self.replica.propose_trim(to, this) {
+            Ok(TrimProposed::Queued) => {
+                self.waiting.insert(this, Waiting::Trim { reply });
+                return;
+            }
+            Ok(TrimProposed::Already) => Ok(self.replica.start_offset()),
+            Err(error) => Err(error.into()),
+        };
+        out.push(Output::Trimmed { reply, result });
+    }
+
+    /// Deletes expired records, if there are any.
+    pub(super) fn retain(
+        &mut self,
+        rules: &Retention,
+        time: &RetentionTime,
+        reply: O::TrimReply,
+        token: &mut Token,
+        out: &mut Outputs<O>,
+    ) {
+        let segments: Vec<_> = self.replica.log().segments().collect();
+        let since = self.observed.update(&segments, time.steady);
+        let plan = retention::plan(&segments, time, since, rules);
+        if plan.roll {
+            self.replica.roll_next();
+        }
+        match plan.trim {
+            Some(to) => self.trim(to, reply, token, out),
+            None => out.push(Output::Trimmed {
+                reply,
+                result: Ok(self.replica.start_offset()),
+            }),
+        }
+    }
+
+    /// Handles a message from another replica.
+    pub(super) fn step(&mut self, peer: Envelope, out: &mut Outputs<O>) {
+        let Envelope {
+            group,
+            from,
+            to,
+            lane: _,
+            message,
+        } = peer;
+        // Ignores messages addressed to an earlier replica of this node.
+        if to != self.replica.id() || self.has_no_room_for(&message) {
+            return;
+        }
+        if let Err(error) = self.replica.step(from, message)
+            && !error.is_harmless()
+        {
+            let what = error.to_string();
+            out.push(Output::Misbehaved { group, from, what });
+        }
+    }
+
+    pub(super) fn persisted(&mut self, done: PersistDone) -> Result<(), Fatal> {
+        self.persisting = false;
+        self.replica.on_persisted(done)
+    }
+
+    pub(super) fn read(&self, read: &Read) -> Result<FetchPlan<O::Env>, ShardError> {
+        self.check_reader(read.epoch)?;
+        Ok(self.replica.fetch(read.query)?)
+    }
+
+    pub(super) fn look_up(&self, lookup: &Lookup) -> Result<OffsetAnswer<O::Env>, ShardError> {
+        self.check_reader(lookup.epoch)?;
+        Ok(self.replica.offset_for(lookup.query)?)
+    }
+
+    pub(super) fn describe(&self) -> ReplicaDescription {
+        self.replica.describe()
+    }
+
+    pub(super) fn scrub(&self, index: u64) -> NextScrub<O::Env> {
+        let log = self.replica.log();
+        Some((log.scrub(index)?, log.end_index()))
+    }
+
+    /// Size of the log's segments in bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        let segments = self.replica.log().segments();
+        segments.map(|segment| segment.store_bytes).sum()
+    }
+
+    pub(super) fn tune(&mut self, tuning: Tuning) -> Result<(), ShardError> {
+        let refused = |error: ConfigError| ShardError::Unsuitable(error.to_string());
+        self.replica.tune(tuning).map_err(refused)
+    }
+
+    fn check_reader(&self, epoch: Option<i32>) -> Result<(), ShardError> {
+        let current = self.replica.leader_epoch().leader_epoch();
+        match epoch {
+            Some(epoch) if epoch < current => return Err(ShardError::FencedEpoch { current }),
+            Some(epoch) if epoch > current => return Err(ShardError::UnknownEpoch { current }),
+            _ => {}
+        }
+        if self.replica.is_leader() {
+            Ok(())
+        } else {
+            Err(ShardError::NotLeader)
+        }
+    }
+
+    /// Completes all pending requests with an error.
+    pub(super) fn refuse_all(&mut self, error: &ShardError, out: &mut Outputs<O>) {
+        // Entries that are already in the log may still be committed, so the response must not say that they
+        // were not written.
+        let unconfirmed = match error {
+            ShardError::Failed => ShardError::Failed,
+            _ => ShardError::Unconfirmed,
+        };
+        for waiting in std::mem::take(&mut self.waiting).into_values() {
+            waiting.refuse(unconfirmed.clone(), out);
+        }
+        for delayed in self.delayed.take(|_| true) {
+            delayed.refuse(unconfirmed.clone(), out);
+        }
+        for append in std::mem::take(&mut self.backlog) {
+            out.push(Output::Appended {
+                reply: append.reply,
+                result: Err(error.clone()),
+            });
+        }
+        if let Some((_, reply)) = self.assigning.take() {
+            out.push(Output::Changed {
+                reply,
+                result: Err(error.clone()),
+            });
+        }
+    }
+
+    /// Returns the replica for closing. All pending requests have been completed before.
+    pub(super) fn into_replica(self) -> Replica<O::Env> {
+        assert!(
+            self.waiting.is_empty() && self.backlog.is_empty() && self.delayed.is_empty(),
+            "no request is pending"
+        );
+        self.replica
+    }
+}
+
+impl<O: ShardTypeConfig> Waiting<O> {
+    fn refuse(self, error: ShardError, out: &mut Outputs<O>) {
+        match self {
+            Waiting::Append { reply, .. } => out.push(Output::Appended {
+                reply,
+                result: Err(error),
+            }),
+            Waiting::Command { reply } => out.push(Output::Proposed {
+                reply,
+                result: Err(error),
+            }),
+            Waiting::Trim { reply } => out.push(Output::Trimmed {
+                reply,
+                result: Err(error),
+            }),
+            Waiting::Answered => {}
+        }
+    }
+}
+
+fn next(token: &mut Token) -> Token {
+    token.0 += 1;
+    *token
+}

@@ -1,0 +1,93 @@
+//! Behaviour of a partition when disks are full.
+//!
+//! - A leader rejects batches if its own disk, or the disks of a majority, have no space.
+//! - It transfers the leadership to a replica on a node that has space.
+//! - A follower accepts entries from the leader until only the space reserved for deletions is left.
+//! - Accepted entries that cannot be written wait. See
+//!   [`Replica::retry`](laminarmq_replica::Replica::retry).
+
+use super::Partition;
+use crate::ids::{METADATA_GROUP, NodeId};
+use crate::shard::{ShardError, ShardTypeConfig};
+use crate::space::{Level, Need};
+use laminarmq_kafka::batch::CheckedBatch;
+use laminarmq_replica::{PeerBody, PeerMessage, ReplicaId};
+
+impl<O: ShardTypeConfig> Partition<O> {
+    /// Checks that there is disk space for a batch. Duplicates need none. A replica that is not the leader
+    /// returns `Ok`: the proposal then fails with that error.
+    pub(super) fn check_room(&self, batch: &CheckedBatch) -> Result<(), ShardError> {
+        if !self.replica.is_leader() {
+            return Ok(());
+        }
+        let a_majority_has_room =
+            !self.space.has_full_nodes() || self.a_majority_has_room(&self.space.full_nodes());
+        let has_room = a_majority_has_room && self.space.admits(batch.size());
+        if has_room || self.replica.is_stored(batch) {
+            Ok(())
+        } else {
+            Err(ShardError::NoRoom)
+        }
+    }
+
+    /// Checks that there is disk space for a command. Commands of the metadata group are always allowed,
+    /// because they delete topics.
+    pub(super) fn check_room_for_command(&self) -> Result<(), ShardError> {
+        if self.space.level() == Level::Exhausted && self.group != METADATA_GROUP {
+            return Err(ShardError::NoRoom);
+        }
+        Ok(())
+    }
+
+    fn a_majority_has_room(&self, full: &[NodeId]) -> bool {
+        let voters = &self.replica.members().voters;
+        let have = voters.iter().filter(|voter| has_room(**voter, full));
+        have.count() * 2 > voters.len()
+    }
+
+    /// Whether a message contains batches that would use the space reserved for deletions. Such a message
+    /// is dropped, and the leader sends it again.
+    pub(super) fn has_no_room_for(&self, message: &PeerMessage) -> bool {
+        if self.space.level() < Level::Exhausted {
+            return false;
+        }
+        let PeerBody::Append { entries, .. } = &message.body else {
+            return false;
+        };
+        entries.iter().any(|entry| entry.kind.has_offsets())
+    }
+
+    /// Retries writes that wait for disk space, and transfers the leadership to a node that has space.
+    /// Returns whether the partition has work to do.
+    pub(in crate::shard) fn make_use_of_room(&mut self, full: &[NodeId]) -> bool {
+        let waits = self.replica.waits_for_room();
+        if waits {
+            self.replica.retry();
+        }
+        if self.space.level() == Level::Open || !self.replica.is_leader() {
+            return waits;
+        }
+        let own = self.replica.id();
+        let successor = self.successor(|id| id != own && has_room(id, full) && self.is_in_sync(id));
+        if let Some(successor) = successor {
+            self.replica.transfer_leadership(successor);
+        }
+        waits || successor.is_some()
+    }
+
+    /// Reports to the space keeper that writes wait for disk space.
+    pub(super) fn report_full_disk(&self) {
+        if self.replica.waits_for_room() {
+            let need = if self.replica.has_unwritten_data() {
+                Need::Data
+            } else {
+                Need::Upkeep
+            };
+            self.space.is_short(need);
+        }
+    }
+}
+
+fn has_room(replica: ReplicaId, full: &[NodeId]) -> bool {
+    NodeId::of(replica).is_none_or(|node| !full.contains(&node))
+}

@@ -1,0 +1,75 @@
+//! Partitions on full disks.
+
+use super::test_cluster::TestCluster;
+use super::tests::{Bench, ONE, QUORUM, Seen, config, produce, read};
+use super::*;
+use crate::ids::NodeId;
+use crate::space::{FixedSpace, Level};
+use laminarmq::MemEnv;
+
+const NO_ROOM: Result<u64, ShardError> = Err(ShardError::NoRoom);
+
+#[test]
+fn full_disk_rejects_appends_and_allows_reads_and_trims() {
+    let space = FixedSpace::unlimited();
+    let disk = MemEnv::new();
+    let mut bench = Bench::on(Arc::clone(&space), config(ONE), &disk);
+    bench.step([produce(7, 0, 0, QUORUM, 1)]);
+    bench.persist();
+    space.set_level(Level::Stopped);
+    // No write is pending. The second batch is not reported as a sequence gap.
+    let rejected = bench.step([produce(7, 0, 1, QUORUM, 2), produce(7, 0, 2, QUORUM, 3)]);
+    let want = [Seen::Appended(2, NO_ROOM), Seen::Appended(3, NO_ROOM)];
+    assert_eq!(rejected, want);
+    let again = bench.step([produce(7, 0, 0, QUORUM, 4)]);
+    assert_eq!(again, [Seen::Appended(4, Ok(0))], "it is stored already");
+    let seen = bench.step([read(ONE, 0, None, 5)]);
+    assert!(matches!(&seen[..], [Seen::Read(5, bytes)] if matches!(bytes[..], [Ok(1..)])));
+    bench.step([Input::Trim {
+        group: ONE,
+        to: TrimTo::HighWatermark,
+        reply: 6,
+    }]);
+    let seen = bench.persist();
+    assert!(seen.contains(&Seen::Trimmed(6, Ok(1))), "{seen:?}");
+    // The log start after the trim.
+    bench.persist();
+
+    // The second batch arrives first and must wait for the first.
+    space.set_level(Level::Open);
+    let seen = bench.step([produce(7, 0, 2, QUORUM, 7)]);
+    assert_eq!(seen, [Seen::Appended(7, Err(ShardError::NotLeader))]);
+    bench.step([produce(7, 0, 1, QUORUM, 8), produce(7, 0, 2, QUORUM, 9)]);
+    let seen = bench.persist();
+    let want = [Seen::Appended(8, Ok(1)), Seen::Appended(9, Ok(2))];
+    assert_eq!(seen[..2], want);
+}
+
+fn nodes(numbers: &[i32]) -> Arc<[NodeId]> {
+    let node = |number: &i32| NodeId::new(*number).unwrap();
+    numbers.iter().map(node).collect()
+}
+
+#[test]
+fn leader_with_full_disk_transfers_leadership() {
+    for (full, successor) in [(3, 2), (2, 3)] {
+        let mut cluster = TestCluster::new();
+        cluster.space(1).set_full_nodes(nodes(&[full]));
+        cluster.input(1, Input::Room);
+        assert_eq!(cluster.leader(), Some(1), "it has room itself");
+        cluster.space(1).set_level(Level::Stopped);
+        cluster.input(1, Input::Room);
+        assert_eq!(cluster.leader(), Some(successor));
+    }
+}
+
+#[test]
+fn leader_rejects_appends_if_majority_has_full_disks() {
+    let mut cluster = TestCluster::new();
+    cluster.space(1).set_full_nodes(nodes(&[2, 3]));
+    cluster.input(1, produce(7, 0, 0, QUORUM, 1));
+    assert_eq!(cluster.appended(), [(1, NO_ROOM)]);
+    cluster.space(1).set_full_nodes(nodes(&[2]));
+    cluster.input(1, produce(7, 0, 0, QUORUM, 2));
+    assert_eq!(cluster.appended(), [(2, Ok(0))]);
+}

@@ -1,0 +1,430 @@
+//! The event loop body of a shard: applies inputs and produces outputs.
+
+use super::partition::Partition;
+use super::retention::RetentionTime;
+use super::{Append, AssignedPartition, Input, Output, ShardError, ShardTypeConfig};
+use crate::ids::{Incarnations, NodeId};
+use crate::space::{DiskSpace, FixedSpace};
+use laminarmq::poll_ready;
+use laminarmq_replica::{Fatal, GroupId, PersistDone, Token};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Owns partitions. See the [module documentation](super).
+pub struct Shard<O: ShardTypeConfig> {
+    partitions: BTreeMap<GroupId, Partition<O>>,
+    /// Partitions that received an input and have not processed it yet.
+    dirty: BTreeSet<GroupId>,
+    /// The last token that was assigned. Tokens are unique within the shard.
+    token: Token,
+    /// Number of times that each node lost its data directory.
+    incarnations: Arc<Incarnations>,
+    space: Arc<dyn DiskSpace>,
+    state: State<O>,
+}
+
+enum State<O: ShardTypeConfig> {
+    Open,
+    /// No new requests are accepted. The logs are closed when no job is in flight.
+    Closing(O::ChangeReply),
+    Closed,
+    /// The data directory failed.
+    Failed,
+}
+
+impl<O: ShardTypeConfig> Default for Shard<O> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<O: ShardTypeConfig> Shard<O> {
+    /// Creates a shard without partitions and without a limit of disk space.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::on(FixedSpace::unlimited())
+    }
+
+    /// Creates a shard without partitions on this disk.
+    pub fn on(space: Arc<dyn DiskSpace>) -> Self {
+        Self {
+            partitions: BTreeMap::new(),
+            dirty: BTreeSet::new(),
+            token: Token(0),
+            incarnations: Arc::default(),
+            space,
+            state: State::Open,
+        }
+    }
+
+    /// Whether the shard is closed and accepts no more inputs.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        matches!(self.state, State::Closed)
+    }
+
+    /// Applies the inputs in order, then runs each partition that they affect. Appends the required actions
+    /// to `out`, in the order in which the caller must perform them.
+    pub fn step(&mut self, inputs: impl IntoIterator<Item = Input<O>>, out: &mut Vec<Output<O>>) {
+        for input in inputs {
+            self.take(input, out);
+        }
+        while let Some(group) = self.dirty.pop_first() {
+            self.settle(group, out);
+        }
+        self.close_if_quiet(out);
+    }
+
+    /// The data directory failed elsewhere: acknowledges nothing from now on.
+    pub fn fail(&mut self, out: &mut Vec<Output<O>>) {
+        if matches!(self.state, State::Failed | State::Closed) {
+            return;
+        }
+        let before = std::mem::replace(&mut self.state, State::Failed);
+        self.dirty.clear();
+        for partition in self.partitions.values_mut() {
+            partition.refuse_all(&ShardError::Failed, out);
+        }
+        if let State::Closing(reply) = before {
+            out.push(Output::Changed {
+                reply,
+                result: Err(ShardError::Failed),
+            });
+            self.state = State::Closed;
+        }
+    }
+
+    /// The error for new requests while the shard is closing or has failed.
+    fn rejection(&self) -> Option<ShardError> {
+        match self.state {
+            State::Open => None,
+            State::Closing(_) | State::Closed => Some(ShardError::Closing),
+            State::Failed => Some(ShardError::Failed),
+        }
+    }
+
+    fn take(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
+        match input {
+            Input::Assign(assigned) => self.assign(*assigned, out),
+            Input::Remove { group, reply } => {
+                self.remove(group, out);
+                out.push(Output::Changed {
+                    reply,
+                    result: Ok(()),
+                });
+            }
+            Input::Append(append) => self.append(append, out),
+            Input::Read { reads, reply } => {
+                // Earlier inputs of this step must be in the logs before the reads are planned.
+                for read in &reads {
+                    self.settle_if_dirty(read.group, out);
+                }
+                let plan = |read: &super::Read| self.reader(read.group)?.read(read);
+                let results = reads.iter().map(plan).collect();
+                out.push(Output::Read { reply, results });
+            }
+            Input::Lookup { lookup, reply } => {
+                self.settle_if_dirty(lookup.group, out);
+                let result = self.reader(lookup.group).and_then(|p| p.look_up(&lookup));
+                out.push(Output::Lookup { reply, result });
+            }
+            Input::Measure { groups, reply } => {
+                let measure = |group: &GroupId| Ok(self.reader(*group)?.bytes());
+                let results = groups.iter().map(measure).collect();
+                out.push(Output::Measured { reply, results });
+            }
+            Input::Describe { group, reply } => {
+                self.settle_if_dirty(group, out);
+                let result = self.reader(group).map(Partition::describe);
+                out.push(Output::Described { reply, result });
+            }
+            Input::Scrub {
+                group,
+                index,
+                reply,
+            } => {
+                let result = Box::new(self.reader(group).map(|it| it.scrub(index)));
+                out.push(Output::Scrub { reply, result });
+            }
+            Input::Compactable { group, reply } => {
+                let partition = self.partition(group);
+                let result = partition.map(|(partition, _)| partition.compactable());
+                out.push(Output::Compactable { reply, result });
+            }
+            Input::ReportCompaction { group } => {
+                if let Ok((partition, _)) = self.partition(group) {
+                    partition.report_compaction();
+                }
+            }
+            Input::SealedSynced { group, done } => {
+                let partition = self.partition(group);
+                // The partition was removed meanwhile.
+                let Ok((partition, _)) = partition else {
+                    return;
+                };
+                if let Err(fatal) = partition.sealed_synced(done) {
+                    self.fail_of(group, &fatal, out);
+                }
+            }
+            Input::InstallCompacted {
+                group,
+                segment,
+                reply,
+            } => {
+                let partition = self.partition(group);
+                let installed =
+                    partition.map(|(partition, _)| partition.install_compacted(*segment));
+                let result = match installed {
+                    Ok(Ok(is_installed)) => Ok(is_installed),
+                    Ok(Err(fatal)) => {
+                        self.fail_of(group, &fatal, out);
+                        Err(ShardError::Failed)
+                    }
+                    Err(error) => Err(error),
+                };
+                out.push(Output::Installed { reply, result });
+            }
+            Input::Tune {
+                group,
+                tuning,
+                reply,
+            } => {
+                let partition = self.partition(group);
+                let result = partition.and_then(|(partition, _)| partition.tune(tuning));
+                out.push(Output::Changed { reply, result });
+            }
+            Input::Command {
+                group,
+                command,
+                reply,
+            } => match self.partition(group) {
+                Ok((partition, token)) => partition.command(command, reply, token, out),
+                Err(error) => out.push(Output::Proposed {
+                    reply,
+                    result: Err(error),
+                }),
+            },
+            Input::Trim { group, to, reply } => match self.partition(group) {
+                Ok((partition, token)) => partition.trim(to, reply, token, out),
+                Err(error) => out.push(Output::Trimmed {
+                    reply,
+                    result: Err(error),
+                }),
+            },
+            Input::Retain {
+                group,
+                retention,
+                now_ms,
+                latest_ms,
+                steady,
+                reply,
+            } => match self.partition(group) {
+                Ok((partition, token)) => {
+                    let time = RetentionTime {
+                        now_ms,
+                        latest_ms,
+                        steady,
+                    };
+                    partition.retain(&retention, &time, reply, token, out);
+                }
+                Err(error) => out.push(Output::Trimmed {
+                    reply,
+                    result: Err(error),
+                }),
+            },
+            Input::Peer(peer) => {
+                if let Ok((partition, _)) = self.partition(peer.group) {
+                    partition.step(*peer, out);
+                }
+            }
+            Input::Release(share) => drop(share),
+            Input::Unreachable { node } => {
+                self.each_partition(|partition| {
+                    partition.unreachable(node);
+                    true
+                });
+            }
+            Input::Tick { unreachable } => {
+                self.tick(&unreachable);
+                out.push(Output::Ticked);
+            }
+            Input::TransferLeader { group, to } => {
+                if let Ok((partition, _)) = self.partition(group) {
+                    partition.transfer_leadership(to);
+                }
+            }
+            Input::Room => {
+                let full = self.space.full_nodes();
+                self.each_partition(|partition| partition.make_use_of_room(&full));
+            }
+            Input::Replaced(incarnations) => self.incarnations = incarnations,
+            Input::Persisted { group, done } => self.persisted(group, done, out),
+            Input::Close { reply } => self.close(reply, out),
+        }
+    }
+
+    fn assign(&mut self, assigned: AssignedPartition<O>, out: &mut Vec<Output<O>>) {
+        let group = assigned.group;
+        if let Some(error) = self.rejection() {
+            out.push(Output::Changed {
+                reply: assigned.reply,
+                result: Err(error),
+            });
+            return;
+        }
+        let partition = Partition::new(assigned, Arc::clone(&self.space));
+        let before = self.partitions.insert(group, partition);
+        assert!(before.is_none(), "group {group} is assigned twice");
+        self.dirty.insert(group);
+    }
+
+    fn remove(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
+        self.dirty.remove(&group);
+        if let Some(mut partition) = self.partitions.remove(&group) {
+            partition.refuse_all(&ShardError::NoPartition, out);
+            partition.forget_doubt();
+        }
+    }
+
+    fn append(&mut self, append: Append<O>, out: &mut Vec<Output<O>>) {
+        let group = append.group;
+        match self.partition(group) {
+            Ok((partition, token)) => {
+                if let Err(fatal) = partition.append(append, token, out) {
+                    self.fail_of(group, &fatal, out);
+                }
+            }
+            Err(error) => {
+                out.push(Output::Appended {
+                    reply: append.reply,
+                    result: Err(error),
+                });
+            }
+        }
+    }
+
+    /// The result of a job whose partition was removed meanwhile is ignored.
+    fn persisted(&mut self, group: GroupId, done: PersistDone, out: &mut Vec<Output<O>>) {
+        let Some(partition) = self.partitions.get_mut(&group) else {
+            return;
+        };
+        match partition.persisted(done) {
+            Ok(()) => {
+                self.dirty.insert(group);
+            }
+            Err(fatal) => self.fail_of(group, &fatal, out),
+        }
+    }
+
+    /// Returns a partition and the token counter, and schedules the partition to run at the end of the
+    /// step.
+    fn partition(&mut self, group: GroupId) -> Result<(&mut Partition<O>, &mut Token), ShardError> {
+        if let Some(error) = self.rejection() {
+            return Err(error);
+        }
+        let partition = self
+            .partitions
+            .get_mut(&group)
+            .ok_or(ShardError::NoPartition)?;
+        self.dirty.insert(group);
+        Ok((partition, &mut self.token))
+    }
+
+    /// Applies `work` to all partitions. Those for which it returns true run at the end of the step.
+    fn each_partition(&mut self, mut work: impl FnMut(&mut Partition<O>) -> bool) {
+        if self.rejection().is_some() {
+            return;
+        }
+        for (group, partition) in &mut self.partitions {
+            if work(partition) {
+                self.dirty.insert(*group);
+            }
+        }
+    }
+
+    fn tick(&mut self, unreachable: &[NodeId]) {
+        self.each_partition(|partition| partition.tick(unreachable));
+        if self.incarnations.is_empty() || self.rejection().is_some() {
+            return;
+        }
+        for (group, partition) in &mut self.partitions {
+            if partition.replace_lost(&self.incarnations, &mut self.token) {
+                self.dirty.insert(*group);
+            }
+        }
+    }
+
+    fn reader(&self, group: GroupId) -> Result<&Partition<O>, ShardError> {
+        self.rejection().map_or(Ok(()), Err)?;
+        self.partitions.get(&group).ok_or(ShardError::NoPartition)
+    }
+
+    fn settle_if_dirty(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
+        if self.dirty.remove(&group) {
+            self.settle(group, out);
+        }
+    }
+
+    fn settle(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
+        let Some(partition) = self.partitions.get_mut(&group) else {
+            return;
+        };
+        if let Err(fatal) = partition.settle(&mut self.token, out) {
+            self.fail_of(group, &fatal, out);
+        }
+    }
+
+    fn fail_of(&mut self, group: GroupId, fatal: &Fatal, out: &mut Vec<Output<O>>) {
+        out.push(Output::Failed {
+            reason: format!("partition group {group}: {fatal}"),
+        });
+        self.fail(out);
+    }
+
+    fn close(&mut self, reply: O::ChangeReply, out: &mut Vec<Output<O>>) {
+        if let Some(error) = self.rejection() {
+            out.push(Output::Changed {
+                reply,
+                result: Err(error),
+            });
+            if matches!(self.state, State::Failed) {
+                self.state = State::Closed;
+            }
+            return;
+        }
+        self.state = State::Closing(reply);
+        for (group, partition) in &mut self.partitions {
+            if partition.prepare_close() {
+                self.dirty.insert(*group);
+            }
+        }
+    }
+
+    /// Closes the logs once no job is in flight. Requests that are still pending then can no longer
+    /// complete.
+    fn close_if_quiet(&mut self, out: &mut Vec<Output<O>>) {
+        if !matches!(self.state, State::Closing(_))
+            || self.partitions.values().any(Partition::is_persisting)
+        {
+            return;
+        }
+        let State::Closing(reply) = std::mem::replace(&mut self.state, State::Closed) else {
+            unreachable!("looked at above")
+        };
+        let mut result = Ok(());
+        for (group, mut partition) in std::mem::take(&mut self.partitions) {
+            partition.refuse_all(&ShardError::Closing, out);
+            let (log, state) = partition.into_replica().close();
+            match poll_ready(log.close()) {
+                Ok(()) => out.push(Output::Final { state }),
+                Err(error) => {
+                    out.push(Output::Failed {
+                        reason: format!("closing group {group}: {error}"),
+                    });
+                    result = Err(ShardError::Failed);
+                }
+            }
+        }
+        out.push(Output::Changed { reply, result });
+    }
+}

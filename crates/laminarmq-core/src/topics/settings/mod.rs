@@ -1,0 +1,368 @@
+//! Topic configs, under the names that Kafka uses.
+//!
+//! A topic stores the configs that clients set, as text. [`TopicSettings`] is their parsed form, combined with the
+//! defaults of the node. The [`table`] defines the configs.
+
+mod cleanup;
+mod compression;
+mod describe;
+mod dynamic;
+mod edit;
+mod levels;
+mod resources;
+mod setting;
+mod table;
+#[cfg(test)]
+mod tests;
+mod values;
+
+pub use cleanup::{CleanupPolicy, CompactionSettings};
+pub use compression::CompressionSettings;
+pub use describe::Described;
+pub use dynamic::{DynamicConfigs, check_dynamic, find_dynamic};
+pub use edit::{Edit, Operation, edit_dynamic, edit_pairs};
+pub use levels::fit_to_level;
+pub use resources::{Resource, describe_group, describe_loggers};
+pub use setting::ValueType;
+
+use describe::{Source, Synonym};
+use dynamic::THREAD_CONFIGS;
+use setting::Setting;
+use table::{FLUSH_LIMITS, RETENTION_MS, TOPIC_CONFIGS, find};
+
+use crate::features::FeatureLevel;
+use crate::limits;
+use crate::shard::Retention;
+use crate::time::millis;
+use laminarmq_replica::Flush;
+use std::collections::BTreeMap;
+
+/// Who sets the timestamp of a record: `message.timestamp.type`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum TimestampType {
+    /// The producer.
+    #[default]
+    Create,
+    /// The broker, when it appends the batch.
+    LogAppend,
+}
+
+/// Defaults from the broker configuration, for topics without configs of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TopicDefaults {
+    pub flush: Flush,
+    /// At least 1.
+    pub min_insync_replicas: u32,
+    /// `retention.ms` of new topics; `None`: unlimited. Unlike the other defaults, it is stored with the topic when the
+    /// topic is created. A topic without it keeps all records, like every topic that was created before this default
+    /// existed.
+    pub retention_ms: Option<u64>,
+}
+
+impl TopicDefaults {
+    /// Adds the configs whose defaults are fixed when a topic is created.
+    pub fn fix(&self, pairs: &mut BTreeMap<String, String>) {
+        if let Some(ms) = self.retention_ms {
+            let pair = pairs.entry(RETENTION_MS.to_owned());
+            pair.or_insert_with(|| ms.to_string());
+        }
+    }
+
+    /// Like [`Self::fix`], for a change of a topic whose configs were `before`: if the change removes such a config,
+    /// the topic gets the default.
+    pub fn fix_again(
+        &self,
+        before: &BTreeMap<String, String>,
+        pairs: &mut BTreeMap<String, String>,
+    ) {
+        if before.contains_key(RETENTION_MS) {
+            self.fix(pairs);
+        }
+    }
+}
+
+impl Default for TopicDefaults {
+    fn default() -> Self {
+        Self {
+            flush: Flush::Sync,
+            min_insync_replicas: 1,
+            retention_ms: Some(millis(limits::RETENTION_DEFAULT)),
+        }
+    }
+}
+
+/// The configs in effect for one topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TopicSettings {
+    pub flush: Flush,
+    /// Maximum size of a segment; then a new one is started.
+    pub segment_bytes: u64,
+    /// Maximum size of a batch, header included.
+    pub max_message_bytes: u32,
+    pub timestamp_type: TimestampType,
+    /// How far the timestamp of a record may be ahead of the clock, in milliseconds; `None`: no limit.
+    pub timestamp_after_max_ms: Option<i64>,
+    /// The same for timestamps behind the clock.
+    pub timestamp_before_max_ms: Option<i64>,
+    pub compression: CompressionSettings,
+    /// At least 1; see [`Self::min_in_sync`].
+    pub min_insync_replicas: u32,
+    /// The limits of deletion; see [`Self::retention_in_effect`].
+    pub retention: Retention,
+    pub cleanup: CleanupPolicy,
+    pub compaction: CompactionSettings,
+}
+
+/// Why a config is rejected.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SettingError {
+    #[error("unknown topic config {0:?}")]
+    Unknown(String),
+    #[error(
+        "{0:?} is not a broker config that clients can change; `laminarmq serve --help` lists the settings that the broker reads when it starts"
+    )]
+    NotDynamic(String),
+    #[error("unknown {what} {name:?}: describe the resource to list the valid ones")]
+    NotListed { what: &'static str, name: String },
+    #[error("{max} groups have configs already: delete those of another group first", max = limits::GROUPS_WITH_CONFIGS_MAX)]
+    TooManyGroups,
+    #[error(
+        "the value of {name:?} is longer than {} bytes",
+        limits::CONFIG_VALUE_BYTES_MAX
+    )]
+    TooLong { name: String },
+    #[error("{name} needs a value")]
+    NoValue { name: String },
+    #[error("{name}={value:?} is not valid: it must be {want}")]
+    Invalid {
+        name: String,
+        value: String,
+        want: String,
+    },
+    #[error(
+        "{name}={value} needs feature level {needed}, but the cluster has level {level}: upgrade all nodes, then run `laminarmq \
+         cluster finalize-upgrade`"
+    )]
+    Level {
+        name: String,
+        value: String,
+        needed: FeatureLevel,
+        level: FeatureLevel,
+    },
+    #[error("{name} is not a list: set its value instead of appending or subtracting")]
+    NotAList { name: String },
+    #[error("{0:?} occurs more than once")]
+    Twice(String),
+    #[error("{0} topic configs, at most {max} are allowed", max = limits::TOPIC_CONFIGS_MAX)]
+    TooMany(usize),
+}
+
+impl TopicSettings {
+    /// The configs of a topic that sets none itself.
+    pub fn of_defaults(defaults: TopicDefaults) -> Self {
+        Self {
+            flush: defaults.flush,
+            segment_bytes: limits::SEGMENT_BYTES_DEFAULT,
+            max_message_bytes: limits::BATCH_BYTES_DEFAULT,
+            timestamp_type: TimestampType::Create,
+            timestamp_after_max_ms: Some(limits::TIMESTAMP_AFTER_MAX_MS),
+            timestamp_before_max_ms: None,
+            compression: CompressionSettings::default(),
+            min_insync_replicas: defaults.min_insync_replicas,
+            retention: Retention {
+                age_ms: None,
+                bytes: None,
+                segment_age_ms: Some(limits::SEGMENT_AGE_DEFAULT_MS),
+            },
+            cleanup: CleanupPolicy::default(),
+            compaction: CompactionSettings::default(),
+        }
+    }
+
+    /// Parses `pairs` and applies them on top of `defaults`.
+    pub fn resolve(
+        pairs: &BTreeMap<String, String>,
+        defaults: TopicDefaults,
+    ) -> Result<Self, SettingError> {
+        let mut settings = Self::of_defaults(defaults);
+        for (name, value) in pairs {
+            settings.set(name, value, pairs)?;
+        }
+        settings.check_compaction_lags()?;
+        Ok(settings)
+    }
+
+    fn check_compaction_lags(&self) -> Result<(), SettingError> {
+        let CompactionSettings {
+            min_lag_ms,
+            max_lag_ms,
+            ..
+        } = self.compaction;
+        if min_lag_ms > max_lag_ms {
+            return Err(SettingError::Invalid {
+                name: "min.compaction.lag.ms".to_owned(),
+                value: min_lag_ms.to_string(),
+                want: format!("at most max.compaction.lag.ms, which is {max_lag_ms}"),
+            });
+        }
+        Ok(())
+    }
+
+    /// The retention limits with the cleanup policy applied: without "delete", records do not expire. A compacted topic
+    /// starts new segments in time for `max.compaction.lag.ms`, because only full segments are compacted.
+    pub fn retention_in_effect(&self) -> Retention {
+        let mut retention = self.retention;
+        if !self.cleanup.deletes() {
+            (retention.age_ms, retention.bytes) = (None, None);
+        }
+        if self.cleanup.compacts() {
+            let age_ms = retention.segment_age_ms;
+            let age_ms = age_ms.map_or(self.compaction.max_lag_ms, |age_ms| {
+                age_ms.min(self.compaction.max_lag_ms)
+            });
+            retention.segment_age_ms = Some(age_ms);
+        }
+        retention
+    }
+
+    /// Returns how many replicas must have a batch before it is acknowledged with acks=all, for a partition with this
+    /// number of replicas.
+    ///
+    /// A value above the number of replicas means all of them, as in Kafka.
+    pub fn min_in_sync(&self, replicas: usize) -> u32 {
+        u32::try_from(replicas).map_or(self.min_insync_replicas, |replicas| {
+            self.min_insync_replicas.min(replicas)
+        })
+    }
+
+    /// Returns all configs with their values and sources. `given` contains the configs of the topic itself, `defaults`
+    /// those of the node.
+    pub fn describe(
+        &self,
+        given: &BTreeMap<String, String>,
+        defaults: TopicDefaults,
+        dynamic: &DynamicConfigs,
+    ) -> Vec<Described> {
+        let of_node = Self::of_node(defaults, dynamic);
+        let describe = |(setting, of_node): (&'static Setting, Described)| {
+            let value = setting.value(self, given.get(setting.name).or(dynamic.get(setting)));
+            let is_given = given.contains_key(setting.name);
+            // A default that was fixed when the topic was created is not marked: the same value is reported as the
+            // default.
+            if value == of_node.value && (!is_given || setting.name == RETENTION_MS) {
+                return Described {
+                    name: setting.name,
+                    ..of_node
+                };
+            }
+            if !is_given {
+                // The topic was created before this default existed, or another config implies the value.
+                return Described::of_default(setting.name, value, &of_node);
+            }
+            let of_topic = Synonym {
+                name: setting.name,
+                value: value.clone(),
+                source: Source::Topic,
+            };
+            let mut synonyms = vec![of_topic];
+            synonyms.extend(of_node.synonyms);
+            Described {
+                name: setting.name,
+                value,
+                source: Source::Topic,
+                synonyms,
+                ..of_node
+            }
+        };
+        let described = TOPIC_CONFIGS.iter().zip(of_node).map(describe);
+        described.map(Described::without_hidden_default).collect()
+    }
+
+    /// Returns the topic defaults and the other dynamic configs of a node, under the names of the broker configs.
+    pub fn describe_node(defaults: TopicDefaults, dynamic: &DynamicConfigs) -> Vec<Described> {
+        let mut described = Self::of_node(defaults, dynamic);
+        described.retain(|described| !described.name.is_empty());
+        described
+    }
+
+    /// The same in the order of the tables, with an empty name where there is no broker config.
+    fn of_node(defaults: TopicDefaults, dynamic: &DynamicConfigs) -> Vec<Described> {
+        let of_new_topic = |defaults: TopicDefaults| {
+            let mut settings = Self::of_defaults(defaults);
+            settings.retention.age_ms = defaults.retention_ms;
+            settings
+        };
+        let built_in = of_new_topic(TopicDefaults::default());
+        let of_node = of_new_topic(defaults);
+        let describe = |setting: &'static Setting| {
+            let at_start = Described::of_node(
+                setting.node_name,
+                setting.value_type,
+                setting.documentation,
+                setting.value(&of_node, None),
+                setting.value(&built_in, None),
+            );
+            dynamic.describe(setting, at_start)
+        };
+        TOPIC_CONFIGS
+            .iter()
+            .chain(THREAD_CONFIGS)
+            .map(describe)
+            .collect()
+    }
+
+    /// Sets one config of a topic that stores `pairs`.
+    fn set(
+        &mut self,
+        name: &str,
+        value: &str,
+        pairs: &BTreeMap<String, String>,
+    ) -> Result<(), SettingError> {
+        let setting = find(name).ok_or_else(|| SettingError::Unknown(name.to_owned()))?;
+        setting.apply(self, name, value)?;
+        // A sync for every batch satisfies each of these limits.
+        if FLUSH_LIMITS.contains(&name)
+            && value.parse() != Ok(i64::MAX)
+            && !pairs.contains_key("flush")
+        {
+            self.flush = Flush::Sync;
+        }
+        Ok(())
+    }
+}
+
+/// Collects the configs of a request into a map. Each name must occur once and have a value. Spaces around a value are
+/// removed.
+pub fn collect_pairs(
+    pairs: impl ExactSizeIterator<Item = (String, Option<String>)>,
+) -> Result<BTreeMap<String, String>, SettingError> {
+    check_count(pairs.len())?;
+    let mut map = BTreeMap::new();
+    for (name, value) in pairs {
+        let Some(value) = value else {
+            return Err(SettingError::NoValue { name });
+        };
+        if map.contains_key(&name) {
+            return Err(SettingError::Twice(name));
+        }
+        check_length(&name, &value)?;
+        map.insert(name, value.trim().to_owned());
+    }
+    Ok(map)
+}
+
+fn check_length(name: &str, value: &str) -> Result<(), SettingError> {
+    if value.len() > limits::CONFIG_VALUE_BYTES_MAX {
+        return Err(SettingError::TooLong {
+            name: name.to_owned(),
+        });
+    }
+    Ok(())
+}
+
+fn check_count(count: usize) -> Result<(), SettingError> {
+    if count > limits::TOPIC_CONFIGS_MAX {
+        return Err(SettingError::TooMany(count));
+    }
+    Ok(())
+}

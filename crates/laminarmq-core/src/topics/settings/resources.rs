@@ -1,0 +1,211 @@
+//! Dynamic configs of other resources than topics: brokers, their loggers, and groups.
+
+use super::describe::{Described, Source, Synonym};
+use super::dynamic::find_dynamic;
+use super::setting::{Setting, stored};
+use super::values::{boolean, int};
+use super::{SettingError, TopicDefaults, TopicSettings, ValueType, check_dynamic};
+use crate::features::Feature;
+use std::collections::BTreeMap;
+
+/// A resource whose configs clients can change.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Resource {
+    /// A node; `None`: all nodes.
+    Broker(Option<u32>),
+    /// The log levels of a node.
+    Loggers(u32),
+    /// A group, which need not exist.
+    Group(String),
+}
+
+const NO_EFFECT: &str = "Has no effect: as in Kafka, it does not apply to groups with the classic protocol, the only one here.";
+
+const fn count<const MIN: i32>(name: &'static str, default: &'static str) -> Setting {
+    stored(
+        name,
+        "",
+        ValueType::Int,
+        default,
+        |value| int(value, MIN, i32::MAX).map(drop),
+        NO_EFFECT,
+    )
+}
+
+static GROUP_CONFIGS: [Setting; 17] = [
+    count::<0>("consumer.assignment.interval.ms", "1000"),
+    count::<1>("consumer.heartbeat.interval.ms", "5000"),
+    count::<1>("consumer.session.timeout.ms", "45000"),
+    count::<0>("share.assignment.interval.ms", "1000"),
+    count::<1>("share.delivery.count.limit", "5"),
+    count::<1>("share.heartbeat.interval.ms", "5000"),
+    count::<1>("share.partition.max.record.locks", "2000"),
+    count::<1>("share.record.lock.duration.ms", "30000"),
+    count::<1>("share.session.timeout.ms", "45000"),
+    count::<0>("streams.assignment.interval.ms", "1000"),
+    count::<1>("streams.heartbeat.interval.ms", "5000"),
+    count::<0>("streams.initial.rebalance.delay.ms", "3000"),
+    count::<0>("streams.num.standby.replicas", "0"),
+    count::<1>("streams.session.timeout.ms", "45000"),
+    stored(
+        "share.auto.offset.reset",
+        "",
+        ValueType::String,
+        "latest",
+        offset_reset,
+        NO_EFFECT,
+    ),
+    stored(
+        "share.isolation.level",
+        "",
+        ValueType::String,
+        "read_uncommitted",
+        |value| one_of(value, &["read_committed", "read_uncommitted"]),
+        NO_EFFECT,
+    ),
+    stored(
+        "share.renew.acknowledge.enable",
+        "",
+        ValueType::Boolean,
+        "true",
+        boolean,
+        NO_EFFECT,
+    ),
+];
+
+/// The logger whose level applies to all modules without one of their own.
+pub(super) const ROOT_LOGGER: &str = "root";
+
+const fn logger(name: &'static str, documentation: &'static str) -> Setting {
+    let check = |value: &str| {
+        one_of(
+            value,
+            &["OFF", "FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE"],
+        )
+    };
+    stored(name, "", ValueType::String, "INFO", check, documentation)
+}
+
+static LOGGERS: [Setting; 11] = [
+    logger(ROOT_LOGGER, "Log level of all modules without their own."),
+    logger("laminarmq::log", "Log level of the storage engine."),
+    logger("laminarmq_broker", "Log level of the broker."),
+    logger(
+        "laminarmq_broker::cluster",
+        "Log level of the cluster membership.",
+    ),
+    logger("laminarmq_broker::compaction", "Log level of compaction."),
+    logger(
+        "laminarmq_broker::controller",
+        "Log level of metadata changes.",
+    ),
+    logger("laminarmq_broker::groups", "Log level of consumer groups."),
+    logger(
+        "laminarmq_broker::handlers",
+        "Log level of request handlers.",
+    ),
+    logger("laminarmq_broker::net", "Log level of client connections."),
+    logger(
+        "laminarmq_broker::peer",
+        "Log level of connections between nodes.",
+    ),
+    logger("laminarmq_replica", "Log level of replication."),
+];
+
+fn one_of(value: &str, valid: &[&str]) -> Result<(), String> {
+    let found = valid.iter().find(|it| it.eq_ignore_ascii_case(value));
+    found
+        .map(drop)
+        .ok_or_else(|| format!("one of {}", valid.join(", ")))
+}
+
+fn offset_reset(value: &str) -> Result<(), String> {
+    if value.starts_with("by_duration:P") {
+        return Ok(());
+    }
+    one_of(value, &["earliest", "latest"]).map_err(|valid| valid + ", by_duration:PnDTnHnMnS")
+}
+
+impl Resource {
+    /// The feature without which its configs cannot be stored.
+    pub fn feature(&self) -> Feature {
+        match self {
+            Self::Broker(_) => Feature::DynamicConfigs,
+            Self::Loggers(_) | Self::Group(_) => Feature::GroupAndLoggerConfigs,
+        }
+    }
+
+    pub(super) fn find(&self, name: &str) -> Result<&'static Setting, SettingError> {
+        let (table, what): (&'static [Setting], _) = match self {
+            Self::Broker(_) => {
+                return find_dynamic(name).ok_or_else(|| SettingError::NotDynamic(name.to_owned()));
+            }
+            Self::Loggers(_) => (&LOGGERS, "logger"),
+            Self::Group(_) => (&GROUP_CONFIGS, "group config"),
+        };
+        let found = table.iter().find(|it| it.name == name);
+        found.ok_or_else(|| SettingError::NotListed {
+            what,
+            name: name.to_owned(),
+        })
+    }
+
+    /// Validates all configs of the resource.
+    pub fn check(&self, configs: &BTreeMap<String, String>) -> Result<(), SettingError> {
+        if let Self::Broker(_) = self {
+            return check_dynamic(configs);
+        }
+        let mut unused = TopicSettings::of_defaults(TopicDefaults::default());
+        configs
+            .iter()
+            .try_for_each(|(name, value)| self.find(name)?.apply(&mut unused, name, value))
+    }
+}
+
+fn described(setting: &Setting, values: impl Iterator<Item = (String, Source)>) -> Described {
+    let name = setting.name;
+    let synonyms: Vec<_> = values
+        .map(|(value, source)| Synonym {
+            name,
+            value,
+            source,
+        })
+        .collect();
+    Described {
+        name,
+        value: synonyms[0].value.clone(),
+        value_type: setting.value_type,
+        documentation: setting.documentation,
+        source: synonyms[0].source,
+        synonyms,
+    }
+}
+
+/// Describes all configs of a group that has set these.
+pub fn describe_group(set: &BTreeMap<String, String>) -> Vec<Described> {
+    let unused = TopicSettings::of_defaults(TopicDefaults::default());
+    let describe = |setting: &Setting| {
+        let own = set
+            .get(setting.name)
+            .map(|value| (value.clone(), Source::Group));
+        described(
+            setting,
+            own.into_iter()
+                .chain([(setting.value(&unused, None), Source::Default)]),
+        )
+    };
+    GROUP_CONFIGS.iter().map(describe).collect()
+}
+
+/// Describes the level of each logger: that of the longest prefix of its name in `levels`, otherwise that of the root.
+pub fn describe_loggers(levels: &BTreeMap<String, String>) -> Vec<Described> {
+    let describe = |setting: &Setting| {
+        let nearest = levels
+            .iter()
+            .rfind(|(prefix, _)| setting.name.starts_with(*prefix));
+        let level = nearest.map(|(_, level)| level).or(levels.get(ROOT_LOGGER));
+        let level = level.map_or("INFO".to_owned(), |level| level.to_ascii_uppercase());
+        described(setting, [(level, Source::Logger)].into_iter())
+    };
+    LOGGERS.iter().map(describe).collect()
+}

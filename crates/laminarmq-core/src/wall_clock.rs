@@ -1,0 +1,252 @@
+//! Tracks the possible times after a jump of the wall clock. It reads no clocks itself.
+//!
+//! A time is stored as the offset between the wall clock and the time since boot, which never jumps. Possible times:
+//!
+//! ```text
+//! times    ascending; the first is the one that records expire by, the last is that of the wall clock
+//! behind   the wall clock, if it is behind all of them
+//! ```
+//!
+//! A time is confirmed if the wall clock has not fallen behind it for a day, or if other nodes have the same time.
+//! Earlier times are then dropped. So a host that is shut down every night has a few possible times, and confirms each
+//! of them in turn.
+
+/// A smaller difference is a clock correction, not a jump.
+pub const JUMP_MS: i64 = 60_000;
+/// Longest downtime that is accepted without confirmation.
+pub const DOWNTIME_MAX_MS: i64 = 3_600_000;
+/// How long the wall clock must run without a jump to be confirmed.
+pub const EVEN_MS: i64 = 24 * 3_600_000;
+/// Maximum difference between the clocks of two nodes that agree on the time.
+const AGREEMENT_MS: i64 = 5 * 60_000;
+/// Maximum number of possible times, not counting the first.
+const TIMES_MAX: usize = 16;
+
+/// The wall clock and the time since boot, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reading {
+    pub wall_ms: i64,
+    pub steady_ms: i64,
+}
+
+/// A possible time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Time {
+    /// Wall clock minus time since boot.
+    pub offset_ms: i64,
+    /// For how long the wall clock has not fallen behind this time.
+    pub even_ms: i64,
+}
+
+/// A change of the wall clock. `by_ms` is the difference from the time that records expire by, in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Event {
+    /// The clock jumped: there are now two possible times.
+    Jumped { by_ms: i64 },
+    /// The clock jumped back to the previous time.
+    Returned,
+    /// The new time is confirmed: there is only one time again.
+    Confirmed { by_ms: i64 },
+    /// Other nodes have the previous time.
+    Contradicted { by_ms: i64 },
+}
+
+/// See the module's documentation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WallClock {
+    /// Never empty.
+    times: Vec<Time>,
+    behind: Option<Time>,
+    /// The time since boot at the last reading.
+    steady_ms: i64,
+    /// The host was down for an unknown time. Cleared once the wall clock is not behind the last known time.
+    was_off: bool,
+    /// `Contradicted` has been reported; it is reported once per jump.
+    contradicted: bool,
+}
+
+impl WallClock {
+    /// Creates a clock without history: the current time is the only one.
+    pub fn new(now: Reading) -> Self {
+        let time = Time {
+            offset_ms: now.offset(),
+            even_ms: 0,
+        };
+        Self::restore(vec![time], None, now.steady_ms, false)
+    }
+
+    /// Restores the state that was valid when the time since boot was `steady_ms`. `was_off`: the host has rebooted
+    /// since then, or may have. `times` is ascending and not empty.
+    pub fn restore(times: Vec<Time>, behind: Option<Time>, steady_ms: i64, was_off: bool) -> Self {
+        assert!(!times.is_empty(), "the caller validates the saved times");
+        Self {
+            times,
+            behind,
+            steady_ms,
+            was_off,
+            contradicted: false,
+        }
+    }
+
+    /// Returns the possible times, and that of the wall clock if it is behind all of them.
+    pub fn times(&self) -> (&[Time], Option<&Time>) {
+        (&self.times, self.behind.as_ref())
+    }
+
+    /// Returns the earliest and the latest possible time.
+    pub fn range(&self, steady_ms: i64) -> (i64, i64) {
+        let earliest = self.behind.as_ref().unwrap_or(&self.times[0]);
+        let at = |time: &Time| steady_ms.saturating_add(time.offset_ms);
+        (at(earliest), at(self.last()))
+    }
+
+    /// Whether there is only one possible time.
+    pub fn is_settled(&self) -> bool {
+        self.times.len() == 1 && self.behind.is_none()
+    }
+
+    fn last(&self) -> &Time {
+        self.times.last().expect("there is at least one")
+    }
+
+    fn last_mut(&mut self) -> &mut Time {
+        self.times.last_mut().expect("there is at least one")
+    }
+
+    /// Difference between the wall clock and the time before the jump.
+    fn difference(&self) -> i64 {
+        let current = self.behind.as_ref().unwrap_or(self.last());
+        current.offset_ms.saturating_sub(self.times[0].offset_ms)
+    }
+
+    /// Processes a reading of the clocks.
+    pub fn observe(&mut self, now: Reading) -> Option<Event> {
+        let passed = now.steady_ms.saturating_sub(self.steady_ms).max(0);
+        self.steady_ms = self.steady_ms.max(now.steady_ms);
+        let running = match &mut self.behind {
+            Some(behind) => std::slice::from_mut(behind),
+            None => &mut self.times[..],
+        };
+        for time in running {
+            time.even_ms = time.even_ms.saturating_add(passed);
+        }
+        let before = self.difference();
+        let was_settled = self.is_settled();
+        self.follow(now.offset());
+        if self.is_settled() {
+            self.contradicted = false;
+            return (!was_settled).then_some(Event::Returned);
+        }
+        let by_ms = self.difference();
+        if by_ms.abs_diff(before) >= JUMP_MS.unsigned_abs() {
+            self.contradicted = false;
+            return Some(Event::Jumped { by_ms });
+        }
+        self.confirm_even()
+    }
+
+    /// Updates the possible times with the current offset of the wall clock.
+    fn follow(&mut self, offset_ms: i64) {
+        let new = Time {
+            offset_ms,
+            even_ms: 0,
+        };
+        if offset_ms <= self.times[0].offset_ms.saturating_sub(JUMP_MS) {
+            match &mut self.behind {
+                // The clock may approach the previous time in steps. Records already expire by the wall clock, so this
+                // time need not be exact.
+                Some(behind) if offset_ms > behind.offset_ms.saturating_sub(JUMP_MS) => {
+                    behind.offset_ms = offset_ms;
+                }
+                behind => *behind = Some(new),
+            }
+            return;
+        }
+        self.behind = None;
+        // Times that the wall clock has fallen behind again are no longer possible.
+        while self.times.len() > 1 && self.last().offset_ms >= offset_ms.saturating_add(JUMP_MS) {
+            self.times.pop();
+        }
+        let ahead = offset_ms.saturating_sub(self.last().offset_ms);
+        if std::mem::take(&mut self.was_off) && (0..=DOWNTIME_MAX_MS).contains(&ahead) {
+            for time in &mut self.times {
+                time.offset_ms = time.offset_ms.saturating_add(ahead);
+            }
+        } else if ahead < JUMP_MS {
+            self.last_mut().offset_ms = offset_ms;
+            self.merge();
+        } else if self.times.len() <= TIMES_MAX {
+            self.times.push(new);
+        } else {
+            *self.last_mut() = new;
+        }
+    }
+
+    /// Merges the last two times if a correction has made them nearly equal.
+    fn merge(&mut self) {
+        if let [.., before, last] = &mut self.times[..]
+            && last.offset_ms.saturating_sub(before.offset_ms) < JUMP_MS
+        {
+            before.offset_ms = last.offset_ms;
+            self.times.pop();
+        }
+    }
+
+    fn confirm_even(&mut self) -> Option<Event> {
+        let by_ms = self.difference();
+        if let Some(behind) = self.behind.take_if(|time| time.even_ms >= EVEN_MS) {
+            self.times = vec![behind];
+            return Some(Event::Confirmed { by_ms });
+        }
+        let latest = self.times.iter().rposition(|time| time.even_ms >= EVEN_MS);
+        let latest = latest.filter(|at| *at > 0 && self.behind.is_none())?;
+        let old = self.times[0].offset_ms;
+        self.times.drain(..latest);
+        let by_ms = self.times[0].offset_ms.saturating_sub(old);
+        Some(Event::Confirmed { by_ms })
+    }
+
+    /// Processes the times `others` of nodes whose clocks have not jumped. The majority decides.
+    pub fn record_peer_time(&mut self, others: &[Reading]) -> Option<Event> {
+        if self.is_settled() {
+            return None;
+        }
+        let by_ms = self.difference();
+        let old = self.times[0].offset_ms;
+        let current = old.saturating_add(by_ms);
+        let (mut agree, mut disagree) = (0, 0);
+        for other in others {
+            let to_new = other.offset().abs_diff(current);
+            let to_old = other.offset().abs_diff(old);
+            agree += usize::from(to_new < to_old && to_new <= AGREEMENT_MS.unsigned_abs());
+            disagree += usize::from(to_old < to_new);
+        }
+        if agree > disagree {
+            self.behind = None;
+            self.times = vec![Time {
+                offset_ms: current,
+                even_ms: 0,
+            }];
+            return Some(Event::Confirmed { by_ms });
+        }
+        if disagree > agree {
+            // The wall clock is wrong, even if it has not jumped for a long time.
+            for time in self.times[1..].iter_mut().chain(&mut self.behind) {
+                time.even_ms = 0;
+            }
+            if !std::mem::replace(&mut self.contradicted, true) {
+                return Some(Event::Contradicted { by_ms });
+            }
+        }
+        None
+    }
+}
+
+impl Reading {
+    fn offset(self) -> i64 {
+        self.wall_ms.saturating_sub(self.steady_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests;
