@@ -8,29 +8,30 @@
 //!            unlock the data directory -> close the HTTP port
 //! ```
 
-use crate::budget::{Descriptors, Memory};
-use crate::cluster::{self, BootstrapError, ClusterHandle, cluster_id};
-use crate::config::{BrokerConfig, ConfigError};
-use crate::context::{Context, byte_budget};
-use crate::controller::ControllerError;
-use crate::data_dir::{DataDir, DataDirError, Owner};
+use crate::budget::{Descriptors, Memory, byte_budget};
+use crate::cluster::{self, ClusterHandle, cluster_id};
+use crate::config::BrokerConfig;
+use crate::context::Context;
+use crate::controller::ProducerIds;
+use crate::data_dir::{DataDir, Owner};
 use crate::engine::{self, Engine, Joined, Started};
 use crate::env::Env;
-use crate::handlers::ProducerIds;
-use crate::http::{AppState, Health, HttpServer, Phase};
+use crate::failure::{BrokerFailure, FailStop};
+use crate::http::{AppState, Health, HttpServer, Phase, Serving};
 use crate::limits::DRAIN_WAIT_MAX;
 use crate::listeners::Listeners;
 use crate::log_levels::LogLevels;
-use crate::metrics::{Metrics, Serving};
-use crate::net::{Admission, ListenError, Listener, Port, Sockets};
+use crate::metrics::Metrics;
+use crate::net::Listener;
 use crate::peer::PeerLimits;
 use crate::ports::Ports;
-use crate::runtime::FailStop;
-use crate::{compaction, features, preferred_leaders, retention, scrub, space, timekeeping};
+use crate::sockets::{Admission, ListenError, Port, Sockets};
+use crate::start_error::StartError;
+use crate::{
+    clock_checks, compaction, features, preferred_leaders, retention, scrub, space_keeper,
+};
 use laminarmq::OpenFiles;
 use laminarmq_core::time::millis;
-use laminarmq_replica::StateError;
-use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -41,65 +42,6 @@ use tokio::task::JoinHandle;
 /// Starts brokers.
 #[derive(Debug)]
 pub struct Broker;
-
-/// Errors of [`Broker::start`].
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// A setting is out of range.
-    #[error(transparent)]
-    Config(#[from] ConfigError),
-    /// The data directory cannot be used.
-    #[error(transparent)]
-    DataDir(#[from] DataDirError),
-    /// The `raft-state` file in the data directory cannot be used.
-    #[error("the data directory cannot be used: {0}")]
-    RaftState(#[from] StateError),
-    /// The metadata or a partition cannot be opened.
-    #[error(transparent)]
-    Controller(#[from] ControllerError),
-    /// The address for Kafka clients cannot be bound.
-    #[error("cannot listen on {address}: {source}")]
-    Listen {
-        /// The configured address.
-        address: String,
-        /// The error of the operating system.
-        source: io::Error,
-    },
-    /// The HTTP address cannot be bound.
-    #[error("cannot listen on {address} for HTTP: {source}")]
-    Http {
-        /// The configured address.
-        address: String,
-        /// The error of the operating system.
-        source: io::Error,
-    },
-    /// The address for other nodes cannot be bound.
-    #[error("cannot listen on {address} for other nodes: {source}")]
-    Peers {
-        /// The configured address.
-        address: String,
-        /// The error of the operating system.
-        source: io::Error,
-    },
-    /// The node cannot join the cluster.
-    #[error(transparent)]
-    Bootstrap(#[from] BootstrapError),
-    /// A thread could not be started.
-    #[error("cannot start a thread: {0}")]
-    Thread(io::Error),
-    /// The data directory failed during startup.
-    #[error(transparent)]
-    Failed(#[from] BrokerFailure),
-}
-
-/// A running broker lost its data directory (a sync failed), or one of its components stopped. It
-/// acknowledges nothing from then on; the process must exit.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the broker failed: {reason}")]
-pub struct BrokerFailure {
-    /// Human-readable reason.
-    pub reason: String,
-}
 
 /// A running broker. Dropping it without [`Running::shutdown`] stops the broker shortly afterwards without
 /// waiting for pending requests. Acknowledged records are kept.
@@ -190,7 +132,7 @@ impl Broker {
             ));
         }
         // Started here, because opening the partitions may need the reserve.
-        tokio::spawn(space::run(
+        tokio::spawn(space_keeper::run(
             Arc::clone(dir.space()),
             engine.router(),
             cluster.clone(),
@@ -278,7 +220,7 @@ impl Broker {
         tokio::spawn(scrub::run(Arc::clone(&context)));
         tokio::spawn(preferred_leaders::run(Arc::clone(&context)));
         tokio::spawn(features::run(Arc::clone(&context)));
-        tokio::spawn(timekeeping::run(Arc::clone(&context), Arc::clone(&dir)));
+        tokio::spawn(clock_checks::run(Arc::clone(&context), Arc::clone(&dir)));
         let admission = Admission::new(descriptors.connections);
         tokio::spawn(Arc::clone(&admission).watch(context.stopping.clone()));
         let listener = Listener::new(sockets, Arc::clone(&context), admission);

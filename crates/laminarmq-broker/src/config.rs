@@ -2,13 +2,14 @@
 
 mod address;
 mod groups;
+mod listeners;
 
 pub use address::{HostPort, Member};
 pub use groups::GroupConfig;
+pub use listeners::ListenerConfig;
 
 use crate::budget::Descriptors;
 use crate::limits::{self, Limits};
-use crate::listeners::ListenerConfig;
 use crate::node_id::NodeId;
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::TopicDefaults;

@@ -3,15 +3,13 @@
 use crate::budget::Memory;
 use crate::cluster::Cluster;
 use crate::config::BrokerConfig;
-use crate::controller::ControllerHandle;
+use crate::controller::{ControllerHandle, ProducerIds};
 use crate::env::Env;
+use crate::failure::FailStop;
 use crate::groups::GroupsHandle;
-use crate::handlers::ProducerIds;
-use crate::limits::{BATCH_BYTES_MAX, FETCH_BYTES_MAX, FRAME_BYTES_MAX};
 use crate::listeners::Listeners;
 use crate::metrics::Metrics;
-use crate::routing::Router;
-use crate::runtime::{FailStop, ShardInput};
+use crate::routing::{Router, ShardInput};
 use crate::timekeeping::Timekeeper;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
@@ -47,19 +45,6 @@ pub(crate) struct Context {
     pub(crate) failure: FailStop,
     pub(crate) metrics: Arc<Metrics>,
 }
-
-/// A semaphore with one permit per byte. On 32-bit platforms at most 512 MiB, less one.
-pub(crate) fn byte_budget(bytes: u32) -> Arc<Semaphore> {
-    let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-    Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS)))
-}
-
-/// Maximum number of permits of a semaphore on a 32-bit platform.
-const PERMITS_MAX_32_BIT: u32 = u32::MAX >> 3;
-// One request or response always fits, on any platform.
-const _: () = assert!(FRAME_BYTES_MAX <= PERMITS_MAX_32_BIT);
-const _: () =
-    assert!(BATCH_BYTES_MAX <= PERMITS_MAX_32_BIT && FETCH_BYTES_MAX <= PERMITS_MAX_32_BIT);
 
 impl Context {
     /// The error for a partition that is in the metadata but not open on this node.

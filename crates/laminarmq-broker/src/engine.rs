@@ -1,14 +1,14 @@
 //! The threads of a broker below the network layer: shards, flusher, controller and group coordinator.
 
-use crate::broker::StartError;
 use crate::cluster::Cluster;
 use crate::config::{BrokerConfig, HostPort};
 use crate::controller::{
-    Controller, ControllerError, ControllerHandle, ControllerWiring, LocalPartitions, Opener,
-    Request,
+    Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
+    Opener, Request,
 };
 use crate::data_dir::DataDir;
 use crate::env::Env;
+use crate::failure::FailStop;
 use crate::flusher::{FlushThreads, Flusher};
 use crate::groups::{GroupService, GroupsHandle, GroupsWiring, ServiceRequest};
 use crate::limits::{
@@ -16,7 +16,8 @@ use crate::limits::{
 };
 use crate::metrics::Metrics;
 use crate::routing::Router;
-use crate::runtime::{FailStop, Removals, ShardThread, ShardWiring};
+use crate::runtime::{Removals, ShardThread, ShardWiring};
+use crate::start_error::StartError;
 use laminarmq::OpenFiles;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{CreatePolicy, Image};
@@ -158,7 +159,7 @@ impl Engine {
             },
             policy,
             env: env.clone(),
-            applied,
+            events: Events::new(applied),
             image: image_sender,
             failure: failure.clone(),
             cluster: joined.map(|Joined { cluster, clients }| (cluster, clients)),

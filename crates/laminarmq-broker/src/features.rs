@@ -1,29 +1,13 @@
 //! Finalizes [feature levels](laminarmq_core::features) once all nodes support them.
 
-use crate::cluster::Cluster;
+use crate::cluster::common_level;
 use crate::context::Context;
 use crate::controller::{LevelError, LevelRequest};
 use crate::limits::{FEATURE_CHECK_EVERY, FINALIZE_AFTER};
 use laminarmq_core::features::FeatureLevel;
-use laminarmq_core::ids::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
-
-/// Returns the highest level that all nodes support, or a node that cannot be reached.
-pub(crate) fn common_level(cluster: Option<&Cluster>) -> Result<FeatureLevel, NodeId> {
-    let Some(cluster) = cluster else {
-        return Ok(FeatureLevel::SUPPORTED);
-    };
-    let unreachable = cluster.liveness.unreachable_nodes();
-    let mut common = FeatureLevel::SUPPORTED;
-    for node in cluster.others() {
-        let level = cluster.peers.feature_level(node);
-        let level = level.filter(|_| !unreachable.contains(&node));
-        common = common.min(FeatureLevel(level.ok_or(node)?));
-    }
-    Ok(common)
-}
 
 /// Measures for how long all nodes have supported a level that is not finalized.
 #[derive(Debug, Default)]

@@ -9,18 +9,19 @@
 
 use crate::config::GroupConfig;
 use crate::env::Env;
+use crate::failure::FailStop;
 use crate::limits::{GROUP_OUTBOX_LEN, GROUP_REQUESTS_LEN, SHARD_BATCH_LEN};
-use crate::routing::Router;
-use crate::runtime::{CommandReply, FailStop, LogEvent, ShardInput};
+use crate::routing::{CommandReply, Router, ShardInput, host_input};
 use crate::timekeeping::Timekeeper;
 use laminarmq_core::groups::{
-    Answer, Coordinator, GroupError, GroupOverview, GroupSummary, Now, Output, ProposalToken,
-    Request, partition_for,
+    Answer, Coordinator, GroupError, GroupOverview, GroupSummary, Now, Output, Request,
+    partition_for,
 };
+use laminarmq_core::host::{LogEvent, ProposalToken};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::Input;
 use laminarmq_core::topics::GROUPS_TOPIC;
-use laminarmq_replica::{GroupId, TrimTo};
+use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -216,49 +217,14 @@ impl GroupService {
     }
 
     fn take_event(&mut self, event: LogEvent) {
-        match event {
-            LogEvent::Applied {
-                group,
-                index,
-                command,
-            } => {
-                let coordinator = self.coordinator(group);
-                if let Err(reason) = coordinator.apply(index, &command) {
-                    let reason = format!(
-                        "cannot apply a command of the consumer groups in partition group {group}: {reason}"
-                    );
-                    self.wiring.failure.set(&reason);
-                }
-            }
-            LogEvent::Reset { group } => {
-                self.coordinate(group, |coordinator, _, out| coordinator.reset_state(out));
-            }
-            LogEvent::LeadershipChanged { group, leads } => {
-                self.coordinate(group, |coordinator, now, out| {
-                    if leads {
-                        coordinator.on_elected(now, out);
-                    } else {
-                        coordinator.on_resigned(out);
-                    }
-                });
-            }
-            LogEvent::Proposed {
-                group,
-                token,
-                result,
-            } => {
-                if let Err(error) = &result {
-                    tracing::warn!(
-                        %group,
-                        %error,
-                        "a change of consumer groups was not committed; their clients retry"
-                    );
-                }
-                let committed = result.is_ok();
-                self.coordinate(group, |coordinator, now, out| {
-                    coordinator.proposed(token, committed, now, out);
-                });
-            }
+        let (group, mut result) = (event.group(), Ok(()));
+        self.coordinate(group, |coordinator, now, out| {
+            result = coordinator.on_event(event, now, out);
+        });
+        if let Err(reason) = result {
+            self.wiring.failure.set(&format!(
+                "cannot apply a command of the consumer groups in partition group {group}: {reason}"
+            ));
         }
     }
 
@@ -283,26 +249,9 @@ impl GroupService {
         let mut outputs = std::mem::take(&mut self.outputs);
         work(self.coordinator(group), now, &mut outputs);
         for output in outputs.drain(..) {
-            match output {
-                // The client may have disconnected.
-                Output::Reply { reply, answer } => drop(reply.send(answer)),
-                Output::Propose { token, command } => {
-                    let reply = CommandReply::Groups { group, token };
-                    let input = Input::Command {
-                        group,
-                        command,
-                        reply,
-                    };
-                    self.outbox.push_back((group, input));
-                }
-                Output::Trim { first_kept } => {
-                    // The result is ignored: if the truncation fails, the next one covers it.
-                    let (reply, _) = oneshot::channel();
-                    let to = TrimTo::Index(first_kept);
-                    self.outbox
-                        .push_back((group, Input::Trim { group, to, reply }));
-                }
-            }
+            // The client may have disconnected.
+            let input = host_input(group, output, |reply, answer| drop(reply.send(answer)));
+            self.outbox.extend(input.map(|input| (group, input)));
         }
         self.outputs = outputs;
     }
@@ -313,7 +262,7 @@ impl GroupService {
             return;
         };
         if let Input::Command {
-            reply: CommandReply::Groups { token, .. },
+            reply: CommandReply::Host { token, .. },
             ..
         } = input
         {

@@ -8,10 +8,10 @@
 //! partitions  produce, fetch, offset lookups and trims, for all protocols and background tasks
 //! peer        connections between nodes: frames, messages, RPCs
 //! routing     maps partitions to shards, and wakes requests that wait for a partition
-//! shard       owns partitions; a synchronous state machine without clock, locks or I/O of its own
+//! runtime     the threads that run the shards, which own the partitions
 //! flusher     syncs the data that the shards wrote
-//! groups      consumer groups and their offsets, stored as commands in the logs of their partitions
-//! controller  the metadata group: topics, their partitions, producer ids
+//! groups      the thread that runs the coordinators of consumer groups
+//! controller  proposes changes of the metadata, and opens and closes partitions accordingly
 //! retention   periodically deletes expired records
 //! scrub       verifies the checksums of segments in the background
 //! budget      divides memory and file descriptors among their users
@@ -30,6 +30,7 @@
 
 mod broker;
 mod budget;
+mod clock_checks;
 mod cluster;
 mod compaction;
 mod config;
@@ -38,6 +39,7 @@ mod controller;
 mod data_dir;
 mod engine;
 mod env;
+mod failure;
 mod features;
 mod flusher;
 mod groups;
@@ -59,23 +61,28 @@ mod retention;
 mod routing;
 mod runtime;
 mod scrub;
+mod sockets;
 mod space;
+mod space_keeper;
+mod start_error;
 #[cfg(feature = "test-util")]
 pub mod test_util;
 mod timekeeping;
 
-pub use broker::{Broker, BrokerFailure, Running, StartError};
+pub use broker::{Broker, Running};
 pub use cluster::BootstrapError;
+pub use config::ListenerConfig;
 pub use config::{
     BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort, Member,
 };
 pub use controller::{ControllerError, OpenError};
 pub use data_dir::DataDirError;
 pub use env::{Clock, Entropy, Env};
+pub use failure::BrokerFailure;
 pub use limits::Limits;
-pub use listeners::ListenerConfig;
 pub use log_levels::LogLevels;
 pub use node_id::{NodeId, NodeIdError};
 pub use recover::{
     OnProgress, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryProgress, RecoveryTarget,
 };
+pub use start_error::StartError;

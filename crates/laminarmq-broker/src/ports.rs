@@ -1,11 +1,11 @@
 //! The ports of a broker. They are bound before anything else, so that a port that is in use is reported
 //! before a long recovery.
 
-use crate::broker::StartError;
 use crate::config::BrokerConfig;
 use crate::http::{AppState, HttpServer};
 use crate::limits::RESOLVE_WAIT_ALONE;
-use crate::net::{ListenError, Port};
+use crate::sockets::{ListenError, Port};
+use crate::start_error::StartError;
 use std::sync::Arc;
 use std::time::Duration;
 

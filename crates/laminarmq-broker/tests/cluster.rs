@@ -4,7 +4,11 @@
 
 #[path = "cluster/away.rs"]
 mod away;
+#[path = "cluster/checkpoints.rs"]
+mod checkpoints;
 mod common;
+#[path = "cluster/compaction.rs"]
+mod compaction;
 #[path = "cluster/directories.rs"]
 mod directories;
 #[path = "cluster/fencing.rs"]

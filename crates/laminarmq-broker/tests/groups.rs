@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "this is test code")]
 
 mod common;
+#[path = "groups/offsets_topic.rs"]
+mod offsets_topic;
 
 use bytes::Bytes;
 use common::*;
@@ -623,62 +625,6 @@ async fn groups_are_listed_and_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_cannot_change_consumer_offsets_topic() {
-    let topic = "__consumer_offsets";
-    let mut fixture = fixture().await;
-    let client = &mut fixture.client;
-    // Clients cannot create the topic, neither with CreateTopics nor with a metadata request.
-    let created = client.ask(7, &create_request(topic, 1, &[])).await;
-    assert_eq!(
-        created.topics[0].error_code,
-        ErrorCode::INVALID_TOPIC_EXCEPTION
-    );
-    let ask = MetadataRequest {
-        topics: Some(vec![
-            laminarmq_kafka::messages::metadata::MetadataRequestTopic {
-                name: Some(topic.to_owned()),
-                ..Default::default()
-            },
-        ]),
-        allow_auto_topic_creation: true,
-        ..MetadataRequest::default()
-    };
-    let missing = client.ask(9, &ask).await;
-    assert_eq!(
-        missing.topics[0].error_code,
-        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-    );
-    // A topic with a similar name does not conflict with it.
-    client.create("__consumer.offsets", 1, &[]).await;
-    let mut others = Vec::new();
-    for n in 0..4 {
-        let mut client = Client::connect(fixture.broker.kafka_addr()).await;
-        others.push(tokio::spawn(async move {
-            find_coordinator(&mut client, &format!("g{n}")).await
-        }));
-    }
-    for other in others {
-        other.await.unwrap();
-    }
-    let found = client.ask(9, &ask).await.topics.remove(0);
-    assert_eq!((found.error_code, found.partitions.len()), (NONE, 8));
-    assert!(found.is_internal);
-    let produced = client.produce(topic, 0, batch(&["x"])).await;
-    assert_eq!(produced.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
-    let delete = DeleteTopicsRequest {
-        topic_names: vec![topic.to_owned()],
-        timeout_ms: 30_000,
-        ..DeleteTopicsRequest::default()
-    };
-    let deleted = client.ask(5, &delete).await;
-    assert_ne!(deleted.responses[0].error_code, NONE);
-    assert!(
-        records(&client.fetch(topic, 0, 0).await).is_empty(),
-        "its entries are no records"
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn group_requests_before_find_coordinator_are_rejected() {
     let mut fixture = fixture().await;
     let client = &mut fixture.client;
@@ -725,58 +671,4 @@ async fn shutdown_fails_pending_joins() {
     stop(fixture.broker).await;
     let (_, answer) = client.receive::<JoinGroupRequest>(3).await;
     assert_eq!(answer.error_code, ErrorCode::NOT_COORDINATOR);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn consumer_offsets_log_is_truncated() {
-    let mut fixture = group_fixture().await;
-    let client = &mut fixture.client;
-    client.create("t", 1, &[]).await;
-    let metadata = "m".repeat(4000);
-    let folder = |fixture: &Fixture| -> u64 {
-        let topics = fixture.dir.path().join("topics");
-        let folders = std::fs::read_dir(topics)
-            .unwrap()
-            .map(|entry| entry.unwrap().path());
-        let own = folders.filter(|path| path.display().to_string().contains("__consumer_offsets"));
-        let files = own.flat_map(|path| std::fs::read_dir(path).unwrap());
-        files
-            .map(|file| file.unwrap().metadata().unwrap().len())
-            .sum()
-    };
-    let before = folder(&fixture);
-    for n in 0..3000 {
-        let client = &mut fixture.client;
-        let codes = commit(client, "g", (-1, ""), &[("t", 0, n, Some(&metadata))]).await;
-        assert_eq!(codes, [NONE]);
-    }
-    // The commits wrote twelve million bytes.
-    in_time("cutting the log", async {
-        while folder(&fixture) > before + 5_000_000 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
-    fixture = again(fixture).await;
-    let want = [("t".to_owned(), 0, 2999, Some(metadata))];
-    assert_eq!(offsets(&mut fixture.client, "g").await, want);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn consumer_offsets_topic_can_be_described_and_not_changed() {
-    let mut fixture = group_fixture().await;
-    let mut request = CreateTopicsRequest::default();
-    let mut requested = create_request("__consumer_offsets", 1, &[])
-        .topics
-        .remove(0);
-    requested.configs.push(CreatableTopicConfig {
-        name: "flush".to_owned(),
-        value: Some("os".to_owned()),
-    });
-    request.topics.push(requested);
-    let response = fixture.client.ask(7, &request).await;
-    assert_eq!(
-        response.topics[0].error_code,
-        ErrorCode::INVALID_TOPIC_EXCEPTION
-    );
 }

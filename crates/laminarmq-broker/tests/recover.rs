@@ -380,3 +380,18 @@ async fn wrong_directories_are_rejected_with_the_reason() {
     let error = reason(&[old.path()], new.path());
     assert!(error.contains("notes.txt"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn metadata_is_recovered_from_its_checkpoint() {
+    let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let nodes = alone(old.path()).await;
+    let mut client = nodes.client(1).await;
+    client.create("t", 1, &[]).await;
+    nodes.produce("t", 0, "a").await;
+    common::trim_metadata(&mut client, &[old.path()]).await;
+    nodes.stop().await;
+    recover(&[old.path()], new.path(), &[]);
+    let nodes = alone(new.path()).await;
+    assert_values(&nodes, "t", 0, &["a".to_owned()]).await;
+    nodes.stop().await;
+}

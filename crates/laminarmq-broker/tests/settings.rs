@@ -200,7 +200,7 @@ async fn broker_configs_are_described() {
     for (resource_type, name, want) in [
         (NODE, "2", ErrorCode::INVALID_REQUEST),
         (NODE, "one", ErrorCode::INVALID_REQUEST),
-        (8, "1", ErrorCode::INVALID_REQUEST),
+        (8, "2", ErrorCode::INVALID_REQUEST),
         (TOPIC, "t", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
         (TOPIC, "a/b", ErrorCode::INVALID_TOPIC_EXCEPTION),
     ] {

@@ -37,6 +37,8 @@ pub enum Feature {
     SparseSegments,
     /// Configs of groups, and log levels that clients change.
     GroupAndLoggerConfigs,
+    /// Checkpoints in the metadata log, which is trimmed before them.
+    MetadataCheckpoints,
 }
 
 impl Feature {
@@ -48,7 +50,9 @@ impl Feature {
             | Self::Compaction
             | Self::DirectoryEpochs => FeatureLevel(2),
             Self::AllTopicConfigs | Self::DynamicConfigs => FeatureLevel(3),
-            Self::SparseSegments | Self::GroupAndLoggerConfigs => FeatureLevel(4),
+            Self::SparseSegments | Self::MetadataCheckpoints | Self::GroupAndLoggerConfigs => {
+                FeatureLevel(4)
+            }
         }
     }
 }

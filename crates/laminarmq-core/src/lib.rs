@@ -6,9 +6,11 @@
     reason = "an internal crate: only what a name does not say is documented"
 )]
 
+pub mod cluster;
 pub mod envelope;
 pub mod features;
 pub mod groups;
+pub mod host;
 pub mod ids;
 pub mod limits;
 pub mod metadata;

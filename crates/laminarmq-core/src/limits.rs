@@ -145,3 +145,40 @@ pub const REQUESTS_IN_FLIGHT_DEFAULT: usize = 128;
 
 /// Default of the topic config `retention.ms`: seven days, as in Kafka.
 pub const RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Number of such attempts between two log lines about the missing nodes.
+pub const BOOTSTRAP_LOG_ATTEMPTS: u32 = 100;
+
+/// Time for which a starting node waits for the last nodes, once a majority is there. They may know that its data directory
+/// is an older copy.
+pub const BOOTSTRAP_LAST_NODES_WAIT: Duration = Duration::from_millis(500);
+
+/// Number of attempts for which a node with a new data directory waits before it registers the directory. If the node that
+/// has the registered directory is only restarting, it returns within this time.
+pub const REPLACE_AFTER_ATTEMPTS: u32 = 30;
+
+/// Minimum size of the metadata commands between two checkpoints, and the size of a segment of their log, in bytes.
+pub const METADATA_CHECKPOINT_BYTES_MIN: u64 = 256 << 10;
+
+/// Number of deleted partitions that the metadata remembers. A node that was down during more deletions renames the directories
+/// of the earlier ones instead of removing them.
+pub const DELETED_PARTITIONS_MAX: usize = 1 << 16;
+
+/// Maximum size of a command of a partition of `__consumer_offsets`, in bytes: the record of a group, with
+/// names and lengths.
+pub const GROUP_COMMAND_BYTES_MAX: u32 = 16 << 20;
+
+/// The limit that the replica itself applies to uncommitted entries of such a partition, in bytes. It is so
+/// high that it is never reached first, and no command is rejected.
+pub const GROUP_UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
+
+/// Maximum number of shard threads.
+pub const SHARDS_MAX: usize = 256;
+
+/// Minimum election timeout in ticks. The actual value is random, between this and twice as much: 0.8 to
+/// 1.6 s.
+pub const ELECTION_TICKS: u32 = laminarmq_replica::ELECTION_TICKS;
+
+/// Minimum time for which a quiesced (idle) group sends no heartbeats, in ticks: 2 s. The maximum is half
+/// as much more. Then the leader proposes quiescence again.
+pub const QUIESCE_TICKS: u32 = 20;

@@ -96,6 +96,9 @@ pub struct ReplicaConfig {
     /// the leader for this long. The actual timeout is random, from this value to twice as much.
     /// Default [`ELECTION_TICKS`].
     pub election_ticks: u32,
+    /// Start with an empty log. For a new member that finds the log of an earlier one, if the topic is compacted: that log may have
+    /// records whose tombstones the others have removed since.
+    pub discards_log: bool,
     /// Who deletes the files before the start of the log.
     pub removal: Removal,
     /// Heartbeat interval in ticks; less than `election_ticks`. Default 2.
@@ -167,6 +170,7 @@ impl ReplicaConfig {
             tail_cache_bytes: 4 << 20,
             election_ticks: ELECTION_TICKS,
             removal: Removal::Inline,
+            discards_log: false,
             heartbeat_ticks: 2,
             quiesce_ticks: 0,
             possible_data_loss: false,

@@ -92,10 +92,10 @@ fn first_campaigner_stops_after_one_election_timeout() {
         node.replica.tick();
         !node.settle().is_empty()
     };
-    let asked: Vec<_> = (0..20).map(|_| asks(&mut group)).collect();
-    // The first tick persists the initial state. The election timeout is 10 to 20 ticks.
-    assert!(asked[1..=10].iter().all(|asks| *asks), "{asked:?}");
-    assert!(!asked[11..].contains(&true), "{asked:?}");
+    let asked: Vec<_> = (0..16).map(|_| asks(&mut group)).collect();
+    // The first tick persists the initial state. The election timeout is 8 to 16 ticks.
+    assert!(asked[1..=8].iter().all(|asks| *asks), "{asked:?}");
+    assert!(!asked[9..].contains(&true), "{asked:?}");
 }
 
 #[test]

@@ -5,6 +5,8 @@
 
 mod descriptors;
 mod memory;
+mod permits;
 
 pub(crate) use descriptors::Descriptors;
 pub(crate) use memory::Memory;
+pub(crate) use permits::byte_budget;

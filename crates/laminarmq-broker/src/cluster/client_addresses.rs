@@ -8,17 +8,15 @@
 //! u8 count, count x { u8 length, name, u16 length, host, u16 port }
 //! ```
 
-use super::{Cluster, Rpc};
+mod reports;
+
 use crate::config::HostPort;
-use crate::limits::{HOST_BYTES_MAX, LEADER_UPDATE_RETRY, LISTENER_NAME_BYTES_MAX, LISTENERS_MAX};
+use crate::limits::{HOST_BYTES_MAX, LISTENER_NAME_BYTES_MAX, LISTENERS_MAX};
 use bytes::Bytes;
-use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::ids::NodeId;
+pub(crate) use reports::run;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
 
 /// Addresses by the name of the listener.
 type ByListener = BTreeMap<String, HostPort>;
@@ -52,38 +50,6 @@ impl ClientAddresses {
         };
         let mut nodes = self.nodes.write().unwrap_or_else(PoisonError::into_inner);
         nodes.insert(node, addresses);
-    }
-}
-
-/// Exchanges the addresses with each other node once.
-pub(super) async fn run(cluster: &Cluster, mut stopping: watch::Receiver<bool>) {
-    let mut exchanging = JoinSet::new();
-    for node in cluster.others() {
-        exchanging.spawn(exchange(cluster.clone(), node));
-    }
-    tokio::select! {
-        () = async { while exchanging.join_next().await.is_some() {} } => {}
-        _ = stopping.wait_for(|stop| *stop) => {}
-    }
-}
-
-/// Retries until the node responds.
-async fn exchange(cluster: Cluster, node: NodeId) {
-    let mut pace = interval(LEADER_UPDATE_RETRY);
-    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        pace.tick().await;
-        match cluster.peers.feature_level(node).map(FeatureLevel) {
-            None => continue,
-            // It would log a warning. After its upgrade it sends its own request.
-            Some(level) if !level.has(Feature::ClientAddresses) => return,
-            Some(_) => {}
-        }
-        let own = cluster.client_addresses.own.clone();
-        if let Ok(answer) = cluster.call(node, Rpc::ClientAddresses, own).await {
-            cluster.client_addresses.learn(node, &answer);
-            return;
-        }
     }
 }
 

@@ -10,24 +10,17 @@
 //!                  response  the same of the latest epoch that was received before
 //! ```
 
-use super::{Cluster, Rpc};
+mod reports;
+
 use crate::data_dir::{DataDirError, DirectoryEpochs};
-use crate::limits::{EPOCH_LENGTH, EPOCH_REPORT_RETRY};
-use crate::runtime::FailStop;
 use bytes::Bytes;
-use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::ids::NodeId;
-use laminarmq_replica::{DirectoryEpoch, EpochReply, PeerBody};
+use laminarmq_replica::{DirectoryEpoch, PeerBody};
+pub(crate) use reports::{query, run};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
-
-/// Error of a running node that has an older copy of its data directory.
-const OLDER: &str = "this data directory is an older copy: it was used on this node after the copy was taken; restart the node: \
-    it will copy the missing records from the other nodes";
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -76,6 +69,8 @@ impl EpochReports {
                 | PeerBody::HeartbeatReply { .. }
                 | PeerBody::Quiesce { .. }
                 | PeerBody::QuiesceReply { .. }
+                | PeerBody::CompactionReport { .. }
+                | PeerBody::CompactionReply { .. }
         );
         // The load keeps the flag in the caches of all threads.
         if !is_idle && !self.has_changed.load(Ordering::Relaxed) {
@@ -120,88 +115,6 @@ impl EpochReports {
 /// is full.
 pub(super) fn warn_unsaved(error: &DataDirError) {
     tracing::warn!(%error, "cannot save the epoch of the data directory; a copy that is taken now may not be recognised as older");
-}
-
-/// Returns the latest epoch of this directory that a node has received. `None`: it has not responded.
-pub(super) async fn query(cluster: &Cluster, node: NodeId) -> Option<EpochReply> {
-    let reported = cluster.epochs.epochs.reported_to(node);
-    let received = send(cluster, node, DirectoryEpoch::default()).await?;
-    Some(EpochReply { reported, received })
-}
-
-async fn send(cluster: &Cluster, node: NodeId, epoch: DirectoryEpoch) -> Option<DirectoryEpoch> {
-    let level = cluster.peers.feature_level(node).map(FeatureLevel);
-    // It does not know the request, and would log a warning.
-    if level.is_some_and(|level| !level.has(Feature::DirectoryEpochs)) {
-        return Some(DirectoryEpoch::default());
-    }
-    let response = cluster.call(node, Rpc::DirectoryEpoch, encode(epoch)).await;
-    Some(decode(&response.ok()?).unwrap_or_default())
-}
-
-/// Reports the current epoch to a node, unless the node has received a later one than this directory has reported. Returns
-/// false in that case.
-async fn report(cluster: &Cluster, node: NodeId) -> bool {
-    let reports = &cluster.epochs;
-    if !reports.is_confirmed(node) {
-        match query(cluster, node).await {
-            None => return true,
-            Some(reply) if reply.received > reply.reported => return false,
-            Some(_) => {}
-        }
-    }
-    let epochs = Arc::clone(&reports.epochs);
-    let epoch = match spawn_blocking(move || epochs.report_to(node)).await {
-        Ok(Ok(epoch)) => epoch,
-        Ok(Err(error)) => {
-            warn_unsaved(&error);
-            reports.epochs.reported_to(node)
-        }
-        Err(_) => return true,
-    };
-    if send(cluster, node, epoch).await.is_some() {
-        reports.confirm(node);
-    }
-    true
-}
-
-/// Reports the epochs of this node's directory until the broker stops. A node that has an older copy stops.
-pub(crate) async fn run(cluster: Cluster, failure: FailStop, mut stopping: watch::Receiver<bool>) {
-    for node in cluster.others() {
-        let (cluster, failure, stopping) = (cluster.clone(), failure.clone(), stopping.clone());
-        tokio::spawn(report_until_stopped(cluster, node, failure, stopping));
-    }
-    while timeout(EPOCH_LENGTH, stopping.wait_for(|stop| *stop))
-        .await
-        .is_err()
-    {
-        cluster.epochs.advance().await;
-    }
-}
-
-async fn report_until_stopped(
-    cluster: Cluster,
-    node: NodeId,
-    failure: FailStop,
-    mut stopping: watch::Receiver<bool>,
-) {
-    loop {
-        if !report(&cluster, node).await {
-            // Saved, because the node may not be reachable after the restart.
-            if let Err(error) = cluster.epochs.epochs.set_older_copy() {
-                warn_unsaved(&error);
-            }
-            failure.set(OLDER);
-            return;
-        }
-        let wait = match cluster.epochs.is_confirmed(node) {
-            true => EPOCH_LENGTH,
-            false => EPOCH_REPORT_RETRY,
-        };
-        if timeout(wait, stopping.wait_for(|stop| *stop)).await.is_ok() {
-            return;
-        }
-    }
 }
 
 fn encode(epoch: DirectoryEpoch) -> Bytes {

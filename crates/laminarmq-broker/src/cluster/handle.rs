@@ -1,18 +1,17 @@
 //! Connects a node to the other nodes of its cluster.
 
-use super::bootstrap::{self, BootstrapError};
+use super::bootstrap::{self};
 use super::client_addresses::ClientAddresses;
 use super::inbox::PeerInbox;
 use super::receive_budget::ReceiveBudget;
-use super::{
-    Cluster, DirectoryIds, EpochReports, LeaderCache, NodeLiveness, Rooms, leader_updates, liveness,
-};
+use super::{BootstrapError, Cluster, EpochReports, LeaderCache, Rooms, leader_updates, liveness};
 use crate::config::{ClusterConfig, HostPort, Member};
 use crate::data_dir::{DataDir, cluster_id_of};
 use crate::env::Env;
-use crate::net::Sockets;
 use crate::peer::{PeerConfig, PeerLimits, Peers};
 use crate::routing::Router;
+use crate::sockets::Sockets;
+use laminarmq_core::cluster::{DirectoryIds, NodeLiveness};
 use laminarmq_core::features::FeatureLevel;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -58,8 +57,17 @@ pub(crate) async fn join(
     dir: &mut DataDir,
 ) -> Result<ClusterHandle, BootstrapError> {
     let leaders = Arc::new(LeaderCache::new());
-    let directories = Arc::new(DirectoryIds::new(dir));
-    let liveness = Arc::new(NodeLiveness::new(config.node.0, &config.members));
+    let directories = Arc::new(
+        DirectoryIds::of(
+            dir.meta().directory_id.as_deref().unwrap_or_default(),
+            dir.meta().directories.clone(),
+        )
+        .with_ignores_case(dir.ignores_case()),
+    );
+    let liveness = Arc::new(NodeLiveness::new(
+        config.node.0,
+        config.members.iter().map(|member| member.node.0),
+    ));
     let others = config.members.iter().map(|member| member.node.0);
     let others = others.filter(|node| *node != config.node.0);
     let epochs = Arc::new(EpochReports::new(dir.epochs(), others.clone()));

@@ -7,14 +7,14 @@
 use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
-    ClientAddresses, DirectoryIds, EpochReports, LeaderCache, NodeLiveness, PartitionLeader,
-    ProposeAnswer, Rooms, Rpc, decode_isrs, decode_leaders, leader_discovery, proposal_answer,
+    ClientAddresses, EpochReports, LeaderCache, PartitionLeader, Rooms, Rpc, decode_isrs,
+    decode_leaders, leader_discovery, proposal_answer,
 };
-use crate::controller::{confirmed, propose_here};
 use crate::peer::{AnswerFuture, Delivered, Inbox, RequestKind};
-use crate::routing::{MailboxError, Router};
+use crate::routing::{MailboxError, ProposeAnswer, Router, confirmed, propose_here};
 use crate::timekeeping::{self, Timekeeper};
 use bytes::Bytes;
+use laminarmq_core::cluster::{DirectoryIds, NodeLiveness};
 use laminarmq_core::envelope::Envelope;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::is_command_of;

@@ -12,8 +12,8 @@
 
 mod bootstrap;
 mod client_addresses;
-mod directory_ids;
 mod epochs;
+mod error;
 mod handle;
 mod inbox;
 mod isr_updates;
@@ -21,6 +21,7 @@ mod leader_discovery;
 mod leader_transfer;
 mod leader_updates;
 mod leaders;
+mod levels;
 mod liveness;
 mod offline;
 mod receive_budget;
@@ -29,20 +30,22 @@ mod room;
 mod rpc;
 
 use crate::config::Member;
-pub use bootstrap::BootstrapError;
-pub(crate) use bootstrap::{REPLACED, was_replaced};
+pub(crate) use bootstrap::was_replaced;
 pub(crate) use client_addresses::ClientAddresses;
-pub(crate) use directory_ids::DirectoryIds;
 pub(crate) use epochs::{EpochReports, run as report_epochs};
+pub use error::BootstrapError;
+pub(crate) use error::REPLACED;
 pub(crate) use handle::{ClusterHandle, cluster_id, join};
+pub(crate) use laminarmq_core::cluster::DirectoryIds;
+pub(crate) use laminarmq_core::cluster::NodeLiveness;
 use laminarmq_core::ids::NodeId;
 pub(crate) use leader_transfer::Transfer;
 pub(crate) use leaders::{Isr, LeaderCache, PartitionLeader};
-pub(crate) use liveness::NodeLiveness;
+pub(crate) use levels::common_level;
 pub(crate) use rejection::run as watch_rejections;
 pub(crate) use room::Rooms;
 pub(crate) use rpc::{
-    ProposeAnswer, Rpc, decode_isrs, decode_leaders, encode_isrs, encode_leaders, proposal_answer,
+    Rpc, decode_isrs, decode_leaders, encode_isrs, encode_leaders, proposal_answer,
     read_proposal_answer,
 };
 

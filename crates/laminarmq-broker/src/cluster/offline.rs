@@ -4,19 +4,17 @@
 //! Each node reports its own to the others: after the start, after each change, and periodically while there are any, because a
 //! restarted node has lost them.
 
-use super::{Cluster, Rpc};
-use crate::limits::{
-    LEADER_UPDATE_FULL_INTERVAL, LEADER_UPDATE_RETRY, PARTITIONS_MAX, PEER_CALL_BYTES_MAX,
-};
+mod reports;
+
+use crate::limits::{PARTITIONS_MAX, PEER_CALL_BYTES_MAX};
 use bytes::Bytes;
-use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::GroupId;
+pub(crate) use reports::run;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 const _: () = assert!(4 + PARTITIONS_MAX * 8 <= PEER_CALL_BYTES_MAX);
 
@@ -104,49 +102,6 @@ impl OfflineReplicas {
             nodes.push(me);
         }
         nodes
-    }
-}
-
-/// Reports this node's offline replicas to the others, until the broker stops.
-pub(super) async fn run(cluster: &Cluster, mut stopping: watch::Receiver<bool>) {
-    let reporting = async {
-        let mut own = cluster.leaders.offline.own.subscribe();
-        let mut informed = BTreeSet::new();
-        loop {
-            let groups = own.borrow_and_update().clone();
-            let mut wait = LEADER_UPDATE_FULL_INTERVAL;
-            if let Some(groups) = &groups {
-                for node in cluster.others() {
-                    if informed.contains(&node) {
-                        continue;
-                    }
-                    match cluster.peers.feature_level(node).map(FeatureLevel) {
-                        None => wait = LEADER_UPDATE_RETRY,
-                        // It would log a warning.
-                        Some(level) if !level.has(Feature::OfflineReplicas) => continue,
-                        Some(_) => {}
-                    }
-                    match cluster
-                        .call(node, Rpc::OfflineReplicas, encode(groups))
-                        .await
-                    {
-                        Ok(_) => drop(informed.insert(node)),
-                        Err(_) => wait = LEADER_UPDATE_RETRY,
-                    }
-                }
-            }
-            let repeats = groups.is_some_and(|groups| !groups.is_empty());
-            match timeout(wait, own.changed()).await {
-                Ok(Ok(())) => informed.clear(),
-                Ok(Err(_)) => return,
-                Err(_) if repeats => informed.clear(),
-                Err(_) => {}
-            }
-        }
-    };
-    tokio::select! {
-        () = reporting => {}
-        _ = stopping.wait_for(|stop| *stop) => {}
     }
 }
 

@@ -5,11 +5,11 @@
 //! it takes part in any group, a running one only if the rejecting node has never accepted it. So the process that came first
 //! continues.
 
-use super::Cluster;
-use super::bootstrap::BootstrapError;
+use super::{BootstrapError, Cluster};
+use crate::failure::FailStop;
 use crate::limits::{REJECTED_CHECK_EVERY, REJECTED_WAIT_MAX};
+use crate::node_id::NodeId;
 use crate::peer::Rejection;
-use crate::runtime::FailStop;
 use tokio::sync::watch;
 use tokio::time::interval;
 
@@ -25,8 +25,8 @@ pub(super) fn is_rejected(cluster: &Cluster) -> Result<bool, BootstrapError> {
 
 fn error(cluster: &Cluster, rejection: &Rejection) -> BootstrapError {
     BootstrapError::Rejected {
-        node: cluster.me,
-        by: rejection.by,
+        node: NodeId(cluster.me),
+        by: NodeId(rejection.by),
         reason: rejection.reason.clone(),
     }
 }

@@ -4,15 +4,15 @@
 //! is sent. A leader whose own disk is full transfers its leadership to a node that has space. No leader accepts batches
 //! that a majority has no space for.
 
-use super::{Cluster, Rpc};
-use crate::limits::{FULL_DISK_REPORT_INTERVAL, FULL_DISK_REPORT_TICKS};
-use bytes::Bytes;
+mod reports;
+
+use crate::limits::FULL_DISK_REPORT_TICKS;
 use laminarmq_core::ids::NodeId;
+pub(crate) use reports::run;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 const HAS_ROOM: &[u8] = &[0];
 const IS_FULL: &[u8] = &[1];
@@ -59,39 +59,6 @@ impl Rooms {
         };
         let full = self.full_at.iter().filter(|(_, at)| is_full(at));
         full.map(|(node, _)| *node).collect()
-    }
-}
-
-/// Notifies the other nodes of the state of this node's disk, until the broker stops.
-pub(super) async fn run(cluster: &Cluster, mut stopping: watch::Receiver<bool>) {
-    let telling = async {
-        let mut own = cluster.rooms.own.subscribe();
-        loop {
-            let is_full = *own.borrow_and_update();
-            let news = if is_full {
-                timeout(FULL_DISK_REPORT_INTERVAL, own.changed()).await.ok()
-            } else {
-                Some(own.changed().await)
-            };
-            if matches!(news, Some(Err(_))) {
-                return;
-            }
-            let word = if *own.borrow() { IS_FULL } else { HAS_ROOM };
-            for node in cluster.others() {
-                let cluster = cluster.clone();
-                // A node that does not respond must not delay the others. It receives the next notification, or its entry
-                // for this node expires.
-                tokio::spawn(async move {
-                    let _ = cluster
-                        .call(node, Rpc::Room, Bytes::from_static(word))
-                        .await;
-                });
-            }
-        }
-    };
-    tokio::select! {
-        () = telling => {}
-        _ = stopping.wait_for(|stop| *stop) => {}
     }
 }
 

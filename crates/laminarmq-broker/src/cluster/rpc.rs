@@ -21,6 +21,7 @@
 use super::{Cluster, Isr};
 use crate::limits::{ISR_UPDATE_GROUPS_MAX, NODES_MAX, PEER_CALL_BYTES_MAX, RPC_WAIT_MAX};
 use crate::peer::{CallError, RequestKind};
+use crate::routing::ProposeAnswer;
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::ShardError;
@@ -145,9 +146,6 @@ const COMMITTED: u8 = 0;
 const NOT_LEADER: u8 = 1;
 const UNCONFIRMED: u8 = 2;
 const REFUSED: u8 = 3;
-
-/// The outcome of a command that was forwarded to another node: its index once it is committed.
-pub(crate) type ProposeAnswer = Result<LogIndex, ShardError>;
 
 /// Encodes the response to [`Rpc::Propose`].
 pub(crate) fn proposal_answer(result: &ProposeAnswer) -> Bytes {

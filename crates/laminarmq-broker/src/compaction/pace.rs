@@ -2,8 +2,8 @@
 
 use crate::context::Context;
 use crate::env::Env;
+use crate::failure::FailStop;
 use crate::limits::{COMPACTION_PAUSE_MAX, COMPACTION_PAUSES_PER_WORK, COMPACTION_STEP_BYTES};
-use crate::runtime::FailStop;
 use std::time::Duration;
 use tokio::sync::watch;
 

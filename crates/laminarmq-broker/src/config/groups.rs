@@ -45,6 +45,7 @@ impl GroupConfig {
             session_timeout_max: self.session_timeout_max,
             offsets_retention: self.offsets_retention,
             state_bytes: self.state_bytes,
+            ..CoordinatorConfig::default()
         }
     }
 }

@@ -11,7 +11,8 @@ impl Controller {
         requested: ResourceAlteration,
         validate_only: bool,
     ) -> Result<(), AlterError> {
-        let Some(command) = plan_resource(&self.state, requested)?.filter(|_| !validate_only)
+        let Some(command) =
+            plan_resource(self.metadata.state(), requested)?.filter(|_| !validate_only)
         else {
             return Ok(());
         };
@@ -34,8 +35,14 @@ impl Controller {
         });
         let changed = changed.map(|it| Arc::clone(&it.topic)).collect();
         self.apply_topic_configs(changed).await;
-        let configs = self.state.dynamic_configs(self.wiring.policy.node);
-        let (image, all) = (&self.wiring.image, Arc::clone(self.state.configs()));
+        let configs = self
+            .metadata
+            .state()
+            .dynamic_configs(self.wiring.policy.node);
+        let (image, all) = (
+            &self.wiring.image,
+            Arc::clone(self.metadata.state().configs()),
+        );
         image.send_modify(|image| Arc::make_mut(image).set_dynamic_configs(configs, all));
     }
 }

@@ -25,7 +25,7 @@ impl Controller {
             if seen[&requested.topic] > 1 {
                 return Err(AlterError::Twice);
             }
-            plan_alter(&self.state, &self.wiring.policy, requested)
+            plan_alter(self.metadata.state(), &self.wiring.policy, requested)
         };
         let plans: Vec<_> = requests.into_iter().map(plan).collect();
         if validate_only {
@@ -119,7 +119,8 @@ impl Controller {
             self.check_room(&requested.topic)?;
             let open = self.open_partitions(&requested.topic);
             let policy = &self.wiring.policy;
-            let (plan, added) = plan_grow(&self.state, policy, requested, open, reserved)?;
+            let (plan, added) =
+                plan_grow(self.metadata.state(), policy, requested, open, reserved)?;
             reserved += added;
             Ok(plan)
         };

@@ -77,7 +77,7 @@ impl Controller {
         let mut is_alike = |NewTopic { name, .. }: &NewTopic| {
             let first = named.entry(name.to_ascii_lowercase());
             *first.or_insert_with(|| name.clone()) != *name
-                || self.state.differs_in_case(name).is_some()
+                || self.metadata.state().differs_in_case(name).is_some()
         };
         if !requests.iter().any(&mut is_alike) {
             return Vec::new();
@@ -120,10 +120,20 @@ impl Controller {
             }
             let id = self.fresh_topic_id();
             let name = requested.name.clone();
-            let plan = plan_create(&self.state, &self.wiring.policy, requested, reserved, id)?;
+            let plan = plan_create(
+                self.metadata.state(),
+                &self.wiring.policy,
+                requested,
+                reserved,
+                id,
+            )?;
             let first = in_lower_case.entry(name.to_ascii_lowercase());
             let first = first.or_insert_with(|| name.clone());
-            let other = self.state.differs_in_case(&name).map(|topic| &topic.name);
+            let other = self
+                .metadata
+                .state()
+                .differs_in_case(&name)
+                .map(|topic| &topic.name);
             let other = other.or_else(|| Some(&*first).filter(|first| **first != name));
             let replicas = plan.command.replicas.iter().flatten();
             let ignores = |node: &&u32| {
@@ -203,7 +213,8 @@ impl Controller {
         &mut self,
         topics: Vec<TopicRef>,
     ) -> Vec<Result<Arc<Topic>, DeleteError>> {
-        let plan = |topic: &TopicRef| plan_delete(&self.state, topic).map(|topic| topic.id);
+        let plan =
+            |topic: &TopicRef| plan_delete(self.metadata.state(), topic).map(|topic| topic.id);
         let plans: Vec<_> = topics.iter().map(plan).collect();
         let mut outcomes = self
             .delete_by_id(plans.iter().flatten().copied().collect())

@@ -1,42 +1,12 @@
 //! Finalizes feature levels.
 
+use super::level_request::{LevelError, LevelRequest};
 use super::service::Controller;
-use crate::features::common_level;
+use crate::cluster::common_level;
 use laminarmq_core::features::FeatureLevel;
-use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{Applied, Command};
 use laminarmq_core::shard::ShardError;
 use std::sync::Arc;
-
-/// A request to finalize a feature level.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LevelRequest {
-    /// Only check whether it can be finalized.
-    Validate(FeatureLevel),
-    Finalize(FeatureLevel),
-    /// Finalize it if no node could have run an earlier version.
-    FinalizeIfNew(FeatureLevel),
-}
-
-/// Why a feature level was not finalized.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum LevelError {
-    #[error(
-        "the nodes support feature levels up to {common}, not {wanted}: upgrade all nodes first"
-    )]
-    TooHigh {
-        wanted: FeatureLevel,
-        common: FeatureLevel,
-    },
-    #[error("the cluster has feature level {0} already, and it cannot be lowered")]
-    Lower(FeatureLevel),
-    #[error(
-        "node {0} cannot be reached: all nodes must run, to confirm that they support the feature level"
-    )]
-    Unreachable(NodeId),
-    #[error(transparent)]
-    Refused(#[from] ShardError),
-}
 
 impl Controller {
     /// Finalizes a feature level. Returns the level of the cluster afterwards.
@@ -47,7 +17,7 @@ impl Controller {
         let (LevelRequest::Validate(wanted)
         | LevelRequest::Finalize(wanted)
         | LevelRequest::FinalizeIfNew(wanted)) = requested;
-        let present = self.state.level();
+        let present = self.metadata.state().level();
         if wanted < present {
             return Err(LevelError::Lower(present));
         }
@@ -77,14 +47,14 @@ impl Controller {
     /// Whether every node runs for the first time, so that none has run an earlier version.
     fn is_new(&self) -> bool {
         match &self.wiring.cluster {
-            Some((cluster, _)) => self.state.registrations() <= cluster.members.len(),
+            Some((cluster, _)) => self.metadata.state().registrations() <= cluster.members.len(),
             None => self.wiring.local.opener.dir().is_new(),
         }
     }
 
     /// Publishes the finalized level: nodes that do not support it are disconnected.
     pub(super) fn publish_level(&self) {
-        let level = self.state.level();
+        let level = self.metadata.state().level();
         if let Some((cluster, _)) = &self.wiring.cluster {
             cluster.peers.require_level(level.0);
         }

@@ -1,7 +1,7 @@
 //! This node's partitions: opens them, assigns them to shards, and removes them.
 
-use super::opener::{OpenError, Opener, tuning};
-use super::service::ControllerError;
+use super::error::ControllerError;
+use super::opener::{OpenError, Opener};
 use crate::cluster::LeaderCache;
 use crate::data_dir::PartitionName;
 use crate::flusher::Flusher;
@@ -10,7 +10,7 @@ use crate::parallel::in_parallel;
 use crate::routing::Router;
 use laminarmq::FileEnv;
 use laminarmq_core::ids::{Incarnations, NodeId};
-use laminarmq_core::metadata::{Topic, TopicImage, TopicPartition};
+use laminarmq_core::metadata::{Topic, TopicImage, TopicPartition, tuning};
 use laminarmq_core::shard::{AssignedPartition, Input, OnRecovered, Readiness, ShardError};
 use laminarmq_replica::{GroupId, Replica};
 use std::collections::BTreeSet;

@@ -12,23 +12,28 @@
 mod alter_resource;
 mod alter_topics;
 mod create_topics;
+mod error;
+mod events;
+mod level_request;
 mod levels;
 mod local;
 mod opener;
+mod producer_ids;
 mod proposer;
 mod publish;
 mod service;
 
+pub use error::ControllerError;
+pub(crate) use events::Events;
 use laminarmq_core::metadata::{
     AlterError, Alteration, CreateError, DeleteError, GrowError, Growth, NewTopic,
     ResourceAlteration, Topic, TopicImage, TopicRef,
 };
-pub(crate) use levels::{LevelError, LevelRequest};
+pub(crate) use level_request::{LevelError, LevelRequest};
 pub(crate) use local::LocalPartitions;
 pub use opener::OpenError;
 pub(crate) use opener::Opener;
-pub(crate) use proposer::{confirmed, propose_here};
-pub use service::ControllerError;
+pub(crate) use producer_ids::ProducerIds;
 pub(crate) use service::{Controller, ControllerWiring};
 
 use laminarmq_core::features::FeatureLevel;

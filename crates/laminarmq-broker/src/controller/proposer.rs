@@ -1,16 +1,13 @@
 //! Forwards metadata commands to the leader of the metadata group, local or remote.
 
-use crate::cluster::{Cluster, ProposeAnswer, Rpc, read_proposal_answer};
+use crate::cluster::{Cluster, Rpc, read_proposal_answer};
 use crate::limits::{PROPOSE_RETRY_WAIT, PROPOSE_WAIT_MAX};
-use crate::routing::Router;
-use crate::runtime::CommandReply;
+use crate::routing::{ProposeAnswer, Router, confirmed, propose_here};
 use bytes::Bytes;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::shard::{Input, ShardError};
-use laminarmq_replica::LogIndex;
+use laminarmq_core::shard::ShardError;
 use std::future::Future;
 use std::pin::Pin;
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// Resolves to the log index of a command once it is committed.
@@ -60,29 +57,6 @@ impl Proposer<'_> {
             there => propose_there(cluster, there, command).await,
         }
     }
-}
-
-/// Proposes a command to the local replica.
-pub(crate) async fn propose_here(
-    router: &Router,
-    command: Bytes,
-) -> Result<oneshot::Receiver<ProposeAnswer>, ShardError> {
-    let route = router.route(METADATA_GROUP).ok_or(ShardError::NotLeader)?;
-    let (reply, answer) = oneshot::channel();
-    let input = Input::Command {
-        group: METADATA_GROUP,
-        command,
-        reply: CommandReply::Once(reply),
-    };
-    router.send(route.shard, input).await?;
-    Ok(answer)
-}
-
-/// Waits until the command is committed. If the shard has stopped, the outcome is unknown.
-pub(crate) async fn confirmed(
-    answer: oneshot::Receiver<ProposeAnswer>,
-) -> Result<LogIndex, ShardError> {
-    answer.await.unwrap_or(Err(ShardError::Closing))
 }
 
 async fn propose_there(cluster: &Cluster, leader: NodeId, command: Bytes) -> ProposeAnswer {

@@ -4,9 +4,10 @@
 //! - A failure affects this node only. It is logged, and returned to the client if the request was sent to
 //!   this node.
 
+use super::error::ControllerError;
 use super::local::ToOpen;
-use super::service::{Controller, ControllerError};
-use laminarmq_core::metadata::{Applied, Topic, TopicImage};
+use super::service::Controller;
+use laminarmq_core::metadata::{LocalChange, Topic, TopicImage, local_changes};
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,41 +19,27 @@ impl Controller {
     /// Performs the changes that were applied since the last call.
     pub(super) async fn publish_changes(&mut self) -> Failed {
         let mut failed = Failed::new();
-        let mut unpublished = std::mem::take(&mut self.unpublished).into_iter().peekable();
-        while let Some(first) = unpublished.next() {
-            // Consecutive changes of the same kind are performed together, which saves round trips to the
-            // shards and syncs.
-            let like_it =
-                |next: &Applied| std::mem::discriminant(next) == std::mem::discriminant(&first);
-            let mut run = vec![first.clone()];
-            while let Some(next) = unpublished.next_if(like_it) {
-                run.push(next);
-            }
-            let topics: Vec<_> = run.into_iter().filter_map(topic).collect();
-            match first {
-                Applied::TopicCreated(_) => self.open_new_topics(topics, &mut failed).await,
-                Applied::TopicDeleted(_) => self.close_deleted_topics(topics).await,
-                Applied::TopicAltered(_) => self.apply_topic_configs(topics).await,
-                Applied::PartitionsAdded(_) => self.open_more(topics, &mut failed).await,
-                Applied::NodeRegistered(_) => {
-                    let nodes = self.state.nodes().clone();
+        for step in local_changes(std::mem::take(&mut self.unpublished)) {
+            match step {
+                LocalChange::Open(topics) => self.open_new_topics(topics, &mut failed).await,
+                LocalChange::Delete(topics) => self.close_deleted_topics(topics).await,
+                LocalChange::Configure(topics) => self.apply_topic_configs(topics).await,
+                LocalChange::OpenAdded(topics) => self.open_more(topics, &mut failed).await,
+                LocalChange::Nodes => {
+                    let nodes = self.metadata.state().nodes().clone();
                     let image = &self.wiring.image;
                     image.send_modify(|image| Arc::make_mut(image).set_nodes(nodes));
                 }
-                Applied::NodeReplaced(_) => self.replace_lost().await,
-                Applied::LevelFinalized(level) => {
+                LocalChange::ReplaceLost => self.replace_lost().await,
+                LocalChange::Level => {
+                    let level = self.metadata.state().level();
                     tracing::info!(%level, "finalized the feature level: nodes cannot return to versions that do not support it");
                     self.publish_level();
                 }
-                Applied::ResourceAltered => {
+                LocalChange::DynamicConfigs => {
                     tracing::info!("dynamic configs of a broker, logger or group changed");
                     self.publish_broker_configs().await;
                 }
-                Applied::OtherIncarnation
-                | Applied::TopicExists
-                | Applied::TopicUnknown
-                | Applied::OtherPartitions
-                | Applied::ProducerIds(_) => {}
             }
         }
         failed
@@ -64,7 +51,7 @@ impl Controller {
             return false;
         };
         let own = self.wiring.local.opener.dir().meta().incarnation;
-        self.state.incarnations().of(cluster.me) > own
+        self.metadata.state().incarnations().of(cluster.me) > own
     }
 
     /// Replaces the replicas of nodes that lost their data directories. Each partition leader does this for
@@ -73,7 +60,7 @@ impl Controller {
         let Some((cluster, _)) = &self.wiring.cluster else {
             return;
         };
-        let incarnations = self.state.incarnations();
+        let incarnations = self.metadata.state().incarnations();
         if self.is_replaced() {
             self.wiring
                 .failure
@@ -82,7 +69,7 @@ impl Controller {
         }
         cluster
             .directories
-            .set_replaced(self.state.replaced().clone());
+            .set_replaced(self.metadata.state().replaced().clone());
         if !incarnations.is_empty() {
             self.wiring.local.replace(incarnations).await;
         }
@@ -186,15 +173,5 @@ impl Controller {
                 }
             }
         }
-    }
-}
-
-fn topic(applied: Applied) -> Option<Arc<Topic>> {
-    match applied {
-        Applied::TopicCreated(topic)
-        | Applied::TopicDeleted(topic)
-        | Applied::TopicAltered(topic)
-        | Applied::PartitionsAdded(topic) => Some(topic),
-        _ => None,
     }
 }

@@ -1,24 +1,27 @@
 //! The controller service: processes one request at a time, on its own thread.
 
-use super::levels::LevelRequest;
+use super::error::ControllerError;
+use super::events::Events;
+use super::level_request::LevelRequest;
 use super::local::{LocalPartitions, ToOpen};
-use super::opener::OpenError;
 use super::proposer::Proposer;
 use super::{ControllerHandle, Request};
-use crate::cluster::{Cluster, REPLACED, was_replaced};
+use crate::cluster::{Cluster, was_replaced};
 use crate::config::HostPort;
-use crate::data_dir::{DataDirError, DeletedGroups};
 use crate::env::Env;
+use crate::failure::FailStop;
 use crate::limits::{
-    APPLIED_QUEUE_LEN, CONTROLLER_QUEUE_LEN, PRODUCER_ID_BLOCK, PROPOSE_WAIT_MAX,
+    CONTROLLER_QUEUE_LEN, METADATA_CHECKPOINT_BYTES_MIN, PRODUCER_ID_BLOCK, PROPOSE_WAIT_MAX,
     REGISTER_RETRY_WAIT, TOPICS_PER_CHANGE_MAX,
 };
-use crate::runtime::{AppliedCommand, FailStop};
+use crate::routing::host_input;
 use bytes::Bytes;
 use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::host::{LogEvent, Output};
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::{
-    Applied, Command, CreatePolicy, Image, MetadataState, Topic, TopicImage,
+    Applied, Command, CreatePolicy, DeletedGroups, Image, MetadataError, MetadataMachine, Outcome,
+    Topic, TopicImage,
 };
 use laminarmq_core::shard::{Readiness, ShardError};
 use laminarmq_replica::LogIndex;
@@ -27,16 +30,12 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{interval, timeout};
 
-// The controller does not receive applied commands while it sends proposals, so the queue must hold the
-// commands of a whole request.
-const _: () = assert!(TOPICS_PER_CHANGE_MAX < APPLIED_QUEUE_LEN);
-
 /// Dependencies of the controller.
 pub(crate) struct ControllerWiring {
     pub(crate) policy: CreatePolicy,
     pub(crate) env: Env,
     pub(crate) local: LocalPartitions,
-    pub(crate) applied: mpsc::Receiver<AppliedCommand>,
+    pub(crate) events: Events,
     /// The metadata as seen by the rest of the broker.
     pub(crate) image: watch::Sender<Arc<Image>>,
     pub(crate) failure: FailStop,
@@ -47,59 +46,14 @@ pub(crate) struct ControllerWiring {
 /// See the module's documentation.
 pub(crate) struct Controller {
     pub(super) wiring: ControllerWiring,
-    pub(super) state: MetadataState,
-    /// Index of the last command that was applied to `state`.
-    applied: LogIndex,
-    /// Changes since the start that were applied to `state`, but not to this node's partitions and the image
+    pub(super) metadata: MetadataMachine,
+    /// Commands and trims of checkpoints that are not sent to the shard yet.
+    outbox: Vec<Output<(), ()>>,
+    /// Changes since the start that were applied to `metadata`, but not to this node's partitions and the image
     /// yet.
     pub(super) unpublished: Vec<Applied>,
     /// Whether all commands that were in the log at the start have been applied.
     is_up_to_date: bool,
-    /// Partitions of the topics that were deleted by those commands.
-    deleted: DeletedGroups,
-}
-
-/// Why the controller cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum ControllerError {
-    /// A partition cannot be opened.
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    /// The metadata log contains an entry that this version cannot apply.
-    #[error("the metadata log at index {index}: {reason}")]
-    Command {
-        /// Log index of the entry.
-        index: u64,
-        /// Human-readable reason.
-        reason: String,
-    },
-    /// The cluster has finalized a feature level that this program does not support.
-    #[error(
-        "the cluster has feature level {level}, and this program supports levels up to {supported}: start a newer version"
-    )]
-    Level {
-        /// The level of the cluster.
-        level: u16,
-        /// The highest level that this program supports.
-        supported: u16,
-    },
-    /// The cluster has registered a newer data directory for this node.
-    #[error("{REPLACED}")]
-    Replaced,
-    /// A shard has stopped.
-    #[error("a shard rejected a partition: {0}")]
-    Shard(#[from] ShardError),
-}
-
-impl ControllerError {
-    /// Whether the file system of this node ignores case and the partition's directory belongs to another
-    /// topic.
-    fn is_name_clash(&self) -> bool {
-        matches!(
-            self,
-            Self::Open(OpenError::DataDir(DataDirError::SameName { .. }))
-        )
-    }
 }
 
 impl Controller {
@@ -107,16 +61,20 @@ impl Controller {
     ///
     /// In a cluster this waits until the metadata group has a leader.
     pub(crate) async fn open(wiring: ControllerWiring) -> Result<Self, ControllerError> {
+        let metadata = wiring.local.opener.open_metadata()?;
+        let env = wiring.env.clone();
         let mut controller = Self {
             wiring,
-            state: MetadataState::new(),
-            applied: LogIndex(0),
+            metadata: MetadataMachine::new(
+                metadata.start_index(),
+                METADATA_CHECKPOINT_BYTES_MIN,
+                Box::new(move || env.next_bytes16()),
+            ),
+            outbox: Vec::new(),
             unpublished: Vec::new(),
             is_up_to_date: false,
-            deleted: DeletedGroups::new(),
         };
         let local = &controller.wiring.local;
-        let metadata = local.opener.open_metadata()?;
         match controller.wiring.cluster.clone() {
             None => {
                 let ready = local
@@ -128,7 +86,12 @@ impl Controller {
                 let taken = local
                     .assign(METADATA_GROUP, metadata, Readiness::Taken)
                     .await?;
-                taken.await.map_err(|_| ShardError::Closing)??;
+                controller
+                    .wiring
+                    .events
+                    .during(taken)
+                    .await
+                    .map_err(|_| ShardError::Closing)??;
                 let failure = controller.wiring.failure.clone();
                 tokio::select! {
                     registered = controller.register(clients) => registered?,
@@ -194,9 +157,10 @@ impl Controller {
     /// Processes requests and the changes that other nodes proposed, until it is stopped.
     pub(crate) async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
         loop {
+            self.send_outbox().await;
             tokio::select! {
                 biased;
-                committed = self.wiring.applied.recv() => {
+                committed = self.wiring.events.next() => {
                     let Some(committed) = committed else { break };
                     self.take_committed(committed).await;
                 }
@@ -209,14 +173,14 @@ impl Controller {
     }
 
     /// Applies a command that was proposed by another node, and those that are queued after it.
-    async fn take_committed(&mut self, first: AppliedCommand) {
+    async fn take_committed(&mut self, first: LogEvent) {
         let mut next = Some(first);
         while let Some(committed) = next {
             if let Err(error) = self.apply(committed) {
                 self.wiring.failure.set(&error.to_string());
                 return;
             }
-            next = self.wiring.applied.try_recv().ok();
+            next = self.wiring.events.try_next();
         }
         self.publish_changes().await;
     }
@@ -274,7 +238,7 @@ impl Controller {
         loop {
             tokio::select! {
                 biased;
-                command = self.wiring.applied.recv() => {
+                command = self.wiring.events.next() => {
                     self.apply(command.ok_or(ShardError::Closing)?)?;
                 }
                 result = &mut ready => {
@@ -283,51 +247,76 @@ impl Controller {
                 }
             }
         }
-        while let Ok(command) = self.wiring.applied.try_recv() {
+        while let Some(command) = self.wiring.events.try_next() {
             self.apply(command)?;
         }
         Ok(())
     }
 
-    fn apply(&mut self, committed: AppliedCommand) -> Result<Applied, ControllerError> {
-        let AppliedCommand { index, command } = committed;
-        assert!(
-            index > self.applied,
-            "command {index} after {}",
-            self.applied
-        );
-        let command = Command::decode(&command).map_err(|error| ControllerError::Command {
-            index: index.0,
-            reason: error.to_string(),
-        })?;
-        self.applied = index;
-        let applied = self.state.apply(command);
-        if self.state.level() > FeatureLevel::SUPPORTED {
-            return Err(ControllerError::Level {
-                level: self.state.level().0,
-                supported: FeatureLevel::SUPPORTED.0,
-            });
-        }
+    /// Processes an event. Returns the result, if it was a command.
+    fn apply(&mut self, event: LogEvent) -> Result<Option<Applied>, ControllerError> {
+        let outcome =
+            self.metadata
+                .on_event(event, &mut self.outbox)
+                .map_err(|error| match error {
+                    MetadataError::Level(level) => ControllerError::Level {
+                        level: level.0,
+                        supported: FeatureLevel::SUPPORTED.0,
+                    },
+                    MetadataError::Command(error) => ControllerError::Command {
+                        index: self.metadata.applied_index().0,
+                        reason: error.to_string(),
+                    },
+                })?;
+        let result = match &outcome {
+            Outcome::Applied(applied) => Some(applied.clone()),
+            Outcome::Unchanged | Outcome::Restored(_) => None,
+        };
         if self.is_up_to_date {
-            self.unpublished.push(applied.clone());
-        } else if let Applied::TopicDeleted(topic) = &applied {
-            // The directories may still exist, if this node was down when the topic was deleted.
-            let groups = topic.partitions.iter().map(|partition| partition.group);
-            self.deleted.extend(groups.map(|group| (group, topic.id.0)));
+            self.unpublished.extend(outcome.into_changes());
         }
-        Ok(applied)
+        Ok(result)
+    }
+
+    async fn send_outbox(&mut self) {
+        let router = &self.wiring.local.router;
+        let Some(route) = router.route(METADATA_GROUP) else {
+            return;
+        };
+        let input = |output| host_input(METADATA_GROUP, output, |(), ()| {});
+        for input in self.outbox.drain(..).filter_map(input) {
+            // A shard that has stopped needs no checkpoint.
+            let _ = self
+                .wiring
+                .events
+                .during(router.send(route.shard, input))
+                .await;
+        }
     }
 
     /// Opens the partitions of all topics, and then publishes the image.
     async fn open_all(&mut self) -> Result<(), ControllerError> {
+        if !self.metadata.is_complete() {
+            return Err(ControllerError::Command {
+                index: self.metadata.applied_index().0,
+                reason:
+                    "its start was deleted, and no complete checkpoint follows; restore a backup"
+                        .to_owned(),
+            });
+        }
         if self.is_replaced() {
             return Err(ControllerError::Replaced);
         }
-        let topics = self.state.topics().map(|topic| self.resolve(topic));
+        let topics = self
+            .metadata
+            .state()
+            .topics()
+            .map(|topic| self.resolve(topic));
         let topics = topics.collect::<Result<Vec<_>, _>>()?;
         let local = &self.wiring.local;
         let dir = local.opener.dir();
-        dir.set_deleted(std::mem::take(&mut self.deleted));
+        // Their directories still exist, if this node was down when the topics were deleted.
+        dir.set_deleted(DeletedGroups::of(self.metadata.state()));
         local.clear_leftovers(&topics)?;
         let to_open: Vec<_> = topics.iter().map(ToOpen::all).collect();
         let mut published = Vec::with_capacity(topics.len());
@@ -342,12 +331,12 @@ impl Controller {
                 Err(error) => return Err(error),
             }
         }
-        dir.set_deleted(DeletedGroups::new());
+        dir.set_deleted(DeletedGroups::default());
         local.forget_unclaimed().await;
         self.replace_lost().await;
         self.publish_level();
         self.publish_broker_configs().await;
-        let nodes = self.state.nodes().clone();
+        let nodes = self.metadata.state().nodes().clone();
         self.wiring
             .image
             .send_modify(|image| Arc::make_mut(image).set_nodes(nodes));
@@ -358,13 +347,13 @@ impl Controller {
     /// Resolves the effective settings of a topic.
     pub(super) fn resolve(&self, topic: &Arc<Topic>) -> Result<Arc<TopicImage>, ControllerError> {
         let policy = &self.wiring.policy;
-        let dynamic = self.state.dynamic_configs(policy.node);
+        let dynamic = self.metadata.state().dynamic_configs(policy.node);
         let settings = dynamic
             .for_topic(&topic.name)
             .resolve(&topic.settings, policy.defaults)
             // An unknown config was written by a newer version.
             .map_err(|error| ControllerError::Command {
-                index: self.applied.0,
+                index: self.metadata.applied_index().0,
                 reason: format!("topic {}: {error}", topic.name),
             })?;
         Ok(Arc::new(TopicImage {
@@ -412,12 +401,17 @@ impl Controller {
         };
         let mut proposed = Vec::with_capacity(commands.len());
         for command in commands {
-            proposed.push(proposer.propose(Bytes::from(command.encode())).await);
+            proposed.push(
+                self.wiring
+                    .events
+                    .during(proposer.propose(Bytes::from(command.encode())))
+                    .await,
+            );
         }
         let mut outcomes = Vec::with_capacity(proposed.len());
         for answer in proposed {
             let index = match answer {
-                Ok(answer) => answer.await,
+                Ok(answer) => self.wiring.events.during(answer).await,
                 Err(error) => Err(error),
             };
             outcomes.push(match index {
@@ -437,14 +431,17 @@ impl Controller {
     }
 
     async fn apply_up_to(&mut self, index: LogIndex) -> Result<Applied, ShardError> {
-        if index <= self.applied {
+        if index <= self.metadata.applied_index() {
             // A leader does not return the index of an earlier command for one that was just proposed.
             return Err(ShardError::Unconfirmed);
         }
-        while let Some(committed) = self.wiring.applied.recv().await {
-            let at = committed.index;
-            match self.apply(committed) {
-                Ok(applied) if at == index => return Ok(applied),
+        while let Some(committed) = self.wiring.events.next().await {
+            let result = self.apply(committed);
+            let at = self.metadata.applied_index();
+            match result {
+                Ok(Some(applied)) if at == index => return Ok(applied),
+                // A checkpoint has replaced the command.
+                Ok(_) if at >= index => return Err(ShardError::Unconfirmed),
                 Ok(_) => {}
                 Err(error) => {
                     self.wiring.failure.set(&error.to_string());

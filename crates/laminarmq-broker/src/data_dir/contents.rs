@@ -5,23 +5,13 @@
 //! directory with `meta.json` unknown files are ignored: a newer version may have added them.
 
 use super::error::DataDirError;
+use super::names::{OWN, TOPICS};
 use super::{files, meta, partition, predecessor, unfinished};
 use std::ffi::OsStr;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 8] = [
-    "LOCK",
-    "boot.json",
-    "clock.json",
-    "epoch.json",
-    "meta.json",
-    "raft-state",
-    "reserve",
-    TOPICS,
-];
 /// Created by file systems, snapshots, quotas, and by desktops in each volume that they show. They contain no user data.
 const OF_VOLUMES: [&str; 18] = [
     "lost+found",
@@ -45,7 +35,6 @@ const OF_VOLUMES: [&str; 18] = [
 ];
 /// The same with a number at the end: a user id, or the inode number of a deleted file that is still open.
 const OF_VOLUMES_NUMBERED: [&str; 3] = [".Trash-", ".nfs", ".fuse_hidden"];
-pub(super) const TOPICS: &str = "topics";
 
 /// Maximum number of file names in an error.
 const NAMED_MAX: usize = 3;

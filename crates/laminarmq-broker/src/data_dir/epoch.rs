@@ -7,10 +7,9 @@
 
 use super::error::DataDirError;
 use super::files;
+use laminarmq_core::cluster::{EpochState, FileId};
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{DirectoryEpoch, DirectoryOrigin};
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -21,62 +20,6 @@ use std::time::UNIX_EPOCH;
 const FILE: &str = "epoch.json";
 const VERSION: u32 = 1;
 
-/// Contents of the file.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Saved {
-    version: u32,
-    /// The incarnation of the node to which `epoch` and `reported` belong.
-    incarnation: u32,
-    /// 0: the directory has not been used in a cluster.
-    epoch: u64,
-    /// The node has closed the directory, and has not used it since.
-    closed: bool,
-    /// `None`: the file system does not keep inode numbers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    file: Option<FileId>,
-    /// The directory was found to be an older copy while it had this incarnation. Removed by a clean shutdown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    older_copy_of: Option<u32>,
-    /// The latest epoch that was reported to each node.
-    #[serde(default)]
-    reported: BTreeMap<i32, u64>,
-    /// The latest epoch that each node has reported.
-    #[serde(default)]
-    received: BTreeMap<i32, Received>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-struct Received {
-    incarnation: u32,
-    epoch: u64,
-}
-
-/// Identifies a file. No copy has the same.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct FileId {
-    inode: u64,
-    /// In nanoseconds since 1970; `None`: unknown. Inode numbers are reused.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    created_ns: Option<u64>,
-}
-
-impl FileId {
-    fn of(found: &Metadata) -> Self {
-        let created = found.created().ok();
-        let since = created.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        Self {
-            inode: found.ino(),
-            created_ns: since.and_then(|since| u64::try_from(since.as_nanos()).ok()),
-        }
-    }
-
-    /// A new kernel or container may know the creation time when the previous one did not.
-    fn is_same(&self, other: &Self) -> bool {
-        let created = self.created_ns.zip(other.created_ns);
-        self.inode == other.inode && created.is_none_or(|(one, two)| one == two)
-    }
-}
-
 /// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct DirectoryEpochs {
@@ -84,7 +27,7 @@ pub(crate) struct DirectoryEpochs {
     keeps_inodes: bool,
     origin: DirectoryOrigin,
     /// The file as it was last written.
-    saved: Mutex<Saved>,
+    saved: Mutex<EpochState>,
     /// Locked while the file is written. `saved` is not, so that no reader waits for the disk.
     writer: Mutex<Writer>,
 }
@@ -100,10 +43,10 @@ struct Writer {
 impl DirectoryEpochs {
     /// Reads the file.
     pub(crate) fn open(root: &Path, incarnation: u32) -> Self {
-        let mut saved = Saved::read(root).unwrap_or_default();
+        let mut saved = read(root).unwrap_or_default();
         let mut origin = DirectoryOrigin::default();
         if saved.incarnation == incarnation {
-            let found = fs::metadata(root.join(FILE)).map(|found| FileId::of(&found));
+            let found = fs::metadata(root.join(FILE)).map(|found| file_id(&found));
             let known = saved.file.as_ref().zip(found.ok());
             origin.is_copied = known.is_some_and(|(known, found)| !found.is_same(known));
             origin.was_closed = saved.closed;
@@ -130,8 +73,7 @@ impl DirectoryEpochs {
 
     /// Whether the directory was found to be an older copy, and was not registered again since.
     pub(crate) fn is_outdated(&self) -> bool {
-        let saved = self.lock();
-        saved.older_copy_of == Some(saved.incarnation)
+        self.lock().is_outdated()
     }
 
     /// The incarnation in which the directory was found to be an older copy. Replicas that have kept their ids since may be missing
@@ -142,7 +84,7 @@ impl DirectoryEpochs {
 
     /// Saves that the directory is an older copy.
     pub(crate) fn set_older_copy(&self) -> Result<(), DataDirError> {
-        self.change(|saved, _| saved.older_copy_of = Some(saved.incarnation))
+        self.change(|saved, _| saved.set_older_copy())
     }
 
     /// Continues an older copy without new replica ids, after what `node` has received.
@@ -151,31 +93,20 @@ impl DirectoryEpochs {
         node: NodeId,
         received: DirectoryEpoch,
     ) -> Result<(), DataDirError> {
-        self.change(|saved, _| {
-            saved.epoch = saved.epoch.max(received.epoch);
-            saved.reported.insert(node.get(), received.epoch);
-        })
+        self.change(|saved, _| saved.continue_after(node, received))
     }
 
     /// Begins to use the directory, which was registered under this incarnation.
     pub(crate) fn begin(&self, incarnation: u32) -> Result<(), DataDirError> {
         self.change(|saved, writer| {
-            if saved.incarnation != incarnation {
-                saved.reset(incarnation);
-            }
-            saved.epoch = saved.epoch.saturating_add(1);
-            saved.closed = false;
+            saved.begin(incarnation);
             writer.keeps_file_id = false;
         })
     }
 
     /// Begins the next epoch. It may be reported to `nodes` when this returns.
     pub(crate) fn advance(&self, nodes: &[NodeId]) -> Result<(), DataDirError> {
-        self.change(|saved, _| {
-            saved.epoch = saved.epoch.saturating_add(1);
-            let reported = nodes.iter().map(|node| (node.get(), saved.epoch));
-            saved.reported.extend(reported);
-        })
+        self.change(|saved, _| saved.advance(nodes))
     }
 
     /// Records a clean shutdown. The replicas have saved what they may be missing.
@@ -184,26 +115,21 @@ impl DirectoryEpochs {
             return Ok(());
         }
         self.change(|saved, writer| {
-            saved.closed = true;
-            saved.older_copy_of = None;
+            saved.close();
             writer.is_closed = true;
         })
     }
 
     /// Returns the latest epoch that this directory has reported to `node`.
     pub(crate) fn reported_to(&self, node: NodeId) -> DirectoryEpoch {
-        let saved = self.lock();
-        DirectoryEpoch {
-            incarnation: saved.incarnation,
-            epoch: saved.reported.get(&node.get()).copied().unwrap_or(0),
-        }
+        self.lock().reported_to(node)
     }
 
     /// Returns the current epoch. It may be reported to `node` when this returns.
     pub(crate) fn report_to(&self, node: NodeId) -> Result<DirectoryEpoch, DataDirError> {
         let epoch = self.lock().epoch;
         if self.reported_to(node).epoch != epoch {
-            self.change(|saved, _| saved.reported.extend([(node.get(), saved.epoch)]))?;
+            self.change(|saved, _| saved.report_to(node))?;
         }
         Ok(self.reported_to(node))
     }
@@ -214,21 +140,18 @@ impl DirectoryEpochs {
         node: NodeId,
         epoch: DirectoryEpoch,
     ) -> Result<DirectoryEpoch, DataDirError> {
-        let before = self.lock().received.get(&node.get()).copied();
-        let before = before.map_or_else(DirectoryEpoch::default, |it| DirectoryEpoch {
-            incarnation: it.incarnation,
-            epoch: it.epoch,
-        });
+        let before = self.lock().received_from(node);
         if epoch > before {
-            let DirectoryEpoch { incarnation, epoch } = epoch;
-            let received = Received { incarnation, epoch };
-            self.change(|saved, _| saved.received.extend([(node.get(), received)]))?;
+            self.change(|saved, _| saved.receive(node, epoch))?;
         }
         Ok(before)
     }
 
     /// Changes the file. After an error, the change has no effect.
-    fn change(&self, change: impl FnOnce(&mut Saved, &mut Writer)) -> Result<(), DataDirError> {
+    fn change(
+        &self,
+        change: impl FnOnce(&mut EpochState, &mut Writer),
+    ) -> Result<(), DataDirError> {
         let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         if writer.is_closed {
             return Ok(());
@@ -239,7 +162,7 @@ impl DirectoryEpochs {
         files::write_whole_with(&self.root, FILE, |file| {
             if !writer.keeps_file_id {
                 let metadata = self.keeps_inodes.then(|| file.metadata()).transpose()?;
-                next.file = metadata.as_ref().map(FileId::of);
+                next.file = metadata.as_ref().map(file_id);
             }
             let mut text = serde_json::to_string_pretty(&next).map_err(io::Error::other)?;
             text.push('\n');
@@ -249,33 +172,33 @@ impl DirectoryEpochs {
         Ok(())
     }
 
-    fn lock(&self) -> MutexGuard<'_, Saved> {
+    fn lock(&self) -> MutexGuard<'_, EpochState> {
         self.saved.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Saved {
-    /// The directory was registered again. No node has received an epoch of this incarnation.
-    fn reset(&mut self, incarnation: u32) {
-        self.incarnation = incarnation;
-        self.epoch = 0;
-        self.reported.clear();
+fn file_id(found: &Metadata) -> FileId {
+    let created = found.created().ok();
+    let since = created.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    FileId {
+        inode: found.ino(),
+        created_ns: since.and_then(|since| u64::try_from(since.as_nanos()).ok()),
     }
+}
 
-    /// Reads the file. An unreadable file counts as missing.
-    fn read(root: &Path) -> Option<Self> {
-        let path = root.join(FILE);
-        let content = files::read_whole(&path).map_err(|error| error.to_string());
-        let parsed = content.and_then(|content| {
-            let parsed = content.map(|content| serde_json::from_slice::<Self>(&content));
-            parsed.transpose().map_err(|error| error.to_string())
-        });
-        match parsed {
-            Ok(saved) => saved.filter(|saved| saved.version == VERSION),
-            Err(error) => {
-                tracing::warn!(path = %path.display(), error, "ignoring the epoch of the data directory: the file cannot be read");
-                None
-            }
+/// Reads the file. An unreadable file counts as missing.
+fn read(root: &Path) -> Option<EpochState> {
+    let path = root.join(FILE);
+    let content = files::read_whole(&path).map_err(|error| error.to_string());
+    let parsed = content.and_then(|content| {
+        let parsed = content.map(|content| serde_json::from_slice::<EpochState>(&content));
+        parsed.transpose().map_err(|error| error.to_string())
+    });
+    match parsed {
+        Ok(saved) => saved.filter(|saved| saved.version == VERSION),
+        Err(error) => {
+            tracing::warn!(path = %path.display(), error, "ignoring the epoch of the data directory: the file cannot be read");
+            None
         }
     }
 }

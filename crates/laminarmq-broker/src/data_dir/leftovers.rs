@@ -7,14 +7,12 @@ use super::error::DataDirError;
 use super::partition::{self, PartitionMeta, PartitionName};
 use super::{DataDir, files};
 use crate::parallel::in_parallel;
+use laminarmq_core::metadata::{DeletedGroups, Leftover};
 use laminarmq_replica::GroupId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
-
-/// The partitions of deleted topics, with the ids of their topics.
-pub(crate) type DeletedGroups = BTreeMap<GroupId, [u8; 16]>;
 
 impl DataDir {
     /// Removes directories that an interrupted create or delete has left.
@@ -79,8 +77,8 @@ impl DataDir {
 
     fn was_deleted(&self, meta: &PartitionMeta) -> bool {
         let deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
-        let topic = deleted.get(&GroupId(meta.group_id));
-        topic.is_some_and(|topic| meta.is_of_topic(*topic))
+        deleted.leftover(GroupId(meta.group_id), |topic| meta.is_of_topic(topic.0))
+            == Leftover::Remove
     }
 
     /// Removes or renames every partition directory that is not in `known`: those of deleted partitions are removed, the

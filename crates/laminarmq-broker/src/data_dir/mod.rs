@@ -18,6 +18,7 @@ mod leftovers;
 mod lock;
 mod meta;
 mod mount;
+mod names;
 mod partition;
 mod predecessor;
 mod shutdown_state;
@@ -27,8 +28,9 @@ mod unfinished;
 pub(crate) use clock::{SavedClock, SavedTime};
 pub(crate) use epoch::DirectoryEpochs;
 pub use error::DataDirError;
-pub(crate) use leftovers::DeletedGroups;
+use laminarmq_core::metadata::DeletedGroups;
 pub(crate) use meta::{Meta, Owner, cluster_id as cluster_id_of};
+use names::TOPICS;
 pub(crate) use partition::{PartitionMeta, PartitionName};
 pub(crate) use predecessor::{is_recovered, recovered_cluster_id};
 pub(crate) use shutdown_state::ShutdownState;
@@ -76,7 +78,7 @@ impl DataDir {
         // Before anything is written, because the disk may be full.
         let space = Space::open(root).map_err(|error| DataDirError::io("look at", root, error))?;
         predecessor::move_old_files(root, owner)?;
-        let topics = root.join(contents::TOPICS);
+        let topics = root.join(TOPICS);
         files::create_dir_all(&topics)?;
         let found = Meta::read(root)?;
         let is_new = found.is_none();
@@ -109,7 +111,7 @@ impl DataDir {
     }
 
     fn initialise(root: &Path, env: &Env, owner: &Owner) -> Result<Meta, DataDirError> {
-        let topics = root.join(contents::TOPICS);
+        let topics = root.join(TOPICS);
         let name = PartitionName::metadata();
         contents::check_interrupted(root)?;
         let replica = owner.node.first_replica().get();
@@ -236,7 +238,7 @@ impl DataDir {
     }
 
     fn topics(&self) -> PathBuf {
-        self.root.join(contents::TOPICS)
+        self.root.join(TOPICS)
     }
 
     /// Returns the directory of partition `name`.

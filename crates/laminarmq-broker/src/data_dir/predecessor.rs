@@ -3,10 +3,10 @@
 //! The id of a recovered cluster ends with a checksum of the old id. A node that starts with the new id and a directory of the old
 //! cluster thus knows that this is no mistake. It moves the old files away, and continues like a node with an empty directory.
 
-use super::contents::{OWN, TOPICS};
 use super::error::DataDirError;
 use super::files;
 use super::meta::{self, Meta, Owner};
+use super::names::{OWN, TOPICS};
 use crate::env::Env;
 use laminarmq::Crc32cHasher;
 use std::fs;

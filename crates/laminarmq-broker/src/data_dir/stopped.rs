@@ -3,10 +3,11 @@
 //! Nothing in the directory is changed. It is locked, so that no broker can start with it meanwhile.
 
 use super::error::DataDirError;
+use super::files;
 use super::lock::DirLock;
 use super::meta::{self, Meta};
+use super::names::TOPICS;
 use super::partition::{PartitionMeta, PartitionName};
-use super::{contents, files};
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateDir, StateFs};
 use std::collections::BTreeMap;
 use std::io;
@@ -45,7 +46,7 @@ impl StoppedDir {
             Ok(_) => (Vec::new(), Some(String::from("raft-state is missing"))),
             Err(error) => (Vec::new(), Some(error.to_string())),
         };
-        let topics = root.join(contents::TOPICS);
+        let topics = root.join(TOPICS);
         let mut partitions: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for entry in files::list(&topics)? {
             let path = topics.join(&entry);

@@ -7,6 +7,7 @@
 use super::error::DataDirError;
 use super::lock::DirLock;
 use super::meta::Meta;
+use super::names::TOPICS;
 use super::partition::{self, PartitionMeta, PartitionName};
 use super::{ShutdownState, contents, files, mount};
 use crate::env::Env;
@@ -60,7 +61,7 @@ impl UnfinishedDir {
     }
 
     fn topics(&self) -> PathBuf {
-        self.root.join(contents::TOPICS)
+        self.root.join(TOPICS)
     }
 
     fn clear(&self) -> Result<(), DataDirError> {

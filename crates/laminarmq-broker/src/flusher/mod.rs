@@ -9,10 +9,10 @@
 
 mod queue;
 
+use crate::failure::FailStop;
 use crate::limits::PARTITIONS_MAX;
 use crate::metrics::Metrics;
-use crate::routing::Router;
-use crate::runtime::{BrokerTypeConfig, FailStop};
+use crate::routing::{BrokerTypeConfig, Router};
 use laminarmq::{SyncDone, SyncTicket};
 use laminarmq_core::shard::{Input, ShardTypeConfig};
 use laminarmq_replica::{

@@ -1,7 +1,7 @@
 use super::*;
 use crate::config::BuildInfo;
 use crate::env::Env;
-use crate::runtime::ShardInput;
+use crate::routing::ShardInput;
 use laminarmq::{FileEnv, Log, LogOptions, poll_ready};
 use laminarmq_replica::{Membership, Replica, ReplicaConfig, ReplicaId, StateDir};
 use std::path::Path;

@@ -17,85 +17,28 @@ mod init_producer_id;
 mod list_offsets;
 mod metadata;
 mod node;
+mod peer;
 mod produce;
 mod produce_legacy;
 pub(crate) mod produce_single;
 mod replicas;
+mod response;
 mod security;
+mod started;
+mod timeouts;
 mod transactions;
 
-pub(crate) use init_producer_id::ProducerIds;
-
 use crate::context::Context;
-use crate::limits::CHANGE_WAIT_MIN;
-use crate::net::Activity;
-use crate::net::timer::Timer;
-use bytes::Bytes;
+use crate::sockets::Timer;
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_kafka::api::supported_range;
-use laminarmq_kafka::messages::{FetchRequest, InitProducerIdRequest, ListOffsetsRequest};
-use laminarmq_kafka::{
-    AnyRequest, ApiKey, EncodeError, Message, Reader, RequestHeader, encode_response,
-};
-use laminarmq_replica::Sendable;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, watch};
-
-/// The client of a connection.
-#[derive(Debug, Clone)]
-pub(crate) struct Peer {
-    /// The address of the client.
-    pub(crate) remote: SocketAddr,
-    /// The address of this broker that the client connected to.
-    pub(crate) dialled: SocketAddr,
-    /// Becomes true when the client sends no more requests.
-    pub(crate) gone: watch::Receiver<bool>,
-    /// Whether a request other than a fetch is queued after the current fetch.
-    pub(crate) request_pending: watch::Receiver<bool>,
-    /// Tracks whether the connection is idle.
-    pub(crate) activity: Arc<Activity>,
-}
-
-/// An encoded response.
-#[derive(Debug)]
-pub(crate) struct Answer {
-    /// The frame, starting with its length prefix.
-    pub(crate) frame: Frame,
-    /// Its share of the fetch response bytes in flight. Released on drop.
-    pub(crate) share: Option<OwnedSemaphorePermit>,
-}
-
-/// An encoded frame.
-#[derive(Debug)]
-pub(crate) enum Frame {
-    /// It is in memory.
-    Memory(Vec<Bytes>),
-    /// Some of its record batches are sent from files.
-    Mixed(Vec<Sendable>),
-}
-
-/// A request after its first step.
-#[derive(Debug)]
-pub(crate) enum Started {
-    Answer(Answer),
-    Produce(produce::Started),
-    Fetch(RequestHeader, FetchRequest),
-    ListOffsets(RequestHeader, ListOffsetsRequest),
-    InitProducerId(RequestHeader, InitProducerIdRequest),
-    Admin(RequestHeader, admin::Deferred),
-    Groups(RequestHeader, groups::Deferred),
-    /// No response is possible. The connection is closed.
-    Impossible(String),
-}
-
-impl Started {
-    /// Whether this is a fetch that may wait for new records.
-    pub(crate) fn waits_for_records(&self) -> bool {
-        matches!(self, Self::Fetch(_, request) if !request.topics.is_empty())
-    }
-}
+use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
+pub(crate) use peer::Peer;
+pub(crate) use response::{Answer, Frame};
+use response::{count_errors, encode, unwritable};
+pub(crate) use started::Started;
+use started::ready;
+use timeouts::{change_wait_of, wait_of};
 
 /// The result of checking a request header.
 #[derive(Debug)]
@@ -175,35 +118,6 @@ pub(crate) async fn start(
     }
 }
 
-fn unwritable(error: &EncodeError) -> String {
-    format!("cannot encode the response: {error}")
-}
-
-/// Encodes a response, and counts its error codes in the metrics.
-fn encode<M: Message>(
-    context: &Context,
-    header: &RequestHeader,
-    response: &M,
-) -> Result<Vec<Bytes>, EncodeError> {
-    count_errors(context, header, response);
-    encode_response(header, response)
-}
-
-fn count_errors<M: Message>(context: &Context, header: &RequestHeader, response: &M) {
-    let requests = &context.metrics.requests;
-    response.error_codes(&mut |code| requests.code(header.api_key, code));
-}
-
-fn ready<M: Message>(context: &Context, header: &RequestHeader, response: &M) -> Started {
-    match encode(context, header, response) {
-        Ok(pieces) => Started::Answer(Answer {
-            frame: Frame::Memory(pieces),
-            share: None,
-        }),
-        Err(error) => Started::Impossible(unwritable(&error)),
-    }
-}
-
 /// Runs the second step of a request and returns the response, or `None` if the client expects none. An
 /// error closes the connection. `timer` is the connection's timer for responses.
 pub(crate) async fn finish(
@@ -243,15 +157,4 @@ pub(crate) async fn finish(
         frame: Frame::Memory(pieces),
         share: None,
     }))
-}
-
-/// The client's timeout, limited to `max`.
-fn wait_of(timeout_ms: i32, max: Duration) -> Duration {
-    Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)).min(max)
-}
-
-/// The same for operations that sync to disk, with a minimum: some clients send a timeout of zero, and
-/// would never learn that their request succeeded.
-fn change_wait_of(timeout_ms: i32, max: Duration) -> Duration {
-    wait_of(timeout_ms, max).max(CHANGE_WAIT_MIN)
 }

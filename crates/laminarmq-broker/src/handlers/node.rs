@@ -4,7 +4,7 @@ use super::Peer;
 use crate::cluster::{Cluster, PartitionLeader};
 use crate::config::HostPort;
 use crate::context::Context;
-use crate::net::is_neighbour;
+use crate::sockets::is_neighbour;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_replica::{GroupId, Term};
 use std::net::{IpAddr, SocketAddr};

@@ -4,8 +4,8 @@
 use super::produce::{StartedPartition, failed_silently, wait_max};
 use super::{encode, unwritable};
 use crate::context::Context;
-use crate::net::timer::Timer;
 use crate::partitions::Wait;
+use crate::sockets::Timer;
 use laminarmq_kafka::messages::ProduceResponse;
 use laminarmq_kafka::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, TopicProduceResponse,

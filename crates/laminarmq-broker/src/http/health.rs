@@ -1,6 +1,6 @@
 //! State behind `/livez` and `/readyz`.
 
-use crate::runtime::FailStop;
+use crate::failure::FailStop;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};

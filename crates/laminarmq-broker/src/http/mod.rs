@@ -16,7 +16,9 @@ mod health;
 mod page;
 mod routes;
 mod server;
+mod serving;
 
 pub(crate) use health::{Health, Phase};
 pub(crate) use routes::AppState;
 pub(crate) use server::HttpServer;
+pub(crate) use serving::Serving;

@@ -2,8 +2,9 @@
 
 use super::health::{Health, NotReady};
 use super::page::Page;
+use super::serving::Serving;
 use crate::limits::{PAGE_WAIT_MAX, PAGES_MAX};
-use crate::metrics::{Metrics, Serving};
+use crate::metrics::Metrics;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
@@ -118,7 +119,11 @@ async fn metrics(State(state): State<Arc<AppState>>) -> Response {
     let rendered = tokio::task::spawn_blocking(move || {
         let ready = state.health.ready().is_ok();
         let serving = state.serving.get();
-        state.metrics.render(ready, serving, groups.as_deref())
+        state.metrics.render(ready, |out| {
+            if let Some(serving) = serving {
+                serving.write(groups.as_deref(), out);
+            }
+        })
     });
     match rendered.await {
         Ok(page) => typed(

@@ -4,7 +4,7 @@ use super::routes::{AppState, router};
 use crate::limits::{
     HTTP_BUFFER_BYTES, HTTP_CONNECTION_LIFE_MAX, HTTP_FINISH_MAX, HTTP_HEADERS_MAX, HTTP_IDLE_MAX,
 };
-use crate::net::{ListenError, Port, Sockets};
+use crate::sockets::{ListenError, Port, Sockets};
 use axum::Router;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -117,10 +117,10 @@ mod tests {
     use super::*;
     use crate::config::BuildInfo;
     use crate::env::Env;
+    use crate::failure::FailStop;
     use crate::http::Health;
     use crate::limits::HTTP_CONNECTIONS_MAX;
     use crate::metrics::Metrics;
-    use crate::runtime::FailStop;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::time::Instant;
 

@@ -1,6 +1,6 @@
 //! Limits of the cluster: elections, heartbeats, and updates between nodes.
 
-use super::{HEARTBEAT_TICKS, NODE_TIMEOUT_TICKS, NODES_MAX, PARTITIONS_MAX};
+use super::{ELECTION_TICKS, HEARTBEAT_TICKS, NODE_TIMEOUT_TICKS, NODES_MAX, PARTITIONS_MAX};
 use std::time::Duration;
 
 /// Maximum interval between comparisons of the clocks.
@@ -19,18 +19,10 @@ pub const CLOCK_SET_FROM_MS: i64 = 1_577_836_800_000;
 /// Length of a tick, the time unit of elections and heartbeats. The same on all nodes of a cluster.
 pub const TICK: Duration = Duration::from_millis(100);
 
-/// Minimum election timeout in ticks. The actual value is random, between this and twice as much: 0.8 to
-/// 1.6 s.
-pub const ELECTION_TICKS: u32 = laminarmq_replica::ELECTION_TICKS;
-
 const _: () = assert!(
     HEARTBEAT_TICKS * 3 <= ELECTION_TICKS,
     "two heartbeats may be lost"
 );
-
-/// Minimum time for which a quiesced (idle) group sends no heartbeats, in ticks: 2 s. The maximum is half
-/// as much more. Then the leader proposes quiescence again.
-pub const QUIESCE_TICKS: u32 = 20;
 
 const _: () = assert!(
     HEARTBEAT_TICKS * 2 < NODE_TIMEOUT_TICKS && NODE_TIMEOUT_TICKS <= ELECTION_TICKS,
@@ -43,12 +35,6 @@ pub const RPC_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Interval at which a new node retries to contact the nodes that it has not reached yet.
 pub const BOOTSTRAP_RETRY_WAIT: Duration = Duration::from_millis(100);
 
-/// Number of such attempts between two log lines about the missing nodes.
-pub const BOOTSTRAP_LOG_ATTEMPTS: u32 = 100;
-
-/// Time for which a starting node waits for the last nodes, once a majority is there. They may know that its data directory
-/// is an older copy.
-pub const BOOTSTRAP_LAST_NODES_WAIT: Duration = Duration::from_millis(500);
 /// Maximum time that a starting node waits for a response about its data directory.
 pub const BOOTSTRAP_REPLY_WAIT: Duration = Duration::from_secs(1);
 /// Length of an epoch of a data directory whose node writes, and interval of its reports. An older copy may not be recognised
@@ -60,9 +46,6 @@ pub const EPOCH_REPORT_RETRY: Duration = Duration::from_millis(100);
 pub const REJECTED_WAIT_MAX: Duration = Duration::from_secs(4);
 /// Interval at which a running node checks whether another node rejects it.
 pub const REJECTED_CHECK_EVERY: Duration = Duration::from_secs(1);
-/// Number of attempts for which a node with a new data directory waits before it registers the directory. If the node that
-/// has the registered directory is only restarting, it returns within this time.
-pub const REPLACE_AFTER_ATTEMPTS: u32 = 30;
 
 /// Delay before a failed leader update to a node is sent again.
 pub const LEADER_UPDATE_RETRY: Duration = Duration::from_millis(500);

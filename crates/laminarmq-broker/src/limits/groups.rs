@@ -8,14 +8,6 @@ pub const OFFSET_METADATA_BYTES_MAX: usize = 4096;
 /// Minimum of that limit on hosts with little memory: about 20 000 offsets.
 pub const GROUP_STATE_BYTES_MIN: u64 = 2 << 20;
 
-/// Maximum size of a command of a partition of `__consumer_offsets`, in bytes: the record of a group, with
-/// names and lengths.
-pub const GROUP_COMMAND_BYTES_MAX: u32 = 16 << 20;
-
-/// The limit that the replica itself applies to uncommitted entries of such a partition, in bytes. It is so
-/// high that it is never reached first, and no command is rejected.
-pub const GROUP_UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
-
 /// Segment size of `__consumer_offsets`, in bytes: small, so that truncating the start of the log frees
 /// space.
 pub const GROUP_SEGMENT_BYTES: u64 = 1 << 20;

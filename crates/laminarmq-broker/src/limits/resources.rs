@@ -100,9 +100,6 @@ pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Minimum interval between these checks, and between retries of a write that found no space.
 pub const SPACE_RETRY_EVERY: Duration = Duration::from_millis(50);
 
-/// Maximum number of shard threads.
-pub const SHARDS_MAX: usize = 256;
-
 /// Maximum number of flush threads.
 pub const FLUSH_THREADS_MAX: usize = 64;
 

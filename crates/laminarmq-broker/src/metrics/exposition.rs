@@ -12,25 +12,25 @@ use std::fmt::{Display, Write as _};
 
 /// A page under construction.
 #[derive(Debug)]
-pub(super) struct Exposition {
+pub(crate) struct Exposition {
     text: String,
 }
 
 /// Metric types that are supported here.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Counter,
     Gauge,
 }
 
 /// Encoded labels and their values. Built once per object and used for all its metrics.
 #[derive(Debug, Clone)]
-pub(super) struct Labels(String);
+pub(crate) struct Labels(String);
 
 impl Labels {
-    pub(super) const NONE: Self = Self(String::new());
+    pub(crate) const NONE: Self = Self(String::new());
 
-    pub(super) fn of(labels: &[(&str, &str)]) -> Self {
+    pub(crate) fn of(labels: &[(&str, &str)]) -> Self {
         let mut text = String::new();
         for (at, (name, value)) in labels.iter().enumerate() {
             text.push(if at == 0 { '{' } else { ',' });
@@ -53,16 +53,16 @@ impl Labels {
 
 impl Exposition {
     /// Appends to an existing page.
-    pub(super) fn after(text: String) -> Self {
+    pub(crate) fn after(text: String) -> Self {
         Self { text }
     }
 
-    pub(super) fn into_text(self) -> String {
+    pub(crate) fn into_text(self) -> String {
         self.text
     }
 
     /// Starts a metric family. `help` must be a single line.
-    pub(super) fn family<'a>(
+    pub(crate) fn family<'a>(
         &'a mut self,
         name: &'static str,
         kind: Kind,
@@ -94,14 +94,14 @@ impl Exposition {
 
 /// A metric family: samples with the same name.
 #[derive(Debug)]
-pub(super) struct Family<'a> {
+pub(crate) struct Family<'a> {
     name: &'static str,
     text: &'a mut String,
 }
 
 impl Family<'_> {
     /// Adds a sample. `value` is formatted by its type.
-    pub(super) fn sample(&mut self, labels: &Labels, value: impl Display) -> &mut Self {
+    pub(crate) fn sample(&mut self, labels: &Labels, value: impl Display) -> &mut Self {
         writeln!(self.text, "{}{} {value}", self.name, labels.0)
             .expect("a string takes everything");
         self

@@ -19,7 +19,7 @@ pub(crate) struct GroupSnapshot {
 
 impl GroupSnapshot {
     /// Offsets of deleted topics are omitted.
-    pub(super) fn of(overview: GroupOverview, image: &Image) -> Self {
+    pub(crate) fn of(overview: GroupOverview, image: &Image) -> Self {
         let mut committed = BTreeMap::<String, BTreeMap<u32, u64>>::new();
         for (key, offset) in overview.offsets {
             let topic = image.topic_by_id(key.topic);
@@ -47,7 +47,7 @@ struct Consumed {
 }
 
 /// `None` means that the groups are unknown at the moment, not that there are none.
-pub(super) fn write(
+pub(crate) fn write(
     groups: Option<&[GroupSnapshot]>,
     partitions: &Partitions,
     out: &mut Exposition,

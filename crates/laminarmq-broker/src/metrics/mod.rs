@@ -3,7 +3,7 @@
 //! - Counters on the request path are created at startup. Updating one takes a few atomic additions, without locks,
 //!   lookups or allocations. Only errors (an error code, a closed connection) look up their counter.
 //! - State such as offsets, queue lengths and bytes in flight is not copied here. A scrape reads it from its source,
-//!   see [`Serving`]. No scrape goes through the mailbox of a shard.
+//!   see `http::serving`. No scrape goes through the mailbox of a shard.
 //! - Label values are bounded: APIs, error codes, reasons, shards, and existing topics, partitions and groups. Text
 //!   from a client becomes a label only if it is the name of one of these.
 //! - Each metric is documented in `docs/metrics.md`. A test compares the names and types with the code.
@@ -11,41 +11,31 @@
 mod compaction;
 mod connections;
 mod data;
-mod exposition;
+pub(crate) mod exposition;
 mod flush;
-mod groups;
-mod partitions;
-mod peers;
+pub(crate) mod groups;
+pub(crate) mod partitions;
+pub(crate) mod peers;
 mod process;
+mod register;
 mod requests;
 mod scrub;
-mod serving;
 
 pub(crate) use compaction::CompactionMetrics;
 pub(crate) use connections::ConnectionMetrics;
 pub(crate) use data::Amount;
 pub(crate) use data::DataMetrics;
 pub(crate) use flush::FlushMetrics;
+use register::{SECONDS, counter, counters, gauge, histogram, registered, seconds};
 pub(crate) use requests::RequestMetrics;
 pub(crate) use scrub::ScrubMetrics;
-pub(crate) use serving::Serving;
 
 use crate::config::BuildInfo;
 use crate::env::Env;
 use exposition::{Exposition, Kind, Labels};
-use groups::GroupSnapshot;
-use prometheus::{
-    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder,
-};
+use prometheus::{Registry, TextEncoder};
 use std::fmt;
 use std::time::Duration;
-
-/// Buckets of durations, in seconds: from a request that is served from memory to a fetch that waits for its maximum
-/// time.
-const SECONDS: &[f64] = &[
-    0.0001, 0.000_25, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
-    5.0, 10.0, 30.0, 60.0,
-];
 
 /// All metrics of one broker. Brokers in the same process do not share them.
 pub(crate) struct Metrics {
@@ -105,12 +95,7 @@ impl Metrics {
     }
 
     /// Returns all metrics in the Prometheus text format. `serving` is set once the broker has started.
-    pub(crate) fn render(
-        &self,
-        ready: bool,
-        serving: Option<&Serving>,
-        groups: Option<&[GroupSnapshot]>,
-    ) -> String {
+    pub(crate) fn render(&self, ready: bool, state: impl FnOnce(&mut Exposition)) -> String {
         let mut text = String::with_capacity(64 << 10);
         TextEncoder::new()
             .encode_utf8(&self.registry.gather(), &mut text)
@@ -118,9 +103,7 @@ impl Metrics {
         let mut out = Exposition::after(text);
         self.own_state(ready, &mut out);
         process::write(&mut out);
-        if let Some(serving) = serving {
-            serving.write(groups, &mut out);
-        }
+        state(&mut out);
         out.into_text()
     }
 
@@ -148,40 +131,6 @@ impl Metrics {
         )
         .sample(&Labels::NONE, u8::from(ready));
     }
-}
-
-/// Formats milliseconds as seconds, without loss of precision.
-fn seconds(ms: i64) -> String {
-    format!("{}.{:03}", ms.div_euclid(1000), ms.rem_euclid(1000))
-}
-
-/// Registers a new metric. An invalid or duplicate name is a bug that every start would detect.
-fn registered<C: prometheus::core::Collector + Clone + 'static>(
-    registry: &Registry,
-    made: prometheus::Result<C>,
-) -> C {
-    let instrument = made.expect("names and labels are well formed");
-    registry
-        .register(Box::new(instrument.clone()))
-        .expect("each name is used once");
-    instrument
-}
-
-fn counter(registry: &Registry, name: &str, help: &str) -> IntCounter {
-    registered(registry, IntCounter::new(name, help))
-}
-
-fn gauge(registry: &Registry, name: &str, help: &str) -> IntGauge {
-    registered(registry, IntGauge::new(name, help))
-}
-
-fn counters(registry: &Registry, name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
-    registered(registry, IntCounterVec::new(Opts::new(name, help), labels))
-}
-
-fn histogram(registry: &Registry, name: &str, help: &str, buckets: &[f64]) -> Histogram {
-    let options = HistogramOpts::new(name, help).buckets(buckets.to_vec());
-    registered(registry, Histogram::with_opts(options))
 }
 
 #[cfg(test)]

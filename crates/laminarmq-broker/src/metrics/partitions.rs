@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Snapshot of all partitions, taken once so that the metrics of a page are consistent.
-pub(super) struct Partitions {
+pub(crate) struct Partitions {
     topics: Vec<(Labels, Arc<TopicImage>)>,
     rows: Vec<Row>,
     /// Status of the metadata group.
@@ -38,7 +38,7 @@ fn status(router: &Router, group: GroupId) -> Option<PartitionStatus> {
 }
 
 impl Partitions {
-    pub(super) fn look(image: &Image, router: &Router) -> Self {
+    pub(crate) fn look(image: &Image, router: &Router) -> Self {
         let mut all = Self {
             topics: Vec::new(),
             rows: Vec::new(),
@@ -69,7 +69,7 @@ impl Partitions {
     }
 
     /// Returns the high watermark, which is known only if this node is the leader.
-    pub(super) fn high_watermark(&self, topic: &str, partition: u32) -> Option<u64> {
+    pub(crate) fn high_watermark(&self, topic: &str, partition: u32) -> Option<u64> {
         let count = self.partition_count(topic)?;
         if partition >= count {
             return None;
@@ -79,7 +79,7 @@ impl Partitions {
     }
 
     /// Returns the number of partitions of a topic; `None` if it does not exist.
-    pub(super) fn partition_count(&self, topic: &str) -> Option<u32> {
+    pub(crate) fn partition_count(&self, topic: &str) -> Option<u32> {
         let first = *self.first.get(topic)?;
         // Topics are sorted by name.
         let at = self
@@ -91,7 +91,7 @@ impl Partitions {
         u32::try_from(count).ok()
     }
 
-    pub(super) fn write(&self, node: i32, out: &mut Exposition) {
+    pub(crate) fn write(&self, node: i32, out: &mut Exposition) {
         let none = Labels::NONE;
         out.family("laminarmq_topics", Kind::Gauge, "Available topics.")
             .sample(&none, self.topics.len());

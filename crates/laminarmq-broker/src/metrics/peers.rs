@@ -55,7 +55,7 @@ const FAMILIES: [Family; 9] = [
     ),
 ];
 
-pub(super) fn write(counts: &[(NodeId, PeerCounts)], out: &mut Exposition) {
+pub(crate) fn write(counts: &[(NodeId, PeerCounts)], out: &mut Exposition) {
     let labels = |node: &NodeId| Labels::of(&[("node", &node.to_string())]);
     let nodes: Vec<_> = counts.iter().map(|(node, c)| (labels(node), c)).collect();
     for (name, help, value) in FAMILIES {

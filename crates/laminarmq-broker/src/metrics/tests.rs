@@ -1,3 +1,4 @@
+use super::groups::GroupSnapshot;
 use super::partitions::Partitions;
 use super::*;
 use crate::routing::Router;
@@ -42,7 +43,15 @@ fn image_and_router() -> (Image, Router) {
             settings: TopicSettings::resolve(&BTreeMap::new(), TopicDefaults::default()).unwrap(),
         }));
     }
-    let nodes = [1, 2].map(|id| (id, "127.0.0.1:9092".parse().unwrap()));
+    let nodes = [1, 2].map(|id| {
+        (
+            id,
+            ClientAddress {
+                host: "127.0.0.1".to_owned(),
+                port: 9092,
+            },
+        )
+    });
     image.set_nodes(nodes.into());
     (image, router)
 }
@@ -176,7 +185,7 @@ fn requests_are_counted_by_api_and_errors_by_code() {
         .requests
         .code(ApiKey::Fetch, ErrorCode::OFFSET_OUT_OF_RANGE);
     metrics.requests.code(ApiKey::Fetch, ErrorCode(12_345));
-    let page = metrics.render(true, None, None);
+    let page = metrics.render(true, |_| {});
     for line in [
         r#"laminarmq_requests_total{api="Produce"} 2"#,
         r#"laminarmq_requests_total{api="Fetch"} 0"#,
@@ -201,7 +210,7 @@ fn open_connections_are_counted_until_dropped() {
     let two = metrics.connections.opened();
     drop(one);
     metrics.connections.closed("idle");
-    let page = metrics.render(false, None, None);
+    let page = metrics.render(false, |_| {});
     for line in [
         "laminarmq_connections_open 1",
         "laminarmq_connections_accepted_total 2",

@@ -5,12 +5,12 @@
 //! - The bytes of a request count as in flight until its response is written.
 //! - An invalid request closes its connection, after the responses to earlier requests were written.
 
-use super::admission::Activity;
 use super::frame::{FrameError, FrameReader};
 use super::outgoing::Received;
 use super::writer::{self, Queued, Work, WriteError};
 use crate::context::Context;
 use crate::handlers::{self, HeaderCheck, Peer, Started, produce_single};
+use crate::sockets::Activity;
 use bytes::Bytes;
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Reader, RequestHeader};

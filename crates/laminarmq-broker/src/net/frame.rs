@@ -11,12 +11,11 @@
 //! - The connection is closed if a frame is not complete within [`FRAME_WAIT_MAX`] of its first byte. So frames that
 //!   each hold a part of their reservation and wait for the rest cannot deadlock.
 
-use super::admission::Activity;
-use super::timer::Timer;
 use crate::limits::{
     FRAME_AT_ONCE_BYTES, FRAME_BYTES_MIN, FRAME_RESERVE_BYTES, FRAME_WAIT_MAX, PERMIT_STEP_BYTES,
     READ_AHEAD_BYTES,
 };
+use crate::sockets::{Activity, Timer};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::io;
 use std::sync::Arc;

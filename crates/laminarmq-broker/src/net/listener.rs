@@ -1,8 +1,8 @@
 //! Accepts client connections, up to the connection limit.
 
-use super::admission::{Admission, Place};
-use super::{Sockets, connection};
+use super::connection;
 use crate::context::Context;
+use crate::sockets::{Admission, Place, Sockets};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;

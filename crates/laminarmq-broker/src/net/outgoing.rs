@@ -4,15 +4,14 @@
 //! connection waits for anything. A large response is not copied; it is sent immediately, in one vectored write with
 //! the small responses before it.
 
-use super::buf_list::BufList;
 use super::send_file::SendFile;
-use super::timer::Timer;
 use super::writer::WriteError;
 use crate::limits::{
     JOINED_BYTES_KEPT, JOINED_BYTES_MAX, JOINED_RESPONSE_BYTES_MAX, JOINED_RESPONSES_MAX,
     JOINED_SHARE_MAX, WRITE_STALL_MAX,
 };
 use crate::metrics::{Metrics, Moment};
+use crate::sockets::{BufList, Timer};
 use bytes::{Buf, Bytes};
 use laminarmq::FileSlice;
 use laminarmq_kafka::ApiKey;

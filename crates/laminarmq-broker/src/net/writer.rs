@@ -7,9 +7,9 @@
 
 use super::outgoing::{Outgoing, Received};
 use super::send_file::SendFile;
-use super::timer::Timer;
 use crate::context::Context;
 use crate::handlers::{self, Answer, Frame, Peer, Started, produce_single};
+use crate::sockets::Timer;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;

@@ -4,7 +4,7 @@
 
 use super::ProduceError;
 use crate::context::Context;
-use crate::runtime::BrokerTypeConfig;
+use crate::routing::BrokerTypeConfig;
 use laminarmq_core::shard::{Append, Input, ShardError};
 use laminarmq_kafka::batch::{BatchLimits, Compression};
 use std::sync::Arc;

@@ -2,8 +2,7 @@
 
 use crate::context::Context;
 use crate::limits::READS_PER_INPUT;
-use crate::routing::Route;
-use crate::runtime::ShardInput;
+use crate::routing::{Route, ShardInput};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, Retention, ShardError};
 use laminarmq_core::topics::is_internal;

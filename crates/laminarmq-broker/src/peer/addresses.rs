@@ -8,7 +8,7 @@ use super::handshake::Identity;
 use super::outgoing::{LinkError, Outgoing, handshake};
 use crate::config::HostPort;
 use crate::limits::{PEER_ADDRESSES_MAX, PEER_CONNECT_WAIT_MAX, PEER_HELLO_WAIT_MAX};
-use crate::net::resolve;
+use crate::sockets::resolve;
 use laminarmq_core::envelope::Lane;
 use std::net::SocketAddr;
 use tokio::net::TcpStream;

@@ -3,7 +3,7 @@
 use super::addresses::Dialer;
 use super::backoff::Backoff;
 use super::outgoing::LinkError;
-use super::peers::{Node, Plan, Shared};
+use super::shared::{Node, Plan, Shared};
 use laminarmq_core::envelope::Lane;
 use std::future::pending;
 use std::sync::Arc;

@@ -39,6 +39,7 @@ mod queue;
 #[cfg(any(test, feature = "test-util"))]
 pub(crate) mod reencode;
 mod sessions;
+mod shared;
 mod throttle;
 
 #[cfg(test)]
@@ -47,7 +48,8 @@ mod tests;
 pub(crate) use calls::CallError;
 pub(crate) use counters::PeerCounts;
 use laminarmq_core::envelope::Envelope;
-pub(crate) use peers::{PeerConfig, PeerLimits, Peers, Rejection};
+pub(crate) use peers::Peers;
+pub(crate) use shared::{PeerConfig, PeerLimits, Rejection};
 
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;

@@ -5,13 +5,13 @@ use super::calls::{Answer, CALL_OVERHEAD};
 use super::frame::{Frame, FrameError, FrameKind, FrameReader, seal};
 use super::handshake::{HandshakeError, Hello, Identity, Reason};
 use super::messages::Encoder;
-use super::peers::{Node, PeerLimits, Plan, Shared};
 use super::queue::Item;
+use super::shared::{Node, PeerLimits, Plan, Shared};
 use super::throttle::CatchUpThrottle;
 use crate::limits::{
     PEER_CALL_BYTES_MAX, PEER_FINISH_MAX, PEER_HELLO_BYTES_MAX, PEER_HELLO_WAIT_MAX,
 };
-use crate::net::buf_list::BufList;
+use crate::sockets::BufList;
 use bytes::Buf;
 use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;

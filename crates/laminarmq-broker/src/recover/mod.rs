@@ -13,12 +13,17 @@
 mod candidate;
 mod copy;
 mod error;
+mod paths;
+mod progress;
 mod sources;
 mod write;
 
 pub use error::RecoverError;
+use paths::{absolute, running};
+use progress::Meter;
+pub use progress::{OnProgress, RecoveryProgress};
 
-use crate::data_dir::{DataDirError, StoppedDir, UnfinishedDir, recovered_cluster_id};
+use crate::data_dir::{StoppedDir, UnfinishedDir, recovered_cluster_id};
 use crate::env::Env;
 use crate::limits::RECOVERED_TERMS;
 use crate::node_id::NodeId;
@@ -27,10 +32,9 @@ use candidate::{Candidate, Choice, choose};
 use copy::Ownership;
 use laminarmq_core::ids::{self, METADATA_GROUP};
 use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
-use laminarmq_replica::{EntryKind, GroupId, Term};
+use laminarmq_replica::{EntryKind, GroupId, LogIndex, Term};
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::path::PathBuf;
 
 /// The new directories.
 #[derive(Debug, Clone)]
@@ -39,41 +43,6 @@ pub struct RecoveryTarget {
     pub directory: PathBuf,
     /// The nodes of the new cluster. Empty: a single node without a cluster.
     pub nodes: Vec<NodeId>,
-}
-
-/// Progress of a step, in bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RecoveryProgress {
-    /// Bytes that were processed.
-    pub done: u64,
-    /// Estimated total.
-    pub total: u64,
-}
-
-/// Receives the progress, perhaps on several threads.
-pub type OnProgress<'a> = &'a (dyn Fn(RecoveryProgress) + Sync);
-
-/// Counts processed bytes for [`OnProgress`].
-struct Meter<'a> {
-    done: AtomicU64,
-    total: u64,
-    tell: OnProgress<'a>,
-}
-
-impl<'a> Meter<'a> {
-    fn new(total: u64, tell: OnProgress<'a>) -> Self {
-        Self {
-            done: AtomicU64::new(0),
-            total,
-            tell,
-        }
-    }
-
-    fn add(&self, bytes: u64) {
-        let done = self.done.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let total = self.total.max(done);
-        (self.tell)(RecoveryProgress { done, total });
-    }
 }
 
 /// A partition of the recovered cluster.
@@ -267,7 +236,7 @@ fn read_metadata(dirs: &[StoppedDir]) -> Result<(RecoveredMetadata, Vec<String>)
         path: log.path.clone(),
         reason,
     };
-    let mut metadata = RecoveredMetadata::new();
+    let mut metadata = RecoveredMetadata::new(log.start.index);
     let records = log.log.records(log.start.index.get());
     for record in records.map_err(|error| unreadable(error.to_string()))? {
         let record = match record {
@@ -279,12 +248,15 @@ fn read_metadata(dirs: &[StoppedDir]) -> Result<(RecoveredMetadata, Vec<String>)
             continue;
         }
         metadata
-            .apply(&record.value)
+            .apply(LogIndex(record.index), &record.value)
             .map_err(|reason| RecoverError::Metadata {
                 path: log.path.clone(),
                 index: record.index,
                 reason,
             })?;
+    }
+    if !metadata.is_complete() {
+        return Err(unreadable("its first commands were deleted, and it has no complete checkpoint: add the directory of another node".to_owned()));
     }
     Ok((metadata, notes))
 }
@@ -306,24 +278,4 @@ fn unknown_partitions(dirs: &[StoppedDir], metadata: &RecoveredMetadata) -> Vec<
             )
         })
         .collect()
-}
-
-/// Converts the error of a locked directory: it is one of the old ones, and a broker runs there.
-fn running(error: DataDirError) -> RecoverError {
-    match error {
-        DataDirError::InUse { path, pid } => RecoverError::Running { path, pid },
-        error => error.into(),
-    }
-}
-
-/// The absolute path of an existing directory, or of a new one in an existing one.
-fn absolute(path: &Path) -> PathBuf {
-    let resolved = path.canonicalize().ok().or_else(|| {
-        let name = path.file_name()?;
-        let parent = path
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
-        Some(absolute(parent.unwrap_or(Path::new("."))).join(name))
-    });
-    resolved.unwrap_or_else(|| path.to_owned())
 }

@@ -1,10 +1,14 @@
 //! Maps each Raft group to the shard that owns it. Shard numbers are never written to disk.
 
+mod inputs;
+mod proposals;
 mod watch;
 
+pub(crate) use inputs::{BrokerTypeConfig, CommandReply, Mailbox, ShardInput, host_input};
+pub(crate) use proposals::ProposeAnswer;
+pub(crate) use proposals::{confirmed, propose_here};
 pub(crate) use watch::{PartitionWatch, Waiter};
 
-use crate::runtime::{Mailbox, ShardInput};
 use laminarmq_core::shard::{PartitionStatus, ShardError};
 use laminarmq_replica::GroupId;
 use std::collections::HashMap;

@@ -1,6 +1,6 @@
 //! Deletes the segments of trimmed partitions, so that no shard waits for it.
 
-use super::FailStop;
+use crate::failure::FailStop;
 use laminarmq::PrefixRemoval;
 use laminarmq_replica::GroupId;
 use std::collections::BTreeMap;

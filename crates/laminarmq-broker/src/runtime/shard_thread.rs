@@ -3,14 +3,14 @@
 //! It blocks only on its mailbox, and while the controller or the group coordinators have no room for further commands.
 //! The flusher's queue always has room, because each partition has at most one job in flight.
 
-use super::{
-    AppliedCommand, BrokerTypeConfig, CommandReply, FailStop, LogEvent, Removals, ShardInput,
-};
+use super::Removals;
 use crate::cluster::{Cluster, Isr, PartitionLeader};
+use crate::failure::FailStop;
 use crate::flusher::{FlushJob, Flusher};
 use crate::limits::SHARD_BATCH_LEN;
-use crate::routing::Router;
+use crate::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
 use crate::space::Space;
+use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::shard::{Output, Shard};
 use std::io;
@@ -26,8 +26,8 @@ pub(crate) struct ShardWiring {
     pub(crate) router: Arc<Router>,
     pub(crate) flusher: Flusher,
     pub(crate) removals: Arc<Removals>,
-    /// Committed commands of the metadata group.
-    pub(crate) applied: mpsc::Sender<AppliedCommand>,
+    /// Events of the metadata group.
+    pub(crate) applied: mpsc::Sender<LogEvent>,
     /// Events of the partitions of `__consumer_offsets`.
     pub(crate) groups: mpsc::Sender<LogEvent>,
     pub(crate) failure: FailStop,
@@ -99,10 +99,18 @@ impl Runner {
         }
     }
 
-    /// The coordinators stop before the shards only when the broker shuts down. This cannot deadlock: they receive
+    /// The state machines stop before the shards only when the broker shuts down. This cannot deadlock: they receive
     /// events first, also while they wait for capacity in this shard's mailbox.
-    fn notify_coordinators(&self, event: LogEvent) {
-        let _ = self.wiring.groups.blocking_send(event);
+    fn notify(&self, event: LogEvent) {
+        let ShardWiring {
+            applied, groups, ..
+        } = &self.wiring;
+        let events = if event.group() == METADATA_GROUP {
+            applied
+        } else {
+            groups
+        };
+        let _ = events.blocking_send(event);
     }
 
     /// Executes an output. If the requester no longer waits for a response, the response is dropped.
@@ -132,8 +140,8 @@ impl Runner {
             Output::Installed { reply, result } => reply(result),
             Output::Proposed { reply, result } => match reply {
                 CommandReply::Once(reply) => drop(reply.send(result)),
-                CommandReply::Groups { group, token } => {
-                    self.notify_coordinators(LogEvent::Proposed {
+                CommandReply::Host { group, token } => {
+                    self.notify(LogEvent::Proposed {
                         group,
                         token,
                         result,
@@ -146,34 +154,14 @@ impl Runner {
                 group,
                 index,
                 command,
-            } if group == METADATA_GROUP => {
-                // The controller stops before the shards only when the broker shuts down.
-                let _ = self
-                    .wiring
-                    .applied
-                    .blocking_send(AppliedCommand { index, command });
-            }
-            // Only partitions of `__consumer_offsets` have commands.
-            Output::Command {
-                group,
-                index,
-                command,
-            } => self.notify_coordinators(LogEvent::Applied {
+            } => self.notify(LogEvent::Applied {
                 group,
                 index,
                 command,
             }),
-            // The metadata log is never truncated at the start, so no replica can need a snapshot.
-            Output::Reset { group } if group == METADATA_GROUP => {
-                self.wiring
-                    .failure
-                    .set("the log of the cluster metadata was reset");
-            }
-            Output::Reset { group } => self.notify_coordinators(LogEvent::Reset { group }),
-            // The controller discovers its leader itself.
-            Output::LeadershipChanged { group, .. } if group == METADATA_GROUP => {}
+            Output::Reset { group } => self.notify(LogEvent::Reset { group }),
             Output::LeadershipChanged { group, leads } => {
-                self.notify_coordinators(LogEvent::LeadershipChanged { group, leads });
+                self.notify(LogEvent::LeadershipChanged { group, leads });
             }
             Output::Status { group, status } => {
                 if let Some(cluster) = &self.wiring.cluster {

@@ -14,10 +14,8 @@
 //! Margin and reserve are proportional to the size of the disk, within limits.
 
 mod indexes;
-mod keeper;
 mod reserve;
 
-pub(crate) use keeper::run;
 use laminarmq_core::space::{DiskSpace, Level, Need};
 
 use crate::limits::{
@@ -91,7 +89,7 @@ pub(crate) struct Space {
     full_nodes: Mutex<Arc<[NodeId]>>,
     has_full_nodes: AtomicBool,
     /// Wakes the keeper.
-    wake: Notify,
+    pub(crate) wake: Notify,
     state: Mutex<State>,
 }
 
@@ -244,7 +242,7 @@ impl Space {
 
     /// Checks the disk and sets the limit for batches until the next check. Returns whether waiting writes
     /// should be retried.
-    fn check_free_space(&self) -> bool {
+    pub(crate) fn check_free_space(&self) -> bool {
         let mut state = lock(&self.state);
         match self.probe.0() {
             Ok(measure) => state.measure = measure,

@@ -78,11 +78,12 @@ async fn unknown_transactions_are_not_found() {
 async fn config_resources_are_listed_by_type() {
     const TOPIC: i8 = 2;
     const NODE: i8 = 4;
+    const LOGGERS: i8 = 8;
     let mut fixture = fixture().await;
     let client = &mut fixture.client;
     client.create("t", 1, &[]).await;
     for (version, resource_types, want) in [
-        (1, vec![], vec![(TOPIC, "t"), (NODE, "1")]),
+        (1, vec![], vec![(TOPIC, "t"), (NODE, "1"), (LOGGERS, "1")]),
         (1, vec![NODE, 16], vec![(NODE, "1")]),
         (0, vec![], vec![]),
     ] {

@@ -1,6 +1,7 @@
 //! Feature levels of a cluster.
 
 use crate::common::{Client, config, in_time, start, stop};
+use crate::compaction::{compact_often, create_compacted, has_sparse_segment, keys, write};
 use crate::older_copies::copy_of;
 use crate::{NODES, Trio, pause};
 use laminarmq::{Append, Log, poll_ready};
@@ -11,12 +12,24 @@ use laminarmq_kafka::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use laminarmq_replica::EntryKind;
 
 const LEVEL: &str = "laminarmq.level";
-const HIGHEST: i16 = 3;
+const HIGHEST: i16 = 4;
 
 async fn finalized(client: &mut Client) -> i16 {
     let answer = client.ask(3, &ApiVersionsRequest::default()).await;
     let level = answer.finalized_features.iter().find(|f| f.name == LEVEL);
     level.unwrap().max_version_level
+}
+
+pub(crate) async fn until_highest_level(trio: &Trio) {
+    for node in NODES {
+        let mut client = trio.client(node).await;
+        let waiting = async {
+            while finalized(&mut client).await < HIGHEST {
+                pause().await;
+            }
+        };
+        in_time("the level", waiting).await;
+    }
 }
 
 async fn update(client: &mut Client, level: i16) -> ErrorCode {
@@ -34,15 +47,7 @@ async fn update(client: &mut Client, level: i16) -> ErrorCode {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_new_cluster_has_the_highest_level_and_never_a_lower_one() {
     let mut trio = Trio::start().await;
-    for node in NODES {
-        let mut client = trio.client(node).await;
-        let waiting = async {
-            while finalized(&mut client).await < HIGHEST {
-                pause().await;
-            }
-        };
-        in_time("the level", waiting).await;
-    }
+    until_highest_level(&trio).await;
     let mut client = trio.client(1).await;
     assert_eq!(update(&mut client, HIGHEST).await, ErrorCode::NONE);
     for wrong in [HIGHEST - 1, HIGHEST + 1] {
@@ -61,7 +66,9 @@ async fn a_new_cluster_has_the_highest_level_and_never_a_lower_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_keeps_the_level_until_it_is_finalized() {
     let dir = copy_of(laminarmq_testkit::workspace_root().join("tests/fixtures/data-v1/broker"));
-    let broker = start(dir.path()).await;
+    let mut config = config(dir.path());
+    compact_often(1, &mut config);
+    let broker = in_time("the start", Broker::start(config)).await.unwrap();
     let mut client = Client::connect(broker.kafka_addr()).await;
     assert_eq!(finalized(&mut client).await, 1);
     assert_eq!(
@@ -78,6 +85,24 @@ async fn an_upgrade_keeps_the_level_until_it_is_finalized() {
             want
         );
         assert_eq!(update(&mut client, 3).await, ErrorCode::NONE);
+    }
+    create_compacted(&mut client, 1).await;
+    for is_finalized in [false, true] {
+        let code = client.set_config((8, "1"), "root", Some("WARN")).await;
+        assert_eq!(code.is_none(), is_finalized, "{code}");
+        for _ in 0..100 {
+            write(&mut client, "k", Some("v")).await;
+        }
+        let compacted = async {
+            while keys(&mut client).await.len() > 40
+                || is_finalized && !has_sparse_segment(dir.path())
+            {
+                pause().await;
+            }
+        };
+        in_time("the compaction", compacted).await;
+        assert_eq!(has_sparse_segment(dir.path()), is_finalized);
+        assert_eq!(update(&mut client, 4).await, ErrorCode::NONE);
     }
     stop(broker).await;
 }

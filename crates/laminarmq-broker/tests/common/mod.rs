@@ -168,6 +168,16 @@ impl Client {
         name: &str,
         value: Option<&str>,
     ) -> ErrorCode {
+        self.set_config((4, node), name, value).await
+    }
+
+    /// Sets or deletes a config of a resource, which is its type and its name.
+    pub(crate) async fn set_config(
+        &mut self,
+        resource: (i8, &str),
+        name: &str,
+        value: Option<&str>,
+    ) -> ErrorCode {
         use laminarmq_kafka::messages::incremental_alter_configs::*;
         let config = AlterableConfig {
             name: name.to_owned(),
@@ -175,8 +185,8 @@ impl Client {
             value: value.map(str::to_owned),
         };
         let resource = AlterConfigsResource {
-            resource_type: 4,
-            resource_name: node.to_owned(),
+            resource_type: resource.0,
+            resource_name: resource.1.to_owned(),
             configs: vec![config],
         };
         let request = IncrementalAlterConfigsRequest {
@@ -339,4 +349,38 @@ pub(crate) fn records(data: &PartitionData) -> Vec<(i64, String)> {
 
 pub(crate) fn values(data: &PartitionData) -> Vec<String> {
     records(data).into_iter().map(|(_, value)| value).collect()
+}
+
+/// The segment files of a partition, in order.
+pub(crate) fn segment_files(dir: &Path, partition: &str) -> Vec<std::path::PathBuf> {
+    let files = std::fs::read_dir(dir.join("topics").join(partition))
+        .into_iter()
+        .flatten();
+    let mut files: Vec<_> = files
+        .map(|it| it.unwrap().path())
+        .filter(|it| it.extension().is_some_and(|it| it == "log"))
+        .collect();
+    files.sort();
+    files
+}
+
+/// Changes a config until the nodes with these directories have removed the first segment of the metadata log.
+pub(crate) async fn trim_metadata(client: &mut Client, dirs: &[&Path]) {
+    let first: Vec<_> = dirs
+        .iter()
+        .map(|dir| segment_files(dir, "__cluster_metadata-0").remove(0))
+        .collect();
+    let group = "g".repeat(laminarmq_broker::limits::GROUP_ID_BYTES_MAX);
+    let changing = async {
+        for value in ["50000", "51000"]
+            .iter()
+            .cycle()
+            .take_while(|_| first.iter().any(|it| it.exists()))
+        {
+            client
+                .set_config((32, &group), "consumer.session.timeout.ms", Some(value))
+                .await;
+        }
+    };
+    in_time("a checkpoint of the metadata", changing).await;
 }

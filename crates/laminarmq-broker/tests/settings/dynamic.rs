@@ -1,4 +1,4 @@
-//! Broker configs that clients change.
+//! Configs of brokers, groups and loggers that clients change.
 
 use crate::common::*;
 use crate::{DEFAULT, NODE, OF_TOPIC, TOPIC, describe, value};
@@ -83,4 +83,50 @@ async fn dynamic_configs_apply_at_once_and_after_a_restart() {
             "{name}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_and_logger_configs_survive_a_restart() {
+    let mut fixture = fixture().await;
+    let configs = [
+        ((32, "g"), "consumer.session.timeout.ms", "50000", "45000"),
+        ((8, "1"), "laminarmq_broker", "DEBUG", "INFO"),
+    ];
+    let mut levels = fixture.broker.log_levels();
+    for (resource, name, new, _) in configs {
+        for (name, new, want) in [
+            (name, new, ErrorCode::NONE),
+            (name, "x", ErrorCode::INVALID_CONFIG),
+            ("x", new, ErrorCode::INVALID_CONFIG),
+        ] {
+            assert_eq!(
+                fixture.client.set_config(resource, name, Some(new)).await,
+                want,
+                "{name}={new}"
+            );
+        }
+    }
+    let changed = in_time("the log level", levels.changed()).await;
+    assert_eq!(changed.as_ref().unwrap()["laminarmq_broker"], "DEBUG");
+    stop(fixture.broker).await;
+
+    let broker = start(fixture.dir.path()).await;
+    assert_eq!(
+        in_time("the log level", broker.log_levels().changed()).await,
+        changed
+    );
+    let client = &mut Client::connect(broker.kafka_addr()).await;
+    for (resource, name, new, default) in configs {
+        for want in [new, default] {
+            assert_eq!(
+                value(&describe(client, resource.0, resource.1).await, name).0,
+                want
+            );
+            assert_eq!(
+                client.set_config(resource, name, None).await,
+                ErrorCode::NONE
+            );
+        }
+    }
+    stop(broker).await;
 }

@@ -8,7 +8,7 @@
 //! id       16 bytes
 //! ```
 
-use super::command::CommandError;
+use super::decode_error::CommandError;
 use bytes::Bytes;
 
 /// Appends values to a buffer.

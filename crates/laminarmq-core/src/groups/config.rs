@@ -11,6 +11,8 @@ pub struct CoordinatorConfig {
     pub session_timeout_max: Duration,
     pub offsets_retention: Duration,
     pub state_bytes: u64,
+    /// Minimum size of the commands between two checkpoints.
+    pub checkpoint_bytes: u64,
 }
 
 impl Default for CoordinatorConfig {
@@ -21,6 +23,7 @@ impl Default for CoordinatorConfig {
             session_timeout_max: limits::GROUP_SESSION_MAX_DEFAULT,
             offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
             state_bytes: limits::GROUP_STATE_BYTES_MAX,
+            checkpoint_bytes: limits::GROUP_CHECKPOINT_BYTES_MIN,
         }
     }
 }

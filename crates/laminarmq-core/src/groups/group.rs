@@ -8,10 +8,10 @@
 //!   is alive.
 //! - `joining` is only set in `Preparing`, `syncing` only in `Completing`.
 
-use super::proposals::ProposalToken;
 use super::record::{GroupRecord, MemberRecord};
 use super::request::{GroupStateName, MemberRef};
 use super::subscription;
+use crate::host::ProposalToken;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

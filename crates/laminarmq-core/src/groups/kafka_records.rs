@@ -50,7 +50,7 @@ fn items(index: u64, changes: &[Change]) -> impl Iterator<Item = (Offset, Item<'
                     .map(|(key, offset)| Item::Offset(group, *key, Some(offset))),
             ),
             Change::RemoveOffsets { group, keys } => {
-                items.extend(keys.iter().map(|key| Item::Offset(group, *key, None)))
+                items.extend(keys.iter().map(|key| Item::Offset(group, *key, None)));
             }
             Change::Group { group, record } => items.push(Item::Group(group, Some(record))),
             Change::RemoveGroup { group } => items.push(Item::Group(group, None)),

@@ -1,7 +1,7 @@
 //! Stored data of a group: its last generation with the members, and its committed offsets.
 
 use super::bytes::{Decoder, Encoder};
-use super::command::CommandError;
+use super::decode_error::CommandError;
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
 

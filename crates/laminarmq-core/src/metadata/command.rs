@@ -10,13 +10,12 @@
 //! node is involved. So all nodes that have applied the same commands have the same state. The format is
 //! described in `docs/formats/metadata-commands.md`.
 
-use crate::features::FeatureLevel;
-use crate::topics::{NameError, Resource, check_name};
+use super::codec::{
+    ALTER_BROKER, ALTER_GROUP, ALTER_LOGGERS, CommandError, Decoder, Encoder, VERSION,
+};
+use crate::topics::Resource;
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
-
-/// The version that is written, and the only one that is read.
-pub(super) const VERSION: u8 = 1;
 
 const CREATE_TOPIC: u8 = 1;
 const DELETE_TOPIC: u8 = 2;
@@ -26,9 +25,6 @@ const ADD_PARTITIONS: u8 = 5;
 const REGISTER_NODE: u8 = 6;
 const REPLACE_NODE: u8 = 7;
 const FINALIZE_LEVEL: u8 = 8;
-const ALTER_BROKER: u8 = 9;
-const ALTER_LOGGERS: u8 = 10;
-const ALTER_GROUP: u8 = 11;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,31 +79,6 @@ pub struct CreateTopic {
     pub replicas: Vec<Vec<u32>>,
     /// Topic configs as given in the request.
     pub settings: BTreeMap<String, String>,
-}
-
-/// Why an entry of the metadata log cannot be decoded.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CommandError {
-    #[error(
-        "metadata command of version {found}, this program knows version {VERSION}: start the program \
-         that wrote it"
-    )]
-    Newer { found: u8 },
-    #[error(
-        "metadata command of kind {0}, which a newer program has written: this one supports feature levels up to {supported}; start \
-         the newer one",
-        supported = FeatureLevel::SUPPORTED
-    )]
-    Kind(u8),
-    #[error("truncated metadata command")]
-    Short,
-    #[error("metadata command with {0} trailing bytes")]
-    Long(usize),
-    #[error("metadata command with invalid UTF-8")]
-    Text,
-    /// The name is also used as a directory name.
-    #[error("metadata command that creates topic {name:?}: {error}")]
-    Name { name: String, error: NameError },
 }
 
 impl Command {
@@ -228,119 +199,6 @@ impl Command {
         } else {
             Err(CommandError::Long(input.0.len()))
         }
-    }
-}
-
-struct Encoder(Vec<u8>);
-
-impl Encoder {
-    fn u32(&mut self, value: u32) {
-        self.0.extend_from_slice(&value.to_le_bytes());
-    }
-
-    fn count(&mut self, count: usize) {
-        self.u32(u32::try_from(count).expect("requests are far below 2^32 elements"));
-    }
-
-    fn text(&mut self, text: &str) {
-        let length = u16::try_from(text.len()).expect("names and settings are checked to be short");
-        self.0.extend_from_slice(&length.to_le_bytes());
-        self.0.extend_from_slice(text.as_bytes());
-    }
-
-    fn resource(&mut self, resource: &Resource) {
-        match resource {
-            Resource::Broker(node) => {
-                self.0.push(ALTER_BROKER);
-                self.u32(node.unwrap_or(0));
-            }
-            Resource::Loggers(node) => {
-                self.0.push(ALTER_LOGGERS);
-                self.u32(*node);
-            }
-            Resource::Group(group) => {
-                self.0.push(ALTER_GROUP);
-                self.text(group);
-            }
-        }
-    }
-
-    fn replicas(&mut self, replicas: &[Vec<u32>]) {
-        self.count(replicas.len());
-        for nodes in replicas {
-            self.count(nodes.len());
-            nodes.iter().for_each(|node| self.u32(*node));
-        }
-    }
-
-    fn settings(&mut self, settings: &BTreeMap<String, String>) {
-        self.count(settings.len());
-        for (name, value) in settings {
-            self.text(name);
-            self.text(value);
-        }
-    }
-}
-
-struct Decoder<'a>(&'a [u8]);
-
-impl Decoder<'_> {
-    fn take(&mut self, length: usize) -> Result<&[u8], CommandError> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(CommandError::Short)?;
-        self.0 = rest;
-        Ok(taken)
-    }
-
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], CommandError> {
-        Ok(self
-            .take(N)?
-            .try_into()
-            .expect("take gives as many bytes as asked"))
-    }
-
-    fn u32(&mut self) -> Result<u32, CommandError> {
-        Ok(u32::from_le_bytes(self.array()?))
-    }
-
-    fn text(&mut self) -> Result<String, CommandError> {
-        let length = u16::from_le_bytes(self.array()?);
-        let bytes = self.take(length.into())?;
-        String::from_utf8(bytes.to_vec()).map_err(|_| CommandError::Text)
-    }
-
-    fn resource(&mut self, kind: u8) -> Result<Resource, CommandError> {
-        Ok(match kind {
-            ALTER_BROKER => Resource::Broker(Some(self.u32()?).filter(|node| *node != 0)),
-            ALTER_LOGGERS => Resource::Loggers(self.u32()?),
-            ALTER_GROUP => Resource::Group(self.text()?),
-            other => return Err(CommandError::Kind(other)),
-        })
-    }
-
-    fn topic_name(&mut self) -> Result<String, CommandError> {
-        let name = self.text()?;
-        match check_name(&name) {
-            Ok(()) => Ok(name),
-            Err(error) => Err(CommandError::Name { name, error }),
-        }
-    }
-
-    fn replicas(&mut self) -> Result<Vec<Vec<u32>>, CommandError> {
-        self.list(|input| input.list(Decoder::u32))
-    }
-
-    fn settings(&mut self) -> Result<BTreeMap<String, String>, CommandError> {
-        self.list(|input| Ok((input.text()?, input.text()?)))
-    }
-
-    /// Reads a list. Each element takes at least one byte, so a wrong count reaches the end of the input
-    /// before it allocates more memory than the input has.
-    fn list<T, C: FromIterator<T>>(
-        &mut self,
-        mut element: impl FnMut(&mut Self) -> Result<T, CommandError>,
-    ) -> Result<C, CommandError> {
-        let count = self.u32()?;
-        (0..count).map(|_| element(self)).collect()
     }
 }
 

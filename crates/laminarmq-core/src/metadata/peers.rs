@@ -11,6 +11,8 @@ pub fn is_command_of(node: NodeId, bytes: &[u8]) -> bool {
         Ok(
             Command::RegisterNode { node: about, .. } | Command::ReplaceNode { node: about, .. },
         ) => about == node.get().unsigned_abs(),
+        // Every node stops at a config that it cannot apply.
+        Ok(Command::AlterResource { resource, settings }) => resource.check(&settings).is_ok(),
         other => other.is_ok(),
     }
 }

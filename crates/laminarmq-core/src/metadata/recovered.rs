@@ -4,22 +4,19 @@
 //! of partitions, with new group ids.
 
 use super::command::{Command, CreateTopic};
-use super::state::{Applied, MetadataState, Topic};
+use super::machine::MetadataMachine;
+use super::state::{MetadataState, Topic};
 use crate::features::FeatureLevel;
 use crate::ids::NodeId;
 use crate::limits::RECOVERED_PRODUCER_IDS;
 use crate::metadata::spread;
 use crate::topics::Resource;
-use laminarmq_replica::GroupId;
+use laminarmq_replica::{GroupId, LogIndex};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// See the module's documentation.
-#[derive(Debug)]
-pub struct RecoveredMetadata {
-    state: MetadataState,
-    deleted: BTreeSet<GroupId>,
-}
+pub struct RecoveredMetadata(MetadataMachine);
 
 /// The metadata of the new cluster.
 #[derive(Debug)]
@@ -30,53 +27,47 @@ pub struct NewMetadata {
 }
 
 impl RecoveredMetadata {
-    pub fn new() -> Self {
-        Self {
-            state: MetadataState::new(),
-            deleted: BTreeSet::new(),
-        }
+    /// Prepares to read a log whose first entry is `start`.
+    pub fn new(start: LogIndex) -> Self {
+        // It never leads, so it writes no checkpoints.
+        Self(MetadataMachine::new(start, u64::MAX, Box::new(|| [0; 16])))
     }
 
     /// Applies the next command of the log. An error is human-readable.
-    pub fn apply(&mut self, command: &[u8]) -> Result<(), String> {
-        let command = Command::decode(command).map_err(|error| error.to_string())?;
-        match self.state.apply(command) {
-            Applied::TopicDeleted(topic) => {
-                let groups = topic.partitions.iter().map(|partition| partition.group);
-                self.deleted.extend(groups);
-            }
-            Applied::LevelFinalized(level) if level > FeatureLevel::SUPPORTED => {
-                return Err(format!(
-                    "the cluster has feature level {level}, and this program supports levels up to {}: use a newer version",
-                    FeatureLevel::SUPPORTED
-                ));
-            }
-            _ => {}
-        }
-        Ok(())
+    pub fn apply(&mut self, index: LogIndex, command: &[u8]) -> Result<(), String> {
+        self.0
+            .apply(index, command)
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+
+    /// False if the log was trimmed and has no complete checkpoint.
+    pub fn is_complete(&self) -> bool {
+        self.0.is_complete()
     }
 
     pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
-        self.state.topics()
+        self.0.state().topics()
     }
 
     /// Whether the partition belonged to a topic that was deleted.
     pub fn was_deleted(&self, group: GroupId) -> bool {
-        self.deleted.contains(&group)
+        self.0.state().deleted.iter().any(|(it, _)| *it == group)
     }
 
     /// Returns the metadata of a new cluster of these nodes. Partitions keep their nodes if the new cluster has all nodes of
     /// the topic.
-    pub fn renew(mut self, nodes: &[NodeId]) -> NewMetadata {
+    pub fn renew(self, nodes: &[NodeId]) -> NewMetadata {
         let first = nodes[0].get().unsigned_abs();
         let allocate = |count| Command::AllocateProducerIds { node: first, count };
-        let Applied::ProducerIds(used) = self.state.apply(allocate(0)) else {
-            unreachable!("the result of that command");
-        };
         // The lost nodes may have allocated more.
-        let used = used.end.saturating_add(RECOVERED_PRODUCER_IDS);
+        let used = self
+            .0
+            .state()
+            .next_producer_id
+            .saturating_add(RECOVERED_PRODUCER_IDS);
         let mut commands = vec![allocate(used)];
-        for topic in self.state.topics() {
+        for topic in self.0.state().topics() {
             commands.push(Command::CreateTopic(CreateTopic {
                 topic_id: topic.id,
                 name: topic.name.clone(),
@@ -84,11 +75,11 @@ impl RecoveredMetadata {
                 settings: topic.settings.clone(),
             }));
         }
-        let level = self.state.level();
+        let level = self.0.state().level();
         if level > FeatureLevel::FIRST {
             commands.push(Command::FinalizeLevel { level: level.0 });
         }
-        for (resource, settings) in self.state.configs().iter() {
+        for (resource, settings) in self.0.state().configs().iter() {
             if let Resource::Broker(Some(of)) | Resource::Loggers(of) = resource
                 && !nodes.iter().any(|node| node.get().unsigned_abs() == *of)
             {

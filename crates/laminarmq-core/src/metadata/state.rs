@@ -7,10 +7,11 @@
 use super::command::{Command, CreateTopic};
 use crate::features::FeatureLevel;
 use crate::ids::{Incarnations, METADATA_GROUP, NodeId, REPLICAS_TO_REPLACE};
+use crate::limits::DELETED_PARTITIONS_MAX;
 use crate::topics::{DynamicConfigs, Resource};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, Membership, ReplicaId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -128,23 +129,31 @@ pub struct Replacement {
 }
 
 /// See the module's documentation.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct MetadataState {
     topics: BTreeMap<String, Arc<Topic>>,
     names: BTreeMap<Uuid, String>,
     /// Addresses of the nodes for Kafka clients.
-    nodes: BTreeMap<u32, ClientAddress>,
+    pub(super) nodes: BTreeMap<u32, ClientAddress>,
     /// The nodes that lost their data directories, with their current ones.
-    replaced: BTreeMap<u32, Replacement>,
-    configs: Arc<ResourceConfigs>,
-    level: FeatureLevel,
+    pub(super) replaced: BTreeMap<u32, Replacement>,
+    pub(super) configs: Arc<ResourceConfigs>,
+    pub(super) level: FeatureLevel,
     /// Number of registrations of nodes: each start adds one.
-    registrations: usize,
-    next_group: u64,
-    next_producer_id: u64,
+    pub(super) registrations: usize,
+    pub(super) next_group: u64,
+    pub(super) next_producer_id: u64,
     partitions: usize,
     /// Number of topics per [folded](fold) name.
     flattened: BTreeMap<String, u32>,
+    /// The partitions that were deleted last, with the ids of their topics; oldest first.
+    pub(super) deleted: VecDeque<(GroupId, Uuid)>,
+}
+
+impl Default for MetadataState {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl MetadataState {
@@ -160,6 +169,7 @@ impl MetadataState {
             next_group: METADATA_GROUP.0 + 1,
             next_producer_id: 0,
             partitions: 0,
+            deleted: VecDeque::new(),
             flattened: BTreeMap::new(),
         }
     }
@@ -298,14 +308,19 @@ impl MetadataState {
         let partitions = self.new_partitions(replicas);
         let topic = Arc::new(Topic {
             id: topic_id,
-            name: name.clone(),
+            name,
             partitions,
             settings,
         });
-        *self.flattened.entry(fold(&name)).or_default() += 1;
-        self.names.insert(topic_id, name.clone());
-        self.topics.insert(name, Arc::clone(&topic));
+        self.insert(Arc::clone(&topic));
         Applied::TopicCreated(topic)
+    }
+
+    pub(super) fn insert(&mut self, topic: Arc<Topic>) {
+        self.partitions += topic.partitions.len();
+        *self.flattened.entry(fold(&topic.name)).or_default() += 1;
+        self.names.insert(topic.id, topic.name.clone());
+        self.topics.insert(topic.name.clone(), topic);
     }
 
     fn replace_node(&mut self, node: u32, incarnation: u32, directory: String) -> Applied {
@@ -335,7 +350,6 @@ impl MetadataState {
             })
             .collect();
         self.next_group += partitions.len() as u64;
-        self.partitions += partitions.len();
         partitions
     }
 
@@ -359,6 +373,7 @@ impl MetadataState {
             return Applied::OtherPartitions;
         }
         let added = self.new_partitions(replicas);
+        self.partitions += added.len();
         let topic = self.topic_mut(id).expect("it was there above");
         Arc::make_mut(topic).partitions.extend(added);
         Applied::PartitionsAdded(Arc::clone(topic))
@@ -373,6 +388,10 @@ impl MetadataState {
             .remove(&name)
             .expect("each id has its name's topic");
         self.partitions -= topic.partitions.len();
+        self.deleted
+            .extend(topic.partitions.iter().map(|it| (it.group, id)));
+        self.deleted
+            .drain(..self.deleted.len().saturating_sub(DELETED_PARTITIONS_MAX));
         let flat = fold(&name);
         let like_it = self
             .flattened

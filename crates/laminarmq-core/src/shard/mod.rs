@@ -38,6 +38,7 @@ mod transfer_tests;
 
 pub use error::ShardError;
 pub use output::Output;
+pub use replica_replacement::next_step as next_membership_change;
 pub use retention::Retention;
 pub use step::Shard;
 

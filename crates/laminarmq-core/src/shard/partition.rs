@@ -118,6 +118,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
     }
 
+    pub(super) fn replica(&self) -> &Replica<O::Env> {
+        &self.replica
+    }
+
     pub(super) fn is_persisting(&self) -> bool {
         self.persisting
     }

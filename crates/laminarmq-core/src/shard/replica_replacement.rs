@@ -15,7 +15,7 @@ use crate::ids::{Incarnations, REPLICAS_TO_REPLACE};
 use laminarmq_replica::{MemberStep, Membership, MembershipChange, ReplicaId};
 
 /// The next membership change, if one is due. `me` is the leader. `is_caught_up` is called for learners.
-pub(super) fn next_step(
+pub fn next_step(
     members: &Membership,
     incarnations: &Incarnations,
     me: ReplicaId,

@@ -6,7 +6,7 @@ use super::{Append, AssignedPartition, Input, Output, ShardError, ShardTypeConfi
 use crate::ids::{Incarnations, NodeId};
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
-use laminarmq_replica::{Fatal, GroupId, PersistDone, Token};
+use laminarmq_replica::{Fatal, GroupId, PersistDone, Replica, Token};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -55,6 +55,11 @@ impl<O: ShardTypeConfig> Shard<O> {
             space,
             state: State::Open,
         }
+    }
+
+    /// The replica of a partition, for checks of a simulation.
+    pub fn replica(&self, group: GroupId) -> Option<&Replica<O::Env>> {
+        self.partitions.get(&group).map(Partition::replica)
     }
 
     /// Whether the shard is closed and accepts no more inputs.

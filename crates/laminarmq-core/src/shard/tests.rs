@@ -415,6 +415,8 @@ fn commands_are_delivered_before_their_response() {
         Seen::Command(Bytes::from_static(b"two")),
         Seen::Proposed(1, Ok(())),
         Seen::Proposed(2, Ok(())),
+        // Wakes the consumers of the commands.
+        Seen::HighWatermark(ONE, Some(0)),
     ];
     assert_eq!(seen, want);
 }

@@ -4,7 +4,8 @@
 //! - Members report their progress to the leader, which replies with the minimum of all, including learners and absent ones.
 //! - Only reports of the leader's own term count, and only once it has applied all earlier membership changes. It then knows
 //!   every replica that can have received entries from a log that was not compacted.
-//! - A result stays true, because later members copy compacted logs. It is not saved: after a restart it is determined again.
+//! - A result stays true, because later members copy compacted logs (see [`discards_log`](crate::ReplicaConfig::discards_log)).
+//!   It is not saved: after a restart it is determined again.
 
 use std::collections::{BTreeMap, BTreeSet};
 

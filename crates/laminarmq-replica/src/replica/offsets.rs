@@ -132,7 +132,7 @@ impl<E: LogEnv> OffsetSearch<E> {
                 match self.wanted {
                     Wanted::AtOrAfter(wanted) if time >= wanted => return Ok(Some(found)),
                     Wanted::Newest if newest.is_none_or(|it| it.timestamp < Some(time)) => {
-                        newest = Some(found)
+                        newest = Some(found);
                     }
                     _ => {}
                 }

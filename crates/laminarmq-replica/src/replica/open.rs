@@ -46,12 +46,17 @@ impl<E: LogEnv> Replica<E> {
         random: Box<dyn RandomSource + Send>,
     ) -> Result<Self, OpenError> {
         config.validate()?;
-        let uninitialized = saved.is_none() && !config.members.is_sole_voter(config.replica);
+        let uninitialized = (saved.is_none() || config.discards_log)
+            && !config.members.is_sole_voter(config.replica);
         let mut state = known_state(&config, &log, saved)?;
-        let saved_commit = state.commit;
+        let saved_commit = if config.discards_log {
+            LogIndex(0)
+        } else {
+            state.commit
+        };
         let alone = state.membership.members.is_sole_voter(config.replica);
-        if !alone && is_behind_trim(&log, &state) {
-            // The offset of the first entry after the trim is known only to other replicas.
+        if !alone && (config.discards_log || is_behind_trim(&log, &state)) {
+            // The offset of the first entry after a trim is known only to other replicas.
             state.start = LogStart::default();
             state.commit = LogIndex(0);
             poll_ready(log.reset(state.start.index.get()))?;

@@ -48,6 +48,11 @@ impl<E: LogEnv> Replica<E> {
         Ok(TrimProposed::Queued)
     }
 
+    /// The first entry that was not trimmed.
+    pub fn start_index(&self) -> LogIndex {
+        self.start.index
+    }
+
     /// With [`Removal::Background`](crate::Removal::Background): returns the job that deletes the files of trimmed entries, if there
     /// are new ones. Run it on another thread; an error is fatal.
     pub fn take_removal(&mut self) -> Option<PrefixRemoval> {

@@ -1,6 +1,6 @@
 use super::*;
 use crate::env::Env;
-use crate::runtime::ShardInput;
+use crate::routing::ShardInput;
 use laminarmq_core::envelope::Lane;
 use laminarmq_core::metadata::replace_node;
 use laminarmq_replica::{
@@ -47,7 +47,7 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         leaders: Arc::new(LeaderCache::new()),
         directories: Arc::new(DirectoryIds::of("d", BTreeMap::new())),
         epochs,
-        liveness: Arc::new(NodeLiveness::new(two, &[])),
+        liveness: Arc::new(NodeLiveness::new(two, [])),
         rooms: Arc::new(Rooms::new([two].into_iter())),
         client_addresses: Arc::new(ClientAddresses::new(two, BTreeMap::new())),
         budget: ReceiveBudget::new([two].into_iter(), 100_000),

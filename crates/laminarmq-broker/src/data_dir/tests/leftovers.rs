@@ -20,9 +20,11 @@ fn known(names: &[&str]) -> BTreeSet<String> {
 
 fn deleted(groups: &[(u64, u8)]) -> DeletedGroups {
     let groups = groups.iter();
-    groups
-        .map(|(group, topic)| (GroupId(*group), [*topic; 16]))
-        .collect()
+    DeletedGroups(
+        groups
+            .map(|(group, topic)| (GroupId(*group), laminarmq_kafka::Uuid([*topic; 16])))
+            .collect(),
+    )
 }
 
 fn of(group: u64, topic: u8) -> PartitionMeta {

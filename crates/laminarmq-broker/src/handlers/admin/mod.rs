@@ -5,6 +5,7 @@
 
 mod alter_configs;
 mod create_partitions;
+mod deferred;
 mod delete_records;
 mod describe_cluster;
 mod describe_configs;
@@ -18,19 +19,9 @@ mod update_features;
 use super::{Peer, Started, encode, ready, security};
 use crate::context::Context;
 use bytes::Bytes;
-use laminarmq_kafka::messages::{
-    DeleteRecordsRequest, DescribeLogDirsRequest, OffsetForLeaderEpochRequest,
-};
+pub(crate) use deferred::Deferred;
 use laminarmq_kafka::{AnyRequest, EncodeError, RequestHeader};
 use resources::{CLIENT_METRICS, GROUP, LOGGER, NODE, Refused, TOPIC, resource_of};
-
-/// A request that needs data from partitions.
-#[derive(Debug)]
-pub(crate) enum Deferred {
-    DeleteRecords(DeleteRecordsRequest),
-    Epochs(OffsetForLeaderEpochRequest),
-    LogDirs(DescribeLogDirsRequest),
-}
 
 /// See [`super::start`].
 pub(super) async fn start(

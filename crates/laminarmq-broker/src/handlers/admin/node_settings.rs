@@ -1,11 +1,10 @@
 //! The configuration of the broker under Kafka's config names. Those of this table are read-only.
 
-use crate::config::{BrokerConfig, HostPort};
+use crate::config::{BrokerConfig, HostPort, ListenerConfig};
 use crate::context::Context;
 use crate::handlers::Peer;
 use crate::handlers::node::brokers;
 use crate::limits;
-use crate::listeners::ListenerConfig;
 use laminarmq_core::groups::GROUPS_PARTITIONS;
 use laminarmq_core::topics::{Described, TopicSettings, ValueType};
 

@@ -3,6 +3,8 @@
 //! All requests run in the order of the responses: a client that sends a commit and an offset fetch without
 //! waiting in between gets the committed offsets.
 
+mod coordinator;
+mod deferred;
 mod delete_groups;
 mod describe_groups;
 mod heartbeat;
@@ -18,29 +20,9 @@ use super::error_codes::group_code;
 use super::{Peer, Started, admin, encode};
 use crate::context::Context;
 use bytes::Bytes;
-use laminarmq_core::groups::{Answer, GroupError, MemberRef, OffsetKey, Request};
-use laminarmq_core::metadata::Image;
-use laminarmq_kafka::messages::{
-    DeleteGroupsRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest,
-    LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest,
-    OffsetFetchRequest, SyncGroupRequest,
-};
-use laminarmq_kafka::{AnyRequest, EncodeError, ErrorCode, RequestHeader};
-
-/// A request about consumer groups.
-#[derive(Debug)]
-pub(crate) enum Deferred {
-    Commit(OffsetCommitRequest),
-    Fetch(OffsetFetchRequest),
-    Join(JoinGroupRequest),
-    Heartbeat(HeartbeatRequest),
-    Leave(LeaveGroupRequest),
-    Sync(SyncGroupRequest),
-    Describe(DescribeGroupsRequest),
-    List(ListGroupsRequest),
-    Delete(DeleteGroupsRequest),
-    DeleteOffsets(OffsetDeleteRequest),
-}
+use coordinator::{ask_patiently, code, member, mismatch, offset_key};
+pub(crate) use deferred::Deferred;
+use laminarmq_kafka::{AnyRequest, EncodeError, RequestHeader};
 
 /// See [`super::start`].
 pub(super) async fn start(
@@ -121,37 +103,4 @@ pub(super) async fn finish(
             &offset_delete::handle(context, request).await,
         ),
     }
-}
-
-/// Sends a request that depends on other members and may take long. Ends early if the client disconnects or
-/// the broker shuts down.
-async fn ask_patiently(context: &Context, peer: &Peer, group: String, request: Request) -> Answer {
-    let gone = request.refuse(GroupError::NotCoordinator);
-    let (mut left, mut stopping) = (peer.gone.clone(), context.stopping.clone());
-    tokio::select! {
-        biased;
-        answer = context.groups.ask(group, request) => answer,
-        _ = left.wait_for(|left| *left) => gone,
-        _ = stopping.wait_for(|stop| *stop) => gone,
-    }
-}
-
-/// A response of the wrong kind is a bug of the coordinator.
-fn mismatch(answer: &Answer) -> ! {
-    unreachable!("the response does not match the request: {answer:?}")
-}
-
-fn code<T>(result: &Result<T, GroupError>) -> ErrorCode {
-    result.as_ref().err().map_or(ErrorCode::NONE, group_code)
-}
-
-/// The key under which the offset of a partition is stored. `None` if the partition does not exist.
-fn offset_key(image: &Image, topic: &str, partition: i32) -> Option<OffsetKey> {
-    image.partition(topic, partition)?;
-    let topic = image.topic(topic)?.topic.id;
-    Some(OffsetKey { topic, partition })
-}
-
-fn member(id: String, instance: Option<String>) -> MemberRef {
-    MemberRef { id, instance }
 }

@@ -84,7 +84,7 @@ impl<R> Coordinator<R> {
             return;
         }
         let token = self.remove_group(name.to_owned());
-        self.proposals.hold(token, reply, answer);
+        self.host.hold(token, reply, answer);
     }
 }
 

@@ -3,9 +3,9 @@
 use super::Coordinator;
 use crate::groups::Now;
 use crate::groups::command::Change;
-use crate::groups::proposals::ProposalToken;
 use crate::groups::record::{CommittedOffset, OffsetKey};
 use crate::groups::state::Stored;
+use crate::host::ProposalToken;
 
 /// Maximum number of keys per command. It keeps commands far below their size limit.
 const KEYS_PER_COMMAND: usize = 8192;
@@ -14,7 +14,7 @@ impl<R> Coordinator<R> {
     /// Removes expired offsets. Groups with uncommitted proposals are skipped: otherwise an offset
     /// could be deleted right after its commit is acknowledged.
     pub(super) fn expire(&mut self, now: Now) {
-        let busy = self.proposals.groups();
+        let busy = self.host.subjects();
         let retention = i64::try_from(self.config.offsets_retention.as_millis());
         let retention = retention.unwrap_or(i64::MAX);
         let mut expired = Vec::new();
@@ -47,7 +47,7 @@ impl<R> Coordinator<R> {
         let stored = self.state.group(&group).into_iter();
         let keys: Vec<_> = stored.flat_map(|it| it.offsets.keys().copied()).collect();
         self.remove_offsets(&group, &keys);
-        self.proposals.propose(Change::RemoveGroup { group })
+        self.host.propose(Change::RemoveGroup { group })
     }
 
     /// Proposes to remove offsets; returns `None` if there are none to remove.
@@ -58,8 +58,7 @@ impl<R> Coordinator<R> {
     ) -> Option<ProposalToken> {
         let parts = keys.chunks(KEYS_PER_COMMAND).map(|keys| {
             let (group, keys) = (group.to_owned(), keys.to_vec());
-            self.proposals
-                .propose(Change::RemoveOffsets { group, keys })
+            self.host.propose(Change::RemoveOffsets { group, keys })
         });
         parts.last()
     }

@@ -11,24 +11,23 @@
 //!   lost.
 
 mod admin;
-mod checkpoints;
 mod expiry;
 mod offsets;
 
-use super::command::{Command, CommandError};
+use super::command::Command;
+use super::decode_error::CommandError;
 use super::group::Group;
-use super::proposals::{ProposalToken, Proposals};
 use super::request::{Answer, GroupError, Join, MemberRef, Request, Sync};
 use super::state::State;
 use super::state_machine::GroupStep;
 use super::timers::Timers;
-use super::{Now, Output, Outputs, Random};
-use crate::groups::CoordinatorConfig;
+use super::{Now, Output, Outputs};
+use crate::groups::{CoordinatorConfig, GroupHost};
+use crate::host::{LogEvent, ProposalToken, Random};
 use crate::limits::{
     GROUP_EXPIRY_INTERVAL, GROUP_ID_BYTES_MAX, GROUP_NAME_BYTES_MAX, GROUP_PROTOCOLS_MAX,
     GROUPS_PER_PARTITION_MAX,
 };
-use checkpoints::Checkpoints;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::LogIndex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,8 +48,7 @@ pub struct Coordinator<R> {
     /// Total size of the members in `groups`.
     member_bytes: u64,
     timers: Timers,
-    proposals: Proposals<R>,
-    checkpoints: Checkpoints,
+    host: GroupHost<R>,
     /// Topics whose offsets are being removed.
     leaving_topics: BTreeSet<Uuid>,
     expiry_due: Duration,
@@ -68,6 +66,7 @@ impl<R> Coordinator<R> {
     /// Creates a coordinator with an empty state.
     pub fn new(config: CoordinatorConfig, random: Random) -> Self {
         Self {
+            host: GroupHost::new(config.checkpoint_bytes),
             config,
             random,
             phase: Phase::Following,
@@ -76,11 +75,35 @@ impl<R> Coordinator<R> {
             groups: BTreeMap::new(),
             member_bytes: 0,
             timers: Timers::default(),
-            proposals: Proposals::new(),
-            checkpoints: Checkpoints::default(),
             leaving_topics: BTreeSet::new(),
             expiry_due: Duration::ZERO,
         }
+    }
+
+    /// Processes an event of the partition. After an error, the state is incomplete and the node must stop.
+    pub fn on_event(
+        &mut self,
+        event: LogEvent,
+        now: Now,
+        out: &mut Outputs<R>,
+    ) -> Result<(), String> {
+        match event {
+            LogEvent::Applied { index, command, .. } => self.apply(index, &command)?,
+            LogEvent::Reset { .. } => self.reset_state(out),
+            LogEvent::LeadershipChanged { leads: true, .. } => self.on_elected(now, out),
+            LogEvent::LeadershipChanged { leads: false, .. } => self.on_resigned(out),
+            LogEvent::Proposed {
+                group,
+                token,
+                result,
+            } => {
+                if let Err(error) = &result {
+                    tracing::warn!(%group, %error, "a change of consumer groups was not committed; their clients retry");
+                }
+                self.proposed(token, result.is_ok(), now, out);
+            }
+        }
+        Ok(())
     }
 
     /// Applies a committed command.
@@ -93,7 +116,9 @@ impl<R> Coordinator<R> {
         self.applied = index;
         let wrong = |error: CommandError| format!("index {index}: {error}");
         let decoded = Command::decode(command).map_err(wrong)?;
-        let mine = self.checkpoints.applied(index, &decoded, command.len());
+        let mine = self
+            .host
+            .applied(&self.state, index, decoded.checkpoint_part(), command.len());
         if let Command::Change(super::command::Change::RemoveTopics { topics }) = &decoded {
             for topic in topics {
                 self.leaving_topics.remove(topic);
@@ -105,7 +130,7 @@ impl<R> Coordinator<R> {
 
     /// Starts serving requests: this node leads the partition, and all committed commands are applied.
     pub fn on_elected(&mut self, now: Now, out: &mut Outputs<R>) {
-        if self.proposals.is_quiet() {
+        if self.host.is_quiet() {
             self.activate(now, out);
         } else {
             // Proposals from an earlier leadership are in flight. Their results must be known first.
@@ -157,7 +182,7 @@ impl<R> Coordinator<R> {
 
     /// Whether the limit of queued proposals is reached, so that no requests should be sent.
     pub fn is_busy(&self) -> bool {
-        self.proposals.is_full()
+        self.host.is_full()
     }
 
     /// Processes a request about a group of this partition.
@@ -299,7 +324,7 @@ impl<R> Coordinator<R> {
             name,
             group,
             timers: &mut self.timers,
-            proposals: &mut self.proposals,
+            host: &mut self.host,
             room: self.config.state_bytes.saturating_sub(taken),
             config: &self.config,
             random: &mut self.random,
@@ -326,18 +351,17 @@ impl<R> Coordinator<R> {
         now: Now,
         out: &mut Outputs<R>,
     ) {
-        if !self.proposals.complete_proposal(token) {
+        if !self.host.complete_proposal(token) {
             return;
         }
         if self.phase == Phase::Active && committed {
-            if let Some(name) = self.proposals.send_replies(token, out) {
+            if let Some(name) = self.host.committed(token, out) {
                 self.pass_barrier(&name, token);
             }
-            self.checkpoints.committed(token, out);
         } else if self.phase == Phase::Active {
             self.give_up(out);
         }
-        if self.phase == Phase::Recovering && self.proposals.is_quiet() {
+        if self.phase == Phase::Recovering && self.host.is_quiet() {
             self.activate(now, out);
         }
         self.go_on(out);
@@ -359,7 +383,8 @@ impl<R> Coordinator<R> {
     fn give_up(&mut self, out: &mut Outputs<R>) {
         self.phase = Phase::Recovering;
         let error = GroupError::NotCoordinator;
-        self.proposals.refuse_all(&error, out);
+        self.host
+            .refuse_all(|answer| answer.into_refusal(error.clone()), out);
         for (_, group) in std::mem::take(&mut self.groups) {
             for (id, member) in group.members {
                 if let Some(reply) = member.joining {
@@ -377,7 +402,6 @@ impl<R> Coordinator<R> {
         }
         self.member_bytes = 0;
         self.timers.clear();
-        self.checkpoints.give_up();
         self.leaving_topics.clear();
     }
 
@@ -416,12 +440,7 @@ impl<R> Coordinator<R> {
         if self.phase != Phase::Active {
             return;
         }
-        let random = &mut self.random;
-        self.checkpoints
-            .go_on(&self.state, &mut self.proposals, random, out);
-        if !self.checkpoints.is_wanted(&self.state) {
-            self.proposals.flush(out);
-        }
+        self.host.advance(&self.state, &mut self.random, out);
     }
 }
 

@@ -52,10 +52,10 @@ impl<R> Coordinator<R> {
             });
             let offsets = part.collect();
             let group = group.to_owned();
-            last = Some(self.proposals.propose(Change::Offsets { group, offsets }));
+            last = Some(self.host.propose(Change::Offsets { group, offsets }));
         }
         let last = last.expect("there is at least one offset");
-        self.proposals.hold(last, reply, Answer::Commit(Ok(())));
+        self.host.hold(last, reply, Answer::Commit(Ok(())));
     }
 
     fn may_commit(
@@ -79,7 +79,7 @@ impl<R> Coordinator<R> {
         result?;
         let size = |new: &NewOffset| 64 + new.metadata.as_ref().map_or(0, String::len) as u64;
         let new: u64 = commit.offsets.iter().map(size).sum();
-        let taken = self.state.bytes() + self.member_bytes + self.proposals.bytes();
+        let taken = self.state.bytes() + self.member_bytes + self.host.bytes();
         if taken + new > self.config.state_bytes {
             return Err(GroupError::NoRoomForOffsets);
         }
@@ -141,7 +141,7 @@ impl<R> Coordinator<R> {
         let keys: Vec<OffsetKey> = free.flat_map(|((_, keys), _)| keys).copied().collect();
         let answer = Answer::DeleteOffsets(Ok(results));
         match self.remove_offsets(group, &keys) {
-            Some(last) => self.proposals.hold(last, reply, answer),
+            Some(last) => self.host.hold(last, reply, answer),
             None => out.push(Output::Reply { reply, answer }),
         }
     }
@@ -158,7 +158,7 @@ impl<R> Coordinator<R> {
         for topics in gone.chunks(TOPICS_PER_COMMAND) {
             self.leaving_topics.extend(topics);
             let topics = topics.to_vec();
-            self.proposals.propose(Change::RemoveTopics { topics });
+            self.host.propose(Change::RemoveTopics { topics });
         }
         self.go_on(out);
     }

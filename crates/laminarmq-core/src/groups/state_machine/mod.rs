@@ -19,11 +19,11 @@ mod sync;
 
 use super::command::Change;
 use super::group::{Group, Phase};
-use super::proposals::Proposals;
 use super::request::{Answer, GroupError, MemberRef};
 use super::timers::{Timer, Timers};
-use super::{Now, Output, Outputs, Random};
-use crate::groups::CoordinatorConfig;
+use super::{Now, Output, Outputs};
+use crate::groups::{CoordinatorConfig, GroupHost};
+use crate::host::Random;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub(super) struct GroupStep<'a, R> {
     pub(super) name: &'a Arc<str>,
     pub(super) group: &'a mut Group<R>,
     pub(super) timers: &'a mut Timers,
-    pub(super) proposals: &'a mut Proposals<R>,
+    pub(super) host: &'a mut GroupHost<R>,
     /// Bytes that the groups of the partition may still use.
     pub(super) room: u64,
     pub(super) config: &'a CoordinatorConfig,
@@ -45,7 +45,7 @@ impl<R> GroupStep<'_, R> {
     /// Sends a response once the current state of the group is committed.
     pub(super) fn answer(&mut self, reply: R, answer: Answer) {
         match self.group.barrier {
-            Some(token) => self.proposals.hold(token, reply, answer),
+            Some(token) => self.host.hold(token, reply, answer),
             None => self.out.push(Output::Reply { reply, answer }),
         }
     }
@@ -54,7 +54,7 @@ impl<R> GroupStep<'_, R> {
     fn keep(&mut self) {
         let record = self.group.record(self.now.wall_ms);
         let group = self.name.to_string();
-        self.group.barrier = Some(self.proposals.propose(Change::Group { group, record }));
+        self.group.barrier = Some(self.host.propose(Change::Group { group, record }));
     }
 
     /// Processes an expired timer of the group.

@@ -132,7 +132,7 @@ impl<R> GroupStep<'_, R> {
             group: self.name.to_string(),
             generation: self.group.generation,
         };
-        self.group.barrier = Some(self.proposals.propose(change));
+        self.group.barrier = Some(self.host.propose(change));
         tracing::debug!(group = %self.name, generation = self.group.generation,
             members = self.group.members.len(), "started a new generation");
         let ids: Vec<_> = self.group.members.keys().cloned().collect();

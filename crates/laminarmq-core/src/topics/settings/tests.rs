@@ -1,5 +1,6 @@
 use super::levels::ONLY_VALUES;
 use super::*;
+use crate::features::FeatureLevel;
 
 fn resolve(pairs: &[(&str, &str)]) -> Result<TopicSettings, SettingError> {
     let pairs = pairs
@@ -91,8 +92,8 @@ fn unsupported_value_error_names_the_config() {
         ("segment.bytes", "10", "a number from 1024"),
         ("segment.bytes", "many", "a number from 1024"),
         ("max.message.bytes", "4294967296", "a number from 61"),
-        ("min.insync.replicas", "0", "a number from 1 to 32"),
-        ("min.insync.replicas", "33", "a number from 1 to 32"),
+        ("min.insync.replicas", "0", "a number from 1"),
+        ("min.insync.replicas", "2147483648", "a number from 1"),
         ("flush", "never", "\"sync\" or \"os\""),
         ("message.timestamp.after.max.ms", "-1", "a number from 0"),
         ("compression.type", "none", "uncompressed"),

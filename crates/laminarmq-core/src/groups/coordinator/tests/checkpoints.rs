@@ -38,7 +38,7 @@ fn checkpoint_truncates_log_larger_than_state() {
             .iter()
             .map(|(_, command)| command.len() as u64)
             .sum();
-        assert!(bytes < 2 * GROUP_CHECKPOINT_BYTES_MIN, "no checkpoint");
+        assert!(bytes < 3 * GROUP_CHECKPOINT_BYTES_MIN, "no checkpoint");
     }
     assert!(bytes > GROUP_CHECKPOINT_BYTES_MIN);
     assert_eq!(bench.replayed().state, bench.coordinator.state);
@@ -52,7 +52,10 @@ fn checkpoint_truncates_log_larger_than_state() {
         .iter()
         .map(|(_, command)| command.len())
         .sum();
-    assert!(kept < 40_000, "{kept}");
+    assert!(
+        (GROUP_CHECKPOINT_BYTES_MIN..GROUP_CHECKPOINT_BYTES_MIN + 60_000).contains(&(kept as u64)),
+        "{kept}"
+    );
     bench.crash();
     assert_eq!(bench.beat("members", generation, &ids[0]), Ok(()));
     // Later checkpoints are written as well.
@@ -121,7 +124,7 @@ fn commits_during_checkpoint_wait_for_its_end() {
             .iter()
             .all(|c| matches!(c, Command::CheckpointChunk { .. }))
     );
-    assert_eq!(bench.trims, [bench.log[begin].0]);
+    assert_eq!(bench.trims, [], "the log starts at the previous checkpoint");
     assert_eq!(bench.replayed().state, bench.coordinator.state);
 }
 
@@ -143,7 +146,7 @@ fn interrupted_checkpoint_is_rewritten() {
             while bench
                 .uncommitted
                 .front()
-                .is_some_and(|(_, command)| command[1] < BEGIN)
+                .is_some_and(|(_, command)| command[1] <= BEGIN)
             {
                 bench.commit_one();
             }

@@ -4,13 +4,13 @@
 //! are those that the shards published last ([`PartitionWatch`](crate::routing::PartitionWatch)); the other values are
 //! existing counts.
 
-use super::exposition::{Exposition, Kind, Labels};
-use super::groups::{self, GroupSnapshot};
-use super::{partitions, peers};
 use crate::budget::Descriptors;
 use crate::context::Context;
 use crate::flusher::Flusher;
 use crate::limits::GROUP_METRICS_WAIT_MAX;
+use crate::metrics::exposition::{Exposition, Kind, Labels};
+use crate::metrics::groups::{self, GroupSnapshot};
+use crate::metrics::{partitions, peers};
 use crate::space::{Space, SpaceNumbers};
 use laminarmq::OpenFiles;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl Serving {
         Some(overview.into_iter().map(snapshot).collect())
     }
 
-    pub(super) fn write(&self, groups: Option<&[GroupSnapshot]>, out: &mut Exposition) {
+    pub(crate) fn write(&self, groups: Option<&[GroupSnapshot]>, out: &mut Exposition) {
         self.bounds(out);
         self.shards(out);
         self.storage(out);

@@ -5,12 +5,9 @@
 //! later one. [`wall_clock`] tracks the possible times. This module reads the clocks, queries other nodes and saves the
 //! time.
 
-mod task;
-
-pub(crate) use task::{answer, run};
-
 use crate::data_dir::{SavedClock, SavedTime};
 use crate::env::Env;
+use bytes::Bytes;
 use laminarmq_core::time::millis;
 use laminarmq_core::wall_clock::{self, Event, Reading, Time, WallClock};
 use std::sync::{Mutex, MutexGuard};
@@ -31,7 +28,7 @@ const READ_RETRIES_MAX: u32 = 3;
 /// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct Timekeeper {
-    env: Env,
+    pub(crate) env: Env,
     state: Mutex<State>,
     /// Locked while the time is saved.
     saving: Mutex<()>,
@@ -86,7 +83,7 @@ impl Timekeeper {
     }
 
     /// Processes the times of nodes whose clocks have not jumped.
-    fn record_peer_time(&self, others: &[Reading]) {
+    pub(crate) fn record_peer_time(&self, others: &[Reading]) {
         let mut state = self.lock();
         if let Some(event) = state.clock.record_peer_time(others) {
             report(event);
@@ -94,7 +91,7 @@ impl Timekeeper {
         }
     }
 
-    fn is_settled(&self) -> bool {
+    pub(crate) fn is_settled(&self) -> bool {
         self.lock().clock.is_settled()
     }
 
@@ -120,7 +117,7 @@ impl Timekeeper {
         SavedClock::new(self.env.boot_id(), steady_ms, times, behind.map(saved))
     }
 
-    fn has_changed(&self) -> bool {
+    pub(crate) fn has_changed(&self) -> bool {
         self.lock().changed
     }
 
@@ -133,7 +130,7 @@ impl Timekeeper {
 
 /// Reads both clocks at the same moment. A pause between the two readings would look like a jump, so they are read
 /// again if the host was suspended in between.
-fn read(env: &Env) -> Reading {
+pub(crate) fn read(env: &Env) -> Reading {
     let steady_ms = || i64::try_from(millis(env.since_boot())).unwrap_or(i64::MAX);
     let mut reading = Reading {
         wall_ms: env.now_ms(),
@@ -194,4 +191,12 @@ fn report(event: Event) {
             "the wall clock is wrong: other nodes have the time before the jump; set the clock"
         ),
     }
+}
+
+/// Encodes the time of this node for another node.
+pub(crate) fn answer(time: &Timekeeper) -> Bytes {
+    let now = time.now().latest_ms;
+    let mut bytes = vec![u8::from(time.is_settled())];
+    bytes.extend_from_slice(&now.to_le_bytes());
+    bytes.into()
 }

@@ -1,8 +1,8 @@
 //! Stops the broker on the first fatal error, such as a failed data directory. This cannot be undone.
 
-use crate::broker::BrokerFailure;
-use std::sync::Arc;
 use tokio::sync::watch;
+
+use std::sync::Arc;
 
 #[derive(Debug, Clone)]
 pub(crate) struct FailStop(Arc<watch::Sender<Option<BrokerFailure>>>);
@@ -71,4 +71,13 @@ impl Drop for PanicGuard {
             self.failure.set(self.reason);
         }
     }
+}
+
+/// A running broker lost its data directory (a sync failed), or one of its components stopped. It
+/// acknowledges nothing from then on; the process must exit.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the broker failed: {reason}")]
+pub struct BrokerFailure {
+    /// Human-readable reason.
+    pub reason: String,
 }

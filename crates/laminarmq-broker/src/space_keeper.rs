@@ -1,9 +1,9 @@
 //! The keeper checks the free disk space periodically, and whenever a write finds no space.
 
-use super::Space;
 use crate::cluster::Cluster;
 use crate::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
 use crate::routing::Router;
+use crate::space::Space;
 use laminarmq_core::shard::Input;
 use laminarmq_core::space::{DiskSpace, Level};
 use std::sync::Arc;

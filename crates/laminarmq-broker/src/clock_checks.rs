@@ -5,12 +5,13 @@
 //!        response   u8 1 if the node has only one possible time, i64 the time in milliseconds; little-endian
 //! ```
 
-use super::{Reading, Timekeeper, read};
 use crate::cluster::{Cluster, Rpc};
 use crate::context::Context;
 use crate::data_dir::DataDir;
 use crate::limits::{CLOCK_ASK_WAIT_MAX, CLOCK_CHECK_INTERVAL, CLOCK_SAVE_EVERY};
+use crate::timekeeping::{Timekeeper, read};
 use bytes::Bytes;
+use laminarmq_core::wall_clock::Reading;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
@@ -88,14 +89,6 @@ impl Asking {
     }
 }
 
-/// Encodes the time of this node for another node.
-pub(crate) fn answer(time: &Timekeeper) -> Bytes {
-    let now = time.now().latest_ms;
-    let mut bytes = vec![u8::from(time.is_settled())];
-    bytes.extend_from_slice(&now.to_le_bytes());
-    bytes.into()
-}
-
 /// Decodes the time, if the other node is certain of it. A node of an earlier version sends an empty response.
 fn read_answer(bytes: &[u8]) -> Option<i64> {
     let (1, time) = bytes.split_first()? else {
@@ -108,6 +101,7 @@ fn read_answer(bytes: &[u8]) -> Option<i64> {
 mod tests {
     use super::*;
     use crate::env::Env;
+    use crate::timekeeping::answer;
 
     #[test]
     fn time_response_round_trips_and_rejects_invalid_bytes() {

@@ -1,9 +1,8 @@
 //! The data directory ids of the nodes, as far as this node knows them, and the response to a node that sends its own.
 
-use crate::data_dir::DataDir;
+use crate::ids::NodeId;
+use crate::metadata::Replacement;
 use bytes::Bytes;
-use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::Replacement;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
@@ -19,11 +18,11 @@ const OTHER: u8 = 2;
 
 /// The data directory ids that this node knows.
 #[derive(Debug)]
-pub(crate) struct DirectoryIds {
+pub struct DirectoryIds {
     /// Id of this node's data directory.
     own: RwLock<String>,
     /// Whether its file system ignores case.
-    pub(super) ignores_case: bool,
+    pub ignores_case: bool,
     /// The ids of the other nodes; empty until they are persisted.
     known: RwLock<BTreeMap<i32, String>>,
     /// The directories that replaced lost ones, as far as this node has applied the metadata log.
@@ -31,31 +30,28 @@ pub(crate) struct DirectoryIds {
 }
 
 impl DirectoryIds {
-    pub(super) fn new(dir: &DataDir) -> Self {
-        let meta = dir.meta();
+    #[must_use]
+    pub fn with_ignores_case(self, ignores_case: bool) -> Self {
         Self {
-            own: RwLock::new(meta.directory_id.clone().unwrap_or_default()),
-            ignores_case: dir.ignores_case(),
-            known: RwLock::new(meta.directories.clone()),
-            replaced: RwLock::default(),
+            ignores_case,
+            ..self
         }
     }
 
-    pub(super) fn own(&self) -> String {
+    pub fn own(&self) -> String {
         let own = self.own.read().unwrap_or_else(PoisonError::into_inner);
         own.clone()
     }
 
-    pub(super) fn set_own(&self, own: String) {
+    pub fn set_own(&self, own: String) {
         *self.own.write().unwrap_or_else(PoisonError::into_inner) = own;
     }
 
-    pub(super) fn set_known(&self, known: BTreeMap<i32, String>) {
+    pub fn set_known(&self, known: BTreeMap<i32, String>) {
         *self.known.write().unwrap_or_else(PoisonError::into_inner) = known;
     }
 
-    #[cfg(test)]
-    pub(super) fn of(own: &str, known: BTreeMap<i32, String>) -> Self {
+    pub fn of(own: &str, known: BTreeMap<i32, String>) -> Self {
         Self {
             own: RwLock::new(own.to_owned()),
             ignores_case: false,
@@ -65,7 +61,7 @@ impl DirectoryIds {
     }
 
     /// Sets the replaced directories that are registered in the metadata group.
-    pub(crate) fn set_replaced(&self, replaced: BTreeMap<u32, Replacement>) {
+    pub fn set_replaced(&self, replaced: BTreeMap<u32, Replacement>) {
         *self
             .replaced
             .write()
@@ -73,7 +69,7 @@ impl DirectoryIds {
     }
 
     /// Whether this is the current data directory of a node, as far as it is known.
-    pub(super) fn is_registered(&self, node: NodeId, directory: &str) -> bool {
+    pub fn is_registered(&self, node: NodeId, directory: &str) -> bool {
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         let replaced = self.replaced.read().unwrap_or_else(PoisonError::into_inner);
         let now = replaced.get(&node.get().unsigned_abs());
@@ -86,7 +82,7 @@ impl DirectoryIds {
 
     /// Encodes the response to a node that sent its data directory id: `u8` whether it matches the known one,
     /// `u32` the latest known incarnation of the node, and this node's data directory id.
-    pub(super) fn answer(&self, from: NodeId, name: &[u8]) -> Bytes {
+    pub fn answer(&self, from: NodeId, name: &[u8]) -> Bytes {
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         let replaced = self.replaced.read().unwrap_or_else(PoisonError::into_inner);
         let now = replaced.get(&from.get().unsigned_abs());
@@ -106,17 +102,17 @@ impl DirectoryIds {
 
 /// Response of another node about data directories.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct DirectoryReply {
+pub struct DirectoryReply {
     /// The data directory id of the responding node.
-    pub(super) name: String,
+    pub name: String,
     /// It knows a different data directory of this node.
-    pub(super) knows_other: bool,
+    pub knows_other: bool,
     /// The latest incarnation of this node that it knows.
-    pub(super) incarnation: u32,
+    pub incarnation: u32,
 }
 
 /// Decodes a response. `None`: invalid input.
-pub(super) fn read_answer(bytes: &[u8]) -> Option<DirectoryReply> {
+pub fn read_answer(bytes: &[u8]) -> Option<DirectoryReply> {
     let (verdict, rest) = bytes.split_first()?;
     let (incarnation, name) = rest.split_first_chunk::<4>()?;
     if name.is_empty() || name.len() > NAME_BYTES_MAX {

@@ -38,7 +38,7 @@ impl Activity {
     }
 
     /// Waits until this connection must close to make room for another.
-    pub(super) async fn must_leave(&self) {
+    pub(crate) async fn must_leave(&self) {
         self.leave.notified().await;
     }
 
@@ -82,8 +82,8 @@ struct Served {
 
 /// A connection's share of the limit. Dropping it frees the slot for another connection.
 #[derive(Debug)]
-pub(super) struct Place {
-    pub(super) activity: Arc<Activity>,
+pub(crate) struct Place {
+    pub(crate) activity: Arc<Activity>,
     number: u64,
     admission: Arc<Admission>,
     _permit: OwnedSemaphorePermit,
@@ -114,7 +114,7 @@ impl Admission {
     }
 
     /// Waits until the limit admits another connection.
-    pub(super) async fn enter(self: &Arc<Self>) -> Place {
+    pub(crate) async fn enter(self: &Arc<Self>) -> Place {
         let permit = loop {
             let places = Arc::clone(&self.places);
             if let Ok(permit) = Arc::clone(&places).try_acquire_owned() {
@@ -141,7 +141,7 @@ impl Admission {
     }
 
     /// Closes the connection that has been idle longest. Returns whether there was one.
-    pub(super) fn make_room(&self) -> bool {
+    pub(crate) fn make_room(&self) -> bool {
         let served = self.served();
         let idle = served.connections.values();
         // If several are equally idle, the oldest is closed.

@@ -44,7 +44,7 @@ fn in_order(mut found: Vec<SocketAddr>) -> Vec<SocketAddr> {
 
 /// Resolves the host name of this node and retries for up to `patience`: the DNS record of a container often appears
 /// only after the container has started. `setting` is the flag that configures the name.
-pub(super) async fn resolve_own<F>(
+pub(crate) async fn resolve_own<F>(
     address: &HostPort,
     setting: &str,
     patience: Duration,

@@ -1,0 +1,15 @@
+//! Ports, names and buffers, for connections of clients and of other nodes.
+
+mod admission;
+mod buf_list;
+mod listen;
+mod names;
+mod same_network;
+mod timer;
+
+pub(crate) use admission::{Activity, Admission, Place};
+pub(crate) use buf_list::BufList;
+pub(crate) use listen::{ListenError, Port, Sockets};
+pub(crate) use names::resolve;
+pub(crate) use same_network::is_neighbour;
+pub(crate) use timer::Timer;

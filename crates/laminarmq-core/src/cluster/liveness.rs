@@ -1,0 +1,120 @@
+//! Counts ticks, and detects unreachable nodes by their missing heartbeats.
+
+use crate::ids::NodeId;
+use crate::limits::{NODE_TIMEOUT_TICKS, SHARDS_MAX};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub struct NodeLiveness {
+    /// Ticks since the broker started.
+    now: AtomicU64,
+    /// The tick of the last heartbeat from each other node.
+    heartbeats: BTreeMap<NodeId, AtomicU64>,
+    /// Number of ticks that each shard has processed.
+    processed: [AtomicU64; SHARDS_MAX],
+}
+
+impl NodeLiveness {
+    pub fn new(me: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> Self {
+        Self {
+            now: AtomicU64::new(0),
+            heartbeats: nodes
+                .into_iter()
+                .filter(|node| *node != me)
+                .map(|node| (node, AtomicU64::new(0)))
+                .collect(),
+            processed: [const { AtomicU64::new(0) }; SHARDS_MAX],
+        }
+    }
+
+    /// Records a heartbeat from another node.
+    pub fn record_heartbeat(&self, node: NodeId) {
+        if let Some(last) = self.heartbeats.get(&node) {
+            last.store(self.now.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+    }
+
+    /// Records that a shard has processed a tick.
+    pub fn record_tick(&self, shard: usize) {
+        self.processed[shard].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Ticks since the broker started.
+    pub fn ticks(&self) -> u64 {
+        self.now.load(Ordering::Relaxed)
+    }
+
+    /// Advances to the next tick and returns its number.
+    pub fn advance(&self) -> u64 {
+        self.now.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// The unreachable nodes: no heartbeat for [`NODE_TIMEOUT_TICKS`].
+    pub fn unreachable_nodes(&self) -> Arc<[NodeId]> {
+        let now = self.now.load(Ordering::Relaxed);
+        let is_unreachable = |last: &AtomicU64| {
+            now.saturating_sub(last.load(Ordering::Relaxed)) >= u64::from(NODE_TIMEOUT_TICKS)
+        };
+        let unreachable = self
+            .heartbeats
+            .iter()
+            .filter(|(_, last)| is_unreachable(last));
+        unreachable.map(|(node, _)| *node).collect()
+    }
+
+    /// Whether each shard has processed all ticks that were sent to it.
+    pub fn all_keep_up(&self, sent: &[u64]) -> bool {
+        let processed = self
+            .processed
+            .iter()
+            .map(|processed| processed.load(Ordering::Relaxed));
+        sent.iter()
+            .zip(processed)
+            .all(|(sent, processed)| *sent == processed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_without_heartbeats_is_unreachable() {
+        let [one, two, three] = [1, 2, 3].map(|number| NodeId::new(number).expect("positive"));
+        let liveness = NodeLiveness::new(one, [one, two, three]);
+        let ticks = |count| {
+            for _ in 0..count {
+                liveness.advance();
+            }
+        };
+        ticks(NODE_TIMEOUT_TICKS - 1);
+        assert_eq!(*liveness.unreachable_nodes(), []);
+        liveness.record_heartbeat(three);
+        // Heartbeats from itself and from unknown nodes are ignored.
+        liveness.record_heartbeat(one);
+        liveness.record_heartbeat(NodeId::new(4).expect("positive"));
+        ticks(1);
+        assert_eq!(*liveness.unreachable_nodes(), [two]);
+        ticks(NODE_TIMEOUT_TICKS - 1);
+        assert_eq!(*liveness.unreachable_nodes(), [two, three]);
+        liveness.record_heartbeat(two);
+        assert_eq!(*liveness.unreachable_nodes(), [three]);
+    }
+
+    #[test]
+    fn stalled_shard_stops_node_heartbeats() {
+        let liveness = NodeLiveness::new(NodeId::new(1).expect("positive"), []);
+        assert!(liveness.all_keep_up(&[0, 0]));
+        assert!(!liveness.all_keep_up(&[1, 1]));
+        liveness.record_tick(0);
+        assert!(!liveness.all_keep_up(&[1, 1]));
+        liveness.record_tick(1);
+        assert!(liveness.all_keep_up(&[1, 1]));
+        // A shard whose queue was full was not sent the tick.
+        liveness.record_tick(0);
+        assert!(liveness.all_keep_up(&[2, 1]));
+    }
+}

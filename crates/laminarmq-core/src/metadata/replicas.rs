@@ -1,0 +1,198 @@
+//! Decides how a node opens its replicas: under which id, with which saved state, and whether they may vote at once.
+
+use super::state::{Topic, TopicPartition};
+use crate::ids::{METADATA_GROUP, NodeId};
+use crate::limits::{
+    BATCH_BYTES_MAX, COMMAND_BYTES_MAX, GROUP_COMMAND_BYTES_MAX, GROUP_UNCOMMITTED_BYTES_MAX,
+    HEARTBEAT_TICKS, METADATA_CHECKPOINT_BYTES_MIN, QUIESCE_TICKS,
+};
+use crate::topics::{GROUPS_TOPIC, TopicSettings};
+use laminarmq::{LogOptions, Recovery};
+use laminarmq_replica::{
+    Flush, GroupId, GroupState, Membership, PRODUCERS_BYTES_MAX, Removal, ReplicaConfig, ReplicaId,
+    Tuning,
+};
+
+/// Maximum length of a record in the log of any partition.
+const RECORD_BYTES_MAX: u64 = BATCH_BYTES_MAX as u64;
+const _: () = assert!(PRODUCERS_BYTES_MAX <= RECORD_BYTES_MAX);
+const _: () = assert!(COMMAND_BYTES_MAX as u64 <= RECORD_BYTES_MAX);
+const _: () = assert!(GROUP_COMMAND_BYTES_MAX as u64 <= RECORD_BYTES_MAX);
+
+/// The replicas of one data directory of a node.
+#[derive(Debug, Clone, Copy)]
+pub struct LocalReplicas {
+    node: NodeId,
+    /// The id of its replicas, the same in nearly all groups.
+    replica: ReplicaId,
+}
+
+/// What the data directory has of a replica.
+#[derive(Debug)]
+pub struct StoredReplica {
+    pub state: Option<GroupState>,
+    /// Whether the directory of the partition existed.
+    pub has_directory: bool,
+    /// Whether its topic is compacted.
+    pub is_compacted: bool,
+}
+
+/// The directory of a partition is missing, and other nodes rely on the entries that it held.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Emptied;
+
+impl LocalReplicas {
+    pub fn new(node: NodeId, incarnation: u32) -> Self {
+        Self {
+            node,
+            replica: node.replica(incarnation),
+        }
+    }
+
+    /// The options of the log of any partition.
+    pub fn log_options() -> LogOptions {
+        LogOptions {
+            initial_index: 1,
+            segment_bytes: u64::MAX,
+            auto_roll: false,
+            // Not the current limit of the topic: records that were written under an earlier limit must
+            // remain readable.
+            record_bytes_max: RECORD_BYTES_MAX,
+            ..LogOptions::default()
+        }
+    }
+
+    /// The settings of the replica of the metadata group, in a cluster of these nodes.
+    pub fn metadata_config(&self, nodes: &[NodeId]) -> ReplicaConfig {
+        let members = Membership::of_voters(nodes.iter().map(|node| node.first_replica()));
+        let mut config = replica_config(METADATA_GROUP, self.replica, members);
+        config.state_machine = true;
+        config.entry_bytes_max = u32::try_from(COMMAND_BYTES_MAX).expect("a limit of 1 MiB");
+        config.segment_bytes = METADATA_CHECKPOINT_BYTES_MIN;
+        config
+    }
+
+    /// The settings of the replica of a partition, without a tail cache.
+    pub fn partition_config(
+        &self,
+        topic: &Topic,
+        placed: &TopicPartition,
+        settings: &TopicSettings,
+    ) -> ReplicaConfig {
+        let replica = self.replica_of(placed);
+        let members = match placed.founders[..] {
+            [_] => Membership::of_voters([replica]),
+            _ => placed.founding_members(),
+        };
+        let group = placed.group;
+        let mut config = replica_config(group, replica, members);
+        config.tune(tuning(settings));
+        // The first replica campaigns first, so that it leads a new partition without waiting for an election
+        // timeout.
+        config.campaigns_first = placed.founders.first() == Some(&replica);
+        if topic.name == GROUPS_TOPIC {
+            // Its entries are commands.
+            config.state_machine = true;
+            config.entry_bytes_max = GROUP_COMMAND_BYTES_MAX;
+            config.uncommitted_bytes_max = GROUP_UNCOMMITTED_BYTES_MAX;
+        }
+        config
+    }
+
+    /// Returns the id of this node's replica of a partition.
+    ///
+    /// It changes with each data directory that was registered for this node, unless the group needs the vote of the
+    /// replica to replace it. In such a group no other replica of this node can have voted.
+    fn replica_of(&self, partition: &TopicPartition) -> ReplicaId {
+        let founder = partition.founder_on(self.node);
+        match partition.founders.len() {
+            2 => founder.unwrap_or(self.replica),
+            _ => self.replica,
+        }
+    }
+
+    /// Whether the data of this partition is in another data directory of this node, and the other replicas, if there are any,
+    /// cannot replace it. `stored` returns the replica that this directory has of the partition.
+    pub fn is_offline<E>(
+        &self,
+        placed: &TopicPartition,
+        stored: impl FnOnce() -> Result<Option<ReplicaId>, E>,
+    ) -> Result<bool, E> {
+        let founder = placed.founder_on(self.node);
+        let Some(founder) = founder.filter(|id| *id != self.replica && !placed.can_replace())
+        else {
+            return Ok(false);
+        };
+        // Versions before feature level 2 recreated a partition without another replica under the node's new id.
+        let is_here = |id| id == founder || placed.founders.len() == 1;
+        Ok(!stored()?.is_some_and(is_here))
+    }
+
+    /// Returns the state that a replica starts with; `None`: it is new, or begins again. It takes over the state of an earlier
+    /// replica of this node, if the data directory was replaced and has returned.
+    pub fn saved_state(
+        &self,
+        config: &mut ReplicaConfig,
+        stored: StoredReplica,
+    ) -> Result<Option<GroupState>, Emptied> {
+        let Some(mut state) = stored.state else {
+            return Ok(None);
+        };
+        if NodeId::of(state.replica) == Some(self.node) && state.replica < config.replica {
+            state = state.taken_over_by(config.replica);
+            config.discards_log =
+                stored.is_compacted && !config.members.is_sole_voter(config.replica);
+        }
+        if !stored.has_directory && !state.membership.members.is_sole_voter(config.replica) {
+            // It may have acknowledged entries that are now missing.
+            return Err(Emptied);
+        }
+        Ok(stored.has_directory.then_some(state))
+    }
+
+    /// Whether the recovery of a log counts as an unclean shutdown of the host: without syncs, a partial write cannot be
+    /// distinguished from corruption.
+    pub fn shows_unclean_shutdown(config: &ReplicaConfig, recovery: &Recovery) -> bool {
+        config.flush == Flush::Os && (recovery.bytes_cut > 0 || recovery.segments_dropped > 0)
+    }
+
+    /// Whether entries that a replica with a saved state has acknowledged may be missing. `older_copy_of` is the incarnation in
+    /// which the data directory was found to be an older copy.
+    pub fn possible_data_loss(
+        &self,
+        config: &ReplicaConfig,
+        recovery: &Recovery,
+        was_unclean: bool,
+        older_copy_of: Option<u32>,
+    ) -> bool {
+        let by_crash = match config.flush {
+            // A killed process cannot leave a partial write that is followed by more segments, so this is corruption.
+            Flush::Sync => recovery.segments_dropped > 0 && !was_unclean,
+            Flush::Os => was_unclean,
+        };
+        // Replicas with later ids have neither voted nor acknowledged anything that is missing here.
+        by_crash || older_copy_of.is_some_and(|it| config.replica <= self.node.replica(it))
+    }
+}
+
+fn replica_config(group: GroupId, replica: ReplicaId, members: Membership) -> ReplicaConfig {
+    let mut config = ReplicaConfig::new(group, replica, members);
+    config.tail_cache_bytes = 0;
+    config.removal = Removal::Background;
+    config.heartbeat_ticks = HEARTBEAT_TICKS;
+    config.quiesce_ticks = QUIESCE_TICKS;
+    // A lost data directory is detected before any replica is opened (see `cluster::bootstrap`), and a
+    // lost partition directory by its persisted Raft state. So an empty log without Raft state belongs to
+    // a new replica.
+    config.first_start = true;
+    config
+}
+
+/// Returns the replica settings that follow from topic configs.
+pub fn tuning(settings: &TopicSettings) -> Tuning {
+    Tuning {
+        flush: settings.flush,
+        segment_bytes: settings.segment_bytes,
+        entry_bytes_max: settings.max_message_bytes,
+    }
+}
