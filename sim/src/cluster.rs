@@ -6,6 +6,7 @@ mod lifecycle;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{
     Effects, LogIndex, Membership, MembershipAt, PeerMessage, ReplicaId, Role,
 };
@@ -82,9 +83,7 @@ pub(crate) struct Cluster {
     pub(crate) starts: Random,
     pub(crate) compactions: Random,
     /// Disks of replaced nodes, which return later.
-    pub(crate) replaced_disks: Vec<Disk>,
-    /// The id of the next replica that joins.
-    pub(crate) next_id: u64,
+    pub(crate) replaced_disks: BTreeMap<Option<NodeId>, Disk>,
     pub(crate) own_tokens: u64,
     /// Offsets of unacknowledged deletions, by token.
     pub(crate) trims: BTreeMap<u64, u64>,
@@ -127,8 +126,7 @@ impl Cluster {
             disks,
             starts,
             compactions: Random::new(plan.seed, 2 + plan.variant),
-            replaced_disks: Vec::new(),
-            next_id: ids.len() as u64 + 1,
+            replaced_disks: BTreeMap::new(),
             own_tokens: 0,
             trims: BTreeMap::new(),
             delivered: BTreeMap::new(),

@@ -155,7 +155,7 @@ impl Cluster {
                 up.pass = None;
                 match &error {
                     PassError::Rewrite(error) if error.is_out_of_room() => {
-                        self.counts.compactions_on_full_disk += 1
+                        self.counts.compactions_on_full_disk += 1;
                     }
                     PassError::Rewrite(RewriteError::Sync { .. } | RewriteError::Io { .. }) => {
                         return self.ended(id, &error.to_string());

@@ -68,8 +68,7 @@ fn decode(node: u64, bytes: Bytes, from: u64) -> Result<(Vec<Read>, u64), String
             let header = || {
                 record
                     .headers
-                    .iter()
-                    .next()
+                    .first()
                     .and_then(|header| header.value.clone())
             };
             let value = record.value.clone().or_else(header).unwrap_or_default();

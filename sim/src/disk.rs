@@ -107,6 +107,16 @@ impl Disk {
         copy
     }
 
+    /// Returns the segments of another log on this disk: none, or a durable copy of those of `like`.
+    pub(crate) fn another_log(&self, like: Option<&Self>) -> Self {
+        let segments = like.map_or_else(MemEnv::new, |it| it.copy().segments);
+        Self {
+            segments,
+            state: Arc::default(),
+            power: Arc::clone(&self.power),
+        }
+    }
+
     /// Number of syncs.
     pub(crate) fn syncs(&self) -> u64 {
         lock(&self.power).syncs

@@ -2,6 +2,7 @@
 
 use crate::checkers::Broken;
 use crate::cluster::{Cluster, Event};
+use crate::membership::successor;
 use crate::node::Up;
 use laminarmq_replica::ReplicaId;
 
@@ -92,7 +93,7 @@ impl Cluster {
                 self.lose(id, "it starts without its directory");
                 let back = self.faults.between(2_000, 10_000) * 1000;
                 self.clock
-                    .in_micros(back, Event::ReturnDirectory(self.next_id - 1));
+                    .in_micros(back, Event::ReturnDirectory(successor(id)));
             }
             20..27 if is_up && self.is_complete() && !self.nodes[&id].was_rotten => {
                 self.copy_running(id);

@@ -7,7 +7,8 @@
 //! disk        page cache and media; a power loss keeps any part of the unsynced data
 //! network     loss, duplication, delay and reordering of messages, partitions
 //! node        a disk, and a replica while the node is running
-//! cluster     runs the nodes
+//! cluster     runs the replicas of one group
+//! nodes       runs whole nodes: metadata, partitions, consumer groups, and their clients
 //! invariants  checks during a run and at its end
 //! faults      selects and injects the faults
 //! directories data directories that are copies
@@ -50,7 +51,9 @@
 //! - Reads of the latest leader are linearizable with appends. A replaced leader may be stale for a bounded
 //!   time, a follower always (ADR 0014). A node returns all records that it has acknowledged.
 //! - Every read returns a part of the committed records, in order. With compaction, superseded records may be missing,
-//!   at each node different ones; the newest record of a key never is, and offsets do not change.
+//!   at each node different ones; the newest record of a key never is, a deleted key never returns, and offsets do not change.
+//! - Whole nodes: committed offsets of groups never go back, a generation is used once, nothing expires because a wall clock
+//!   jumps, and at the end all nodes have the same metadata and exactly the partitions that it assigns to them.
 //! - At the latest leader deleted records do not reappear, and no records are deleted without a request.
 //! - There is one leader per term. Logs with an equal entry are equal up to that entry. Committed entries
 //!   never change, and high watermarks never decrease. At the end all nodes are equal.
@@ -72,6 +75,7 @@ mod liveness;
 mod membership;
 mod network;
 mod node;
+mod nodes;
 mod producer;
 mod random;
 mod report;

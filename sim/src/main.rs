@@ -20,7 +20,7 @@ struct Arguments {
     /// Number of consecutive seeds.
     #[arg(long, default_value_t = 1)]
     seeds: u64,
-    /// single: one node, with a power loss at every sync. trio: three replicas, with all faults.
+    /// single: one node, with a power loss at every sync. trio: three replicas, with all faults. nodes: whole nodes.
     #[arg(long, default_value_t = Scenario::Trio)]
     scenario: Scenario,
     /// A fault outside of the model, which must be detected; an unknown name prints the list.
@@ -84,7 +84,11 @@ fn simulate(arguments: &Arguments, out: &mut impl Write) -> io::Result<u64> {
     )?;
     write!(out, "{counts}")?;
     if arguments.require_all {
-        for words in counts.missing() {
+        let missing = match arguments.scenario {
+            Scenario::Nodes => counts.missing_with_nodes(),
+            _ => counts.missing(),
+        };
+        for words in missing {
             writeln!(out, "missing: {words}")?;
             failures += 1;
         }

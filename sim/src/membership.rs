@@ -7,6 +7,8 @@
 //! voters, no membership change is in progress, no disk is suspect, and no other replica is in doubt. More would be
 //! outside of the model.
 
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::shard::next_membership_change;
 use laminarmq_replica::{
     Flush, LogIndex, MemberStep, Membership, MembershipAt, MembershipChange, Offset, ReplicaId,
     Token, TrimTo,
@@ -20,6 +22,11 @@ use crate::node::Node;
 
 /// Lower tokens belong to clients.
 pub(crate) const OWN_TOKENS: u64 = 1 << 40;
+
+/// The replica id of the same node in its next incarnation.
+pub(crate) fn successor(id: u64) -> u64 {
+    id + (1 << 32)
+}
 
 impl Cluster {
     /// The latest membership that any node knows.
@@ -79,7 +86,8 @@ impl Cluster {
             self.start_later(id);
             return;
         }
-        let disk = match self.replaced_disks.pop() {
+        let node = NodeId::of(ReplicaId(id));
+        let disk = match self.replaced_disks.remove(&node) {
             Some(disk) => {
                 self.counts.returned_disks += 1;
                 disk
@@ -90,7 +98,7 @@ impl Cluster {
         if !lost.suspect && !lost.was_rotten {
             // If it is full: [`Event::FreeSpace`] finds only the disks of present nodes.
             lost.disk.fill(None);
-            self.replaced_disks.push(lost.disk.clone());
+            self.replaced_disks.insert(node, lost.disk.clone());
         }
         self.replace(id, why, disk);
     }
@@ -110,8 +118,7 @@ impl Cluster {
             let at = self.faults.below(up.len() as u64);
             up[usize::try_from(at).expect("an index")].clone()
         };
-        let new = self.next_id;
-        self.next_id += 1;
+        let new = successor(id);
         let node = Node::new(new, &known, &self.plan, disk, &mut self.starts);
         self.nodes.insert(new, node);
         self.workload
@@ -135,28 +142,17 @@ impl Cluster {
         let pause = self.timing.between(50_000, 400_000);
         self.clock.in_micros(pause, Event::ChangeMembers);
         for id in self.leaders() {
-            let present: Vec<_> = self.nodes.keys().copied().map(ReplicaId).collect();
             let replica = &self.nodes[&id].up.as_ref().expect("a leader").replica;
-            let members = replica.members();
-            let new = present.iter().find(|id| !members.contains(**id)).copied();
-            let ready = members
-                .learners
-                .iter()
-                .find(|id| present.contains(id) && replica.is_caught_up(**id));
-            let removed = members
-                .voters
-                .iter()
-                .chain(&members.learners)
-                .filter(|id| !present.contains(id));
-            let change = if members.is_joint() {
-                MembershipChange::Leave
-            } else if let Some(new) = new {
-                MembershipChange::Enter(vec![MemberStep::Learner(new)])
-            } else if let Some(ready) = ready {
-                let mut steps = vec![MemberStep::Voter(*ready)];
-                steps.extend(removed.map(|id| MemberStep::Remove(*id)));
-                MembershipChange::Enter(steps)
-            } else {
+            let incarnation =
+                |id: &u64| Some((NodeId::of(ReplicaId(*id))?, u32::try_from(id >> 32).ok()?));
+            let incarnations = self.nodes.keys().filter_map(incarnation).collect();
+            let is_caught_up = |id| replica.is_caught_up(id);
+            let Some(change) = next_membership_change(
+                replica.members(),
+                &incarnations,
+                replica.id(),
+                is_caught_up,
+            ) else {
                 continue;
             };
             let token = self.own_token();

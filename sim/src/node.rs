@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use laminarmq::{Log, LogOptions, RewrittenSegment, poll_ready};
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{LocalReplicas, StoredReplica};
 use laminarmq_kafka::batch::BatchHeader;
 use laminarmq_replica::{
     DirectoryOrigin, Effects, EntryKind, Flush, GroupId, MembershipAt, PersistDone, PersistJob,
@@ -144,14 +146,21 @@ impl Node {
         let was_damaged = recovery.segments_dropped > 0 && !self.lost_power;
         let may_have_lost = crashed || was_cut || was_damaged;
         self.config.possible_data_loss = may_have_lost && is_reported;
-        let replica = self.config.replica;
-        let saved = state.get(GROUP).cloned();
-        let saved = saved.map(|saved| match saved.replica == replica {
-            true => saved,
-            false => saved.taken_over_by(replica),
-        });
-        let replica = Replica::open(self.config.clone(), log, saved, Box::new(random.fork()))
-            .map_err(|error| error.to_string())?;
+        let mut config = self.config.clone();
+        let node = NodeId::of(config.replica).expect("a valid id");
+        let stored = StoredReplica {
+            state: state.get(GROUP).cloned(),
+            has_directory: true,
+            is_compacted: self.compacts,
+        };
+        let saved = LocalReplicas::new(node, 0).saved_state(&mut config, stored);
+        let replica = Replica::open(
+            config,
+            log,
+            saved.expect("it has its directory"),
+            Box::new(random.fork()),
+        )
+        .map_err(|error| error.to_string())?;
         self.in_doubt = replica.is_in_doubt() || (may_have_lost && !is_reported);
         let mut up = Up {
             replica,

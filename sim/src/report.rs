@@ -33,6 +33,22 @@ counts! {
     power_cuts: "power losses",
     /// Power losses exactly at a sync.
     cuts_at_sync: "power losses at a sync",
+    /// Wall clocks that jumped.
+    clock_jumps: "clock jumps",
+    /// Data directories that were registered again.
+    rejoins: "nodes that rejoined",
+    /// Metadata states that were loaded from a checkpoint.
+    metadata_restores: "metadata checkpoints loaded",
+    /// Partition directories that were removed.
+    removed_partitions: "partition directories removed",
+    /// Background jobs that deleted segments.
+    removals: "background removals of segments",
+    /// Generations of consumer groups.
+    generations: "generations of groups",
+    /// Acknowledged offset commits.
+    offset_commits: "offset commits",
+    /// Committed offsets that were compared with the acknowledged ones.
+    offset_checks: "committed offsets checked",
     /// Killed processes.
     kills: "killed processes",
     /// Failed syncs.
@@ -150,6 +166,29 @@ counts! {
 }
 
 impl Counts {
+    /// As [`Self::missing`], for [`Scenario::Nodes`].
+    #[must_use]
+    pub fn missing_with_nodes(&self) -> Vec<&'static str> {
+        let all = [
+            (self.cuts_at_sync, "cuts at sync"),
+            (self.kills, "kills"),
+            (self.full_disks, "full disks"),
+            (self.clock_jumps, "clock jumps"),
+            (self.absent_directories, "absent directories"),
+            (self.older_copies, "older copies"),
+            (self.moved_directories, "moved directories"),
+            (self.rejoins, "rejoins"),
+            (self.metadata_restores, "metadata restores"),
+            (self.removed_partitions, "removed partitions"),
+            (self.removals, "removals"),
+            (self.generations, "generations"),
+            (self.offset_checks, "offset checks"),
+            (self.duplicates, "duplicates"),
+            (self.views_newest, "views newest"),
+        ];
+        all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
+    }
+
     /// The kinds of events that every series of runs must have, but that did not occur.
     #[must_use]
     pub fn missing(&self) -> Vec<&'static str> {

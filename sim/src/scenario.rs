@@ -24,6 +24,8 @@ pub enum Scenario {
     Single,
     /// Three replicas of one group, with all faults of the model.
     Trio,
+    /// Three or five whole nodes, with metadata, partitions and consumer groups.
+    Nodes,
 }
 
 /// A fault outside of the model, which the checkers must detect.
@@ -53,10 +55,14 @@ pub enum Canary {
     EarlyWatermark,
     /// Compaction also removes the newest record of a key.
     RemovedNewest,
+    /// Whole nodes expire records by a wall clock that has jumped.
+    TrustedClock,
+    /// Whole nodes expire committed offsets by such a clock.
+    ExpiredOffsets,
 }
 
 /// All canaries.
-const CANARIES: [(Canary, &str); 12] = [
+const CANARIES: [(Canary, &str); 14] = [
     (Canary::EarlyAck, "early-ack"),
     (Canary::LyingSync, "lying-sync"),
     (Canary::ForgottenVote, "forgotten-vote"),
@@ -69,6 +75,8 @@ const CANARIES: [(Canary, &str); 12] = [
     (Canary::DeposedReads, "deposed-reads"),
     (Canary::EarlyWatermark, "early-watermark"),
     (Canary::RemovedNewest, "removed-newest"),
+    (Canary::TrustedClock, "trusted-clock"),
+    (Canary::ExpiredOffsets, "expired-offsets"),
 ];
 
 /// The options of a run.
@@ -248,6 +256,7 @@ pub fn run(options: &Options) -> Outcome {
         failure,
     } = match options.scenario {
         Scenario::Trio => Cluster::new(plan).run(),
+        Scenario::Nodes => crate::nodes::run(&plan, options.canary),
         Scenario::Single => single(&plan),
     };
     let Options {
@@ -341,6 +350,7 @@ impl fmt::Display for Scenario {
         f.write_str(match self {
             Self::Single => "single",
             Self::Trio => "trio",
+            Self::Nodes => "nodes",
         })
     }
 }
@@ -352,8 +362,9 @@ impl FromStr for Scenario {
         match words {
             "single" => Ok(Self::Single),
             "trio" => Ok(Self::Trio),
+            "nodes" => Ok(Self::Nodes),
             other => Err(format!(
-                "unknown scenario {other:?}; the scenarios are single and trio"
+                "unknown scenario {other:?}; the scenarios are single, trio and nodes"
             )),
         }
     }

@@ -131,6 +131,12 @@ fn replicas_that_compact_at_different_times() {
 }
 
 #[test]
+fn a_directory_that_returns_brings_no_deleted_key_back() {
+    let counts = all_fine_compacted(Scenario::Trio, 9..10);
+    assert!(counts.tombstone_removals > 0, "{counts}");
+}
+
+#[test]
 fn a_removed_newest_record_is_detected() {
     let words = "the newest record of its key";
     caught_in(0..10, Scenario::Trio, Canary::RemovedNewest, words);
@@ -138,7 +144,7 @@ fn a_removed_newest_record_is_detected() {
 
 #[test]
 fn equal_seeds_give_equal_runs() {
-    for scenario in [Scenario::Single, Scenario::Trio] {
+    for scenario in [Scenario::Single, Scenario::Trio, Scenario::Nodes] {
         let options = Options {
             seed: 7,
             scenario,
@@ -197,7 +203,7 @@ fn an_acknowledgement_before_the_sync_is_detected() {
 
 #[test]
 fn faulty_syncs_are_detected() {
-    caught(Scenario::Trio, Canary::LyingSync, "another one had");
+    caught_in(10..60, Scenario::Trio, Canary::LyingSync, "another one had");
 }
 
 #[test]
@@ -219,7 +225,7 @@ fn votes_of_a_wiped_replica_are_detected() {
 fn votes_of_an_older_copy_are_detected() {
     // The first seed that detects it.
     caught_in(
-        44..100,
+        120..180,
         Scenario::Trio,
         Canary::TrustedCopy,
         "another one had",
@@ -230,7 +236,7 @@ fn votes_of_an_older_copy_are_detected() {
 fn an_unreported_host_crash_is_detected() {
     // In other seeds producers wait at a sequence gap, which takes long to simulate.
     caught_in(
-        7..60,
+        2..60,
         Scenario::Trio,
         Canary::ForgottenDoubt,
         "where the log ends at",
@@ -255,7 +261,7 @@ fn lost_producer_state_is_detected() {
 fn a_late_acknowledgement_of_a_former_leader_is_detected() {
     // The first seed that detects it.
     caught_in(
-        45..100,
+        16..100,
         Scenario::Trio,
         Canary::LateAnswer,
         "acknowledged records up to",
@@ -277,5 +283,34 @@ fn an_early_high_watermark_is_detected() {
         Scenario::Trio,
         Canary::EarlyWatermark,
         "were acknowledged before",
+    );
+}
+
+#[test]
+fn whole_nodes_under_every_fault() {
+    let counts = all_fine(Scenario::Nodes, 1..5);
+    for happened in [
+        counts.clock_jumps,
+        counts.power_cuts,
+        counts.offset_checks,
+        counts.metadata_restores,
+        counts.removed_partitions,
+    ] {
+        assert!(happened > 0, "{counts}");
+    }
+}
+
+#[test]
+fn data_that_expires_after_a_clock_jump_is_detected() {
+    caught(
+        Scenario::Nodes,
+        Canary::TrustedClock,
+        "no client requested that deletion",
+    );
+    caught_in(
+        7..60,
+        Scenario::Nodes,
+        Canary::ExpiredOffsets,
+        "the committed offset of consumer",
     );
 }

@@ -1,0 +1,293 @@
+//! Opens, configures and removes the partitions of a node as its metadata decides. An error is one that stops a broker.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use laminarmq::{Log, poll_ready};
+use laminarmq_core::cluster::NodeLiveness;
+use laminarmq_core::groups::{Coordinator, CoordinatorConfig};
+use laminarmq_core::host::{self, LogEvent};
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::metadata::{
+    Command, DeletedGroups, Leftover, LocalChange, LocalReplicas, MetadataMachine, Outcome,
+    StoredReplica, Topic, local_changes, tuning,
+};
+use laminarmq_core::shard::{AssignedPartition, Input, Readiness, Shard};
+use laminarmq_core::topics::{DynamicConfigs, TopicDefaults, TopicSettings};
+use laminarmq_kafka::Uuid;
+use laminarmq_replica::{GroupState, RaftStateFile, Replica, ReplicaConfig};
+
+use super::directory::PartitionDirectory;
+use super::engine::{Engine, Requester, Simulated};
+use super::world::{START_MS, World};
+use crate::disk::Disk;
+use crate::scenario::Canary;
+
+/// Size of the commands between two checkpoints, and of their segments: small, so that a run has many.
+const CHECKPOINT_BYTES: u64 = 1_024;
+
+fn settings_of(topic: &Topic) -> TopicSettings {
+    let resolved = DynamicConfigs::default().resolve(&topic.settings, TopicDefaults::default());
+    resolved.expect("they were validated")
+}
+
+fn assign(replica: Replica<Disk>) -> Input<Simulated> {
+    Input::Assign(Box::new(AssignedPartition {
+        group: replica.group(),
+        replica,
+        doubt: None,
+        answer: Readiness::Taken,
+        reply: (),
+    }))
+}
+
+impl World {
+    fn replicas(&self, id: NodeId) -> LocalReplicas {
+        LocalReplicas::new(id, self.nodes[&id].directory.facts.incarnation)
+    }
+
+    pub(super) fn random_bytes(&mut self) -> host::Random {
+        let mut random = self.random.fork();
+        Box::new(move || {
+            (u128::from(random.next()) << 64 | u128::from(random.next())).to_le_bytes()
+        })
+    }
+
+    pub(super) fn open_metadata(&mut self, id: NodeId) -> Result<(), String> {
+        let journal = RaftStateFile::open(self.nodes[&id].directory.root.clone())
+            .map_err(|error| error.to_string())?;
+        let config = ReplicaConfig {
+            segment_bytes: CHECKPOINT_BYTES,
+            ..self.replicas(id).metadata_config(&self.ids)
+        };
+        let replica = self.open_replica(
+            id,
+            Uuid([0; 16]),
+            config,
+            journal.get(METADATA_GROUP).cloned(),
+        )?;
+        let engine = Engine {
+            shard: Shard::new(),
+            metadata: MetadataMachine::new(
+                replica.start_index(),
+                CHECKPOINT_BYTES,
+                self.random_bytes(),
+            ),
+            inputs: vec![assign(replica)],
+            journal,
+            coordinators: BTreeMap::new(),
+            liveness: NodeLiveness::new(id, self.ids.clone()),
+            confirmed: BTreeSet::new(),
+            registered_at: None,
+            opened: BTreeSet::new(),
+            is_ready: false,
+        };
+        self.node(id).engine = Some(Box::new(engine));
+        Ok(())
+    }
+
+    fn open_replica(
+        &mut self,
+        id: NodeId,
+        topic: Uuid,
+        mut config: ReplicaConfig,
+        state: Option<GroupState>,
+    ) -> Result<Replica<Disk>, String> {
+        let (replicas, random) = (self.replicas(id), self.random.fork());
+        let directory = &mut self.node(id).directory;
+        let (group, replica) = (config.group, config.replica);
+        let found = directory.partitions.remove(&group);
+        let stored = StoredReplica {
+            state,
+            has_directory: found.is_some(),
+            is_compacted: false,
+        };
+        let disk = found.map_or_else(|| directory.root.another_log(None), |it| it.log);
+        disk.set_now_ms(START_MS.unsigned_abs());
+        disk.start();
+        directory.partitions.insert(
+            group,
+            PartitionDirectory {
+                topic,
+                replica,
+                log: disk.clone(),
+            },
+        );
+        let saved = replicas
+            .saved_state(&mut config, stored)
+            .map_err(|_| format!("the directory of group {group} is missing"))?;
+        let log = poll_ready(Log::open_with(disk, LocalReplicas::log_options()))
+            .map_err(|error| error.to_string())?;
+        config.possible_data_loss = saved.is_some()
+            && replicas.possible_data_loss(
+                &config,
+                log.recovery(),
+                directory.was_unclean,
+                directory.epochs.older_copy_of,
+            );
+        Replica::open(config, log, saved, Box::new(random)).map_err(|error| error.to_string())
+    }
+
+    /// Sends a metadata command to the nodes that `from` reaches. Only a leader accepts it.
+    pub(super) fn propose(&mut self, from: NodeId, command: &Bytes, reply: Requester) {
+        for to in self.ids.clone() {
+            if self.reaches(from, to)
+                && let Some(engine) = &mut self.node(to).engine
+            {
+                engine.inputs.push(Input::Command {
+                    group: METADATA_GROUP,
+                    command: command.clone(),
+                    reply,
+                });
+            }
+        }
+    }
+
+    pub(super) fn register(&mut self, id: NodeId) {
+        if !self.running(id).is_ready {
+            let command = Command::RegisterNode {
+                node: id.get().unsigned_abs(),
+                host: String::new(),
+                port: 1,
+            };
+            self.propose(
+                id,
+                &command.encode().into(),
+                Requester::Controller(id, self.nodes[&id].lifetime),
+            );
+        }
+    }
+
+    /// Opens all partitions, once the node has applied its own registration.
+    pub(super) fn become_ready(&mut self, id: NodeId) -> Result<(), String> {
+        let engine = self.running(id);
+        let is_registered = engine
+            .registered_at
+            .is_some_and(|at| at <= engine.metadata.applied_index());
+        if engine.is_ready || !is_registered || !engine.metadata.is_complete() {
+            return Ok(());
+        }
+        engine.is_ready = true;
+        let state = engine.metadata.state();
+        let (deleted, topics) = (DeletedGroups::of(state), state.topics().cloned().collect());
+        let partitions = &mut self.node(id).directory.partitions;
+        partitions.retain(|group, it| {
+            deleted.leftover(*group, |topic| topic == it.topic) != Leftover::Remove
+        });
+        self.note(format_args!("{id} is ready"));
+        self.perform_change(id, LocalChange::Open(topics))?;
+        self.node(id).directory.was_unclean = false;
+        self.perform_change(id, LocalChange::ReplaceLost)
+    }
+
+    pub(super) fn on_metadata_event(&mut self, id: NodeId, event: LogEvent) -> Result<(), String> {
+        let (engine, mut outputs) = (self.running(id), Vec::new());
+        let outcome = engine
+            .metadata
+            .on_event(event, &mut outputs)
+            .map_err(|error| error.to_string())?;
+        engine.submit(METADATA_GROUP, outputs);
+        let is_ready = engine.is_ready;
+        self.counts.metadata_restores += u64::from(matches!(outcome, Outcome::Restored(_)));
+        let mut changes = local_changes(outcome.into_changes())
+            .into_iter()
+            .filter(|_| is_ready);
+        changes.try_for_each(|change| self.perform_change(id, change))
+    }
+
+    fn perform_change(&mut self, id: NodeId, change: LocalChange) -> Result<(), String> {
+        match change {
+            LocalChange::Open(topics) | LocalChange::OpenAdded(topics) => topics
+                .iter()
+                .try_for_each(|topic| self.open_topic(id, topic))?,
+            LocalChange::Delete(topics) => {
+                for group in topics
+                    .iter()
+                    .flat_map(|topic| &topic.partitions)
+                    .map(|it| it.group)
+                {
+                    self.running(id)
+                        .inputs
+                        .push(Input::Remove { group, reply: () });
+                    let removed = self.node(id).directory.partitions.remove(&group);
+                    self.counts.removed_partitions += u64::from(removed.is_some());
+                }
+            }
+            LocalChange::Configure(topics) => {
+                for topic in topics {
+                    let tuning = tuning(&settings_of(&topic));
+                    let inputs = topic.partitions.iter().map(|it| Input::Tune {
+                        group: it.group,
+                        tuning,
+                        reply: (),
+                    });
+                    self.running(id).inputs.extend(inputs);
+                }
+            }
+            LocalChange::ReplaceLost => {
+                let state = self.running(id).metadata.state();
+                let (incarnations, replaced) = (state.incarnations(), state.replaced().clone());
+                let node = self.node(id);
+                if incarnations.of(id) > node.directory.facts.incarnation {
+                    return Err("it runs with a directory that was replaced".to_owned());
+                }
+                node.known.as_ref().expect("it runs").set_replaced(replaced);
+                self.running(id)
+                    .inputs
+                    .push(Input::Replaced(Arc::new(incarnations)));
+            }
+            LocalChange::Nodes | LocalChange::Level | LocalChange::DynamicConfigs => {}
+        }
+        Ok(())
+    }
+
+    fn open_topic(&mut self, id: NodeId, topic: &Topic) -> Result<(), String> {
+        let (replicas, settings) = (self.replicas(id), settings_of(topic));
+        for placed in topic.partitions.iter().filter(|it| it.is_on(id)) {
+            let stored = self.nodes[&id]
+                .directory
+                .partitions
+                .get(&placed.group)
+                .map(|it| it.replica);
+            if !self.running(id).opened.insert(placed.group)
+                || replicas.is_offline(placed, || Ok::<_, String>(stored))?
+            {
+                continue;
+            }
+            let mut config = replicas.partition_config(topic, placed, &settings);
+            config.tail_cache_bytes = self.random.pick(&[0, 3_000]);
+            if config.state_machine {
+                let settings = CoordinatorConfig {
+                    checkpoint_bytes: CHECKPOINT_BYTES,
+                    ..CoordinatorConfig::default()
+                };
+                let coordinator = Coordinator::new(settings, self.random_bytes());
+                self.running(id)
+                    .coordinators
+                    .insert(placed.group, coordinator);
+            }
+            let state = self.running(id).journal.get(placed.group).cloned();
+            let replica = self.open_replica(id, topic.id, config, state)?;
+            self.running(id).inputs.push(assign(replica));
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_retention(&mut self, id: NodeId) {
+        let now = self.now(id, Canary::TrustedClock);
+        let engine = self.running(id);
+        for topic in engine.metadata.state().topics() {
+            let retention = settings_of(topic).retention_in_effect();
+            let inputs = topic.partitions.iter().map(|it| Input::Retain {
+                group: it.group,
+                retention,
+                now_ms: now.expiry_ms,
+                latest_ms: now.wall_ms,
+                steady: now.mono,
+                reply: None,
+            });
+            engine.inputs.extend(inputs);
+        }
+    }
+}

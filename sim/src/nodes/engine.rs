@@ -1,0 +1,347 @@
+//! A running node: steps its shard, and performs the outputs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use laminarmq_core::cluster::NodeLiveness;
+use laminarmq_core::envelope::Envelope;
+use laminarmq_core::groups::{self, Coordinator, Now};
+use laminarmq_core::host::{self, LogEvent, ProposalToken};
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::limits::HEARTBEAT_TICKS;
+use laminarmq_core::metadata::MetadataMachine;
+use laminarmq_core::shard::{Input, Output, Shard, ShardError, ShardTypeConfig};
+use laminarmq_core::wall_clock::Reading;
+use laminarmq_replica::{GroupId, LogIndex, RaftStateFile, TrimTo};
+
+use super::groups::GroupCall;
+use super::topics::Call;
+use super::world::{Event, Local, World, number};
+use crate::checkers::Broken;
+use crate::disk::Disk;
+use crate::network::describe;
+use crate::scenario::Canary;
+
+/// Ticks between two checks of retention, and between two attempts to register.
+const SECOND_TICKS: u64 = 10;
+const EPOCH_TICKS: u64 = 50;
+
+pub(super) struct Simulated;
+
+impl ShardTypeConfig for Simulated {
+    type Env = Disk;
+    type AppendReply = Call;
+    type ReadReply = Call;
+    type LookupReply = ();
+    type MeasureReply = ();
+    type CommandReply = Requester;
+    type TrimReply = Option<Call>;
+    type ChangeReply = ();
+}
+
+/// Who waits for the result of a command. A process is a node and its lifetime.
+#[derive(Clone, Copy)]
+pub(super) enum Requester {
+    Nobody,
+    Host(GroupId, ProposalToken),
+    /// A process that registers its address.
+    Controller(NodeId, u64),
+    /// A process that registers its directory under an incarnation.
+    Bootstrap(NodeId, u64, u32),
+}
+
+pub(super) struct Engine {
+    pub(super) shard: Shard<Simulated>,
+    pub(super) inputs: Vec<Input<Simulated>>,
+    pub(super) journal: RaftStateFile<Disk>,
+    pub(super) metadata: MetadataMachine,
+    pub(super) coordinators: BTreeMap<GroupId, Coordinator<GroupCall>>,
+    pub(super) liveness: NodeLiveness,
+    /// The nodes that have saved an epoch of this process.
+    pub(super) confirmed: BTreeSet<NodeId>,
+    /// The index of the command with which this process has registered.
+    pub(super) registered_at: Option<LogIndex>,
+    /// The local partitions that it has opened or found offline.
+    pub(super) opened: BTreeSet<GroupId>,
+    pub(super) is_ready: bool,
+}
+
+impl Engine {
+    /// Passes the outputs of a state machine to its partition. Returns the responses among them.
+    pub(super) fn submit<R, A>(
+        &mut self,
+        group: GroupId,
+        outputs: Vec<host::Output<R, A>>,
+    ) -> Vec<(R, A)> {
+        let mut responses = Vec::new();
+        for output in outputs {
+            match output {
+                host::Output::Reply { reply, answer } => responses.push((reply, answer)),
+                host::Output::Propose { token, command } => self.inputs.push(Input::Command {
+                    group,
+                    command,
+                    reply: Requester::Host(group, token),
+                }),
+                host::Output::Trim { first_kept } => self.inputs.push(Input::Trim {
+                    group,
+                    to: TrimTo::Index(first_kept),
+                    reply: None,
+                }),
+            }
+        }
+        responses
+    }
+}
+
+impl World {
+    /// Reads the clocks of a node. With the canary `trusting`, data expires by the wall clock as it is.
+    pub(super) fn now(&mut self, id: NodeId, trusting: Canary) -> Now {
+        let (elapsed, trusts) = (
+            self.clock.now().millis().cast_signed(),
+            self.canary == Some(trusting),
+        );
+        let node = self.node(id);
+        let now = Reading {
+            wall_ms: node.offset.wall_ms + elapsed,
+            steady_ms: node.offset.steady_ms + elapsed,
+        };
+        node.wall_clock.observe(now);
+        let (earliest, wall_ms) = node.wall_clock.range(now.steady_ms);
+        Now {
+            mono: Duration::from_millis(now.steady_ms.unsigned_abs()),
+            wall_ms,
+            expiry_ms: if trusts { now.wall_ms } else { earliest },
+        }
+    }
+
+    pub(super) fn on_local(&mut self, id: NodeId, local: Local) -> Result<(), Broken> {
+        match local {
+            Local::Tick => {
+                let node = &self.nodes[&id];
+                self.clock.in_micros(
+                    node.tick_micros,
+                    Event::Local(id, node.lifetime, Local::Tick),
+                );
+                match self.node(id).bootstrap.take() {
+                    Some(bootstrap) => self.bootstrap_round(id, bootstrap),
+                    None => self.tick(id),
+                }
+            }
+            Local::Persist(group, job) => {
+                let engine = self.running(id);
+                let done = job.run(&mut engine.journal);
+                engine.inputs.push(Input::Persisted { group, done });
+                Ok(())
+            }
+            Local::Remove(job) => {
+                self.counts.removals += 1;
+                job.run()
+                    .or_else(|error| self.failed(id, &error.to_string()))
+            }
+        }
+    }
+
+    fn tick(&mut self, id: NodeId) -> Result<(), Broken> {
+        let engine = self.running(id);
+        let ticks = engine.liveness.advance();
+        engine.inputs.extend([
+            Input::Tick {
+                unreachable: engine.liveness.unreachable_nodes(),
+            },
+            Input::Room,
+        ]);
+        for group in engine.coordinators.keys().copied().collect::<Vec<_>>() {
+            self.coordinate(id, group, Coordinator::tick)?;
+        }
+        if ticks.is_multiple_of(HEARTBEAT_TICKS.into()) {
+            for to in self.others(id) {
+                self.send(id, to, || Event::Heartbeat { from: id, to });
+            }
+        }
+        if ticks.is_multiple_of(EPOCH_TICKS) {
+            self.node(id).directory.epochs.advance(&[]);
+        }
+        if ticks % SECOND_TICKS == 1 {
+            self.register(id);
+            self.check_retention(id);
+        }
+        self.report_epoch(id)?;
+        self.become_ready(id)
+            .or_else(|error| self.failed(id, &error))
+    }
+
+    fn send(&mut self, from: NodeId, to: NodeId, event: impl Fn() -> Event) {
+        for arrival in
+            self.network
+                .send(number(from), number(to), self.clock.now(), &mut self.counts)
+        {
+            self.clock.at(arrival, event());
+        }
+    }
+
+    pub(super) fn deliver(&mut self, envelope: Box<Envelope>) {
+        let [from, to] = [envelope.from, envelope.to].map(|id| NodeId::of(id).expect("a valid id"));
+        if self
+            .engine(to)
+            .is_some_and(|it| it.confirmed.contains(&from))
+            && !self.network.is_blocked(number(from), number(to))
+        {
+            self.note(std::fmt::from_fn(|f| {
+                write!(
+                    f,
+                    "g{} {:x}>{:x} {}",
+                    envelope.group,
+                    envelope.from.0,
+                    envelope.to.0,
+                    describe(&envelope.message)
+                )
+            }));
+            self.running(to).inputs.push(Input::Peer(envelope));
+        }
+    }
+
+    pub(super) fn step(&mut self, id: NodeId) -> Result<(), Broken> {
+        let (engine, mut outputs) = (self.running(id), Vec::new());
+        engine.shard.step(engine.inputs.drain(..), &mut outputs);
+        for output in outputs {
+            if self.engine(id).is_some() {
+                self.perform(id, output)?;
+            }
+        }
+        let disk = &self.nodes[&id].directory.root;
+        // The flusher stops the node, also if the partition of the job was deleted meanwhile.
+        if disk.is_cut() || disk.has_failed() {
+            return self.failed(id, "a sync has failed");
+        }
+        Ok(())
+    }
+
+    fn perform(&mut self, id: NodeId, output: Output<Simulated>) -> Result<(), Broken> {
+        let lifetime = self.nodes[&id].lifetime;
+        match output {
+            Output::Persist { group, job, .. } => {
+                let millis = if self.random.per_mille(20) { 400 } else { 8 };
+                self.within(
+                    millis,
+                    Event::Local(id, lifetime, Local::Persist(group, Box::new(job))),
+                );
+            }
+            Output::RemoveSegments { job, .. } => {
+                self.within(2_000, Event::Local(id, lifetime, Local::Remove(job)));
+            }
+            Output::Send(envelope) => {
+                self.send(id, NodeId::of(envelope.to).expect("a valid id"), || {
+                    Event::Deliver(Box::new(envelope.clone()))
+                });
+            }
+            Output::Command {
+                group,
+                index,
+                command,
+            } => self.on_log_event(
+                id,
+                LogEvent::Applied {
+                    group,
+                    index,
+                    command,
+                },
+            )?,
+            Output::Reset { group } => self.on_log_event(id, LogEvent::Reset { group })?,
+            Output::LeadershipChanged { group, leads } => {
+                self.on_log_event(id, LogEvent::LeadershipChanged { group, leads })?;
+            }
+            Output::Proposed { reply, result } => self.proposed(id, reply, result)?,
+            Output::Appended {
+                reply,
+                result: Ok(appended),
+            } => self.acknowledged(reply, appended),
+            Output::Read { reply, mut results } => results
+                .pop()
+                .into_iter()
+                .flatten()
+                .try_for_each(|plan| self.fetched(reply, plan))?,
+            Output::Trimmed {
+                reply: Some(call),
+                result: Ok(_),
+            } => self.trimmed(call),
+            Output::Status { group, status } => self.observe(id, group, status)?,
+            Output::Misbehaved { group, from, what } => {
+                return Err(format!(
+                    "node {id} rejected a valid message of {from} in group {group}: {what}"
+                ));
+            }
+            Output::Failed { reason } => self.failed(id, &reason)?,
+            // Clients retry after errors, as they do after timeouts.
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn proposed(
+        &mut self,
+        id: NodeId,
+        requester: Requester,
+        result: Result<LogIndex, ShardError>,
+    ) -> Result<(), Broken> {
+        match (requester, result) {
+            (Requester::Host(group, token), result) => self.on_log_event(
+                id,
+                LogEvent::Proposed {
+                    group,
+                    token,
+                    result,
+                },
+            )?,
+            (Requester::Controller(node, lifetime), Ok(index))
+                if self.is_running(node, lifetime) =>
+            {
+                self.running(node).registered_at.get_or_insert(index);
+            }
+            (Requester::Bootstrap(node, lifetime, incarnation), Ok(_))
+                if self.is_running(node, lifetime) =>
+            {
+                self.node(node)
+                    .bootstrap
+                    .iter_mut()
+                    .for_each(|it| it.registered(incarnation));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn on_log_event(&mut self, id: NodeId, event: LogEvent) -> Result<(), Broken> {
+        self.counts.snapshots += u64::from(matches!(event, LogEvent::Reset { .. }));
+        match event.group() {
+            METADATA_GROUP => self
+                .on_metadata_event(id, event)
+                .or_else(|error| self.failed(id, &error)),
+            group => self.coordinate(id, group, |coordinator, now, out| {
+                coordinator.on_event(event, now, out)
+            })?,
+        }
+    }
+
+    /// Calls the coordinator of a partition, and performs its outputs.
+    pub(super) fn coordinate<T>(
+        &mut self,
+        id: NodeId,
+        group: GroupId,
+        work: impl FnOnce(&mut Coordinator<GroupCall>, Now, &mut Vec<groups::Output<GroupCall>>) -> T,
+    ) -> Result<T, Broken> {
+        let now = self.now(id, Canary::ExpiredOffsets);
+        let (engine, mut outputs) = (self.running(id), Vec::new());
+        let result = work(
+            engine
+                .coordinators
+                .get_mut(&group)
+                .expect("it is opened with its partition"),
+            now,
+            &mut outputs,
+        );
+        for (call, answer) in engine.submit(group, outputs) {
+            self.answered(call, answer)?;
+        }
+        Ok(result)
+    }
+}

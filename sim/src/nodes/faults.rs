@@ -1,0 +1,154 @@
+//! Injects faults. A node loses its directory, or gets an older one, only while all groups are complete.
+
+use std::mem::replace;
+
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::limits::GROUP_EXPIRY_INTERVAL;
+use laminarmq_core::time::millis;
+use laminarmq_replica::DirectoryOrigin;
+
+use super::directory::Directory;
+use super::world::{DAY_MS, Event, World, number};
+use crate::disk::Disk;
+
+impl World {
+    pub(super) fn inject(&mut self) {
+        if self.is_calm() {
+            return;
+        }
+        self.within(2 * self.fault_every_millis, Event::Fault);
+        let (id, other) = (self.random.pick(&self.ids), self.random.pick(&self.ids));
+        if self.random.per_mille(200) && self.incomplete().is_none() {
+            return self.change_directory(id);
+        }
+        let directory = &self.nodes[&id].directory;
+        match self.random.below(100) {
+            0..7 => self.power_cut(id),
+            7..9 => self
+                .ids
+                .clone()
+                .into_iter()
+                .for_each(|id| self.power_cut(id)),
+            9..16 => {
+                self.counts.kills += 1;
+                self.kill(id, "killed");
+            }
+            16..24 => directory
+                .root
+                .cut_at(Some(directory.root.syncs() + self.random.below(30))),
+            24..26 => directory.root.fail_next_sync(),
+            26..32 => {
+                self.counts.full_disks += 1;
+                directory
+                    .disks()
+                    .for_each(|disk| disk.fill(Some(self.random.below(500))));
+                self.note(format_args!("{id}'s disk is full"));
+            }
+            32..42 => {
+                for other in self.others(id) {
+                    self.block(id, other);
+                    self.block(other, id);
+                }
+            }
+            42..48 if id != other => self.block(id, other),
+            48..62 => self.jump_clock(id),
+            _ => {
+                self.network.heal();
+                self.nodes
+                    .values()
+                    .flat_map(|it| it.directory.disks())
+                    .for_each(|disk| disk.fill(None));
+                self.note("partitions heal, and disks have space");
+            }
+        }
+    }
+
+    fn block(&mut self, from: NodeId, to: NodeId) {
+        self.counts.partitions += 1;
+        self.network.block(number(from), number(to));
+        self.note(format_args!("partition: {from}>{to}"));
+    }
+
+    /// The wall clock jumps by up to a month. Sometimes the host was suspended, too, so that the expiry of offsets is due.
+    fn jump_clock(&mut self, id: NodeId) {
+        self.counts.clock_jumps += 1;
+        let jump = self
+            .random
+            .pick(&[-30 * DAY_MS, -3_600_000, 5_000, 2 * DAY_MS, 30 * DAY_MS]);
+        let suspended = self
+            .random
+            .pick(&[0, millis(GROUP_EXPIRY_INTERVAL).cast_signed()]);
+        let offset = &mut self.node(id).offset;
+        offset.wall_ms = (offset.wall_ms + jump + suspended).max(0);
+        offset.steady_ms += suspended;
+        self.note(format_args!(
+            "{id}'s clock jumps by {jump} ms, after {suspended} ms"
+        ));
+    }
+
+    fn change_directory(&mut self, id: NodeId) {
+        let (choice, is_copied) = (self.random.below(4), self.random.per_mille(500));
+        let node = &self.nodes[&id];
+        let (next, why) = match choice {
+            _ if node
+                .spare
+                .as_ref()
+                .is_some_and(|spare| self.is_revealed(id, spare)) =>
+            {
+                self.counts.older_copies += 1;
+                (
+                    self.node(id).spare.take().expect("checked above"),
+                    "an older directory returns",
+                )
+            }
+            0 => {
+                self.counts.absent_directories += 1;
+                (
+                    Directory::new(self.random.next(), self.disk_faults),
+                    "its directory is missing",
+                )
+            }
+            1 => {
+                self.counts.moved_directories += 1;
+                (
+                    node.directory.copy(DirectoryOrigin {
+                        is_copied: true,
+                        was_closed: true,
+                    }),
+                    "it continues with a copy",
+                )
+            }
+            _ => {
+                self.node(id).spare = Some(node.directory.copy(DirectoryOrigin {
+                    is_copied,
+                    was_closed: false,
+                }));
+                return;
+            }
+        };
+        self.kill(id, why);
+        let node = self.node(id);
+        node.spare = Some(replace(&mut node.directory, next));
+    }
+
+    /// Whether a node recognises this directory as an older one, whichever nodes respond.
+    fn is_revealed(&self, id: NodeId, older: &Directory) -> bool {
+        let knows = |other| {
+            self.nodes[&other].directory.epochs.received_from(id) > older.epochs.reported_to(other)
+        };
+        older.facts.origin.is_copied || self.others(id).into_iter().all(knows)
+    }
+
+    pub(super) fn end_faults(&mut self) {
+        self.network.heal();
+        let faults = &mut self.network.network_faults;
+        (faults.loss, faults.repeat, faults.late) = (0, 0, 0);
+        for id in self.ids.clone() {
+            self.nodes[&id]
+                .directory
+                .disks()
+                .for_each(Disk::cancel_faults);
+            self.start(id);
+        }
+    }
+}

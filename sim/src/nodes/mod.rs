@@ -1,0 +1,17 @@
+//! Whole nodes. Shards, the metadata, group coordinators, and the decisions at a start are those of `laminarmq-core`; this module
+//! moves messages, bytes and time, as the broker does.
+//!
+//! Raft messages and heartbeats pass the faulty network. Other requests between nodes take no time, and need both directions of it.
+//! Requests of clients take no time either. All topics have `flush=sync`.
+
+mod checks;
+mod controller;
+mod directory;
+mod engine;
+mod faults;
+mod groups;
+mod startup;
+mod topics;
+mod world;
+
+pub(crate) use world::run;

@@ -1,0 +1,304 @@
+//! Clients of topics: an administrator, idempotent producers, and consumers.
+
+use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::metadata::{Command, CreatePolicy, NewTopic, plan_create};
+use laminarmq_core::shard::{Ack, Append, Appended, Input, Read};
+use laminarmq_core::topics::{GROUPS_TOPIC, TopicDefaults};
+use laminarmq_kafka::Uuid;
+use laminarmq_kafka::batch::Compression;
+use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset, TrimTo};
+
+use super::engine::Requester;
+use super::world::{DAY_MS, Event, START_MS, World, number};
+use crate::checkers::Broken;
+use crate::consumer::records_of;
+use crate::disk::Disk;
+use crate::history::{self, Answer, Deletion, History, Request, Seen, Stamp};
+use crate::producer::{Cleanup, Leadership, build};
+
+/// The topic whose records are checked. Others are created, changed and deleted all the time.
+pub(super) const TOPIC: &str = "checked";
+const PARTITIONS: usize = 2;
+
+#[derive(Default)]
+pub(super) struct TopicClients {
+    pub(super) partitions: [Observed; PARTITIONS],
+    pub(super) producers: [Producer; 2 * PARTITIONS],
+}
+
+#[derive(Default)]
+pub(super) struct Observed {
+    pub(super) history: History,
+    /// The committed records by offset, including deleted ones.
+    pub(super) records: Vec<history::Read>,
+}
+
+/// Sends a batch again until it is acknowledged.
+#[derive(Default)]
+pub(super) struct Producer {
+    pending: Option<u64>,
+    sequence: i32,
+    /// Whether it had an acknowledgement after the last fault, and has stopped.
+    pub(super) is_done: bool,
+}
+
+/// A request to a partition.
+#[derive(Clone, Copy)]
+pub(super) struct Call {
+    partition: usize,
+    to: Leadership,
+    /// The number of a produce request, or the offset of a fetch or a trim.
+    about: u64,
+}
+
+impl World {
+    /// The group of a partition that is never deleted, if any node knows it.
+    pub(super) fn group_of(&self, topic: &str, partition: usize) -> Option<GroupId> {
+        let mut states = self
+            .ids
+            .iter()
+            .filter_map(|id| Some(self.engine(*id)?.metadata.state()));
+        states.find_map(|state| Some(state.topic(topic)?.partitions[partition].group))
+    }
+
+    /// Chooses the receiver of a request.
+    pub(super) fn connect(
+        &mut self,
+        topic: &str,
+        partition: usize,
+    ) -> Option<(NodeId, GroupId, Leadership)> {
+        let group = self.group_of(topic, partition)?;
+        let id = self.pick_node(group)?;
+        let term = self.engine(id)?.shard.replica(group)?.leader_epoch().get();
+        Some((id, group, (number(id), self.nodes[&id].lifetime, term)))
+    }
+
+    pub(super) fn administer(&mut self) {
+        self.within(600, Event::Administer);
+        if let Some(id) = self.pick_node(METADATA_GROUP)
+            && let Some(command) = self.next_command(id)
+        {
+            self.note(format_args!("{id} proposes {command:?}"));
+            self.propose(id, &command.encode().into(), Requester::Nobody);
+        }
+    }
+
+    fn next_command(&mut self, id: NodeId) -> Option<Command> {
+        let (new_id, choice) = (Uuid(self.random_bytes()()), self.random.below(8));
+        let other = Some(self.random.pick(&["a", "b"])).filter(|_| !self.is_calm());
+        let state = self.engine(id)?.metadata.state();
+        if state.level() < FeatureLevel::SUPPORTED {
+            return Some(Command::FinalizeLevel {
+                level: FeatureLevel::SUPPORTED.0,
+            });
+        }
+        let missing = [TOPIC, GROUPS_TOPIC]
+            .into_iter()
+            .find(|name| state.topic(name).is_none());
+        let name = missing.or(other)?;
+        let policy = CreatePolicy {
+            node: id,
+            nodes: self.ids.clone(),
+            without_directory: Vec::new(),
+            default_replication: if missing.is_none() && choice < 2 {
+                1
+            } else {
+                3
+            },
+            default_partitions: if name == TOPIC {
+                u32::try_from(PARTITIONS).ok()?
+            } else {
+                1
+            },
+            defaults: TopicDefaults::default(),
+            partitions_max: 100,
+        };
+        // The timestamps of records are close to 0, so they expire a day after the start.
+        let retention = if name == TOPIC { START_MS + DAY_MS } else { -1 };
+        let settings = [
+            ("segment.bytes", 2_000 + choice.cast_signed()),
+            ("retention.ms", retention),
+        ];
+        let settings = settings.map(|(name, value)| (name.to_owned(), value.to_string()));
+        let Some(topic) = state.topic(name) else {
+            let settings = settings.map(|(name, value)| (name, Some(value))).into();
+            let requested = NewTopic {
+                name: name.to_owned(),
+                settings,
+                internal: name == GROUPS_TOPIC,
+                ..NewTopic::default()
+            };
+            return Some(Command::CreateTopic(
+                plan_create(state, &policy, requested, 0, new_id)
+                    .ok()?
+                    .command,
+            ));
+        };
+        let topic_id = topic.id;
+        Some(match choice {
+            0 => Command::DeleteTopic { topic_id },
+            1 => Command::AddPartitions {
+                topic_id,
+                present: 1,
+                replicas: policy.place(topic_id, 1..2, 3).ok()?,
+            },
+            _ => Command::AlterTopic {
+                topic_id,
+                settings: settings.into(),
+            },
+        })
+    }
+
+    pub(super) fn produce(&mut self, client: usize) {
+        if self.topics.producers[client].is_done {
+            return;
+        }
+        let pause = self.random.pick(&[10, 200, 1_500]);
+        self.within(pause, Event::Produce(client));
+        let partition = client % PARTITIONS;
+        let Some((id, group, to)) = self.connect(TOPIC, partition) else {
+            return;
+        };
+        let (producer, history) = (
+            &mut self.topics.producers[client],
+            &mut self.topics.partitions[partition].history,
+        );
+        let about = *producer.pending.get_or_insert_with(|| {
+            let request = history.requests.len() as u64;
+            let stamp = Stamp {
+                id: i64::try_from(client).expect("a few"),
+                epoch: 0,
+                sequence: producer.sequence,
+            };
+            let values = (0..2).map(|place| format!("{request}.{place}")).collect();
+            producer.sequence += 2;
+            self.counts.invoked += 1;
+            history.requests.push(Request {
+                client,
+                connection: (0, 0),
+                values,
+                sent: self.clock.now(),
+                answer: Answer::None,
+                stamp: Some(stamp),
+            });
+            request
+        });
+        let request = history.request(about);
+        let batch = build(
+            &request.values,
+            Compression::None,
+            request.stamp,
+            Cleanup::Delete,
+        );
+        let (ack, reply) = (
+            Ack::Quorum { min_in_sync: 2 },
+            Call {
+                partition,
+                to,
+                about,
+            },
+        );
+        self.running(id).inputs.push(Input::Append(Append {
+            group,
+            batch,
+            ack,
+            reply,
+        }));
+    }
+
+    pub(super) fn acknowledged(&mut self, call: Call, appended: Appended) {
+        let is_calm = self.is_calm();
+        self.counts.duplicates += u64::from(appended.repeated.is_some());
+        let request = self.topics.partitions[call.partition]
+            .history
+            .request_mut(call.about);
+        let producer = &mut self.topics.producers[request.client];
+        if producer
+            .pending
+            .take_if(|pending| *pending == call.about)
+            .is_some()
+        {
+            request.answer = Answer::Acknowledged {
+                base_offset: appended.base_offset.get(),
+                at: self.clock.now(),
+                by: call.to,
+            };
+            producer.is_done = is_calm;
+            self.counts.acknowledged += 1;
+        }
+    }
+
+    /// Reads recent records, or sometimes deletes those before them.
+    pub(super) fn consume(&mut self) {
+        self.within(200, Event::Consume);
+        let partition = self.random.pick(&[0, PARTITIONS - 1]);
+        let Some((id, group, to)) = self.connect(TOPIC, partition) else {
+            return;
+        };
+        let trims = !self.is_calm() && self.random.per_mille(30);
+        let observed = &mut self.topics.partitions[partition];
+        let about = (observed.records.len() as u64).saturating_sub(self.random.below(12));
+        let (offset, reply) = (
+            Offset(about),
+            Call {
+                partition,
+                to,
+                about,
+            },
+        );
+        let input = if trims {
+            observed.history.to_delete = about.max(observed.history.to_delete);
+            Input::Trim {
+                group,
+                to: TrimTo::Offset(offset),
+                reply: Some(reply),
+            }
+        } else {
+            let query = FetchQuery {
+                offset,
+                max_bytes: 500,
+                at_least_one: true,
+                isolation: Isolation::ReadCommitted,
+            };
+            Input::Read {
+                reads: vec![Read {
+                    group,
+                    query,
+                    epoch: None,
+                }],
+                reply,
+            }
+        };
+        self.running(id).inputs.push(input);
+    }
+
+    pub(super) fn fetched(&mut self, call: Call, plan: FetchPlan<Disk>) -> Result<(), Broken> {
+        let history = &mut self.topics.partitions[call.partition].history;
+        history.seen.push(Seen {
+            at: self.clock.now(),
+            by: call.to,
+            leads: true,
+            start: plan.start_offset.get(),
+            end: plan.high_watermark.get(),
+        });
+        let bytes = plan.read().map_err(|error| error.to_string())?.concat();
+        let records = records_of(call.to.0, bytes.into(), call.about)?;
+        self.counts.reads += records.len() as u64;
+        history.reads.extend(records);
+        Ok(())
+    }
+
+    pub(super) fn trimmed(&mut self, call: Call) {
+        self.counts.trims += 1;
+        let deletion = Deletion {
+            at: self.clock.now(),
+            by: call.to,
+            before: call.about,
+        };
+        self.topics.partitions[call.partition]
+            .history
+            .deletions
+            .push(deletion);
+    }
+}

@@ -1,0 +1,254 @@
+//! The nodes, their clients, and the loop over events.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use laminarmq::PrefixRemoval;
+use laminarmq_core::cluster::{Bootstrap, DirectoryIds};
+use laminarmq_core::envelope::Envelope;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::wall_clock::{Reading, WallClock};
+use laminarmq_replica::{GroupId, PersistJob};
+
+use super::directory::Directory;
+use super::engine::Engine;
+use super::groups::GroupClients;
+use super::topics::TopicClients;
+use crate::checkers::{Broken, Leaders};
+use crate::clock::{Clock, Time};
+use crate::disk::{Disk, DiskFaults};
+use crate::network::Network;
+use crate::random::Random;
+use crate::report::Counts;
+use crate::scenario::{Canary, Ended, Plan};
+use crate::trace::Trace;
+
+pub(super) const DAY_MS: i64 = 86_400_000;
+/// The wall clock at the start of a run.
+pub(super) const START_MS: i64 = 40 * DAY_MS;
+/// The longest tick; clocks differ.
+pub(super) const TICK_MICROS_MAX: u64 = 115_000;
+
+pub(super) enum Event {
+    Start(NodeId),
+    /// For the process of a node that has this lifetime.
+    Local(NodeId, u64, Local),
+    Deliver(Box<Envelope>),
+    Heartbeat {
+        from: NodeId,
+        to: NodeId,
+    },
+    Administer,
+    Produce(usize),
+    Consume,
+    Member(usize),
+    Fault,
+    CheckSettled,
+}
+
+pub(super) enum Local {
+    Tick,
+    Persist(GroupId, Box<PersistJob<Disk>>),
+    Remove(PrefixRemoval),
+}
+
+pub(super) struct Node {
+    pub(super) directory: Directory,
+    /// An earlier directory or a copy, which may return.
+    pub(super) spare: Option<Directory>,
+    /// Number of starts.
+    pub(super) lifetime: u64,
+    /// Set while the process runs, together with one of the next two.
+    pub(super) known: Option<DirectoryIds>,
+    pub(super) bootstrap: Option<Bootstrap>,
+    pub(super) engine: Option<Box<Engine>>,
+    pub(super) tick_micros: u64,
+    /// The clocks of the host, minus the simulated time.
+    pub(super) offset: Reading,
+    pub(super) wall_clock: WallClock,
+}
+
+pub(super) struct World {
+    pub(super) canary: Option<Canary>,
+    pub(super) disk_faults: DiskFaults,
+    pub(super) clock: Clock<Event>,
+    pub(super) random: Random,
+    pub(super) network: Network,
+    pub(super) trace: Trace,
+    pub(super) counts: Counts,
+    pub(super) ids: Vec<NodeId>,
+    pub(super) nodes: BTreeMap<NodeId, Node>,
+    pub(super) leaders: BTreeMap<GroupId, Leaders>,
+    pub(super) topics: TopicClients,
+    pub(super) groups: GroupClients,
+    pub(super) fault_every_millis: u64,
+    /// The end of the faults.
+    pub(super) calm_at: Time,
+}
+
+/// The number of a node in the network and in histories.
+pub(super) fn number(id: NodeId) -> u64 {
+    id.get().unsigned_abs().into()
+}
+
+pub(crate) fn run(plan: &Plan, canary: Option<Canary>) -> Ended {
+    let mut random = Random::new(plan.seed, 3);
+    let ids: Vec<_> = (1..=random.pick(&[3, 3, 3, 5]))
+        .filter_map(NodeId::new)
+        .collect();
+    let offset = Reading {
+        wall_ms: START_MS,
+        steady_ms: 0,
+    };
+    let mut node = || Node {
+        directory: Directory::new(random.next(), plan.disk_faults),
+        spare: None,
+        lifetime: 0,
+        known: None,
+        bootstrap: None,
+        engine: None,
+        tick_micros: random.between(90_000, TICK_MICROS_MAX),
+        offset,
+        wall_clock: WallClock::new(offset),
+    };
+    let mut world = World {
+        canary,
+        disk_faults: plan.disk_faults,
+        nodes: ids.iter().map(|id| (*id, node())).collect(),
+        ids,
+        clock: Clock::new(),
+        network: Network::new(random.fork(), plan.network_faults),
+        trace: Trace::new(plan.keep_all),
+        counts: Counts::default(),
+        leaders: BTreeMap::new(),
+        topics: TopicClients::default(),
+        groups: GroupClients::default(),
+        fault_every_millis: random.pick(&[400, 900, 1_800]),
+        calm_at: Time::default().after_millis(plan.faults_millis),
+        random,
+    };
+    let result = world.run_events(plan).and_then(|()| world.finish());
+    Ended {
+        counts: world.counts,
+        trace_hash: world.trace.hash(),
+        trace: world.trace.into_lines(),
+        failure: result.err(),
+    }
+}
+
+impl World {
+    fn run_events(&mut self, plan: &Plan) -> Result<(), Broken> {
+        let first = self
+            .ids
+            .clone()
+            .into_iter()
+            .map(Event::Start)
+            .chain((0..self.topics.producers.len()).map(Event::Produce))
+            .chain((0..self.groups.members.len()).map(Event::Member))
+            .chain([Event::Administer, Event::Consume, Event::Fault]);
+        first.for_each(|event| self.within(500, event));
+        self.clock.at(self.calm_at, Event::CheckSettled);
+        while let Some(event) = self
+            .clock
+            .advance(self.calm_at.after_millis(plan.settle_millis))
+        {
+            match event {
+                Event::Start(id) => self.start(id),
+                Event::Local(id, lifetime, local) if self.is_running(id, lifetime) => {
+                    self.on_local(id, local)?;
+                }
+                Event::Local(..) => {}
+                Event::Deliver(envelope) => self.deliver(envelope),
+                Event::Heartbeat { from, to } => self
+                    .engine(to)
+                    .into_iter()
+                    .for_each(|it| it.liveness.record_heartbeat(from)),
+                Event::Administer => self.administer(),
+                Event::Produce(producer) => self.produce(producer),
+                Event::Consume => self.consume(),
+                Event::Member(member) => self.send_as_member(member)?,
+                Event::Fault => self.inject(),
+                Event::CheckSettled if self.unsettled().is_none() => return Ok(()),
+                Event::CheckSettled => {
+                    self.end_faults();
+                    self.within(500, Event::CheckSettled);
+                }
+            }
+            while let Some(id) = self
+                .ids
+                .iter()
+                .copied()
+                .find(|id| self.engine(*id).is_some_and(|it| !it.inputs.is_empty()))
+            {
+                self.step(id)?;
+            }
+        }
+        Err(format!(
+            "no progress without faults: {}",
+            self.unsettled().unwrap_or_default()
+        ))
+    }
+
+    /// Schedules an event at a random time within this many milliseconds.
+    pub(super) fn within(&mut self, millis: u64, event: Event) {
+        self.clock
+            .in_micros(self.random.between(100, millis * 1000), event);
+    }
+
+    pub(super) fn note(&mut self, words: impl fmt::Display) {
+        self.trace.event(self.clock.now(), words);
+    }
+
+    pub(super) fn is_calm(&self) -> bool {
+        self.clock.now() >= self.calm_at
+    }
+
+    pub(super) fn node(&mut self, id: NodeId) -> &mut Node {
+        self.nodes.get_mut(&id).expect("a node of this cluster")
+    }
+
+    pub(super) fn engine(&self, id: NodeId) -> Option<&Engine> {
+        self.nodes[&id].engine.as_deref()
+    }
+
+    pub(super) fn running(&mut self, id: NodeId) -> &mut Engine {
+        self.node(id)
+            .engine
+            .as_mut()
+            .expect("the caller has checked it")
+    }
+
+    pub(super) fn is_running(&self, id: NodeId, lifetime: u64) -> bool {
+        self.nodes[&id].lifetime == lifetime && self.nodes[&id].known.is_some()
+    }
+
+    pub(super) fn others(&self, id: NodeId) -> Vec<NodeId> {
+        self.ids
+            .iter()
+            .copied()
+            .filter(|other| *other != id)
+            .collect()
+    }
+
+    /// Whether a request of one node to another gets a response.
+    pub(super) fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+        let is_blocked = |a, b| self.network.is_blocked(number(a), number(b));
+        self.nodes[&to].known.is_some() && !is_blocked(from, to) && !is_blocked(to, from)
+    }
+
+    /// A node that serves clients: mostly one that claims to lead the group, which may be wrong.
+    pub(super) fn pick_node(&mut self, group: GroupId) -> Option<NodeId> {
+        let any = self.random.per_mille(100);
+        let fits = |id: &NodeId| {
+            self.engine(*id).is_some_and(|it| {
+                it.is_ready
+                    && it
+                        .shard
+                        .replica(group)
+                        .is_some_and(|it| any || it.is_leader())
+            })
+        };
+        let nodes: Vec<_> = self.ids.iter().copied().filter(fits).collect();
+        (!nodes.is_empty()).then(|| self.random.pick(&nodes))
+    }
+}
