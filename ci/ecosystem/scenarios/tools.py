@@ -1,7 +1,8 @@
 """Kafka's command-line tools, each with the commands of its documentation, and some mistakes."""
+import json
 import re
 
-from testbed import without_times
+from testbed import Failed, without_times
 
 IS_SHORT = True
 # By row of the documentation, in this order. Text after <<< is the standard input.
@@ -41,6 +42,12 @@ COMMANDS = {
         kafka-configs --describe --entity-type brokers --entity-default
         kafka-configs --alter --entity-type brokers --entity-default --delete-config message.max.bytes
         kafka-configs --describe --entity-type brokers --entity-default""",
+    "configs of groups and loggers": r"""
+        kafka-configs --alter --entity-type groups --entity-name readers --add-config consumer.session.timeout.ms=50000
+        kafka-configs --describe --entity-type groups --entity-name readers
+        kafka-configs --alter --entity-type groups --entity-name readers --delete-config consumer.session.timeout.ms
+        kafka-configs --alter --entity-type broker-loggers --entity-name 1 --add-config root=WARN
+        kafka-configs --alter --entity-type broker-loggers --entity-name 1 --add-config root=LOUD""",
     "console producer and consumer": r"""
         kafka-console-producer --topic tools --reader-property parse.key=true --reader-property key.separator=: <<< a:1\nb:2\na:3
         kafka-console-producer --topic tools --reader-property parse.key=true --reader-property key.separator=: <<< none
@@ -59,6 +66,10 @@ COMMANDS = {
         kafka-consumer-groups --delete --group readers
         kafka-consumer-groups --describe --group readers
         kafka-groups --list""",
+    "records of __consumer_offsets": r"""
+        kafka-consumer-groups --reset-offsets --group watched --topic tools --to-latest --execute
+        kafka-consumer-groups --delete --group watched
+        kafka-console-consumer --topic __consumer_offsets --from-beginning --timeout-ms 3000 --formatter org.apache.kafka.tools.consumer.OffsetsMessageFormatter""",
     "producer and consumer performance": r"""
         kafka-producer-perf-test --topic load --num-records 20000 --record-size 100 --throughput -1 --producer-props bootstrap.servers=BROKER
         kafka-consumer-perf-test --topic load --num-records 20000 --timeout 20000""",
@@ -107,9 +118,21 @@ def without_rates(command, output):
                      and (OWN.match(line) or not lists_all))
 
 
+def commits_in(output):
+    """The commits and tombstones of the group `watched`, without their times."""
+    records = [json.JSONDecoder().raw_decode(output, start.start())[0] for start in re.finditer(r'\{"key"', output)]
+    found = sorted(f"{record['key']['data']} {record['value'] and record['value']['data']['offset']}"
+                   for record in records if record["key"]["data"]["group"] == "watched")
+    if not found:
+        raise Failed(f"__consumer_offsets has no record of the group: {output}")
+    return "\n".join(found)
+
+
 def run(bed, line):
     command, _, text = line.partition(" <<< ")
     status, output = bed.tool(command.replace("OFFSETS", f"{bed.directory}/offsets.json"), text.encode().decode("unicode_escape") + "\n" if text else "")
+    if "OffsetsMessageFormatter" in command:
+        return commits_in(output)
     if status or "Exception" in output:
         # The texts of errors differ, and not all have the class of the error.
         output = ", ".join(sorted(set(re.findall(r"errors\.(\w+)", output)))) or "an error"
