@@ -8,7 +8,7 @@ use crate::failure::BrokerFailure;
 use laminarmq_replica::StateError;
 use std::io;
 
-/// Errors of [`Broker::start`].
+/// Errors of [`Broker::start`](crate::Broker::start).
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A setting is out of range.

@@ -10,6 +10,10 @@ use std::process::Command;
 
 use common::broker::{Broker, Running};
 use common::{laminarmq, run};
+use laminarmq_kafka::messages::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use laminarmq_testkit::Client;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -345,4 +349,37 @@ fn settings_reach_the_broker() {
     let created = broker.ok(&["topic", "create", "t"]);
     assert!(created.contains("4 partitions"), "{created}");
     broker.stop();
+}
+
+#[test]
+fn a_client_changes_the_log_level() {
+    let dir = directory();
+    let mut command = laminarmq(dir.path());
+    let broker = Broker::start_with(command.args(["serve", "--log-level", "off"]), "127.0.0.1:0");
+    broker.ok(&["topic", "create", "before"]);
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![AlterConfigsResource {
+            resource_type: 8,
+            resource_name: "1".to_owned(),
+            configs: vec![AlterableConfig {
+                name: "root".to_owned(),
+                config_operation: 0,
+                value: Some("INFO".to_owned()),
+            }],
+        }],
+        validate_only: false,
+    };
+    let mut client = Client::connect(broker.address.parse().unwrap()).unwrap();
+    assert!(
+        client.call(1, &request).unwrap().responses[0]
+            .error_code
+            .is_none()
+    );
+    broker.ok(&["topic", "create", "after"]);
+    broker.process.signal(Signal::TERM);
+    let (_, _, log) = broker.process.end();
+    assert!(
+        log.contains("shutdown complete") && !log.contains("\"before\""),
+        "{log}"
+    );
 }

@@ -1,7 +1,7 @@
 //! Topic configs, under the names that Kafka uses.
 //!
 //! A topic stores the configs that clients set, as text. [`TopicSettings`] is their parsed form, combined with the
-//! defaults of the node. The [`table`] defines the configs.
+//! defaults of the node. The `table` defines the configs.
 
 mod cleanup;
 mod compression;
