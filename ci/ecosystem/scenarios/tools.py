@@ -1,6 +1,7 @@
 """Kafka's command-line tools, each with the commands of its documentation, and some mistakes."""
 import json
 import re
+import time
 
 from testbed import Failed, without_times
 
@@ -52,7 +53,7 @@ COMMANDS = {
         kafka-console-producer --topic tools --reader-property parse.key=true --reader-property key.separator=: <<< a:1\nb:2\na:3
         kafka-console-producer --topic tools --reader-property parse.key=true --reader-property key.separator=: <<< none
         kafka-console-consumer --topic tools --from-beginning --max-messages 3 --group readers --formatter-property print.key=true
-        kafka-console-consumer --topic tools --partition 0 --offset earliest --timeout-ms 500""",
+        kafka-console-consumer --topic tools --partition 0 --offset earliest --timeout-ms 3000""",
     "consumer groups": r"""
         kafka-consumer-groups --list
         kafka-consumer-groups --describe --group readers
@@ -69,7 +70,7 @@ COMMANDS = {
     "records of __consumer_offsets": r"""
         kafka-consumer-groups --reset-offsets --group watched --topic tools --to-latest --execute
         kafka-consumer-groups --delete --group watched
-        kafka-console-consumer --topic __consumer_offsets --from-beginning --timeout-ms 3000 --formatter org.apache.kafka.tools.consumer.OffsetsMessageFormatter""",
+        kafka-console-consumer --topic __consumer_offsets --from-beginning --timeout-ms 6000 --formatter org.apache.kafka.tools.consumer.OffsetsMessageFormatter""",
     "producer and consumer performance": r"""
         kafka-producer-perf-test --topic load --num-records 20000 --record-size 100 --throughput -1 --producer-props bootstrap.servers=BROKER
         kafka-consumer-perf-test --topic load --num-records 20000 --timeout 20000""",
@@ -112,10 +113,22 @@ def without_rates(command, output):
     # Kafka 4 sets min.insync.replicas for the whole cluster when it creates one. The order of configs is not defined.
     output = re.sub(r"(?<=Configs: )\S+", lambda configs: ",".join(sorted(
         config for config in configs[0].split(",") if config != "min.insync.replicas=1")), output)
+    # Kafka names the default of a group config after a broker config, which does not exist here.
+    output = output.replace("DEFAULT_CONFIG:group.", "DEFAULT_CONFIG:")
     lines = [re.sub(r"\s+", " ", line).strip() for line in output.splitlines()]
     lists_all = re.match(r"kafka-(topics|groups|consumer-groups) --list", command)
     return "\n".join(line for line in lines if line and not line.startswith("min.insync.replicas=1 ")
                      and (OWN.match(line) or not lists_all))
+
+
+def without_nodes(output, nodes):
+    """The output without the ids of nodes. What appears once for each node is reduced to one; other counts stay visible."""
+    more = f"{{{nodes - 1}}}"
+    output = re.sub(rf"(Replicas: |Isr: |from brokers )\d(,\d){more}", r"\1(all)", output)
+    output = re.sub(r"(Leader: |\(address\) \(|\n(?=\d 127))\d", r"\1(node)", output)
+    output = re.sub(rf"(\n\(node\) .*)\1{more}", r"\1 (each)", output)
+    output = re.sub(rf'(\{{"broker":.*?\)\}}\]\}})(,\1){more}', r"\1 (each)", output)
+    return output.replace(f"ReplicationFactor: {nodes}", "ReplicationFactor: (all)")
 
 
 def commits_in(output):
@@ -131,12 +144,15 @@ def commits_in(output):
 def run(bed, line):
     command, _, text = line.partition(" <<< ")
     status, output = bed.tool(command.replace("OFFSETS", f"{bed.directory}/offsets.json"), text.encode().decode("unicode_escape") + "\n" if text else "")
+    if not status and re.search("--(create|alter|delete)", command):
+        # Both brokers publish a change shortly after their response, and other nodes get in-sync replicas once a second.
+        time.sleep(0.3 if bed.replicas == 1 else 2)
     if "OffsetsMessageFormatter" in command:
         return commits_in(output)
     if status or "Exception" in output:
         # The texts of errors differ, and not all have the class of the error.
         output = ", ".join(sorted(set(re.findall(r"errors\.(\w+)", output)))) or "an error"
-    return f"$ {line}\n{without_rates(command, output)}\nstatus {status}"
+    return f"$ {line}\n{without_nodes(without_rates(command, output), bed.replicas)}\nstatus {status}"
 
 
 def observe(bed):
