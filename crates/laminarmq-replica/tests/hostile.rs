@@ -587,12 +587,14 @@ fn each_refusal_by_name() {
     assert_eq!(what(refused(2, own, gap)), "a gap before it");
     let junk = append(vec![entry(last.get() + 1, Bytes::from_static(&[0; 80]))]);
     assert_eq!(what(refused(2, own, junk)), "not a record batch");
-    let elsewhere = batch("x", 1, 0).to_bytes(1, own.leader_epoch());
-    let elsewhere = append(vec![entry(last.get() + 1, elsewhere)]);
-    assert_eq!(
-        what(refused(2, own, elsewhere)),
-        "an offset that does not follow"
-    );
+    for base_offset in [1, 1_000] {
+        let elsewhere = batch("x", 1, 0).to_bytes(base_offset, own.leader_epoch());
+        let elsewhere = append(vec![entry(last.get() + 1, elsewhere)]);
+        assert_eq!(
+            what(refused(2, own, elsewhere)),
+            "an offset that does not follow"
+        );
+    }
     let nowhere = LogPoint {
         index: LogIndex(5),
         term: Term(0),

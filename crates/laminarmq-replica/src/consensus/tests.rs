@@ -116,8 +116,8 @@ fn election_timeouts_are_ours_and_spread() {
     };
     // From `election_ticks` to one less than twice as many, whatever the crate draws.
     for _ in 0..20 {
-        assert_eq!(ticks_to_campaign(0), Some(10));
-        assert_eq!(ticks_to_campaign(4), Some(14));
-        assert_eq!(ticks_to_campaign(19), Some(19));
+        assert_eq!(ticks_to_campaign(0), Some(8));
+        assert_eq!(ticks_to_campaign(4), Some(12));
+        assert_eq!(ticks_to_campaign(15), Some(15));
     }
 }
