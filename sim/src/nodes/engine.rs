@@ -42,7 +42,7 @@ impl ShardTypeConfig for Simulated {
 /// Who waits for the result of a command. A process is a node and its lifetime.
 #[derive(Clone, Copy)]
 pub(super) enum Requester {
-    Nobody,
+    Administrator,
     Host(GroupId, ProposalToken),
     /// A process that registers its address.
     Controller(NodeId, u64),

@@ -80,7 +80,7 @@ impl World {
             && let Some(command) = self.next_command(id)
         {
             self.note(format_args!("{id} proposes {command:?}"));
-            self.propose(id, &command.encode().into(), Requester::Nobody);
+            self.propose(id, &command.encode().into(), Requester::Administrator);
         }
     }
 
