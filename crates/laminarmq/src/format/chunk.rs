@@ -129,7 +129,8 @@ impl ChunkHeader {
         let flags = u16_at(bytes, AT_FLAGS);
         // The flags are checked first: that is cheap, and avoids computing a checksum at nearly every position of a
         // search for headers.
-        if (flags & !RECORD_FLAGS != 0 && flags != GAP) || crc != sum(bytes, seed) {
+        let is_gap = || flags == GAP && u32_at(bytes, AT_LENGTH) == 0;
+        if (flags & !RECORD_FLAGS != 0 && !is_gap()) || crc != sum(bytes, seed) {
             return None;
         }
         let [kind, entry_flags] = field(bytes, AT_KIND);
@@ -243,6 +244,19 @@ mod tests {
         assert_eq!(ChunkHeader::decode(&bytes, seed(8)), None);
         assert_eq!(ChunkHeader::decode(&bytes[..55], seed(7)), None);
         assert_eq!(ChunkHeader::decode(&[0; 56], seed(7)), None);
+    }
+
+    #[test]
+    fn a_gap_with_a_payload_is_not_a_header() {
+        for (length, is_valid) in [(0, true), (1, false)] {
+            let gap = ChunkHeader {
+                flags: GAP,
+                length,
+                ..HEADER
+            };
+            let decoded = ChunkHeader::decode(&gap.encode(seed(7)).0, seed(7));
+            assert_eq!(decoded.is_some(), is_valid, "length {length}");
+        }
     }
 
     #[test]
