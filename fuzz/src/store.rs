@@ -8,6 +8,7 @@ pub const HEADER: usize = 64;
 const CHUNK_HEADER: usize = 56;
 const FIRST: u16 = 1;
 const LAST: u16 = 2;
+const GAP: u16 = 7;
 const BASE: Range<usize> = 16..24;
 const HEADER_CRC: Range<usize> = 60..64;
 const INDEX_ENTRY: usize = 48;
@@ -46,6 +47,26 @@ impl From<laminarmq::Record> for Stored {
     }
 }
 
+/// One record, or the records of a gap, which differ only in their indexes.
+#[derive(Debug)]
+pub struct Span {
+    first: Stored,
+    count: u64,
+}
+
+impl Span {
+    /// Whether `record` is one of its records.
+    pub fn contains(&self, record: &Stored) -> bool {
+        let index = self.first.index;
+        record.index.wrapping_sub(index) < self.count
+            && self.first
+                == Stored {
+                    index,
+                    ..record.clone()
+                }
+    }
+}
+
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
@@ -70,7 +91,7 @@ fn record_at(
     mut at: usize,
     seed: u32,
     mut link: Option<u32>,
-) -> Option<(Stored, usize, u32)> {
+) -> Option<(Span, usize, u32)> {
     let mut open: Option<Stored> = None;
     loop {
         let head = store.get(at..)?.first_chunk::<CHUNK_HEADER>()?;
@@ -79,7 +100,7 @@ fn record_at(
         let crc = u32_at(head, 0);
         let index = u64_at(head, 16);
         let is_right = crc == crc32c::crc32c_append(seed, &head[4..])
-            && flags & !(FIRST | LAST) == 0
+            && (flags & !(FIRST | LAST) == 0 || (flags == GAP && payload.is_empty()))
             && (flags & FIRST != 0) == open.is_none()
             && open.as_ref().is_none_or(|record| record.index == index)
             && u64_at(head, 24) == u64::from(crc32c::crc32c(payload))
@@ -100,14 +121,20 @@ fn record_at(
         at += CHUNK_HEADER + payload.len();
         link = Some(crc);
         if flags & LAST != 0 {
-            return Some((open?, at, crc));
+            let count = if flags == GAP {
+                u32_at(head, 12).max(1)
+            } else {
+                1
+            };
+            let (first, count) = (open?, count.into());
+            return Some((Span { first, count }, at, crc));
         }
     }
 }
 
 /// The records of a store, up to the first invalid or non-consecutive one. Empty if the header is invalid.
-pub fn records(store: &[u8]) -> Vec<Stored> {
-    let mut records: Vec<Stored> = Vec::new();
+pub fn records(store: &[u8]) -> Vec<Span> {
+    let mut records = Vec::new();
     let Some(header) = store.first_chunk::<HEADER>() else {
         return records;
     };
@@ -116,19 +143,21 @@ pub fn records(store: &[u8]) -> Vec<Stored> {
     }
     let base = u64_at(header, BASE.start);
     let (mut at, mut link) = (HEADER, u32_at(header, 60));
-    while let Some((record, end, crc)) = record_at(store, at, seed(base), Some(link)) {
-        if Some(record.index) != base.checked_add(records.len() as u64) {
+    let mut next = Some(base);
+    while let Some((span, end, crc)) = record_at(store, at, seed(base), Some(link)) {
+        if Some(span.first.index) != next {
             break;
         }
         (at, link) = (end, crc);
-        records.push(record);
+        next = span.first.index.checked_add(span.count);
+        records.push(span);
     }
     records
 }
 
 /// Every record with correct checksums at any position of a store, whatever precedes it: the records that a
 /// lookup through an index may find.
-pub fn records_anywhere(store: &[u8]) -> Vec<Stored> {
+pub fn records_anywhere(store: &[u8]) -> Vec<Span> {
     let Some(base) = base_index(store) else {
         return Vec::new();
     };

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use laminarmq::test_util::model::{append, recs};
 use laminarmq::{
-    Append, FlushPolicy, IndexCache, Log, LogOptions, MemEnv, Part, StoredLog, poll_ready,
+    Append, FlushPolicy, IndexCache, Log, LogOptions, MemEnv, Part, Rewrite, StoredLog, poll_ready,
 };
 
 use crate::store::{self, Stored};
@@ -27,6 +27,9 @@ pub(crate) const OPTIONS: LogOptions = LogOptions {
 
 /// Number of records at each end of a log that are read one by one.
 const READS: u64 = 100;
+
+/// More records than an input has chunks. A gap may stand for billions.
+const SCANNED: usize = 200;
 
 /// The base index of a store without a valid header.
 const BASE: u64 = 10;
@@ -65,12 +68,7 @@ pub fn check(input: &[u8]) {
             true => store::records(&bytes),
             false => store::records_anywhere(&bytes),
         };
-        for record in found {
-            expected
-                .entry((base, record.index))
-                .or_insert_with(Vec::new)
-                .push(record);
-        }
+        expected.entry(base).or_insert_with(Vec::new).extend(found);
         disk.set_file(base, Part::Store, Some(bytes));
         if number == usize::from(mode & 8 != 0) && !index.is_empty() {
             disk.set_file(base, Part::Index, Some(index.clone()));
@@ -82,9 +80,12 @@ pub fn check(input: &[u8]) {
     let _ = stored.inspect();
     let verified = stored.verify(&mut |_| {});
     if let Ok(records) = stored.records(0) {
-        for record in records.map_while(Result::ok) {
+        for record in records.map_while(Result::ok).take(SCANNED) {
             let record = Stored::from(record);
-            let found = expected.values().flatten().any(|stored| *stored == record);
+            let found = expected
+                .values()
+                .flatten()
+                .any(|span| span.contains(&record));
             assert!(found, "{record:?} is in no store");
         }
     }
@@ -119,8 +120,9 @@ pub fn check(input: &[u8]) {
             Ok(record) => {
                 let record = Stored::from(record);
                 let found = expected
-                    .get(&(base, index))
-                    .is_some_and(|all| all.contains(&record));
+                    .get(&base)
+                    .is_some_and(|all| all.iter().any(|span| span.contains(&record)));
+                assert_eq!(record.index, index);
                 assert!(found, "{record:?} is not in store {base}");
                 last = Some(record);
             }
@@ -169,7 +171,7 @@ pub fn check(input: &[u8]) {
     }
 }
 
-/// One unclosed segment, two segments of which one is sealed, and a record in several chunks.
+/// One unclosed segment, two segments of which one is sealed, and a sparse segment.
 pub fn seeds() -> Vec<Vec<u8>> {
     let one = MemEnv::new();
     let mut log = poll_ready(Log::open_with(one.clone(), OPTIONS)).expect("an empty disk");
@@ -184,9 +186,18 @@ pub fn seeds() -> Vec<Vec<u8>> {
     poll_ready(log.close()).expect("closed");
 
     let mut images = vec![image(&one), open, image(&two)];
-    let mut without_index = image(&two);
-    without_index.2.clear();
-    images.push(without_index);
+    let without_index = |(first, second, _)| (first, second, Vec::new());
+    images.push(without_index(image(&two)));
+    let mut log = poll_ready(Log::open_with(two.clone(), OPTIONS)).expect("a closed log");
+    let rewrite = log.rewrite(0).expect("a sealed segment").sparse();
+    let rewritten = rewrite.run(true, |record| match record.index {
+        1..4 => Rewrite::Remove { kind: 7 },
+        _ => Rewrite::Keep,
+    });
+    log.install(rewritten.expect("rewritten"))
+        .expect("installed");
+    poll_ready(log.close()).expect("closed");
+    images.extend([image(&two), without_index(image(&two))]);
     let mut seeds = Vec::new();
     for (first, second, index) in images {
         let length = |file: &[u8]| u16::try_from(file.len()).expect("short").to_le_bytes();

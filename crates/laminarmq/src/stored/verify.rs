@@ -100,6 +100,7 @@ struct Walked {
     /// Position at which the record `end` would start.
     position: u64,
     stop: Option<&'static str>,
+    is_sparse: bool,
     /// Only zeros follow.
     is_unused: bool,
     /// Records below this index were durable.
@@ -181,6 +182,7 @@ fn walk(
         end: base,
         position: 0,
         stop: Some("no file header"),
+        is_sparse: segment.framing.is_sparse,
         is_unused: false,
         proven: 0,
         next_at: None,
@@ -427,6 +429,12 @@ fn judge(report: &mut Report, skipped: usize, walks: &[Option<Walked>], mark: u6
                 Part::Store,
                 at(end, walked.position, what),
             );
+            break;
+        }
+        if let Some(next) = next.filter(|next| walked.is_sparse && *next < end) {
+            let what = "the next segment begins inside this sparse segment";
+            note(Severity::Damage, Part::Store, at(next, 0, what));
+            end = next;
             break;
         }
         if let Some(cut) = walked.next_at {
