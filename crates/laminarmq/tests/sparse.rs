@@ -294,3 +294,30 @@ fn a_short_sparse_store_is_corrupt_and_flipped_bits_are_never_data() {
         }
     }
 }
+
+/// The check value of an index entry has 16 bits, so that of a wrong entry may match.
+#[test]
+fn lookup_by_time_rejects_index_entries_that_are_out_of_order() {
+    let disk = MemEnv::new();
+    let (mut log, _) = filled(&disk, 6);
+    remove(&mut log, |index| index == 2 || index == 3).unwrap();
+    poll_ready(log.close()).unwrap();
+    let mut errors = 0;
+    for (slot, number) in (0..5_u8).flat_map(|slot| (0..6).map(move |number| (slot, number))) {
+        let forged = changed(&disk, 1, Part::Index, |index| {
+            let entry = &mut index[64 + 48 * usize::from(slot)..][..48];
+            entry[12] = number;
+            let crc =
+                crc32c::crc32c(&[&(1 + u64::from(slot)).to_le_bytes(), &entry[..46]].concat());
+            entry[46..].copy_from_slice(&crc.to_le_bytes()[..2]);
+        });
+        let log = open(forged, options());
+        for timestamp in 0..60 {
+            match poll_ready(log.first_at_or_after_time(timestamp)) {
+                Ok(found) => assert!(found.is_none_or(|it| it.max_timestamp >= timestamp)),
+                Err(_) => errors += 1,
+            }
+        }
+    }
+    assert!(errors > 0);
+}

@@ -38,7 +38,12 @@ pub(super) async fn first_at_or_after<S: Segments>(
             index = first_hidden(&view, part.clone(), timestamp).await?;
         }
         if index < part.end {
-            return log.entry_info(index).await.map(Some);
+            let entry = log.entry_info(index).await?;
+            if entry.max_timestamp < timestamp {
+                // The search and the lookup agree, unless the index belongs to another store.
+                return Err(view.not_written(index));
+            }
+            return Ok(Some(entry));
         }
     }
     Ok(None)
