@@ -94,6 +94,32 @@ fn long_values_that_were_written_here_stay_in_the_file() {
 }
 
 #[test]
+fn cached_reads_return_the_same_or_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("log");
+    let cached = |log: &Log<FileEnv>, range| {
+        let plan = poll_ready(log.plan(range, u64::MAX)).unwrap();
+        plan.read_cached_starts(START, MIN)
+            .map(|found| whole(&found))
+    };
+    let is_known = knows_cached_pages(dir.path());
+    let values = |lengths: &[usize]| is_known.then(|| lengths.iter().copied().map(value).collect());
+    let mut log = open(&path);
+    append(&mut log, &[5000, 5000, 400, 400, 400]);
+    assert_eq!(cached(&log, 0..3), values(&[5000, 5000, 400]));
+    assert_eq!(cached(&log, 2..4), values(&[400, 400]));
+    assert_eq!(cached(&log, 2..5), None, "too much to copy");
+
+    let plan = poll_ready(log.plan(4..5, u64::MAX)).unwrap();
+    poll_ready(log.truncate_suffix(4)).unwrap();
+    append(&mut log, &[400]);
+    assert!(plan.read_cached_starts(START, MIN).is_none(), "truncated");
+
+    poll_ready(log.close()).unwrap();
+    assert_eq!(cached(&open(&path), 0..1), None, "not verified");
+}
+
+#[test]
 fn values_of_an_earlier_process_are_verified() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());

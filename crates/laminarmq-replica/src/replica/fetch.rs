@@ -4,7 +4,7 @@
 //! ends before the high watermark. Internal entries are skipped.
 
 use bytes::Bytes;
-use laminarmq::{EntryInfo, FileSlice, LogEnv, ReadError, ReadPlan, poll_ready};
+use laminarmq::{EntryInfo, FileSlice, LogEnv, PartialRecord, ReadError, ReadPlan, poll_ready};
 use laminarmq_kafka::batch::HEAD_BYTES;
 
 use crate::config::SENT_FROM_FILE_MIN;
@@ -106,14 +106,7 @@ impl<E: LogEnv> FileRange<E> {
     /// entries are never truncated from the end of the log.
     pub fn read_for_sending(self) -> Result<Vec<Sendable>, ReadError> {
         let records = self.plan.read_starts(HEAD_BYTES, SENT_FROM_FILE_MIN)?;
-        let data =
-            |found: &laminarmq::PartialRecord| EntryKind::stored_has_offsets(found.record.kind);
-        let mut out = Vec::with_capacity(records.len());
-        for found in records.into_iter().filter(data) {
-            out.push(Sendable::Memory(found.record.value));
-            out.extend(found.rest.map(Sendable::File));
-        }
-        Ok(out)
+        Ok(sendable(records))
     }
 
     /// Reads and verifies the batches, in order. They are slices of one buffer.
@@ -131,7 +124,34 @@ impl<E: LogEnv> FileRange<E> {
     }
 }
 
+/// The batches among the entries.
+fn sendable(records: Vec<PartialRecord>) -> Vec<Sendable> {
+    let data = |found: &PartialRecord| EntryKind::stored_has_offsets(found.record.kind);
+    let mut out = Vec::with_capacity(records.len());
+    for found in records.into_iter().filter(data) {
+        out.push(Sendable::Memory(found.record.value));
+        out.extend(found.rest.map(Sendable::File));
+    }
+    out
+}
+
 impl<E: LogEnv> FetchPlan<E> {
+    /// As [`Self::read_for_sending`], for threads that must not block. `None`: use that on another thread.
+    #[must_use]
+    pub fn read_cached(&self) -> Option<Vec<Sendable>> {
+        let mut out = Vec::with_capacity(self.pieces.len());
+        for piece in &self.pieces {
+            match piece {
+                Piece::Memory(bytes) => out.push(Sendable::Memory(bytes.clone())),
+                Piece::File(FileRange { plan }) => {
+                    let records = plan.read_cached_starts(HEAD_BYTES, SENT_FROM_FILE_MIN)?;
+                    out.extend(sendable(records));
+                }
+            }
+        }
+        Some(out)
+    }
+
     /// As [`Self::read`], apart from the bytes that can be sent from a file.
     pub fn read_for_sending(self) -> Result<Vec<Sendable>, ReadError> {
         let mut out = Vec::with_capacity(self.pieces.len());

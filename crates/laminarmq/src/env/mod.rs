@@ -347,6 +347,11 @@ pub trait ReadAt {
     fn cached(&self, _position: u64, _length: u64) -> Option<FileSlice> {
         None
     }
+
+    /// As [`ReadAt::read_at`], if the bytes are in the page cache. Never waits for the disk. Only after [`ReadAt::hold`].
+    fn read_cached(&self, _position: u64, _length: usize) -> Option<Bytes> {
+        None
+    }
 }
 
 /// A blocking sync.

@@ -1,14 +1,16 @@
 //! Reads that are planned by the log's owner and run concurrently with it.
 
 use std::fmt;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bytes::Bytes;
+
 use super::Log;
 use super::lookup::Segments;
-use crate::env::{LogEnv, LogFile, ReadAt, ReaderOf};
+use crate::env::{FileSlice, LogEnv, LogFile, ReadAt, ReaderOf};
 use crate::error::ReadError;
 use crate::record::{EntryInfo, PartialRecord, Record};
 use crate::segment::{Block, Piece, parse_records, read_starts, read_whole};
@@ -127,18 +129,26 @@ impl<E: LogEnv> ReadPlan<E> {
         start: usize,
         min_bytes: u64,
     ) -> Result<Vec<PartialRecord>, ReadError> {
-        let read = || {
-            let mut records = Vec::with_capacity(self.count());
-            for (reader, piece) in &self.parts {
-                if piece.is_verified && piece.length / piece.count.max(1) >= min_bytes {
-                    read_starts(reader, piece, start, min_bytes, &mut records).map_err(deleted)?;
-                    continue;
-                }
-                read_whole(reader, piece, &mut records).map_err(deleted)?;
-            }
-            Ok(records)
-        };
-        self.unless_truncated(read())
+        let mut records = Vec::with_capacity(self.count());
+        let read = self.parts.iter().try_for_each(|(reader, piece)| {
+            read_piece(reader, piece, start, min_bytes, &mut records).map_err(deleted)
+        });
+        self.unless_truncated(read.map(|()| records))
+    }
+
+    /// As [`Self::read_starts`], for threads that must not block. Returns `None` if that would wait for the disk, copy more than
+    /// `min_bytes` at once, or fail.
+    #[must_use]
+    pub fn read_cached_starts(&self, start: usize, min_bytes: u64) -> Option<Vec<PartialRecord>> {
+        let mut records = Vec::new();
+        for (reader, piece) in &self.parts {
+            let reader = CacheOnly {
+                reader,
+                bytes_max: min_bytes,
+            };
+            read_piece(&reader, piece, start, min_bytes, &mut records).ok()?;
+        }
+        self.unless_truncated(Ok(records)).ok()
     }
 
     /// If the read saw bytes that replaced the planned ones, the count had been incremented before.
@@ -166,6 +176,38 @@ impl<E: LogEnv> ReadPlan<E> {
             parse_records(piece, &bytes, &mut records)?;
         }
         Ok(records)
+    }
+}
+
+/// One piece of [`ReadPlan::read_starts`].
+fn read_piece(
+    reader: &impl ReadAt,
+    piece: &Piece,
+    start: usize,
+    min_bytes: u64,
+    records: &mut Vec<PartialRecord>,
+) -> Result<(), ReadError> {
+    if piece.is_verified && piece.length / piece.count.max(1) >= min_bytes {
+        return read_starts(reader, piece, start, min_bytes, records);
+    }
+    read_whole(reader, piece, records)
+}
+
+/// A reader that fails instead of waiting for the disk, or copying more than `bytes_max`.
+struct CacheOnly<'a, R> {
+    reader: &'a R,
+    bytes_max: u64,
+}
+
+impl<R: ReadAt> ReadAt for CacheOnly<'_, R> {
+    fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        let is_short = length as u64 <= self.bytes_max;
+        let read = is_short.then(|| self.reader.read_cached(position, length));
+        read.flatten().ok_or_else(|| ErrorKind::WouldBlock.into())
+    }
+
+    fn cached(&self, position: u64, length: u64) -> Option<FileSlice> {
+        self.reader.cached(position, length)
     }
 }
 

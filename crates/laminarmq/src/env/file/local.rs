@@ -345,6 +345,11 @@ impl<C: Calls> ReadAt for LocalReader<C> {
         let slice = FileSlice::new(Arc::clone(self.held.as_ref()?), position, length);
         slice.is_cached().then_some(slice)
     }
+
+    fn read_cached(&self, position: u64, length: usize) -> Option<Bytes> {
+        let (file, mut bytes) = (self.held.as_ref()?.file(), vec![0; length]);
+        super::slice::read_cached(file, position, &mut bytes).then(|| bytes.into())
+    }
 }
 
 impl ReadAt for Arc<File> {

@@ -48,31 +48,30 @@ impl FileSlice {
     }
 
     /// Whether the bytes are in the page cache. Looks at one page of each readahead unit, and at the last one.
-    #[cfg(target_os = "linux")]
     pub(super) fn is_cached(&self) -> bool {
-        use std::io::IoSliceMut;
-
-        use rustix::io::{ReadWriteFlags, preadv2};
-
         /// The kernel reads and evicts pages in units of about this size.
         const STEP: usize = 64 * 1024;
 
         let end = self.position + self.length;
-        let last = end.checked_sub(1);
-        let probes = (self.position..end).step_by(STEP).chain(last);
-        let mut byte = [0];
-        probes.into_iter().all(|position| {
-            let buffers = &mut [IoSliceMut::new(&mut byte)];
-            let read = preadv2(self.file(), buffers, position, ReadWriteFlags::NOWAIT);
-            read == Ok(1)
-        })
+        let mut probes = (self.position..end).step_by(STEP).chain(end.checked_sub(1));
+        probes.all(|position| read_cached(self.file(), position, &mut [0]))
     }
+}
 
-    /// Whether the bytes are in the page cache: unknown on this system.
-    #[cfg(not(target_os = "linux"))]
-    pub(super) fn is_cached(&self) -> bool {
-        false
-    }
+/// Fills the buffer from the page cache. Returns false if that would wait for the disk.
+#[cfg(target_os = "linux")]
+pub(super) fn read_cached(file: &File, position: u64, buffer: &mut [u8]) -> bool {
+    use rustix::io::{ReadWriteFlags, preadv2};
+
+    let length = buffer.len();
+    let buffers = &mut [std::io::IoSliceMut::new(buffer)];
+    preadv2(file, buffers, position, ReadWriteFlags::NOWAIT) == Ok(length)
+}
+
+/// This system does not tell whether a read would wait for the disk.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn read_cached(_file: &File, _position: u64, _buffer: &mut [u8]) -> bool {
+    false
 }
 
 #[cfg(test)]
