@@ -61,7 +61,7 @@ impl SingleProduce {
         };
         let correlation_id = r.i32()?;
         if let Some(length) = r.string_len(false)? {
-            r.shared_text(length)?;
+            r.skip_text(length)?;
         }
         skip_tags(r)?;
         let is_transactional = r.string_len(flexible)?.is_some();

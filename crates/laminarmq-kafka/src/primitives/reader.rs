@@ -284,12 +284,19 @@ impl Reader {
         Ok(text)
     }
 
+    /// Validates and skips a string of `len` bytes.
+    pub(crate) fn skip_text(&mut self, len: u64) -> Result<(), DecodeError> {
+        let len = self.check(len)?;
+        std::str::from_utf8(&self.ahead()[..len]).map_err(|_| self.error(DecodeReason::NotUtf8))?;
+        self.position += len;
+        Ok(())
+    }
+
     /// Reads a string of `len` bytes as a slice that shares the frame.
     pub(crate) fn shared_text(&mut self, len: u64) -> Result<Bytes, DecodeError> {
-        let checked = self.check(len)?;
-        std::str::from_utf8(&self.ahead()[..checked])
-            .map_err(|_| self.error(DecodeReason::NotUtf8))?;
-        self.shared(len)
+        let start = self.position;
+        self.skip_text(len)?;
+        Ok(self.frame.slice(start..self.position))
     }
 
     /// Returns the capacity to allocate for an array with `count` elements. Fails if the remaining bytes
