@@ -9,8 +9,8 @@ pub fn free_addresses(count: usize) -> Vec<SocketAddr> {
     const FIRST: u16 = 10_000;
     const COUNT: u16 = 20_000;
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Tests of several processes begin in different places.
-    let start = std::process::id() % u32::from(COUNT);
+    // Processes that run at the same time have similar ids. The factor, near the golden ratio of `COUNT`, puts their ports far apart.
+    let start = std::process::id() % u32::from(COUNT) * 12_361 % u32::from(COUNT);
     let start = u16::try_from(start).expect("below COUNT");
     let ports = std::iter::repeat_with(|| {
         let next = NEXT.fetch_add(1, Ordering::Relaxed) % COUNT;
