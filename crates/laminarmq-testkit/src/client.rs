@@ -362,12 +362,26 @@ impl Client {
     #[must_use]
     #[track_caller]
     pub fn read_from(&mut self, topic: &str, partition: i32, offset: i64) -> Vec<StoredBatch> {
+        self.read_while_leader(topic, partition, offset)
+            .unwrap_or_else(|| panic!("{topic}/{partition}: the node is not the leader"))
+    }
+
+    /// As [`Self::read_from`]. `None`: the node is not the leader, or has stopped being it.
+    pub fn read_while_leader(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Option<Vec<StoredBatch>> {
         let mut stored = Vec::new();
         let mut next = offset;
         loop {
             let fetched = self
                 .fetch(topic, partition, next)
                 .expect("a Fetch response");
+            if fetched.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+                return None;
+            }
             assert_eq!(
                 fetched.error_code,
                 ErrorCode::NONE,
@@ -390,7 +404,7 @@ impl Client {
                 stored.push(StoredBatch { header, records });
             }
             if next >= fetched.high_watermark {
-                return stored;
+                return Some(stored);
             }
             assert!(
                 next > before,

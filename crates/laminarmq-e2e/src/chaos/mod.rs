@@ -280,21 +280,16 @@ fn check_leaders(
     sent: u64,
     delivered: &BTreeMap<i32, BTreeMap<u64, i64>>,
 ) {
-    let deadline = Deadline::seconds(READABLE_SECONDS);
-    // A new leader does not serve reads until it knows the high watermark.
-    let leaders = eventually("the leaders can be read", deadline, || {
-        let leaders = cluster.leaders(among[0], TOPIC, among);
-        let readable = |(partition, &leader): (i32, &usize)| {
+    for (place, partition) in (0..PARTITIONS).enumerate() {
+        // A new leader does not serve reads until it knows the high watermark, and it may return the partition to the preferred one.
+        let deadline = Deadline::seconds(READABLE_SECONDS);
+        let (leader, batches) = eventually("the leader can be read", deadline, || {
+            let leader = cluster.leaders(among[0], TOPIC, among)[place];
             let mut client = Client::connect(cluster.brokers[leader].addr()).ok()?;
-            let fetched = client.fetch(TOPIC, partition, 0).ok()?;
-            (fetched.error_code == ErrorCode::NONE).then_some(())
-        };
-        let all: Option<()> = (0..).zip(&leaders).map(readable).collect();
-        all.map(|()| leaders)
-    });
-    for (partition, leader) in (0..PARTITIONS).zip(leaders) {
-        let mut client = Client::connect(cluster.brokers[leader].addr()).expect("connected");
-        let batches = client.read_from(TOPIC, partition, 0);
+            let is_readable = client.fetch(TOPIC, partition, 0).ok()?.error_code == ErrorCode::NONE;
+            let batches = is_readable.then(|| client.read_while_leader(TOPIC, partition, 0))??;
+            Some((leader, batches))
+        });
         let stored = batches.into_iter().flat_map(|batch| batch.records);
         let stored: Vec<_> = stored.collect();
         let acknowledged = &delivered[&partition];
