@@ -21,6 +21,7 @@
 //! consumer    decodes fetched records
 //! history     the results that the clients received, in plain values
 //! checkers    checks of a history, of logs and of high watermarks
+//! scale       placement and messages in a large cluster
 //! scenario    the parameters of a run
 //! report      counts of events, and the command that replays a run
 //! trace       the events of a run, hashed
@@ -54,6 +55,7 @@
 //!   at each node different ones; the newest record of a key never is, a deleted key never returns, and offsets do not change.
 //! - Whole nodes: committed offsets of groups never go back, a generation is used once, nothing expires because a wall clock
 //!   jumps, and at the end all nodes have the same metadata and exactly the partitions that it assigns to them.
+//! - Membership: no voter is deleted; all moves and removals end, and each group then has exactly the assigned members.
 //! - At the latest leader deleted records do not reappear, and no records are deleted without a request.
 //! - There is one leader per term. Logs with an equal entry are equal up to that entry. Committed entries
 //!   never change, and high watermarks never decrease. At the end all nodes are equal.
@@ -79,10 +81,12 @@ mod nodes;
 mod producer;
 mod random;
 mod report;
+mod scale;
 mod scenario;
 mod sending;
 mod trace;
 mod workload;
 
 pub use report::{Counts, Outcome};
+pub use scale::scale;
 pub use scenario::{Canary, Options, Scenario, run};

@@ -45,7 +45,11 @@ impl Cluster {
             self.note(format_args!("{id}: node {missing} is unreachable"));
         }
         let up = self.nodes.get_mut(&id).and_then(|node| node.up.as_mut());
-        let replica = &mut up.expect("it is up").replica;
+        let up = up.expect("it is up");
+        let (replica, liveness) = (&mut up.replica, &up.liveness);
+        if missing.is_some() {
+            replica.suspect(|other| liveness.is_unreachable(other.get()));
+        }
         if replica.waits_for_room() {
             self.counts.ticks_on_full_disk += 1;
             replica.retry();

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::Parser;
-use laminarmq_sim::{Canary, Counts, Options, Scenario, run};
+use laminarmq_sim::{Canary, Counts, Options, Scenario, run, scale};
 
 /// With the allocator of glibc, a run spends a sixth of its time in it.
 #[global_allocator]
@@ -21,6 +21,7 @@ struct Arguments {
     #[arg(long, default_value_t = 1)]
     seeds: u64,
     /// single: one node, with a power loss at every sync. trio: three replicas, with all faults. nodes: whole nodes.
+    /// membership: whole nodes that join and leave, and partitions that move.
     #[arg(long, default_value_t = Scenario::Trio)]
     scenario: Scenario,
     /// A fault outside of the model, which must be detected; an unknown name prints the list.
@@ -32,6 +33,9 @@ struct Arguments {
     /// Fail if a kind of fault or event did not occur in any of the seeds.
     #[arg(long)]
     require_all: bool,
+    /// Instead of a scenario: moves and messages in a cluster of this many nodes, with 1000 partitions per node.
+    #[arg(long, value_name = "NODES", value_parser = clap::value_parser!(u8).range(10..))]
+    scale: Option<u8>,
     /// Print all events.
     #[arg(long)]
     trace: bool,
@@ -62,6 +66,12 @@ fn simulate(arguments: &Arguments, out: &mut impl Write) -> io::Result<u64> {
             compaction: arguments.compaction,
             keep_all: arguments.trace,
         };
+        if let Some(nodes) = arguments.scale {
+            return match scale(&options, nodes) {
+                Ok(report) => writeln!(out, "{}", report.join("\n")).map(|()| 0),
+                Err(reason) => writeln!(out, "FAILED: {reason}").map(|()| 1),
+            };
+        }
         let mut outcome = run(&options);
         if !arguments.trace && outcome.failure.is_some() {
             outcome.trace = outcome.last_events();
@@ -86,6 +96,7 @@ fn simulate(arguments: &Arguments, out: &mut impl Write) -> io::Result<u64> {
     if arguments.require_all {
         let missing = match arguments.scenario {
             Scenario::Nodes => counts.missing_with_nodes(),
+            Scenario::Membership => counts.missing_with_membership(),
             _ => counts.missing(),
         };
         for words in missing {

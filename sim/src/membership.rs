@@ -143,16 +143,11 @@ impl Cluster {
         self.clock.in_micros(pause, Event::ChangeMembers);
         for id in self.leaders() {
             let replica = &self.nodes[&id].up.as_ref().expect("a leader").replica;
-            let incarnation =
-                |id: &u64| Some((NodeId::of(ReplicaId(*id))?, u32::try_from(id >> 32).ok()?));
-            let incarnations = self.nodes.keys().filter_map(incarnation).collect();
+            let current: Vec<_> = self.nodes.keys().copied().map(ReplicaId).collect();
             let is_caught_up = |id| replica.is_caught_up(id);
-            let Some(change) = next_membership_change(
-                replica.members(),
-                &incarnations,
-                replica.id(),
-                is_caught_up,
-            ) else {
+            let Some(change) =
+                next_membership_change(replica.members(), &current, replica.id(), is_caught_up)
+            else {
                 continue;
             };
             let token = self.own_token();

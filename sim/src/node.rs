@@ -153,7 +153,7 @@ impl Node {
             has_directory: true,
             is_compacted: self.compacts,
         };
-        let saved = LocalReplicas::new(node, 0).saved_state(&mut config, stored);
+        let saved = LocalReplicas::new(node, 0).saved_state(None, &mut config, stored);
         let replica = Replica::open(
             config,
             log,

@@ -37,6 +37,20 @@ counts! {
     clock_jumps: "clock jumps",
     /// Data directories that were registered again.
     rejoins: "nodes that rejoined",
+    /// Nodes that joined a running cluster.
+    joins: "nodes that joined",
+    /// Requests to drain a node.
+    drains: "drains requested",
+    /// Nodes that stopped because they were removed.
+    removed_nodes: "nodes that stopped after their removal",
+    /// Nodes that never returned.
+    lost_nodes: "nodes lost permanently",
+    /// Replicas that were deleted after a move.
+    moved_replicas: "replicas that moved away",
+    /// Requests that replaced or cancelled a move.
+    replaced_moves: "moves replaced or cancelled",
+    /// Directories and nodes that were lost during a move.
+    losses_during_moves: "losses during moves",
     /// Metadata states that were loaded from a checkpoint.
     metadata_restores: "metadata checkpoints loaded",
     /// Partition directories that were removed.
@@ -51,6 +65,8 @@ counts! {
     offset_checks: "committed offsets checked",
     /// Killed processes.
     kills: "killed processes",
+    /// Times that the other nodes took a node for down, because its connections were reset.
+    resets: "connection resets",
     /// Failed syncs.
     failed_syncs: "failed syncs",
     /// Unsynced sectors, lengths and names that a power loss removed.
@@ -172,6 +188,7 @@ impl Counts {
         let all = [
             (self.cuts_at_sync, "cuts at sync"),
             (self.kills, "kills"),
+            (self.resets, "connection resets"),
             (self.full_disks, "full disks"),
             (self.clock_jumps, "clock jumps"),
             (self.absent_directories, "absent directories"),
@@ -187,6 +204,25 @@ impl Counts {
             (self.views_newest, "views newest"),
         ];
         all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
+    }
+
+    /// As [`Self::missing`], for [`Scenario::Membership`].
+    #[must_use]
+    pub fn missing_with_membership(&self) -> Vec<&'static str> {
+        let all = [
+            (self.joins, "joins"),
+            (self.drains, "drains"),
+            (self.removed_nodes, "removed nodes"),
+            (self.lost_nodes, "lost nodes"),
+            (self.moved_replicas, "moved replicas"),
+            (self.replaced_moves, "replaced moves"),
+            (self.losses_during_moves, "losses during moves"),
+        ];
+        all.iter()
+            .filter(|it| it.0 == 0)
+            .map(|it| it.1)
+            .chain(self.missing_with_nodes())
+            .collect()
     }
 
     /// The kinds of events that every series of runs must have, but that did not occur.

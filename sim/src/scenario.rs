@@ -26,6 +26,8 @@ pub enum Scenario {
     Trio,
     /// Three or five whole nodes, with metadata, partitions and consumer groups.
     Nodes,
+    /// Whole nodes that join, leave and are lost, and partitions that move.
+    Membership,
 }
 
 /// A fault outside of the model, which the checkers must detect.
@@ -147,7 +149,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    fn new(options: &Options) -> Self {
+    pub(crate) fn new(options: &Options) -> Self {
         let mut random = Random::new(options.seed, 1);
         let is_plain = options.canary.is_none();
         let corrupt = if options.canary == Some(Canary::FlippedByte) {
@@ -256,7 +258,7 @@ pub fn run(options: &Options) -> Outcome {
         failure,
     } = match options.scenario {
         Scenario::Trio => Cluster::new(plan).run(),
-        Scenario::Nodes => crate::nodes::run(&plan, options.canary),
+        Scenario::Nodes | Scenario::Membership => crate::nodes::run(&plan, options),
         Scenario::Single => single(&plan),
     };
     let Options {
@@ -351,6 +353,7 @@ impl fmt::Display for Scenario {
             Self::Single => "single",
             Self::Trio => "trio",
             Self::Nodes => "nodes",
+            Self::Membership => "membership",
         })
     }
 }
@@ -363,8 +366,9 @@ impl FromStr for Scenario {
             "single" => Ok(Self::Single),
             "trio" => Ok(Self::Trio),
             "nodes" => Ok(Self::Nodes),
+            "membership" => Ok(Self::Membership),
             other => Err(format!(
-                "unknown scenario {other:?}; the scenarios are single, trio and nodes"
+                "unknown scenario {other:?}; the scenarios are single, trio, nodes and membership"
             )),
         }
     }

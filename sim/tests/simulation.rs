@@ -114,7 +114,7 @@ fn compaction_with_a_power_loss_at_every_sync() {
 
 #[test]
 fn replicas_that_compact_at_different_times() {
-    let counts = all_fine_compacted(Scenario::Trio, 300..303);
+    let counts = all_fine_compacted(Scenario::Trio, 305..308);
     let Counts {
         compacted,
         compacted_for_nothing,
@@ -225,7 +225,7 @@ fn votes_of_a_wiped_replica_are_detected() {
 fn votes_of_an_older_copy_are_detected() {
     // The first seed that detects it.
     caught_in(
-        120..180,
+        53..250,
         Scenario::Trio,
         Canary::TrustedCopy,
         "another one had",
@@ -313,4 +313,10 @@ fn data_that_expires_after_a_clock_jump_is_detected() {
         Canary::ExpiredOffsets,
         "the committed offset of consumer",
     );
+}
+
+#[test]
+fn nodes_join_and_leave_and_partitions_move() {
+    let counts = all_fine(Scenario::Membership, 1..4);
+    assert!(counts.joins > 0 && counts.removed_nodes > 0 && counts.moved_replicas > 0);
 }

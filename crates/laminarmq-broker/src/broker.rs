@@ -9,11 +9,12 @@
 //! ```
 
 use crate::budget::{Descriptors, Memory, byte_budget};
-use crate::cluster::{self, ClusterHandle, cluster_id};
+use crate::cluster::{self, ClusterHandle};
 use crate::config::BrokerConfig;
 use crate::context::Context;
 use crate::controller::ProducerIds;
 use crate::data_dir::{DataDir, Owner};
+use crate::discovery::Discovery;
 use crate::engine::{self, Engine, Joined, Started};
 use crate::env::Env;
 use crate::failure::{BrokerFailure, FailStop};
@@ -28,7 +29,8 @@ use crate::ports::Ports;
 use crate::sockets::{Admission, ListenError, Port, Sockets};
 use crate::start_error::StartError;
 use crate::{
-    clock_checks, compaction, features, preferred_leaders, retention, scrub, space_keeper,
+    clock_checks, compaction, features, membership, preferred_leaders, retention, scrub,
+    space_keeper,
 };
 use laminarmq::OpenFiles;
 use laminarmq_core::time::millis;
@@ -72,9 +74,12 @@ impl Broker {
     /// Like [`Broker::start`], with the given sources of time and randomness.
     pub async fn start_with(mut config: BrokerConfig, env: Env) -> Result<Running, StartError> {
         config.validate()?;
-        let memory = Memory::share_out(&mut config);
-        let descriptors = config.share_descriptors();
-        let descriptors = descriptors.expect("the settings were checked");
+        let mut discovery = Discovery::begin(&mut config, &env).await?;
+        let nodes = config
+            .expected_nodes()
+            .max(discovery.as_ref().map_or(1, Discovery::nodes));
+        let memory = Memory::share_out(&mut config, nodes);
+        let descriptors = config.share_descriptors(nodes)?;
         tracing::info!(
             memory = config.limits.memory,
             connections = descriptors.connections,
@@ -95,6 +100,11 @@ impl Broker {
         let state = Arc::new(AppState::new(health.clone(), Arc::clone(&metrics)));
         let Ports { kafka, http, peers } =
             Ports::reserve(&config, &state, descriptors.http).await?;
+        if let (Some(discovery), Some(cluster), Some(port)) =
+            (&mut discovery, &mut config.cluster, &peers)
+        {
+            discovery.join(cluster, port.addresses()[0].port()).await?;
+        }
         let parts = Parts {
             config: config.clone(),
             env: env.clone(),
@@ -107,7 +117,7 @@ impl Broker {
         let (stop, stopping) = watch::channel(false);
         let listeners = Listeners::new(&config, &kafka);
         let clients = listeners.all()[0].for_other_nodes.clone();
-        let (dir, cluster_handle) = join(&parts, peers, &listeners).await?;
+        let (dir, mut cluster_handle) = join(&parts, discovery.zip(peers), &listeners).await?;
         let cluster = cluster_handle.as_ref().map(|m| m.cluster.clone());
         let joined = cluster.clone().map(|cluster| Joined { cluster, clients });
         let opening = open(parts, Arc::clone(&dir), joined).await;
@@ -221,6 +231,9 @@ impl Broker {
         tokio::spawn(preferred_leaders::run(Arc::clone(&context)));
         tokio::spawn(features::run(Arc::clone(&context)));
         tokio::spawn(clock_checks::run(Arc::clone(&context), Arc::clone(&dir)));
+        if let Some(handle) = &mut cluster_handle {
+            membership::start(&context, handle, Arc::clone(dir.space())).await;
+        }
         let admission = Admission::new(descriptors.connections);
         tokio::spawn(Arc::clone(&admission).watch(context.stopping.clone()));
         let listener = Listener::new(sockets, Arc::clone(&context), admission);
@@ -258,25 +271,18 @@ impl Broker {
 /// Opens the data directory and, in a cluster, connects to the other nodes.
 async fn join(
     parts: &Parts,
-    peers: Option<Port>,
+    peers: Option<(Discovery, Port)>,
     listeners: &Listeners,
 ) -> Result<(Arc<DataDir>, Option<ClusterHandle>), StartError> {
     let (config, env) = (parts.config.clone(), parts.env.clone());
-    let owner = match &config.cluster {
-        None => Owner::alone(),
-        Some(cluster) => Owner {
-            node: cluster.node.0,
-            cluster_id: Some(cluster_id(cluster)),
-        },
-    };
-    let opening = blocking({
-        let (config, env) = (config.clone(), env.clone());
-        move || DataDir::open(&config.data_dir, &env, &owner).map_err(StartError::from)
-    });
-    let mut dir = opening.await?;
-    let (Some(cluster), Some(peers)) = (&config.cluster, peers) else {
+    let (root, for_open) = (config.data_dir.clone(), env.clone());
+    let (Some(cluster), Some((discovery, peers))) = (&config.cluster, peers) else {
+        let dir = blocking(move || Ok(DataDir::open(&root, &for_open, &Owner::alone())?)).await?;
         return Ok((Arc::new(dir), None));
     };
+    let settings = cluster.clone();
+    let (mut dir, book) =
+        blocking(move || Ok(discovery.open(&root, &settings, &for_open)?)).await?;
     let sockets = peers.open(LISTEN_BACKLOG).map_err(StartError::peers)?;
     let limits = PeerLimits {
         handshakes: parts.descriptors.handshakes,
@@ -284,7 +290,7 @@ async fn join(
         ..PeerLimits::default()
     };
     let clients = listeners.by_name();
-    let joining = cluster::join(cluster, clients, sockets, limits, &env, &mut dir);
+    let joining = cluster::join(cluster, book, clients, sockets, limits, &env, &mut dir);
     let cluster_handle = joining.await?;
     Ok((Arc::new(dir), Some(cluster_handle)))
 }

@@ -3,14 +3,15 @@
 mod address;
 mod groups;
 mod listeners;
+mod membership;
 
 pub use address::{HostPort, Member};
 pub use groups::GroupConfig;
 pub use listeners::ListenerConfig;
+pub use membership::{ClusterConfig, JoinConfig, PlacementConfig};
 
 use crate::budget::Descriptors;
 use crate::limits::{self, Limits};
-use crate::node_id::NodeId;
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::TopicDefaults;
 use laminarmq_replica::Flush;
@@ -19,6 +20,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
+
+const DESCRIPTORS_MAX: u64 = 1 << 31;
 
 /// When an acknowledged batch is synced to disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Hash)]
@@ -77,64 +80,6 @@ impl Default for BuildInfo {
     }
 }
 
-/// Configuration of a node in a cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterConfig {
-    /// The id of this node.
-    pub node: NodeId,
-    /// All nodes, including this one. Must be the same on every node. At least two and at most
-    /// [`limits::NODES_MAX`].
-    pub members: Vec<Member>,
-    /// The address on which this node listens for other nodes. `None`: its own address in `members`.
-    pub listen: Option<HostPort>,
-    /// Default replication factor of new topics. At most the number of nodes.
-    pub default_replication: u16,
-    /// The cluster id. `None`: derived from `members`, so that all nodes have the same one.
-    pub cluster_id: Option<String>,
-}
-
-impl ClusterConfig {
-    /// The address at which the other nodes connect to this one.
-    #[must_use]
-    pub fn own_address(&self) -> Option<&HostPort> {
-        let own = self.members.iter().find(|member| member.node == self.node);
-        own.map(|member| &member.peer)
-    }
-
-    /// Returns a human-readable error if the settings contradict each other.
-    fn check(&self) -> Result<(), String> {
-        let nodes = self.members.len();
-        if !(2..=limits::NODES_MAX).contains(&nodes) {
-            let max = limits::NODES_MAX;
-            return Err(format!(
-                "a cluster has 2 to {max} nodes, but {nodes} are configured"
-            ));
-        }
-        for (n, member) in self.members.iter().enumerate() {
-            let before = &self.members[..n];
-            if before.iter().any(|other| other.node == member.node) {
-                return Err(format!("node {} is configured twice", member.node));
-            }
-            if before.iter().any(|other| other.peer == member.peer) {
-                return Err(format!("two nodes have the address {}", member.peer));
-            }
-        }
-        if self.own_address().is_none() {
-            return Err(format!(
-                "this is node {}, which is not in the list of nodes",
-                self.node
-            ));
-        }
-        if !(1..=nodes).contains(&self.default_replication.into()) {
-            let wanted = self.default_replication;
-            return Err(format!(
-                "the default replication factor is {wanted}, but there are only {nodes} nodes"
-            ));
-        }
-        Ok(())
-    }
-}
-
 /// The configuration of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerConfig {
@@ -160,7 +105,7 @@ pub struct BrokerConfig {
     /// Default of the topic config `flush`.
     pub default_flush: FlushMode,
     /// Default of the topic config `min.insync.replicas`. For a topic with fewer replicas, the number of
-    /// its replicas. 1 to [`limits::NODES_MAX`].
+    /// its replicas. 1 to [`limits::REPLICAS_MAX`].
     pub default_min_insync_replicas: u32,
     /// Default of the topic config `retention.ms`: how long records are retained. `None`: no limit. The
     /// value is fixed when the topic is created. 1 ms to [`limits::RETENTION_MAX`].
@@ -171,13 +116,20 @@ pub struct BrokerConfig {
     pub flush_threads: usize,
     /// Consumer groups.
     pub groups: GroupConfig,
-    /// Configuration of the cluster. `None`: a single-node broker.
+    /// Configuration of a cluster with a list of its nodes. Without this and `join`: a single-node broker.
     pub cluster: Option<ClusterConfig>,
+    /// Configuration of a cluster without such a list.
+    pub join: Option<JoinConfig>,
+    /// Placement of replicas in a cluster.
+    pub placement: PlacementConfig,
     /// Interval of the retention check. 1 ms to 1 day.
     pub retention_check: Duration,
     /// Time for which the preferred replica of a partition must be in sync before this node returns the leadership to it.
     /// `None`: only on request.
     pub leader_rebalance_delay: Option<Duration>,
+    /// Time for which all nodes must support a feature level before this node finalizes it. `None`: only on request, also in a new
+    /// cluster.
+    pub finalize_upgrade_delay: Option<Duration>,
     /// Pause between two background verifications of all segments. `None` disables them.
     pub scrub_interval: Option<Duration>,
     /// Bytes per second that this verification reads at most.
@@ -215,8 +167,11 @@ impl Default for BrokerConfig {
             flush_threads: limits::FLUSH_THREADS_DEFAULT,
             groups: GroupConfig::default(),
             cluster: None,
+            join: None,
+            placement: PlacementConfig::default(),
             retention_check: limits::RETENTION_CHECK_DEFAULT,
             leader_rebalance_delay: Some(limits::LEADER_REBALANCE_DELAY_DEFAULT),
+            finalize_upgrade_delay: Some(limits::FINALIZE_AFTER),
             scrub_interval: Some(limits::SCRUB_INTERVAL_DEFAULT),
             scrub_rate: limits::SCRUB_RATE_DEFAULT,
             limits: Limits::default(),
@@ -275,9 +230,8 @@ impl BrokerConfig {
                 })
             }
         };
-        if let Some(cluster) = &self.cluster {
-            cluster.check().map_err(ConfigError::Cluster)?;
-        }
+        membership::check(self.cluster.as_ref(), self.join.as_ref(), &self.placement)
+            .map_err(ConfigError::Cluster)?;
         self.check_listeners().map_err(ConfigError::Listeners)?;
         let l = &self.limits;
         check(
@@ -290,7 +244,7 @@ impl BrokerConfig {
             "default_min_insync_replicas",
             self.default_min_insync_replicas.into(),
             1,
-            limits::NODES_MAX as u64,
+            limits::REPLICAS_MAX as u64,
         )?;
         check("shards", self.shards as u64, 0, limits::SHARDS_MAX as u64)?;
         check(
@@ -384,20 +338,33 @@ impl BrokerConfig {
             1,
             limits::PARTITIONS_MAX as u64,
         )?;
-        let enough = self.share_descriptors().err();
-        let max = 1 << 31;
         check(
             "limits.descriptors",
             l.descriptors as u64,
-            enough.map_or(0, |enough| enough as u64),
-            max,
-        )
+            0,
+            DESCRIPTORS_MAX,
+        )?;
+        self.share_descriptors(self.expected_nodes()).map(drop)
     }
 
-    /// Divides the file descriptors among their users. The error is the minimum number of descriptors.
-    pub(crate) fn share_descriptors(&self) -> Result<Descriptors, usize> {
-        let nodes = self.cluster.as_ref().map_or(1, |it| it.members.len());
-        Descriptors::of(self.limits.descriptors, self.limits.connections, nodes)
+    /// The number of nodes to reserve resources for, unless the data directory knows more.
+    pub(crate) fn expected_nodes(&self) -> usize {
+        match self.join {
+            Some(_) => limits::NODES_EXPECTED,
+            None => self.cluster.as_ref().map_or(1, |it| it.members.len()),
+        }
+    }
+
+    /// Divides the file descriptors among their users.
+    pub(crate) fn share_descriptors(&self, nodes: usize) -> Result<Descriptors, ConfigError> {
+        Descriptors::of(self.limits.descriptors, self.limits.connections, nodes).map_err(|enough| {
+            ConfigError::Range {
+                setting: "limits.descriptors",
+                value: self.limits.descriptors as u64,
+                min: enough as u64,
+                max: DESCRIPTORS_MAX,
+            }
+        })
     }
 }
 

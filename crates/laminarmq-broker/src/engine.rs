@@ -25,7 +25,7 @@ use laminarmq_core::shard::Input;
 use laminarmq_replica::{RaftStateFile, StateDir};
 use std::future::Future;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use tokio::runtime;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -122,7 +122,7 @@ impl Engine {
         let groups_thread = spawn("groups", service, failure, "the group coordinator panicked")
             .map_err(StartError::Thread)?;
         let tail_cache_bytes = config.limits.tail_cache_bytes;
-        let policy = policy(config, dir);
+        let policy = policy(config, dir, cluster.as_ref());
         let opener = Opener::new(
             Arc::clone(dir),
             env.clone(),
@@ -155,6 +155,7 @@ impl Engine {
                 router: Arc::clone(&router),
                 flusher: flusher.clone(),
                 node: policy.node,
+                replicas: Mutex::default(),
                 leaders: cluster.map(|cluster| cluster.leaders),
             },
             policy,
@@ -306,14 +307,15 @@ fn shard_count(config: &BrokerConfig) -> usize {
     }
 }
 
-fn policy(config: &BrokerConfig, dir: &DataDir) -> CreatePolicy {
+fn policy(config: &BrokerConfig, dir: &DataDir, joined: Option<&Cluster>) -> CreatePolicy {
     let node = NodeId::new(dir.meta().node_id).expect("the directory is this node's");
     let cluster = config.cluster.as_ref();
     CreatePolicy {
         node,
-        nodes: cluster.map_or(vec![node], |cluster| {
-            cluster.members.iter().map(|member| member.node.0).collect()
+        nodes: joined.map_or(vec![node], |it| {
+            it.nodes.with(|registry| registry.founders.clone())
         }),
+        registry: Default::default(),
         without_directory: Vec::new(),
         default_replication: cluster.map_or(1, |cluster| cluster.default_replication.into()),
         default_partitions: config.default_partitions,

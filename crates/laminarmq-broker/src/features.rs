@@ -3,33 +3,41 @@
 use crate::cluster::common_level;
 use crate::context::Context;
 use crate::controller::{LevelError, LevelRequest};
-use crate::limits::{FEATURE_CHECK_EVERY, FINALIZE_AFTER};
+use crate::limits::FEATURE_CHECK_EVERY;
 use laminarmq_core::features::FeatureLevel;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Measures for how long all nodes have supported a level that is not finalized.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Upgrade {
+    delay: Duration,
     since: Option<(FeatureLevel, Duration)>,
 }
 
 impl Upgrade {
-    /// Returns the level if all nodes have supported it for [`FINALIZE_AFTER`].
+    fn new(delay: Duration) -> Self {
+        Self { delay, since: None }
+    }
+
+    /// Returns the level if all nodes have supported it for the delay.
     fn due(&mut self, common: Option<FeatureLevel>, now: Duration) -> Option<FeatureLevel> {
         let since = self.since.filter(|(level, _)| Some(*level) == common);
         self.since = since.or(common.map(|level| (level, now)));
         let (level, since) = self.since?;
-        (now.saturating_sub(since) >= FINALIZE_AFTER).then_some(level)
+        (now.saturating_sub(since) >= self.delay).then_some(level)
     }
 }
 
-/// Finalizes the highest level a day after the last node was upgraded, and at once in a new cluster.
+/// Finalizes the highest level some time after the last node was upgraded, and at once in a new cluster.
 pub(crate) async fn run(context: Arc<Context>) {
+    let Some(delay) = context.config.finalize_upgrade_delay else {
+        return;
+    };
     let mut stopping = context.stopping.clone();
     let upgrading = async {
-        let mut upgrade = Upgrade::default();
+        let mut upgrade = Upgrade::new(delay);
         let mut pace = interval(FEATURE_CHECK_EVERY);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while context.image().level() < FeatureLevel::SUPPORTED {
@@ -61,7 +69,7 @@ mod tests {
 
     #[test]
     fn a_level_is_due_a_day_after_the_last_node_supports_it() {
-        let mut upgrade = Upgrade::default();
+        let mut upgrade = Upgrade::new(crate::limits::FINALIZE_AFTER);
         let [two, three] = [2, 3].map(|level| Some(FeatureLevel(level)));
         let hours = |hours: u64| Duration::from_secs(hours * 3600);
         assert_eq!(upgrade.due(None, hours(1)), None);

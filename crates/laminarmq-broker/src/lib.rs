@@ -12,6 +12,8 @@
 //! flusher     syncs the data that the shards wrote
 //! groups      the thread that runs the coordinators of consumer groups
 //! controller  proposes changes of the metadata, and opens and closes partitions accordingly
+//! discovery   finds the cluster and the id of a starting node
+//! membership  runs the balancer, and the requests to join, drain and move
 //! retention   periodically deletes expired records
 //! scrub       verifies the checksums of segments in the background
 //! budget      divides memory and file descriptors among their users
@@ -35,8 +37,11 @@ mod cluster;
 mod compaction;
 mod config;
 mod context;
+#[doc(hidden)]
+pub mod control;
 mod controller;
 mod data_dir;
+mod discovery;
 mod engine;
 mod env;
 mod failure;
@@ -48,6 +53,7 @@ mod http;
 pub mod limits;
 mod listeners;
 mod log_levels;
+mod membership;
 mod metrics;
 mod net;
 mod node_id;
@@ -71,10 +77,10 @@ mod timekeeping;
 
 pub use broker::{Broker, Running};
 pub use cluster::BootstrapError;
-pub use config::ListenerConfig;
 pub use config::{
     BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort, Member,
 };
+pub use config::{JoinConfig, ListenerConfig, PlacementConfig};
 pub use controller::{ControllerError, OpenError};
 pub use data_dir::DataDirError;
 pub use env::{Clock, Entropy, Env};

@@ -15,6 +15,9 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// Returns the leader of a partition and the transfer to request from it, if the preferred replica is an in-sync follower.
 fn possible_transfer(cluster: &Cluster, partition: &TopicPartition) -> Option<(NodeId, Transfer)> {
+    if partition.moving.is_some() {
+        return None;
+    }
     let preferred = NodeId::new(partition.nodes.first()?.cast_signed())?;
     let leader = cluster.leaders.of(partition.group)?;
     let node = leader.node.filter(|node| *node != preferred)?;

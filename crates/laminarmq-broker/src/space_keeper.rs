@@ -1,4 +1,4 @@
-//! The keeper checks the free disk space periodically, and whenever a write finds no space.
+//! The keeper checks the free disk space periodically, whenever a write finds no space, and when another node reports its disk.
 
 use crate::cluster::Cluster;
 use crate::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
@@ -6,6 +6,7 @@ use crate::routing::Router;
 use crate::space::Space;
 use laminarmq_core::shard::Input;
 use laminarmq_core::space::{DiskSpace, Level};
+use std::future::pending;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -23,7 +24,16 @@ pub(crate) async fn run(
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             pace.tick().await;
-            let _ = timeout(SPACE_CHECK_INTERVAL, space.wake.notified()).await;
+            let reported = async {
+                match &cluster {
+                    Some(cluster) => cluster.rooms.reported.notified().await,
+                    None => pending().await,
+                }
+            };
+            tokio::select! {
+                _ = timeout(SPACE_CHECK_INTERVAL, space.wake.notified()) => {}
+                () = reported => {}
+            }
             if let Some(cluster) = &cluster {
                 space.set_full_nodes(cluster.rooms.full(cluster.liveness.ticks()));
             }

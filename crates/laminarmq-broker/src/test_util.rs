@@ -1,6 +1,7 @@
 //! Access to internals for the fuzzers of this crate. Enabled by the feature `test-util`; not part of the
 //! product.
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,6 +15,10 @@ use crate::peer;
 /// Reads request frames from a socket like a client connection.
 #[derive(Debug)]
 pub struct Frames<R>(FrameReader<R>);
+
+// Part of the released interface. The automatic implementations are missing because the reader has a timer.
+impl<R: UnwindSafe> UnwindSafe for Frames<R> {}
+impl<R: RefUnwindSafe> RefUnwindSafe for Frames<R> {}
 
 impl<R: AsyncRead + Unpin> Frames<R> {
     /// Creates a reader with the default limits and this maximum frame size.

@@ -23,6 +23,8 @@ mod levels;
 mod links;
 #[path = "cluster/listeners.rs"]
 mod listeners;
+#[path = "cluster/membership.rs"]
+mod membership;
 #[path = "cluster/older_copies.rs"]
 mod older_copies;
 #[path = "cluster/preferred_leaders.rs"]
@@ -130,6 +132,7 @@ impl Trio {
         });
         // Leaders change only when a test causes it.
         config.leader_rebalance_delay = None;
+        config.placement.rebalance_delay = None;
         (self.settings)(node, &mut config);
         config
     }

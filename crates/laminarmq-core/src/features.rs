@@ -7,7 +7,8 @@
 //!   new cluster or a new data directory of a single node, otherwise on request, or after all nodes have supported it for a day.
 //! - Nodes whose program does not support the finalized level are not connected.
 //!
-//! To add a feature: add it to [`Feature`], and check [`FeatureLevel::has`] before it is written.
+//! To add a feature: add it to [`Feature`] with a new level, because released programs claim to know all of the existing ones, and
+//! check [`FeatureLevel::has`] before it is written.
 
 use std::fmt;
 
@@ -39,6 +40,8 @@ pub enum Feature {
     GroupAndLoggerConfigs,
     /// Checkpoints in the metadata log, which is trimmed before them.
     MetadataCheckpoints,
+    /// Nodes that join and leave, and partitions that move.
+    Membership,
 }
 
 impl Feature {
@@ -53,6 +56,7 @@ impl Feature {
             Self::SparseSegments | Self::MetadataCheckpoints | Self::GroupAndLoggerConfigs => {
                 FeatureLevel(4)
             }
+            Self::Membership => FeatureLevel(5),
         }
     }
 }
@@ -61,7 +65,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(4);
+    pub const SUPPORTED: Self = Self(5);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

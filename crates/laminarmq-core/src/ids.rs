@@ -1,11 +1,11 @@
 //! Node ids and replica ids.
 //!
-//! The low 32 bits of a replica id are the id of its node. The high 32 bits are the incarnation: how many
-//! times the node had lost its data directory when the replica was created. A replica that may be missing
-//! acknowledged entries never returns under the same id, only under that of the next incarnation. The replica
-//! of a single node is 1: node 1, incarnation 0.
+//! The low 32 bits of a replica id are the id of its node. The high 32 bits are its generation, which increases when the node
+//! loses its data directory, and when the partition moves to the node. So a replica that may be missing acknowledged entries never
+//! returns under the same id. Without moves, the generation is the incarnation of the node: how many data directories it has lost.
 
 use laminarmq_replica::{GroupId, ReplicaId};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -16,8 +16,22 @@ pub const METADATA_GROUP: GroupId = GroupId(0);
 pub const REPLICAS_TO_REPLACE: usize = 2;
 
 /// The id of a node: 1 to 2^31 - 1, the same number that Kafka clients see.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "i32")]
 pub struct NodeId(i32);
+
+impl TryFrom<i32> for NodeId {
+    type Error = &'static str;
+
+    fn try_from(number: i32) -> Result<Self, Self::Error> {
+        Self::new(number).ok_or("a node id must be positive")
+    }
+}
+
+/// See the module's documentation.
+pub fn generation(replica: ReplicaId) -> u32 {
+    u32::try_from(replica.get() >> 32).expect("32 bits")
+}
 
 impl NodeId {
     /// The default id, used by a single node.
@@ -33,6 +47,16 @@ impl NodeId {
     #[must_use]
     pub fn get(self) -> i32 {
         self.0
+    }
+
+    /// Returns the number, as partitions store it.
+    pub fn number(self) -> u32 {
+        self.0.unsigned_abs()
+    }
+
+    /// The inverse of [`Self::number`].
+    pub fn from_number(number: u32) -> Option<Self> {
+        Self::new(i32::try_from(number).ok()?)
     }
 
     /// Returns the node that a replica is on; `None` if the replica id is invalid.
@@ -60,10 +84,6 @@ impl NodeId {
 pub struct Incarnations(BTreeMap<i32, u32>);
 
 impl Incarnations {
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     pub fn of(&self, node: NodeId) -> u32 {
         self.0.get(&node.get()).copied().unwrap_or(0)
     }
@@ -71,12 +91,6 @@ impl Incarnations {
     /// Returns the current replica id of a node.
     pub fn replica_of(&self, node: NodeId) -> ReplicaId {
         node.replica(self.of(node))
-    }
-
-    /// Returns the id of the replica that replaces `replica`; `None` if `replica` was not lost.
-    pub fn successor(&self, replica: ReplicaId) -> Option<ReplicaId> {
-        let present = self.replica_of(NodeId::of(replica)?);
-        (present > replica).then_some(present)
     }
 }
 
@@ -106,21 +120,5 @@ mod tests {
         for nobody in [0, 1 << 32, 1 << 31, u64::MAX] {
             assert_eq!(NodeId::of(ReplicaId(nobody)), None, "{nobody}");
         }
-    }
-
-    #[test]
-    fn only_lost_replicas_have_successors() {
-        let node = |number| NodeId::new(number).expect("a node");
-        let lost: Incarnations = [(node(1), 0), (node(2), 3)].into_iter().collect();
-        assert_eq!(lost.successor(node(1).replica(0)), None);
-        for number in 0..3 {
-            let successor = lost.successor(node(2).replica(number));
-            assert_eq!(successor, Some(node(2).replica(3)));
-        }
-        // This node may not have learned of a newer incarnation yet.
-        for number in 3..5 {
-            assert_eq!(lost.successor(node(2).replica(number)), None);
-        }
-        assert_eq!(lost.successor(ReplicaId(0)), None);
     }
 }

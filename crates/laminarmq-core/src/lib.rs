@@ -6,6 +6,7 @@
     reason = "an internal crate: only what a name does not say is documented"
 )]
 
+pub mod balance;
 pub mod cluster;
 pub mod envelope;
 pub mod features;
@@ -14,6 +15,7 @@ pub mod host;
 pub mod ids;
 pub mod limits;
 pub mod metadata;
+pub mod moves;
 pub mod shard;
 pub mod space;
 pub mod time;

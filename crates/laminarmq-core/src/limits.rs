@@ -25,7 +25,32 @@ pub const HEARTBEAT_TICKS: u32 = 2;
 pub const NODE_TIMEOUT_TICKS: u32 = 6;
 
 /// Maximum number of nodes in a cluster.
-pub const NODES_MAX: usize = 32;
+pub const NODES_MAX: usize = 256;
+
+/// Maximum replication factor.
+pub const REPLICAS_MAX: usize = 32;
+
+/// Replication factor of internal topics, and the default of others, if there are enough nodes.
+pub const REPLICATION_DEFAULT: usize = 3;
+
+/// Maximum length of the address, the rack or the directory id of a node, in bytes.
+pub const NODE_TEXT_BYTES_MAX: usize = 264;
+
+/// Maximum number of partitions that the balancer moves to or from one node at the same time.
+pub const MOVES_PER_NODE_MAX: usize = 32;
+
+/// Maximum number of partitions in one command about moves.
+pub const MOVES_PER_COMMAND_MAX: usize = 512;
+
+/// Ticks after which the leader of a partition repeats a report about its move.
+pub const MOVE_REPORT_TICKS: u32 = 10;
+
+/// Interval at which the balancer plans while the cluster is balanced.
+pub const BALANCE_IDLE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Time for which a starting node that knows no others waits for their connections. Its data directory may be a copy from before
+/// they joined.
+pub const BOOTSTRAP_ALONE_WAIT: Duration = Duration::from_millis(1500);
 
 /// Maximum length of a group id, in bytes.
 pub const GROUP_ID_BYTES_MAX: usize = 1024;

@@ -18,8 +18,9 @@ use thiserror::Error;
 use crate::wire::{Cursor, Short};
 use crate::{LogIndex, ReplicaId};
 
-/// Maximum number of members of a group, voters and learners together.
-pub const MEMBERS_MAX: usize = 64;
+/// Maximum number of members of a group, voters and learners together: the metadata group of the largest cluster,
+/// in a joint configuration.
+pub const MEMBERS_MAX: usize = 576;
 const VERSION: u8 = 1;
 
 /// The members of a group at a log index.
@@ -89,6 +90,30 @@ impl Membership {
     #[must_use]
     pub fn is_sole_voter(&self, id: ReplicaId) -> bool {
         self.voters == [id] && (self.outgoing.is_empty() || self.outgoing == [id])
+    }
+
+    /// Whether the replicas that `counts` accepts are a majority of the voters, and of the old voters if there are any.
+    pub fn has_quorum(&self, counts: impl Fn(ReplicaId) -> bool) -> bool {
+        let is_majority = |voters: &[ReplicaId]| {
+            voters.iter().filter(|id| counts(**id)).count() > voters.len() / 2
+        };
+        is_majority(&self.voters) && (!self.is_joint() || is_majority(&self.outgoing))
+    }
+
+    /// Whether `id` votes, in the new or the old configuration.
+    #[must_use]
+    pub fn is_voter(&self, id: ReplicaId) -> bool {
+        self.voters.contains(&id) || self.outgoing.contains(&id)
+    }
+
+    /// Decodes and checks a membership that fills `bytes`.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, MembershipError> {
+        let mut cursor = Cursor::new(bytes);
+        let members = Self::decode(&mut cursor)?;
+        match cursor.remaining() {
+            0 => Ok(members),
+            more => Err(MembershipError::Trailing(more)),
+        }
     }
 
     /// Whether the configuration is joint, so that a [`MembershipChange::Leave`] must follow.
@@ -322,7 +347,7 @@ mod tests {
 
     #[test]
     fn each_rule_is_held() {
-        let crowd: Vec<_> = (100..200).map(ReplicaId).collect();
+        let crowd: Vec<_> = (100..).take(MEMBERS_MAX).map(ReplicaId).collect();
         let broken = |rule, break_it: &dyn Fn(&mut Membership)| {
             let mut membership = joint();
             assert_eq!(membership.check(), Ok(()));

@@ -6,7 +6,9 @@ mod common;
 
 use common::{Group, Node, batch, config, run};
 use laminarmq::{MemEnv, Part};
-use laminarmq_replica::{LogIndex, Offset, ProposeError, Token, TrimTo};
+use laminarmq_replica::{
+    LogIndex, MemberStep, MembershipChange, Offset, ProposeError, ReplicaId, Token, TrimTo,
+};
 
 /// Limits the free space of the disk to `bytes`.
 fn leave_room(node: &Node, bytes: u64) {
@@ -158,4 +160,26 @@ fn trim_on_a_full_disk_is_completed_later() {
     assert!(!node.replica.waits_for_room());
     assert!(node.replica.log().start_index() > start);
     assert_eq!(node.values(3).len(), 3);
+}
+
+/// A restart would lose the change. A learner that became a voter on it would not know that it is a member, and would never vote.
+#[test]
+fn a_follower_without_room_does_not_count_as_knowing_the_members() {
+    let mut group = Group::of(&[1, 2, 3]);
+    let leader = group.elect();
+    let follower = leader % 3 + 1;
+    let id = ReplicaId(follower);
+    leave_room(group.node(follower), 0);
+    let change = MembershipChange::Enter(vec![MemberStep::Learner(ReplicaId(4))]);
+    let replica = &mut group.node(leader).replica;
+    replica.propose_membership(&change, Token(1)).unwrap();
+    group.settle();
+    (0..20).for_each(|_| group.tick());
+    assert_eq!(group.node(leader).replica.members().learners.len(), 1);
+    assert!(!group.node(leader).replica.knows_members(id));
+
+    group.node(follower).disk.set_capacity(None);
+    group.node(follower).replica.retry();
+    (0..20).for_each(|_| group.tick());
+    assert!(group.node(leader).replica.knows_members(id));
 }

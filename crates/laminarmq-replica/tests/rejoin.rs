@@ -362,3 +362,40 @@ fn unreachable_follower_with_all_entries_is_caught_up() {
         assert!(group.node(leader).replica.is_caught_up(peer));
     }
 }
+
+/// Replicas 2 and 3 crash after they have written a whole change, and before they have saved any of it. They are a majority of the
+/// old voters, and the new ones have continued without them.
+#[test]
+fn replica_whose_log_is_two_changes_ahead_needs_the_new_voters() {
+    let first = ReplicaConfig {
+        campaigns_first: true,
+        ..config(1, &[1, 2, 3])
+    };
+    let others = [2, 3].map(|id| Node::new(config(id, &[1, 2, 3])));
+    let mut group = Group::new(others.into_iter().chain([Node::new(first)]));
+    assert_eq!(group.elect(), 1);
+    change(&mut group, 1, vec![MemberStep::Learner(ReplicaId(4))], 10);
+    let known = group.node(1).replica.membership().clone();
+    group.nodes.insert(4, joiner(4, &known));
+    (0..5).for_each(|_| group.tick());
+
+    let before = [2, 3].map(|id| (id, group.node(id).saved.clone()));
+    let swap = vec![
+        MemberStep::Voter(ReplicaId(4)),
+        MemberStep::Learner(ReplicaId(3)),
+    ];
+    change(&mut group, 1, swap, 20);
+    assert_eq!(
+        group.node(1).replica.members().voters,
+        [1, 2, 4].map(ReplicaId)
+    );
+    group.nodes.retain(|id, _| [2, 3].contains(id));
+    for (id, saved) in before {
+        group.node(id).saved = saved;
+        group.node(id).restart(false);
+    }
+    for _ in 0..200 {
+        group.tick();
+        assert!(group.nodes.values().all(|it| !it.replica.is_leader()));
+    }
+}

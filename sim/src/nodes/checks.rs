@@ -2,11 +2,12 @@
 
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::limits::NODE_TIMEOUT_TICKS;
+use laminarmq_core::metadata::{MetadataState, NodeState};
 use laminarmq_core::shard::PartitionStatus;
-use laminarmq_replica::{ELECTION_TICKS, GroupId, Membership, Replica};
+use laminarmq_replica::{ELECTION_TICKS, GroupId, Membership, Replica, ReplicaId};
 
 use super::topics::TOPIC;
-use super::world::{TICK_MICROS_MAX, World, number};
+use super::world::{Changes, TICK_MICROS_MAX, World, number};
 use crate::checkers::{self, Broken};
 use crate::consumer::{fetch, read_all};
 use crate::disk::Disk;
@@ -54,57 +55,176 @@ impl World {
         Ok(())
     }
 
-    /// The groups that can replace a replica, with their nodes, as the metadata of one node has them.
-    fn replicated_groups(&self, id: NodeId) -> Vec<(GroupId, Vec<NodeId>)> {
-        let topics = self
-            .engine(id)
+    /// The metadata of a node that is ready.
+    pub(super) fn state_of(&self, id: NodeId) -> Option<&MetadataState> {
+        self.engine(id)
+            .filter(|it| it.is_ready)
+            .map(|it| it.metadata.state())
+    }
+
+    pub(super) fn record_members(&mut self, id: NodeId, group: GroupId) {
+        let known = self.members.get(&group).map(|it| it.index);
+        if let Some(newer) = self
+            .replica(id, group)
+            .map(Replica::membership)
+            .filter(|it| Some(it.index) > known)
+        {
+            let newer = newer.clone();
+            self.note(format_args!("g{group} has {newer:x?}"));
+            self.members.insert(group, newer);
+        }
+    }
+
+    /// Checks a replica whose files were deleted because its partition has moved.
+    pub(super) fn check_deleted(
+        &mut self,
+        group: GroupId,
+        replica: ReplicaId,
+    ) -> Result<(), Broken> {
+        self.counts.moved_replicas += 1;
+        self.ids
+            .clone()
             .into_iter()
-            .flat_map(|it| it.metadata.state().topics());
-        let partitions = topics
-            .flat_map(|topic| &topic.partitions)
-            .filter(|it| it.can_replace());
-        let groups = partitions.map(|it| {
+            .for_each(|id| self.record_members(id, group));
+        match self.members.get(&group) {
+            Some(now) if now.members.is_voter(replica) => Err(format!(
+                "voter {replica} of group {group} was deleted: {now:?}"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// The groups with their nodes, as the metadata of one node has them; without those that a lost directory takes offline.
+    fn replicated_groups(&self, id: NodeId) -> Vec<(GroupId, Vec<NodeId>)> {
+        let partitions = self
+            .state_of(id)
+            .into_iter()
+            .flat_map(MetadataState::topics)
+            .flat_map(|it| &it.partitions);
+        let replicated =
+            partitions.filter(|it| it.nodes.len() > 2 || self.changes != Changes::None);
+        let groups = replicated.map(|it| {
             (
                 it.group,
-                self.ids
+                it.nodes
                     .iter()
                     .copied()
-                    .filter(|id| it.is_on(*id))
+                    .filter_map(NodeId::from_number)
                     .collect(),
             )
         });
         groups.chain([(METADATA_GROUP, self.ids.clone())]).collect()
     }
 
-    /// Returns the reason unless all nodes are ready, and every replica knows and has saved that the present ones are the voters.
-    pub(super) fn incomplete(&self) -> Option<String> {
-        if let Some(id) = self
+    /// The members that a replica knows, and those that it would start with: the saved ones, or newer ones of the metadata.
+    fn members_at(&self, id: NodeId, group: GroupId) -> Option<[&Membership; 2]> {
+        let known = self.replica(id, group).filter(|it| !it.is_in_doubt())?;
+        let saved = &self.engine(id)?.journal.get(group)?.membership;
+        let mut partitions = self.state_of(id)?.topics().flat_map(|it| &it.partitions);
+        let newer = partitions.find(|it| it.group == group && it.members.index > saved.index);
+        Some([
+            known.members(),
+            &newer.map_or(saved, |it| &it.members).members,
+        ])
+    }
+
+    /// Whether all nodes are ready, and every member that any replica knows exists. Partitions may be moving.
+    pub(super) fn tolerates_a_loss(&self) -> bool {
+        let is_whole = |group, members: &Membership| {
+            let exists = |id: &ReplicaId| {
+                NodeId::of(*id)
+                    .and_then(|node| self.replica(node, group))
+                    .is_some_and(|it| it.id() == *id)
+            };
+            members
+                .voters
+                .iter()
+                .chain(&members.outgoing)
+                .chain(&members.learners)
+                .all(exists)
+        };
+        self.ids.iter().all(|id| {
+            self.state_of(*id)
+                .is_some_and(|it| it.registry().nodes.keys().all(|it| self.ids.contains(it)))
+        }) && self
             .ids
             .iter()
-            .find(|id| !self.engine(**id).is_some_and(|it| it.is_ready))
-        {
+            .flat_map(|id| self.replicated_groups(*id))
+            .all(|(group, nodes)| {
+                nodes.iter().all(|id| {
+                    self.members_at(*id, group)
+                        .is_some_and(|both| both.iter().all(|it| is_whole(group, it)))
+                })
+            })
+    }
+
+    /// Returns the reason unless all changes that one node knows have ended.
+    fn changing(&self, id: NodeId) -> Option<String> {
+        let Some(state) = self.state_of(id) else {
             return Some(format!("node {id} is not ready"));
+        };
+        if self.changes == Changes::None {
+            return None;
         }
+        let registry = state.registry();
+        let mut staying = registry
+            .in_state(NodeState::Active)
+            .chain(registry.in_state(NodeState::Draining));
+        let has_voters = registry.voters.len() == [1, 1, 1, 3, 3, 5][self.ids.len().min(5)];
+        if !registry.nodes.keys().eq(&self.ids)
+            || staying.nth(self.ids.len() - 1).is_none()
+            || !has_voters
+        {
+            return Some(format!(
+                "the nodes are {:?}, and node {id} has {registry:?}",
+                self.ids
+            ));
+        }
+        let mut partitions = state.topics().flat_map(|it| &it.partitions);
+        let is_active = |node: &u32| registry.state_of(*node) == Some(NodeState::Active);
+        partitions
+            .find(|it| it.moving.is_some() || !it.nodes.iter().all(is_active))
+            .map(|it| format!("not moved: {it:x?}"))
+    }
+
+    /// Returns the reason unless every replica knows and has saved that the present ones are the members.
+    fn incomplete(&self) -> Option<String> {
+        if let Some(reason) = self
+            .ids
+            .iter()
+            .find_map(|id| self.changing(*id).or_else(|| self.is_busy(*id)))
+        {
+            return Some(reason);
+        }
+        let voters = &self.nodes[&self.ids[0]].directory.book.registry.voters;
         for (group, nodes) in self.ids.iter().flat_map(|id| self.replicated_groups(*id)) {
-            let want = Membership::of_voters(
-                nodes
+            let present = |votes: bool| {
+                let nodes = nodes
                     .iter()
-                    .map(|id| id.replica(self.nodes[id].directory.facts.incarnation)),
-            );
-            for id in nodes {
-                let saved = self.engine(id).and_then(|it| it.journal.get(group));
-                let known = self
-                    .replica(id, group)
-                    .filter(|it| !it.is_in_doubt())
-                    .map(Replica::members);
-                if known != Some(&want) || saved.is_none_or(|it| it.membership.members != want) {
-                    return Some(format!(
-                        "node {id} has the members {known:?} in group {group}, not {want:?}"
-                    ));
-                }
+                    .filter(|id| (group != METADATA_GROUP || voters.contains(id)) == votes);
+                Membership::of_voters(nodes.filter_map(|id| Some(self.replica(*id, group)?.id())))
+            };
+            let want = Membership {
+                learners: present(false).voters,
+                ..present(true)
+            };
+            if let Some(id) = nodes
+                .iter()
+                .find(|id| self.members_at(**id, group) != Some([&want; 2]))
+            {
+                return Some(format!(
+                    "node {id} has the members {:x?} in group {group}, not {want:x?}",
+                    self.members_at(*id, group)
+                ));
             }
         }
         None
+    }
+
+    fn is_busy(&self, id: NodeId) -> Option<String> {
+        self.engine(id)?
+            .must_reassign
+            .then(|| format!("node {id} has changes to perform"))
     }
 
     /// Returns the reason unless the run may end: all clients have succeeded after the last fault, and all replicas have caught up.
@@ -152,7 +272,7 @@ impl World {
         }
         let state_of = |id| self.engine(id).expect("a settled run").metadata.state();
         let first = state_of(self.ids[0]);
-        for (id, node) in &self.nodes {
+        for (id, node) in self.ids.iter().map(|id| (id, &self.nodes[id])) {
             if state_of(*id) != first {
                 return Err(format!(
                     "nodes {} and {id} have different metadata",

@@ -10,13 +10,13 @@ use laminarmq_core::groups::{Coordinator, CoordinatorConfig};
 use laminarmq_core::host::{self, LogEvent};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{
-    Command, DeletedGroups, Leftover, LocalChange, LocalReplicas, MetadataMachine, Outcome,
-    StoredReplica, Topic, local_changes, tuning,
+    Command, DeletedGroups, Leftover, LocalChange, LocalReplicas, MetadataMachine, OpenReplicas,
+    Outcome, Reassignment, StoredReplica, Topic, TopicPartition, local_changes, tuning,
 };
 use laminarmq_core::shard::{AssignedPartition, Input, Readiness, Shard};
 use laminarmq_core::topics::{DynamicConfigs, TopicDefaults, TopicSettings};
 use laminarmq_kafka::Uuid;
-use laminarmq_replica::{GroupState, RaftStateFile, Replica, ReplicaConfig};
+use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConfig, ReplicaId};
 
 use super::directory::PartitionDirectory;
 use super::engine::{Engine, Requester, Simulated};
@@ -59,11 +59,14 @@ impl World {
             .map_err(|error| error.to_string())?;
         let config = ReplicaConfig {
             segment_bytes: CHECKPOINT_BYTES,
-            ..self.replicas(id).metadata_config(&self.ids)
+            ..self
+                .replicas(id)
+                .metadata_config(&self.nodes[&id].directory.book.registry.founders)
         };
         let replica = self.open_replica(
             id,
             Uuid([0; 16]),
+            None,
             config,
             journal.get(METADATA_GROUP).cloned(),
         )?;
@@ -77,10 +80,14 @@ impl World {
             inputs: vec![assign(replica)],
             journal,
             coordinators: BTreeMap::new(),
-            liveness: NodeLiveness::new(id, self.ids.clone()),
+            liveness: NodeLiveness::new(id, self.nodes[&id].directory.book.registry.others(id)),
             confirmed: BTreeSet::new(),
             registered_at: None,
-            opened: BTreeSet::new(),
+            opened: OpenReplicas::default(),
+            jobs: BTreeMap::new(),
+            must_reassign: false,
+            busy_until: 0,
+            balancer: None,
             is_ready: false,
         };
         self.node(id).engine = Some(Box::new(engine));
@@ -91,6 +98,7 @@ impl World {
         &mut self,
         id: NodeId,
         topic: Uuid,
+        placed: Option<&TopicPartition>,
         mut config: ReplicaConfig,
         state: Option<GroupState>,
     ) -> Result<Replica<Disk>, String> {
@@ -115,12 +123,13 @@ impl World {
             },
         );
         let saved = replicas
-            .saved_state(&mut config, stored)
+            .saved_state(placed, &mut config, stored)
             .map_err(|_| format!("the directory of group {group} is missing"))?;
         let log = poll_ready(Log::open_with(disk, LocalReplicas::log_options()))
             .map_err(|error| error.to_string())?;
         config.possible_data_loss = saved.is_some()
             && replicas.possible_data_loss(
+                placed,
                 &config,
                 log.recovery(),
                 directory.was_unclean,
@@ -131,7 +140,7 @@ impl World {
 
     /// Sends a metadata command to the nodes that `from` reaches. Only a leader accepts it.
     pub(super) fn propose(&mut self, from: NodeId, command: &Bytes, reply: Requester) {
-        for to in self.ids.clone() {
+        for to in self.others(from).into_iter().chain([from]) {
             if self.reaches(from, to)
                 && let Some(engine) = &mut self.node(to).engine
             {
@@ -170,10 +179,13 @@ impl World {
         }
         engine.is_ready = true;
         let state = engine.metadata.state();
-        let (deleted, topics) = (DeletedGroups::of(state), state.topics().cloned().collect());
+        let (deleted, topics) = (
+            DeletedGroups::of(state, id),
+            state.topics().cloned().collect(),
+        );
         let partitions = &mut self.node(id).directory.partitions;
         partitions.retain(|group, it| {
-            deleted.leftover(*group, |topic| topic == it.topic) != Leftover::Remove
+            deleted.leftover(*group, it.replica, |topic| topic == it.topic) != Leftover::Remove
         });
         self.note(format_args!("{id} is ready"));
         self.perform_change(id, LocalChange::Open(topics))?;
@@ -188,7 +200,11 @@ impl World {
             .on_event(event, &mut outputs)
             .map_err(|error| error.to_string())?;
         engine.submit(METADATA_GROUP, outputs);
-        let is_ready = engine.is_ready;
+        let (is_ready, registry) = (
+            engine.is_ready,
+            Arc::clone(engine.metadata.state().registry()),
+        );
+        self.learn(id, &registry);
         self.counts.metadata_restores += u64::from(matches!(outcome, Outcome::Restored(_)));
         let mut changes = local_changes(outcome.into_changes())
             .into_iter()
@@ -202,16 +218,9 @@ impl World {
                 .iter()
                 .try_for_each(|topic| self.open_topic(id, topic))?,
             LocalChange::Delete(topics) => {
-                for group in topics
-                    .iter()
-                    .flat_map(|topic| &topic.partitions)
-                    .map(|it| it.group)
-                {
-                    self.running(id)
-                        .inputs
-                        .push(Input::Remove { group, reply: () });
-                    let removed = self.node(id).directory.partitions.remove(&group);
-                    self.counts.removed_partitions += u64::from(removed.is_some());
+                for partition in topics.iter().flat_map(|topic| &topic.partitions) {
+                    self.counts.removed_partitions +=
+                        u64::from(self.remove_replica(id, partition.group).is_some());
                 }
             }
             LocalChange::Configure(topics) => {
@@ -233,27 +242,71 @@ impl World {
                     return Err("it runs with a directory that was replaced".to_owned());
                 }
                 node.known.as_ref().expect("it runs").set_replaced(replaced);
-                self.running(id)
-                    .inputs
-                    .push(Input::Replaced(Arc::new(incarnations)));
             }
-            LocalChange::Nodes | LocalChange::Level | LocalChange::DynamicConfigs => {}
+            LocalChange::Reassign(_)
+            | LocalChange::Nodes
+            | LocalChange::Level
+            | LocalChange::DynamicConfigs => {}
         }
+        self.running(id).must_reassign = true;
+        Ok(())
+    }
+
+    /// Returns the id of the replica, if it had files.
+    fn remove_replica(&mut self, id: NodeId, group: GroupId) -> Option<ReplicaId> {
+        let engine = self.running(id);
+        engine.opened.remove(group);
+        engine.inputs.push(Input::Remove { group, reply: () });
+        engine.finish_job(group);
+        Some(self.node(id).directory.partitions.remove(&group)?.replica)
+    }
+
+    /// Makes the replicas of a node match its metadata, and passes their targets to the shard.
+    pub(super) fn reassign(&mut self, id: NodeId, ticks: u64) -> Result<(), String> {
+        let engine = self.running(id);
+        if ticks < engine.busy_until || !std::mem::take(&mut engine.must_reassign) {
+            return Ok(());
+        }
+        let state = engine.metadata.state();
+        let mut targets = vec![(METADATA_GROUP, state.metadata_target())];
+        for topic in state.topics().cloned().collect::<Vec<_>>() {
+            for number in self.running(id).opened.reassignment(&topic, id).delete {
+                let group = topic.partitions[number as usize].group;
+                self.remove_replica(id, group)
+                    .map_or(Ok(()), |replica| self.check_deleted(group, replica))?;
+            }
+            self.open_topic(id, &topic)?;
+            targets.extend(self.running(id).opened.new_targets(&topic));
+        }
+        let inputs = targets
+            .into_iter()
+            .map(|(group, target)| Input::Target(group, Box::new(target)));
+        self.running(id).inputs.extend(inputs);
         Ok(())
     }
 
     fn open_topic(&mut self, id: NodeId, topic: &Topic) -> Result<(), String> {
         let (replicas, settings) = (self.replicas(id), settings_of(topic));
-        for placed in topic.partitions.iter().filter(|it| it.is_on(id)) {
+        let Reassignment { delete, open } = self.running(id).opened.reassignment(topic, id);
+        for placed in open
+            .iter()
+            .filter(|it| !delete.contains(it))
+            .map(|it| &topic.partitions[*it as usize])
+        {
             let stored = self.nodes[&id]
                 .directory
                 .partitions
                 .get(&placed.group)
                 .map(|it| it.replica);
-            if !self.running(id).opened.insert(placed.group)
-                || replicas.is_offline(placed, || Ok::<_, String>(stored))?
-            {
+            self.running(id)
+                .opened
+                .insert(placed.group, replicas.assignment(placed).first);
+            if replicas.is_offline(placed, || Ok::<_, String>(stored))? {
                 continue;
+            }
+            if let Some(obsolete) = stored.filter(|it| replicas.is_obsolete(placed, *it)) {
+                self.check_deleted(placed.group, obsolete)?;
+                self.node(id).directory.partitions.remove(&placed.group);
             }
             let mut config = replicas.partition_config(topic, placed, &settings);
             config.tail_cache_bytes = self.random.pick(&[0, 3_000]);
@@ -265,10 +318,11 @@ impl World {
                 let coordinator = Coordinator::new(settings, self.random_bytes());
                 self.running(id)
                     .coordinators
-                    .insert(placed.group, coordinator);
+                    .entry(placed.group)
+                    .or_insert(coordinator);
             }
             let state = self.running(id).journal.get(placed.group).cloned();
-            let replica = self.open_replica(id, topic.id, config, state)?;
+            let replica = self.open_replica(id, topic.id, Some(placed), config, state)?;
             self.running(id).inputs.push(assign(replica));
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_core::cluster::{DirectoryFacts, EpochState};
+use laminarmq_core::cluster::{AddressBook, DirectoryFacts, EpochState};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{DirectoryOrigin, GroupId, ReplicaId};
 
@@ -13,6 +13,7 @@ pub(super) struct Directory {
     pub(super) root: Disk,
     pub(super) partitions: BTreeMap<GroupId, PartitionDirectory>,
     pub(super) facts: DirectoryFacts,
+    pub(super) book: AddressBook,
     pub(super) epochs: EpochState,
     /// Whether the host has crashed since the replicas were opened.
     pub(super) was_unclean: bool,
@@ -25,7 +26,7 @@ pub(super) struct PartitionDirectory {
 }
 
 impl Directory {
-    pub(super) fn new(id: u64, faults: DiskFaults) -> Self {
+    pub(super) fn new(id: u64, faults: DiskFaults, book: AddressBook) -> Self {
         Self {
             root: Disk::new(faults),
             partitions: BTreeMap::new(),
@@ -33,6 +34,7 @@ impl Directory {
                 id: id.to_string(),
                 ..DirectoryFacts::default()
             },
+            book,
             epochs: EpochState::default(),
             was_unclean: false,
         }
@@ -63,6 +65,7 @@ impl Directory {
                 origin,
                 ..self.facts.clone()
             },
+            book: self.book.clone(),
             epochs: self.epochs.clone(),
             was_unclean: self.was_unclean,
         }

@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use laminarmq_core::balance::Balancer;
 use laminarmq_core::cluster::NodeLiveness;
 use laminarmq_core::envelope::Envelope;
 use laminarmq_core::groups::{self, Coordinator, Now};
 use laminarmq_core::host::{self, LogEvent, ProposalToken};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::limits::HEARTBEAT_TICKS;
-use laminarmq_core::metadata::MetadataMachine;
+use laminarmq_core::metadata::{Command, MetadataMachine, OpenReplicas};
 use laminarmq_core::shard::{Input, Output, Shard, ShardError, ShardTypeConfig};
 use laminarmq_core::wall_clock::Reading;
-use laminarmq_replica::{GroupId, LogIndex, RaftStateFile, TrimTo};
+use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
 
 use super::groups::GroupCall;
 use super::topics::Call;
@@ -61,12 +62,26 @@ pub(super) struct Engine {
     pub(super) confirmed: BTreeSet<NodeId>,
     /// The index of the command with which this process has registered.
     pub(super) registered_at: Option<LogIndex>,
-    /// The local partitions that it has opened or found offline.
-    pub(super) opened: BTreeSet<GroupId>,
+    pub(super) opened: OpenReplicas,
+    /// The jobs in flight.
+    pub(super) jobs: BTreeMap<GroupId, PersistJob<Disk>>,
+    /// Whether the replicas may differ from their assignments.
+    pub(super) must_reassign: bool,
+    /// Its controller is busy until this tick, and the targets of its shard lag.
+    pub(super) busy_until: u64,
+    /// Set while it leads the metadata group.
+    pub(super) balancer: Option<Balancer>,
     pub(super) is_ready: bool,
 }
 
 impl Engine {
+    pub(super) fn finish_job(&mut self, group: GroupId) {
+        if let Some(job) = self.jobs.remove(&group) {
+            let done = job.run(&mut self.journal);
+            self.inputs.push(Input::Persisted { group, done });
+        }
+    }
+
     /// Passes the outputs of a state machine to its partition. Returns the responses among them.
     pub(super) fn submit<R, A>(
         &mut self,
@@ -122,15 +137,16 @@ impl World {
                     node.tick_micros,
                     Event::Local(id, node.lifetime, Local::Tick),
                 );
+                if !self.exchange_nodes(id) {
+                    return Ok(());
+                }
                 match self.node(id).bootstrap.take() {
                     Some(bootstrap) => self.bootstrap_round(id, bootstrap),
                     None => self.tick(id),
                 }
             }
-            Local::Persist(group, job) => {
-                let engine = self.running(id);
-                let done = job.run(&mut engine.journal);
-                engine.inputs.push(Input::Persisted { group, done });
+            Local::Persist(group) => {
+                self.running(id).finish_job(group);
                 Ok(())
             }
             Local::Remove(job) => {
@@ -166,11 +182,16 @@ impl World {
             self.check_retention(id);
         }
         self.report_epoch(id)?;
+        if self.engine(id).is_none() {
+            return Ok(());
+        }
+        self.balance(id, ticks);
         self.become_ready(id)
+            .and_then(|()| self.reassign(id, ticks))
             .or_else(|error| self.failed(id, &error))
     }
 
-    fn send(&mut self, from: NodeId, to: NodeId, event: impl Fn() -> Event) {
+    pub(super) fn send(&mut self, from: NodeId, to: NodeId, event: impl Fn() -> Event) {
         for arrival in
             self.network
                 .send(number(from), number(to), self.clock.now(), &mut self.counts)
@@ -220,19 +241,27 @@ impl World {
         let lifetime = self.nodes[&id].lifetime;
         match output {
             Output::Persist { group, job, .. } => {
+                self.running(id).jobs.insert(group, job);
+                self.record_members(id, group);
                 let millis = if self.random.per_mille(20) { 400 } else { 8 };
-                self.within(
-                    millis,
-                    Event::Local(id, lifetime, Local::Persist(group, Box::new(job))),
-                );
+                self.within(millis, Event::Local(id, lifetime, Local::Persist(group)));
             }
             Output::RemoveSegments { job, .. } => {
                 self.within(2_000, Event::Local(id, lifetime, Local::Remove(job)));
             }
             Output::Send(envelope) => {
-                self.send(id, NodeId::of(envelope.to).expect("a valid id"), || {
-                    Event::Deliver(Box::new(envelope.clone()))
-                });
+                *self.traffic.entry(envelope.group).or_default() += 1;
+                let to = NodeId::of(envelope.to).expect("a valid id");
+                if self.ids.contains(&to)
+                    && self.nodes[&id]
+                        .directory
+                        .book
+                        .registry
+                        .nodes
+                        .contains_key(&to)
+                {
+                    self.send(id, to, || Event::Deliver(Box::new(envelope.clone())));
+                }
             }
             Output::Command {
                 group,
@@ -269,6 +298,14 @@ impl World {
                 return Err(format!(
                     "node {id} rejected a valid message of {from} in group {group}: {what}"
                 ));
+            }
+            Output::Move(report) => {
+                self.note(format_args!("{id} reports {report:?}"));
+                self.propose(
+                    id,
+                    &Command::Moves(vec![*report]).encode().into(),
+                    Requester::Administrator,
+                );
             }
             Output::Failed { reason } => self.failed(id, &reason)?,
             // Clients retry after errors, as they do after timeouts.

@@ -1,4 +1,4 @@
-//! Injects faults. A node loses its directory, or gets an older one, only while all groups are complete.
+//! Injects faults. A node loses its directory, or gets an older one, only while no group depends on a lost replica.
 
 use std::mem::replace;
 
@@ -8,7 +8,7 @@ use laminarmq_core::time::millis;
 use laminarmq_replica::DirectoryOrigin;
 
 use super::directory::Directory;
-use super::world::{DAY_MS, Event, World, number};
+use super::world::{Changes, DAY_MS, Event, World, number};
 use crate::disk::Disk;
 
 impl World {
@@ -18,7 +18,12 @@ impl World {
         }
         self.within(2 * self.fault_every_millis, Event::Fault);
         let (id, other) = (self.random.pick(&self.ids), self.random.pick(&self.ids));
-        if self.random.per_mille(200) && self.incomplete().is_none() {
+        let losses_per_mille = match self.changes {
+            Changes::None => 200,
+            Changes::Any => 0,
+            Changes::Redundant => 450,
+        };
+        if self.random.per_mille(losses_per_mille) && self.tolerates_a_loss() {
             return self.change_directory(id);
         }
         let directory = &self.nodes[&id].directory;
@@ -32,6 +37,7 @@ impl World {
             9..16 => {
                 self.counts.kills += 1;
                 self.kill(id, "killed");
+                self.reset_connections(id);
             }
             16..24 => directory
                 .root
@@ -52,6 +58,8 @@ impl World {
             }
             42..48 if id != other => self.block(id, other),
             48..62 => self.jump_clock(id),
+            // A proxy restarts: the node seems to have ended, and goes on.
+            62..66 => self.reset_connections(id),
             _ => {
                 self.network.heal();
                 self.nodes
@@ -60,6 +68,14 @@ impl World {
                     .for_each(|disk| disk.fill(None));
                 self.note("partitions heal, and disks have space");
             }
+        }
+    }
+
+    fn reset_connections(&mut self, from: NodeId) {
+        self.counts.resets += 1;
+        self.note(format_args!("the connections to {from} are reset"));
+        for to in self.others(from) {
+            self.send(from, to, || Event::Down { from, to });
         }
     }
 
@@ -88,6 +104,16 @@ impl World {
 
     fn change_directory(&mut self, id: NodeId) {
         let (choice, is_copied) = (self.random.below(4), self.random.per_mille(500));
+        let is_moving = self.state_of(id).is_some_and(|it| {
+            it.topics()
+                .flat_map(|it| &it.partitions)
+                .any(|it| !it.is_stable())
+        });
+        if self.changes == Changes::Redundant && self.random.per_mille(100) {
+            self.counts.lost_nodes += 1;
+            self.counts.losses_during_moves += u64::from(is_moving);
+            return self.retire(id, "it is lost");
+        }
         let node = &self.nodes[&id];
         let (next, why) = match choice {
             _ if node
@@ -96,6 +122,7 @@ impl World {
                 .is_some_and(|spare| self.is_revealed(id, spare)) =>
             {
                 self.counts.older_copies += 1;
+                self.node(id).last_witness = self.others(id).into_iter().chain([id]).max();
                 (
                     self.node(id).spare.take().expect("checked above"),
                     "an older directory returns",
@@ -104,7 +131,11 @@ impl World {
             0 => {
                 self.counts.absent_directories += 1;
                 (
-                    Directory::new(self.random.next(), self.disk_faults),
+                    Directory::new(
+                        self.random.next(),
+                        self.disk_faults,
+                        node.directory.book.clone(),
+                    ),
                     "its directory is missing",
                 )
             }
@@ -126,6 +157,7 @@ impl World {
                 return;
             }
         };
+        self.counts.losses_during_moves += u64::from(is_moving);
         self.kill(id, why);
         let node = self.node(id);
         node.spare = Some(replace(&mut node.directory, next));

@@ -10,8 +10,12 @@ mod directory;
 mod engine;
 mod faults;
 mod groups;
+mod membership;
+mod operator;
 mod startup;
 mod topics;
+mod traffic;
 mod world;
 
+pub(crate) use traffic::{REST_SECONDS, Traffic, measure};
 pub(crate) use world::run;

@@ -17,7 +17,10 @@ use crate::scenario::Canary;
 
 impl World {
     pub(super) fn start(&mut self, id: NodeId) {
-        let (others, next_id) = (self.others(id), self.random.next().to_string());
+        if !self.ids.contains(&id) {
+            return;
+        }
+        let next_id = self.random.next().to_string();
         let node = self.node(id);
         if node.known.is_some() {
             return;
@@ -29,8 +32,9 @@ impl World {
             ..node.directory.facts.clone()
         };
         node.known = Some(DirectoryIds::of(&facts.id, facts.known.clone()));
-        node.bootstrap = Some(Bootstrap::new(facts, others, next_id));
+        node.bootstrap = Some(Bootstrap::new(facts, id, next_id));
         let tick = Event::Local(id, node.lifetime, Local::Tick);
+        self.follow_nodes(id);
         self.within(1, tick);
         self.note(format_args!("{id} starts"));
     }
@@ -90,6 +94,7 @@ impl World {
         let replies: Replies = self.others(id).into_iter().filter_map(reply).collect();
         let now = Duration::from_micros(self.clock.now().0);
         let step = bootstrap.step(&Round {
+            registry: &self.nodes[&id].directory.book.registry,
             replies: &replies,
             began: now,
             ended: now,
@@ -121,11 +126,27 @@ impl World {
                     origin: DirectoryOrigin::default(),
                     ..facts
                 };
+                self.follow_nodes(id);
                 return self
                     .open_metadata(id)
                     .or_else(|error| self.failed(id, &error));
             }
         }
+        Ok(())
+    }
+
+    /// Stops a running node that has learned that its directory is an older copy, as the broker does. Such copies return only if
+    /// every node can reveal them at the start, so this is a violation unless nodes have joined since.
+    fn stop_older_copy(&mut self, id: NodeId) -> Result<(), Broken> {
+        let newest = self.nodes.keys().next_back().copied();
+        let node = self.node(id);
+        if node.last_witness.is_none() || node.last_witness == newest {
+            return Err(format!(
+                "node {id} runs with an older copy of its directory"
+            ));
+        }
+        node.directory.epochs.set_older_copy();
+        self.kill(id, "its directory is an older copy");
         Ok(())
     }
 
@@ -136,11 +157,8 @@ impl World {
                 continue;
             }
             let reply = self.epoch_reply(id, other);
-            // Older copies return only if every node can reveal them at the start.
             if reply.received > reply.reported {
-                return Err(format!(
-                    "node {id} runs with an older copy of its directory"
-                ));
+                return self.stop_older_copy(id);
             }
             let epochs = &mut self.node(id).directory.epochs;
             epochs.report_to(other);

@@ -3,14 +3,13 @@
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{Command, CreatePolicy, NewTopic, plan_create};
-use laminarmq_core::shard::{Ack, Append, Appended, Input, Read};
+use laminarmq_core::shard::{Ack, Append, Appended, Input, Read, ReadFrom};
 use laminarmq_core::topics::{GROUPS_TOPIC, TopicDefaults};
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::batch::Compression;
 use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset, TrimTo};
 
-use super::engine::Requester;
-use super::world::{DAY_MS, Event, START_MS, World, number};
+use super::world::{Changes, DAY_MS, Event, START_MS, World, number};
 use crate::checkers::Broken;
 use crate::consumer::records_of;
 use crate::disk::Disk;
@@ -79,8 +78,7 @@ impl World {
         if let Some(id) = self.pick_node(METADATA_GROUP)
             && let Some(command) = self.next_command(id)
         {
-            self.note(format_args!("{id} proposes {command:?}"));
-            self.propose(id, &command.encode().into(), Requester::Administrator);
+            self.request(id, &command);
         }
     }
 
@@ -97,11 +95,15 @@ impl World {
             .into_iter()
             .find(|name| state.topic(name).is_none());
         let name = missing.or(other)?;
-        let policy = CreatePolicy {
+        let mut policy = CreatePolicy {
             node: id,
-            nodes: self.ids.clone(),
+            nodes: self.nodes[&id].directory.book.registry.founders.clone(),
+            registry: Default::default(),
             without_directory: Vec::new(),
-            default_replication: if missing.is_none() && choice < 2 {
+            default_replication: if missing.is_none()
+                && choice < 2
+                && self.changes != Changes::Redundant
+            {
                 1
             } else {
                 3
@@ -114,6 +116,7 @@ impl World {
             defaults: TopicDefaults::default(),
             partitions_max: 100,
         };
+        policy.follow(state.registry());
         // The timestamps of records are close to 0, so they expire a day after the start.
         let retention = if name == TOPIC { START_MS + DAY_MS } else { -1 };
         let settings = [
@@ -192,7 +195,9 @@ impl World {
             Cleanup::Delete,
         );
         let (ack, reply) = (
-            Ack::Quorum { min_in_sync: 2 },
+            Ack::Quorum {
+                min_in_sync: if self.changes == Changes::Any { 1 } else { 2 },
+            },
             Call {
                 partition,
                 to,
@@ -266,6 +271,7 @@ impl World {
                     group,
                     query,
                     epoch: None,
+                    from: ReadFrom::Leader,
                 }],
                 reply,
             }

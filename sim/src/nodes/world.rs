@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use laminarmq::PrefixRemoval;
-use laminarmq_core::cluster::{Bootstrap, DirectoryIds};
+use laminarmq_core::cluster::{AddressBook, Bootstrap, DirectoryIds};
 use laminarmq_core::envelope::Envelope;
 use laminarmq_core::ids::NodeId;
+use laminarmq_core::shard::Input;
 use laminarmq_core::wall_clock::{Reading, WallClock};
-use laminarmq_replica::{GroupId, PersistJob};
+use laminarmq_replica::{GroupId, MembershipAt};
 
 use super::directory::Directory;
 use super::engine::Engine;
@@ -16,11 +17,11 @@ use super::groups::GroupClients;
 use super::topics::TopicClients;
 use crate::checkers::{Broken, Leaders};
 use crate::clock::{Clock, Time};
-use crate::disk::{Disk, DiskFaults};
+use crate::disk::DiskFaults;
 use crate::network::Network;
 use crate::random::Random;
 use crate::report::Counts;
-use crate::scenario::{Canary, Ended, Plan};
+use crate::scenario::{Canary, Ended, Options, Plan, Scenario};
 use crate::trace::Trace;
 
 pub(super) const DAY_MS: i64 = 86_400_000;
@@ -38,7 +39,13 @@ pub(super) enum Event {
         from: NodeId,
         to: NodeId,
     },
+    /// The connection of `to` to `from` was lost, and a new one has failed.
+    Down {
+        from: NodeId,
+        to: NodeId,
+    },
     Administer,
+    Operate,
     Produce(usize),
     Consume,
     Member(usize),
@@ -48,14 +55,27 @@ pub(super) enum Event {
 
 pub(super) enum Local {
     Tick,
-    Persist(GroupId, Box<PersistJob<Disk>>),
+    Persist(GroupId),
     Remove(PrefixRemoval),
+}
+
+/// How the nodes and the assignments may change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Changes {
+    /// As before the feature level that has moves.
+    None,
+    /// Down to one node and one replica. No directory or node is lost.
+    Any,
+    /// Each group keeps at least three voters.
+    Redundant,
 }
 
 pub(super) struct Node {
     pub(super) directory: Directory,
     /// An earlier directory or a copy, which may return.
     pub(super) spare: Option<Directory>,
+    /// The newest node that knew this one when an older directory last returned. Later ones cannot reveal that directory.
+    pub(super) last_witness: Option<NodeId>,
     /// Number of starts.
     pub(super) lifetime: u64,
     /// Set while the process runs, together with one of the next two.
@@ -76,6 +96,14 @@ pub(super) struct World {
     pub(super) network: Network,
     pub(super) trace: Trace,
     pub(super) counts: Counts,
+    /// The number of Raft messages of each group.
+    pub(super) traffic: BTreeMap<GroupId, u64>,
+    pub(super) changes: Changes,
+    /// The nodes that the operator has ever asked to drain or to leave.
+    pub(super) dismissed: Vec<NodeId>,
+    /// The newest members that a replica of each group has applied.
+    pub(super) members: BTreeMap<GroupId, MembershipAt>,
+    /// The nodes that are neither removed nor lost, in order.
     pub(super) ids: Vec<NodeId>,
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) leaders: BTreeMap<GroupId, Leaders>,
@@ -91,42 +119,41 @@ pub(super) fn number(id: NodeId) -> u64 {
     id.get().unsigned_abs().into()
 }
 
-pub(crate) fn run(plan: &Plan, canary: Option<Canary>) -> Ended {
+impl Node {
+    pub(super) fn new(directory: Directory, random: &mut Random) -> Self {
+        let offset = Reading {
+            wall_ms: START_MS,
+            steady_ms: 0,
+        };
+        Self {
+            directory,
+            spare: None,
+            last_witness: None,
+            lifetime: 0,
+            known: None,
+            bootstrap: None,
+            engine: None,
+            tick_micros: random.between(90_000, TICK_MICROS_MAX),
+            offset,
+            wall_clock: WallClock::new(offset),
+        }
+    }
+}
+
+pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     let mut random = Random::new(plan.seed, 3);
-    let ids: Vec<_> = (1..=random.pick(&[3, 3, 3, 5]))
-        .filter_map(NodeId::new)
-        .collect();
-    let offset = Reading {
-        wall_ms: START_MS,
-        steady_ms: 0,
+    let (changes, founders) = match options.scenario {
+        Scenario::Membership => random.pick(&[
+            (Changes::Any, 1),
+            (Changes::Any, 2),
+            (Changes::Redundant, 3),
+            (Changes::Redundant, 3),
+            (Changes::Redundant, 4),
+        ]),
+        _ => (Changes::None, random.pick(&[3, 3, 3, 5])),
     };
-    let mut node = || Node {
-        directory: Directory::new(random.next(), plan.disk_faults),
-        spare: None,
-        lifetime: 0,
-        known: None,
-        bootstrap: None,
-        engine: None,
-        tick_micros: random.between(90_000, TICK_MICROS_MAX),
-        offset,
-        wall_clock: WallClock::new(offset),
-    };
-    let mut world = World {
-        canary,
-        disk_faults: plan.disk_faults,
-        nodes: ids.iter().map(|id| (*id, node())).collect(),
-        ids,
-        clock: Clock::new(),
-        network: Network::new(random.fork(), plan.network_faults),
-        trace: Trace::new(plan.keep_all),
-        counts: Counts::default(),
-        leaders: BTreeMap::new(),
-        topics: TopicClients::default(),
-        groups: GroupClients::default(),
-        fault_every_millis: random.pick(&[400, 900, 1_800]),
-        calm_at: Time::default().after_millis(plan.faults_millis),
-        random,
-    };
+    let mut world = World::new(plan, changes, founders, random);
+    world.canary = options.canary;
     let result = world.run_events(plan).and_then(|()| world.finish());
     Ended {
         counts: world.counts,
@@ -137,7 +164,82 @@ pub(crate) fn run(plan: &Plan, canary: Option<Canary>) -> Ended {
 }
 
 impl World {
-    fn run_events(&mut self, plan: &Plan) -> Result<(), Broken> {
+    pub(super) fn new(plan: &Plan, changes: Changes, founders: i32, mut random: Random) -> Self {
+        let ids: Vec<_> = (1..=founders).filter_map(NodeId::new).collect();
+        let book = AddressBook::of_founders(ids.clone());
+        let mut node = || {
+            Node::new(
+                Directory::new(random.next(), plan.disk_faults, book.clone()),
+                &mut random,
+            )
+        };
+        Self {
+            canary: None,
+            traffic: BTreeMap::new(),
+            changes,
+            dismissed: Vec::new(),
+            members: BTreeMap::new(),
+            disk_faults: plan.disk_faults,
+            nodes: ids.iter().map(|id| (*id, node())).collect(),
+            ids,
+            clock: Clock::new(),
+            network: Network::new(random.fork(), plan.network_faults),
+            trace: Trace::new(plan.keep_all),
+            counts: Counts::default(),
+            leaders: BTreeMap::new(),
+            topics: TopicClients::default(),
+            groups: GroupClients::default(),
+            fault_every_millis: random.pick(if changes == Changes::None {
+                &[400, 900, 1_800]
+            } else {
+                &[700, 1_500, 3_000]
+            }),
+            calm_at: Time::default().after_millis(plan.faults_millis),
+            random,
+        }
+    }
+
+    pub(super) fn handle(&mut self, event: Event) -> Result<(), Broken> {
+        match event {
+            Event::Start(id) => self.start(id),
+            Event::Local(id, lifetime, local) if self.is_running(id, lifetime) => {
+                self.on_local(id, local)?;
+            }
+            Event::Local(..) => {}
+            Event::Deliver(envelope) => self.deliver(envelope),
+            Event::Heartbeat { from, to } => self
+                .engine(to)
+                .into_iter()
+                .for_each(|it| it.liveness.record_heartbeat(from)),
+            Event::Down { from, to } => {
+                if let Some(engine) = &mut self.node(to).engine {
+                    engine.inputs.push(Input::NodeDown { node: from });
+                }
+            }
+            Event::Administer => self.administer(),
+            Event::Operate => self.operate(),
+            Event::Produce(producer) => self.produce(producer),
+            Event::Consume => self.consume(),
+            Event::Member(member) => self.send_as_member(member)?,
+            Event::Fault => self.inject(),
+            Event::CheckSettled => {
+                self.end_faults();
+                self.within(500, Event::CheckSettled);
+            }
+        }
+        while let Some(id) = self
+            .ids
+            .iter()
+            .copied()
+            .find(|id| self.engine(*id).is_some_and(|it| !it.inputs.is_empty()))
+        {
+            self.step(id)?;
+        }
+        Ok(())
+    }
+
+    /// Runs until the faults have ended, and the cluster has settled.
+    pub(super) fn run_events(&mut self, plan: &Plan) -> Result<(), Broken> {
         let first = self
             .ids
             .clone()
@@ -145,43 +247,18 @@ impl World {
             .map(Event::Start)
             .chain((0..self.topics.producers.len()).map(Event::Produce))
             .chain((0..self.groups.members.len()).map(Event::Member))
-            .chain([Event::Administer, Event::Consume, Event::Fault]);
+            .chain([Event::Administer, Event::Consume, Event::Fault])
+            .chain((self.changes != Changes::None).then_some(Event::Operate));
         first.for_each(|event| self.within(500, event));
         self.clock.at(self.calm_at, Event::CheckSettled);
         while let Some(event) = self
             .clock
             .advance(self.calm_at.after_millis(plan.settle_millis))
         {
-            match event {
-                Event::Start(id) => self.start(id),
-                Event::Local(id, lifetime, local) if self.is_running(id, lifetime) => {
-                    self.on_local(id, local)?;
-                }
-                Event::Local(..) => {}
-                Event::Deliver(envelope) => self.deliver(envelope),
-                Event::Heartbeat { from, to } => self
-                    .engine(to)
-                    .into_iter()
-                    .for_each(|it| it.liveness.record_heartbeat(from)),
-                Event::Administer => self.administer(),
-                Event::Produce(producer) => self.produce(producer),
-                Event::Consume => self.consume(),
-                Event::Member(member) => self.send_as_member(member)?,
-                Event::Fault => self.inject(),
-                Event::CheckSettled if self.unsettled().is_none() => return Ok(()),
-                Event::CheckSettled => {
-                    self.end_faults();
-                    self.within(500, Event::CheckSettled);
-                }
+            if matches!(event, Event::CheckSettled) && self.unsettled().is_none() {
+                return Ok(());
             }
-            while let Some(id) = self
-                .ids
-                .iter()
-                .copied()
-                .find(|id| self.engine(*id).is_some_and(|it| !it.inputs.is_empty()))
-            {
-                self.step(id)?;
-            }
+            self.handle(event)?;
         }
         Err(format!(
             "no progress without faults: {}",
@@ -222,12 +299,11 @@ impl World {
         self.nodes[&id].lifetime == lifetime && self.nodes[&id].known.is_some()
     }
 
+    /// The other nodes that a node knows.
     pub(super) fn others(&self, id: NodeId) -> Vec<NodeId> {
-        self.ids
-            .iter()
-            .copied()
-            .filter(|other| *other != id)
-            .collect()
+        let mut known = self.nodes[&id].directory.book.registry.others(id);
+        known.retain(|it| self.ids.binary_search(it).is_ok());
+        known
     }
 
     /// Whether a request of one node to another gets a response.

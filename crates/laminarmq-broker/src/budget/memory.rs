@@ -52,9 +52,8 @@ pub(crate) struct Memory {
 
 impl Memory {
     /// Divides `limits.memory`: lowers every limit that exceeds its share.
-    pub(crate) fn share_out(config: &mut BrokerConfig) -> Self {
+    pub(crate) fn share_out(config: &mut BrokerConfig, nodes: usize) -> Self {
         let limits = &mut config.limits;
-        let nodes = config.cluster.as_ref().map_or(1, |it| it.members.len());
         let others = nodes.saturating_sub(1) as u64;
         let all = limits.memory.saturating_sub(MEMORY_FIXED_BYTES);
         let of_peers = if others == 0 { 0 } else { all / 100 * PEERS };
@@ -94,7 +93,8 @@ mod tests {
     fn within(memory: u64) -> (BrokerConfig, Memory) {
         let mut config = BrokerConfig::default();
         config.limits.memory = memory;
-        let shares = Memory::share_out(&mut config);
+        let nodes = config.expected_nodes();
+        let shares = Memory::share_out(&mut config, nodes);
         (config, shares)
     }
 

@@ -10,7 +10,7 @@ use laminarmq_core::cluster::{
     Bootstrap, BootstrapStep, DirectoryFacts, DirectoryReply, Replies, Round, read_answer,
 };
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::replace_node;
+use laminarmq_core::metadata::{Registry, replace_node};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -19,7 +19,8 @@ async fn query_node(cluster: &Cluster, node: NodeId, name: &str) -> Option<Direc
     let name = Bytes::copy_from_slice(name.as_bytes());
     let answer = cluster.call(node, Rpc::DirectoryId, name).await.ok()?;
     let received = read_answer(&answer);
-    if received.is_none() {
+    // A node that has removed this one responds with nothing.
+    if received.is_none() && !answer.is_empty() {
         tracing::warn!(%node, "invalid response about data directories");
     }
     received
@@ -72,16 +73,13 @@ pub(super) async fn wait_for_nodes(
         origin: dir.epochs().origin(),
         is_outdated: dir.epochs().is_outdated(),
     };
-    let mut bootstrap = Bootstrap::new(
-        facts,
-        cluster.others().collect(),
-        cluster_id_of(env.next_bytes16()),
-    );
+    let mut bootstrap = Bootstrap::new(facts, cluster.me, cluster_id_of(env.next_bytes16()));
     loop {
         pace.tick().await;
         let began = env.monotonic();
         let replies = query_all(cluster, &bootstrap.directory().id).await;
         let step = bootstrap.step(&Round {
+            registry: &cluster.nodes.with(Registry::clone),
             replies: &replies,
             began,
             ended: env.monotonic(),
@@ -101,10 +99,16 @@ pub(super) async fn wait_for_nodes(
                     bootstrap.registered(next);
                 }
             }
-            BootstrapStep::Founded if is_recovered(&dir.meta().cluster_id) => {
+            BootstrapStep::Founded
+                if is_recovered(&dir.meta().cluster_id) && (dir.is_new() || !known.is_empty()) =>
+            {
                 return Err(BootstrapError::NotRecovered);
             }
             BootstrapStep::Founded => {
+                if let Err(error) = rejection::check_not_expected(cluster) {
+                    dir.reset_if_new()?;
+                    return Err(error);
+                }
                 dir.record_directories(known.clone())?;
                 cluster.directories.set_known(known);
                 tracing::info!("all nodes of the cluster have been reached");
@@ -112,6 +116,7 @@ pub(super) async fn wait_for_nodes(
             }
             BootstrapStep::Rejoined => {
                 dir.record_incarnation(incarnation, &id, known.clone())?;
+                cluster.peers.set_directory(id.clone());
                 cluster.directories.set_own(id);
                 cluster.directories.set_known(known);
                 tracing::info!(incarnation, "rejoined the cluster with this data directory");

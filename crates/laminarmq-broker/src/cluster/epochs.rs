@@ -17,45 +17,55 @@ use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{DirectoryEpoch, PeerBody};
 pub(crate) use reports::{query, run};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, RwLock};
 use tokio::task::spawn_blocking;
 
 /// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct EpochReports {
     epochs: Arc<DirectoryEpochs>,
-    /// Whether each other node has saved an epoch of this process.
-    confirmed: BTreeMap<NodeId, AtomicBool>,
+    /// The nodes that have saved an epoch of this process.
+    confirmed: RwLock<BTreeSet<NodeId>>,
     /// Whether a replica may have changed since the current epoch began.
     has_changed: AtomicBool,
 }
 
 impl EpochReports {
-    pub(super) fn new(epochs: Arc<DirectoryEpochs>, others: impl Iterator<Item = NodeId>) -> Self {
+    pub(super) fn new(epochs: Arc<DirectoryEpochs>) -> Self {
         Self {
             epochs,
-            confirmed: others.map(|node| (node, AtomicBool::new(false))).collect(),
+            confirmed: RwLock::default(),
             has_changed: AtomicBool::new(false),
         }
     }
 
     fn is_confirmed(&self, node: NodeId) -> bool {
-        let confirmed = self.confirmed.get(&node);
-        confirmed.is_some_and(|it| it.load(Ordering::Acquire))
+        self.confirmed
+            .read()
+            .expect("no holder panics")
+            .contains(&node)
     }
 
     #[cfg(test)]
-    pub(super) fn of_files_in(root: &std::path::Path, other: NodeId) -> Self {
-        let epochs = DirectoryEpochs::open(root, 0);
-        Self::new(Arc::new(epochs), [other].into_iter())
+    pub(super) fn of_files_in(root: &std::path::Path) -> Self {
+        Self::new(Arc::new(DirectoryEpochs::open(root, 0)))
     }
 
     pub(super) fn confirm(&self, node: NodeId) {
-        if let Some(confirmed) = self.confirmed.get(&node) {
-            confirmed.store(true, Ordering::Release);
-        }
+        self.confirmed
+            .write()
+            .expect("no holder panics")
+            .insert(node);
+    }
+
+    /// Stops admitting the messages of removed nodes.
+    pub(super) fn retain(&self, others: &[NodeId]) {
+        self.confirmed
+            .write()
+            .expect("no holder panics")
+            .retain(|it| others.contains(it));
     }
 
     /// Whether this node may process a message from a replica of `node`.
@@ -101,8 +111,13 @@ impl EpochReports {
         if !self.has_changed.swap(false, Ordering::Relaxed) {
             return;
         }
-        let nodes = self.confirmed.keys().copied();
-        let nodes: Vec<_> = nodes.filter(|node| self.is_confirmed(*node)).collect();
+        let nodes: Vec<_> = self
+            .confirmed
+            .read()
+            .expect("no holder panics")
+            .iter()
+            .copied()
+            .collect();
         let epochs = Arc::clone(&self.epochs);
         let advanced = spawn_blocking(move || epochs.advance(&nodes)).await;
         if let Ok(Err(error)) = advanced {

@@ -2,6 +2,7 @@
 
 use crate::data_dir::DataDirError;
 use crate::node_id::NodeId;
+use std::net::IpAddr;
 
 /// Error of a node that was started with an outdated data directory.
 pub(crate) const REPLACED: &str = "this data directory is outdated: the node has rejoined its cluster with another one; \
@@ -32,4 +33,30 @@ pub enum BootstrapError {
     /// The data directory could not be updated.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
+    /// The cluster has refused this node.
+    #[error("cannot join the cluster: {reason}")]
+    Join {
+        /// Its message.
+        reason: String,
+    },
+    /// This node would begin a cluster, but another cluster has a node at its address.
+    #[error(
+        "this data directory would begin a new cluster, but node {by} at {host} expects a node of its cluster at this address; check \
+         that the disk is mounted, or, if the directory is lost, start this node with --join and the address of a running one"
+    )]
+    Expected {
+        /// A node of the other cluster.
+        by: NodeId,
+        /// The address from which it has connected.
+        host: IpAddr,
+    },
+    /// This node is no longer a part of its cluster.
+    #[error(
+        "node {node} was removed from its cluster, and other nodes have its partitions; to add this machine again, start it with \
+         --join and an empty data directory"
+    )]
+    Removed {
+        /// This node.
+        node: NodeId,
+    },
 }

@@ -2,26 +2,38 @@
 
 use super::bootstrap::{self};
 use super::client_addresses::ClientAddresses;
-use super::inbox::PeerInbox;
+use super::inbox::{ControlHandler, PeerInbox};
 use super::receive_budget::ReceiveBudget;
-use super::{BootstrapError, Cluster, EpochReports, LeaderCache, Rooms, leader_updates, liveness};
+use super::{
+    BootstrapError, Cluster, EpochReports, KnownNodes, LeaderCache, Rooms, leader_updates, liveness,
+};
 use crate::config::{ClusterConfig, HostPort, Member};
 use crate::data_dir::{DataDir, cluster_id_of};
 use crate::env::Env;
-use crate::peer::{PeerConfig, PeerLimits, Peers};
+use crate::limits::MOVE_REPORTS_LEN;
+use crate::peer::{AnswerFuture, PeerConfig, PeerLimits, Peers};
 use crate::routing::Router;
 use crate::sockets::Sockets;
-use laminarmq_core::cluster::{DirectoryIds, NodeLiveness};
+use bytes::Bytes;
+use laminarmq_core::cluster::{AddressBook, DirectoryIds, NodeLiveness};
 use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::moves::MoveCommand;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinHandle;
 
 /// The connections of a node to the others, and the tasks that need them.
 #[derive(Debug)]
 pub(crate) struct ClusterHandle {
     pub(crate) cluster: Cluster,
     router: Arc<OnceLock<Arc<Router>>>,
+    control: Arc<OnceLock<ControlHandler>>,
+    /// The other end of [`Cluster::move_reports`], until the node serves.
+    reports: Option<mpsc::Receiver<MoveCommand>>,
+    nodes_task: JoinHandle<()>,
+    /// Dropping it ends that task.
+    stop_nodes: oneshot::Sender<()>,
 }
 
 /// Returns the cluster id. The default is derived from the nodes and their addresses, so that all nodes
@@ -50,6 +62,7 @@ fn fnv1a(bytes: &[u8]) -> u128 {
 /// Connects to the other nodes. `clients` has the addresses of this node for Kafka clients, by listener. A node with a new data directory waits until it has reached all of them.
 pub(crate) async fn join(
     config: &ClusterConfig,
+    book: AddressBook,
     clients: BTreeMap<String, HostPort>,
     sockets: Sockets,
     limits: PeerLimits,
@@ -64,46 +77,45 @@ pub(crate) async fn join(
         )
         .with_ignores_case(dir.ignores_case()),
     );
-    let liveness = Arc::new(NodeLiveness::new(
-        config.node.0,
-        config.members.iter().map(|member| member.node.0),
-    ));
-    let others = config.members.iter().map(|member| member.node.0);
-    let others = others.filter(|node| *node != config.node.0);
-    let epochs = Arc::new(EpochReports::new(dir.epochs(), others.clone()));
-    let rooms = Arc::new(Rooms::new(others.clone()));
+    directories.add_joined(&book.registry);
+    let others = book.registry.others(config.node.0);
+    let liveness = Arc::new(NodeLiveness::new(config.node.0, others.clone()));
+    let epochs = Arc::new(EpochReports::new(dir.epochs()));
+    let rooms = Arc::new(Rooms::new(others.into_iter()));
+    let own_address = config.own_address().expect("the settings were checked");
+    let nodes = Arc::new(KnownNodes::new(book, own_address.clone()));
+    let control = Arc::default();
+    let (move_reports, reports) = mpsc::channel(MOVE_REPORTS_LEN);
     let client_addresses = Arc::new(ClientAddresses::new(config.node.0, clients));
     let router = Arc::new(OnceLock::new());
     let inbox = PeerInbox {
         me: config.node.0,
+        nodes: Arc::clone(&nodes),
+        control: Arc::clone(&control),
         leaders: Arc::clone(&leaders),
         directories: Arc::clone(&directories),
         epochs: Arc::clone(&epochs),
         liveness: Arc::clone(&liveness),
         rooms: Arc::clone(&rooms),
         client_addresses: Arc::clone(&client_addresses),
-        budget: ReceiveBudget::new(others, limits.queue_bytes),
+        budget: ReceiveBudget::new(limits.queue_bytes),
         time: dir.time(),
         router: Arc::clone(&router),
     };
-    let nodes: BTreeMap<_, HostPort> = config
-        .members
-        .iter()
-        .map(|member| (member.node.0, member.peer.clone()))
-        .collect();
     let peer_config = PeerConfig {
         node: config.node.0,
         cluster_id: dir.meta().cluster_id.clone(),
         feature_level: FeatureLevel::SUPPORTED.0,
         directory: dir.meta().directory_id.clone().unwrap_or_default(),
         listen: sockets,
-        nodes,
+        nodes: BTreeMap::new(),
         limits,
     };
     let peers = Peers::start(peer_config, env.clone(), Arc::new(inbox));
     let cluster = Cluster {
         me: config.node.0,
-        members: config.members.clone().into(),
+        nodes,
+        move_reports,
         peers,
         leaders,
         directories,
@@ -112,12 +124,25 @@ pub(crate) async fn join(
         rooms,
         client_addresses,
     };
-    let reached = bootstrap::wait_for_nodes(&cluster, dir, env).await;
-    if let Err(error) = reached {
-        cluster.peers.stop().await;
+    let (stop_nodes, stop) = oneshot::channel();
+    let nodes_task = tokio::spawn(super::nodes::run(
+        cluster.clone(),
+        dir.root().to_owned(),
+        stop,
+    ));
+    let handle = ClusterHandle {
+        cluster,
+        router,
+        control,
+        reports: Some(reports),
+        nodes_task,
+        stop_nodes,
+    };
+    if let Err(error) = bootstrap::wait_for_nodes(&handle.cluster, dir, env).await {
+        handle.stop().await;
         return Err(error);
     }
-    Ok(ClusterHandle { cluster, router })
+    Ok(handle)
 }
 
 impl ClusterHandle {
@@ -138,8 +163,22 @@ impl ClusterHandle {
         ));
     }
 
+    /// Starts to answer requests about the membership with `respond`. Returns the reports of partitions about their moves.
+    pub(crate) fn serve(
+        &mut self,
+        respond: impl Fn(Bytes) -> Option<AnswerFuture> + Send + Sync + 'static,
+    ) -> mpsc::Receiver<MoveCommand> {
+        self.control
+            .set(ControlHandler(Box::new(respond)))
+            .expect("a node begins to serve once");
+        self.reports.take().expect("a node begins to serve once")
+    }
+
     /// Closes the connections.
     pub(crate) async fn stop(self) {
+        drop(self.stop_nodes);
+        // It writes to the data directory, which is unlocked next.
+        let _ = self.nodes_task.await;
         self.cluster.peers.stop().await;
     }
 }

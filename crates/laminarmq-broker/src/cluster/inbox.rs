@@ -7,11 +7,12 @@
 use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
-    ClientAddresses, EpochReports, LeaderCache, PartitionLeader, Rooms, Rpc, decode_isrs,
-    decode_leaders, leader_discovery, proposal_answer,
+    ClientAddresses, EpochReports, KnownNodes, LeaderCache, PartitionLeader, Rooms, Rpc,
+    decode_isrs, decode_leaders, leader_discovery, proposal_answer, sizes,
 };
+use crate::control::{self, ControlError};
 use crate::peer::{AnswerFuture, Delivered, Inbox, RequestKind};
-use crate::routing::{MailboxError, ProposeAnswer, Router, confirmed, propose_here};
+use crate::routing::{MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here};
 use crate::timekeeping::{self, Timekeeper};
 use bytes::Bytes;
 use laminarmq_core::cluster::{DirectoryIds, NodeLiveness};
@@ -21,9 +22,23 @@ use laminarmq_core::metadata::is_command_of;
 use laminarmq_core::shard::{Input, ShardError};
 use std::sync::{Arc, OnceLock};
 
+/// See [`Inbox::control`]. `None`: the node has stopped.
+pub(super) struct ControlHandler(
+    pub(super) Box<dyn Fn(Bytes) -> Option<AnswerFuture> + Send + Sync>,
+);
+
+impl std::fmt::Debug for ControlHandler {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ControlHandler")
+    }
+}
+
 /// See the module's documentation.
 pub(super) struct PeerInbox {
     pub(super) me: NodeId,
+    pub(super) nodes: Arc<KnownNodes>,
+    /// Empty until the node serves.
+    pub(super) control: Arc<OnceLock<ControlHandler>>,
     pub(super) leaders: Arc<LeaderCache>,
     pub(super) directories: Arc<DirectoryIds>,
     pub(super) epochs: Arc<EpochReports>,
@@ -34,6 +49,20 @@ pub(super) struct PeerInbox {
     pub(super) time: Arc<Timekeeper>,
     /// Empty until the shards are started.
     pub(super) router: Arc<OnceLock<Arc<Router>>>,
+}
+
+impl PeerInbox {
+    /// Reports the failure of a node. A shard whose queue is full detects it later, by its timers.
+    fn notify_shards(&self, input: impl Fn() -> ShardInput) {
+        let Some(router) = self.router.get() else {
+            return;
+        };
+        for shard in 0..router.shard_count() {
+            if let Ok(place) = router.try_reserve(shard) {
+                place.send(input());
+            }
+        }
+    }
 }
 
 impl Inbox for PeerInbox {
@@ -73,23 +102,42 @@ impl Inbox for PeerInbox {
     }
 
     fn unreachable(&self, node: NodeId) {
-        let Some(router) = self.router.get() else {
-            return;
-        };
-        for shard in 0..router.shard_count() {
-            // A shard whose queue is full detects it when a message is not answered.
-            if let Ok(place) = router.try_reserve(shard) {
-                place.send(Input::Unreachable { node });
-            }
-        }
+        self.notify_shards(|| Input::Unreachable { node });
+    }
+
+    fn down(&self, node: NodeId) {
+        self.notify_shards(|| Input::NodeDown { node });
     }
 
     fn is_registered(&self, node: NodeId, directory: &str) -> bool {
         self.directories.is_registered(node, directory)
     }
 
+    fn control(&self, request: Bytes) -> AnswerFuture {
+        let not_ready = async {
+            control::frame(
+                &[],
+                &Err::<(), _>(ControlError::unavailable("the node is not ready")),
+            )
+        };
+        self.control
+            .get()
+            .and_then(|it| it.0(request))
+            .unwrap_or_else(|| Box::pin(not_ready))
+    }
+
     fn request(&self, from: NodeId, kind: RequestKind, bytes: Bytes) -> AnswerFuture {
         match Rpc::from_number(kind.0) {
+            Some(Rpc::Nodes) => {
+                self.nodes.on_message(from, &bytes);
+                let answer = self.nodes.message();
+                Box::pin(async { answer })
+            }
+            _ if self.nodes.was_removed(from) => Box::pin(async { Bytes::new() }),
+            Some(Rpc::Sizes) => {
+                let answer = self.router.get().map(|it| sizes::answer(it));
+                Box::pin(async { answer.unwrap_or_default() })
+            }
             Some(Rpc::Propose) => {
                 let router = self.router.get().cloned();
                 Box::pin(async move { proposal_answer(&propose(router, from, bytes).await) })

@@ -27,9 +27,7 @@ pub(super) trait Others {
 
 impl Others for Cluster {
     async fn send(&self, node: NodeId, bytes: Bytes) -> bool {
-        Cluster::call(self, node, Rpc::IsrUpdate, bytes)
-            .await
-            .is_ok()
+        self.update(node, Rpc::IsrUpdate, bytes).await
     }
 }
 
@@ -37,7 +35,7 @@ impl Others for Cluster {
 pub(super) async fn run(
     leaders: &LeaderCache,
     me: NodeId,
-    nodes: Vec<NodeId>,
+    nodes: impl Fn() -> Vec<NodeId>,
     mut stopping: watch::Receiver<bool>,
     others: &impl Others,
 ) {
@@ -53,6 +51,8 @@ pub(super) async fn run(
         changes.mark_unchanged();
         let led = leaders.isrs_of(me);
         let mut all_acknowledged = true;
+        let nodes = nodes();
+        sent.retain(|node, _| nodes.contains(node));
         for node in &nodes {
             let sent = sent.entry(*node).or_default();
             all_acknowledged &= send_changes(&led, sent, *node, others).await;
@@ -166,7 +166,13 @@ mod tests {
         let (heard, hears) = (Mutex::new(Vec::new()), 0);
         let others = Listening { heard, hears };
         let (stop, stopping) = watch::channel(false);
-        let sending = run(&leaders, node(1), vec![node(2), node(3)], stopping, &others);
+        let sending = run(
+            &leaders,
+            node(1),
+            || vec![node(2), node(3)],
+            stopping,
+            &others,
+        );
         let flapping = async {
             for step in 1..=40 {
                 until(start, step * 100).await;
@@ -208,7 +214,7 @@ mod tests {
             until(start, 4_500).await;
             stop.send(true).expect("it runs");
         };
-        let sending = run(&leaders, node(1), vec![node(2)], stopping, &others);
+        let sending = run(&leaders, node(1), || vec![node(2)], stopping, &others);
         tokio::join!(sending, stopping_later);
         assert_eq!(others.heard().len(), 3);
     }

@@ -35,8 +35,8 @@ pub(super) async fn run(cluster: &Cluster, router: &Router, mut stopping: watch:
         }
         for node in cluster.others().filter(|node| !unreachable.contains(node)) {
             // A node that does not respond is asked again in the next round.
-            if let Ok(answer) = cluster
-                .call(node, Rpc::FindLeaders, request(&leaderless_groups))
+            if let Some(answer) = cluster
+                .call_while_reachable(node, Rpc::FindLeaders, request(&leaderless_groups))
                 .await
             {
                 learn(&cluster.leaders, &leaderless_groups, &answer);

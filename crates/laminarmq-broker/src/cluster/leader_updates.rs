@@ -23,7 +23,7 @@ type Sent = BTreeMap<GroupId, Term>;
 
 /// Runs until the broker stops.
 pub(super) async fn run(cluster: Cluster, router: Arc<Router>, stopping: watch::Receiver<bool>) {
-    let (leaders, me, others) = (&cluster.leaders, cluster.me, cluster.others().collect());
+    let (leaders, me, others) = (&cluster.leaders, cluster.me, || cluster.others().collect());
     let isr_updates = isr_updates::run(leaders, me, others, stopping.clone(), &cluster);
     let leader_discovery = leader_discovery::run(&cluster, &router, stopping.clone());
     let room = room::run(&cluster, stopping.clone());
@@ -76,7 +76,11 @@ async fn send_changes(
         .map(|(group, status)| (group, status.epoch))
         .collect();
     let mut all_acknowledged = true;
-    for node in cluster.others() {
+    // Each unreachable node delays the nodes after it.
+    let unreachable = cluster.liveness.unreachable_nodes();
+    let mut nodes: Vec<_> = cluster.others().collect();
+    nodes.sort_by_key(|node| unreachable.contains(node));
+    for node in nodes {
         let acknowledged = sent.entry(node).or_default();
         let is_changed = |(group, term): &(&GroupId, &Term)| acknowledged.get(group) != Some(*term);
         let update: Vec<_> = led
@@ -88,11 +92,11 @@ async fn send_changes(
             continue;
         }
         match cluster
-            .call(node, Rpc::LeaderUpdate, encode_leaders(&update))
+            .update(node, Rpc::LeaderUpdate, encode_leaders(&update))
             .await
         {
-            Ok(_) => acknowledged.extend(update),
-            Err(_) => {
+            true => acknowledged.extend(update),
+            false => {
                 acknowledged.clear();
                 all_acknowledged = false;
             }

@@ -1,8 +1,7 @@
 //! The cluster from the point of view of this node: its nodes, the connections to them, and the partition
 //! leaders.
 //!
-//! - The nodes are listed in the configuration of each node. The list is the same everywhere and does not
-//!   change while they run. Each node registers its address for Kafka clients in the metadata group.
+//! - The metadata group has the registry of the nodes. Each node also registers its address for Kafka clients there.
 //! - Every node applies every command of the metadata group, in log order. Any node validates and proposes
 //!   changes; a proposal is forwarded to the leader of the group.
 //! - A replica id contains the id of its node, so no lookup is needed to locate a replica.
@@ -23,13 +22,14 @@ mod leader_updates;
 mod leaders;
 mod levels;
 mod liveness;
+mod nodes;
 mod offline;
 mod receive_budget;
 mod rejection;
 mod room;
 mod rpc;
+mod sizes;
 
-use crate::config::Member;
 pub(crate) use bootstrap::was_replaced;
 pub(crate) use client_addresses::ClientAddresses;
 pub(crate) use epochs::{EpochReports, run as report_epochs};
@@ -39,25 +39,31 @@ pub(crate) use handle::{ClusterHandle, cluster_id, join};
 pub(crate) use laminarmq_core::cluster::DirectoryIds;
 pub(crate) use laminarmq_core::cluster::NodeLiveness;
 use laminarmq_core::ids::NodeId;
+use laminarmq_core::moves::MoveCommand;
 pub(crate) use leader_transfer::Transfer;
 pub(crate) use leaders::{Isr, LeaderCache, PartitionLeader};
 pub(crate) use levels::common_level;
+use nodes::KnownNodes;
 pub(crate) use rejection::run as watch_rejections;
 pub(crate) use room::Rooms;
 pub(crate) use rpc::{
     Rpc, decode_isrs, decode_leaders, encode_isrs, encode_leaders, proposal_answer,
     read_proposal_answer,
 };
+pub(crate) use sizes::ReplicaSizes;
 
 use crate::peer::Peers;
 use std::sync::Arc;
+use tokio::sync::mpsc;
 
-/// State of a node in a cluster of several nodes, shared by its components.
+/// State of a node in a cluster, shared by its components.
 #[derive(Debug, Clone)]
 pub(crate) struct Cluster {
     pub(crate) me: NodeId,
     /// All nodes, including this one.
-    pub(crate) members: Arc<[Member]>,
+    pub(crate) nodes: Arc<KnownNodes>,
+    /// Takes the reports of partitions about their moves.
+    pub(crate) move_reports: mpsc::Sender<MoveCommand>,
     pub(crate) peers: Peers,
     pub(crate) leaders: Arc<LeaderCache>,
     /// The known data directory ids of the nodes.
@@ -73,14 +79,15 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// All nodes except this one.
-    pub(crate) fn others(&self) -> impl Iterator<Item = NodeId> {
-        let nodes = self.members.iter().map(|member| member.node.0);
-        nodes.filter(|node| *node != self.me)
+    pub(crate) fn others(&self) -> std::vec::IntoIter<NodeId> {
+        self.nodes.with(|it| it.others(self.me)).into_iter()
     }
 
-    /// Whether this node has lost the quorum: it reaches at most half of the nodes, itself included.
+    /// Whether this node reaches too few others for a quorum of the metadata group.
     pub(crate) fn has_lost_quorum(&self) -> bool {
-        let reachable = self.members.len() - self.liveness.unreachable_nodes().len();
-        reachable * 2 <= self.members.len()
+        let unreachable = self.liveness.unreachable_nodes();
+        !self
+            .nodes
+            .with(|it| it.has_quorum(|node| !unreachable.contains(node)))
     }
 }

@@ -8,12 +8,13 @@ use crate::limits::PEER_UNCOUNTED_BYTES;
 use laminarmq_core::envelope::{Envelope, Lane};
 use laminarmq_core::ids::NodeId;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// One budget per connection, so that no connection keeps a large message of another one waiting.
 pub(super) struct ReceiveBudget {
-    connections: HashMap<(NodeId, Lane), Arc<Semaphore>>,
+    /// Only nodes of the registry get this far.
+    connections: Mutex<HashMap<(NodeId, Lane), Arc<Semaphore>>>,
     bytes: u32,
 }
 
@@ -23,12 +24,11 @@ pub(super) struct Exhausted;
 
 impl ReceiveBudget {
     /// `share` is the memory for each connection in bytes.
-    pub(super) fn new(nodes: impl Iterator<Item = NodeId>, share: usize) -> Self {
+    pub(super) fn new(share: usize) -> Self {
         // The other half is for the entries that a shard has taken and not written yet.
         let bytes = u32::try_from(share / 2).expect("at most PEER_QUEUE_BYTES");
-        let connections = nodes.flat_map(|node| [(node, Lane::Live), (node, Lane::Bulk)]);
         Self {
-            connections: connections.map(|key| (key, byte_budget(bytes))).collect(),
+            connections: Mutex::default(),
             bytes,
         }
     }
@@ -44,10 +44,10 @@ impl ReceiveBudget {
             return Ok(None);
         }
         let bytes = u32::try_from(bytes).map_or(self.bytes, |bytes| bytes.min(self.bytes));
-        let budget = self
-            .connections
-            .get(&(from, envelope.lane))
-            .ok_or(Exhausted)?;
+        let mut connections = self.connections.lock().expect("no holder panics");
+        let budget = connections
+            .entry((from, envelope.lane))
+            .or_insert_with(|| byte_budget(self.bytes));
         let permit = Arc::clone(budget).try_acquire_many_owned(bytes);
         permit.map(Some).map_err(|_| Exhausted)
     }

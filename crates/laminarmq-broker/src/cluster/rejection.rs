@@ -1,4 +1,4 @@
-//! Stops this process if another node rejects it permanently: its version is too old, or another process is running with the
+//! Stops this process if another node rejects it permanently: it was removed, its version is too old, or another process is running with the
 //! same node id, for example because a service file was copied.
 //!
 //! The other nodes accept one process per node id (see `peer::sessions`). The rejected one stops: a starting process before
@@ -16,10 +16,32 @@ use tokio::time::interval;
 /// Returns whether a node rejects this starting process. This is an error after [`REJECTED_WAIT_MAX`]: until
 /// then, the node may not have noticed that the previous process of this node has ended.
 pub(super) fn is_rejected(cluster: &Cluster) -> Result<bool, BootstrapError> {
+    check_not_removed(cluster)?;
     let rejections = cluster.peers.rejections();
     match rejections.iter().find(|it| it.lasted >= REJECTED_WAIT_MAX) {
         Some(rejection) => Err(error(cluster, rejection)),
         None => Ok(!rejections.is_empty()),
+    }
+}
+
+/// Keeps a node from beginning a cluster by itself at the address of a member of another one. It would acknowledge records of that
+/// cluster's clients, which are gone when its data directory returns.
+pub(super) fn check_not_expected(cluster: &Cluster) -> Result<(), BootstrapError> {
+    match cluster.peers.other_cluster() {
+        Some((by, host)) if cluster.others().len() == 0 => Err(BootstrapError::Expected {
+            by: NodeId(by),
+            host,
+        }),
+        _ => Ok(()),
+    }
+}
+
+fn check_not_removed(cluster: &Cluster) -> Result<(), BootstrapError> {
+    match cluster.nodes.was_removed(cluster.me) {
+        true => Err(BootstrapError::Removed {
+            node: NodeId(cluster.me),
+        }),
+        false => Ok(()),
     }
 }
 
@@ -38,6 +60,9 @@ pub(crate) async fn run(cluster: Cluster, failure: FailStop, mut stopping: watch
         tokio::select! {
             _ = pace.tick() => {}
             _ = stopping.wait_for(|stop| *stop) => return,
+        }
+        if let Err(error) = check_not_removed(&cluster) {
+            return failure.set(&error.to_string());
         }
         let rejections = cluster.peers.rejections();
         let is_second = |it: &&Rejection| !it.was_accepted && it.lasted >= REJECTED_WAIT_MAX;

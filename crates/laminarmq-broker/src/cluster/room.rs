@@ -10,9 +10,8 @@ use crate::limits::FULL_DISK_REPORT_TICKS;
 use laminarmq_core::ids::NodeId;
 pub(crate) use reports::run;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::watch;
+use std::sync::{Arc, Mutex, MutexGuard};
+use tokio::sync::{Notify, watch};
 
 const HAS_ROOM: &[u8] = &[0];
 const IS_FULL: &[u8] = &[1];
@@ -21,16 +20,34 @@ const IS_FULL: &[u8] = &[1];
 #[derive(Debug)]
 pub(crate) struct Rooms {
     /// The tick of the last notification that a node's disk is full; 0: it is not full.
-    full_at: BTreeMap<NodeId, AtomicU64>,
+    full_at: Mutex<BTreeMap<NodeId, u64>>,
     own: watch::Sender<bool>,
+    /// Notified of each report from another node.
+    pub(crate) reported: Notify,
 }
 
 impl Rooms {
     pub(super) fn new(others: impl Iterator<Item = NodeId>) -> Self {
         Self {
-            full_at: others.map(|node| (node, AtomicU64::new(0))).collect(),
+            full_at: Mutex::new(others.map(|node| (node, 0)).collect()),
             own: watch::Sender::new(false),
+            reported: Notify::new(),
         }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, u64>> {
+        self.full_at.lock().expect("no holder panics")
+    }
+
+    pub(super) fn set_others(&self, others: impl Iterator<Item = NodeId>) {
+        let mut all = self.lock();
+        *all = others
+            .map(|node| (node, all.get(&node).copied().unwrap_or(0)))
+            .collect();
+    }
+
+    pub(crate) fn is_own_full(&self) -> bool {
+        *self.own.borrow()
     }
 
     /// Sets whether this node's disk is full.
@@ -46,18 +63,17 @@ impl Rooms {
             HAS_ROOM => 0,
             _ => return,
         };
-        if let Some(full_at) = self.full_at.get(&node) {
-            full_at.store(at, Ordering::Relaxed);
+        if let Some(full_at) = self.lock().get_mut(&node) {
+            *full_at = at;
+            self.reported.notify_one();
         }
     }
 
     /// Returns the other nodes whose disks are full.
     pub(crate) fn full(&self, now: u64) -> Arc<[NodeId]> {
-        let is_full = |at: &AtomicU64| {
-            let at = at.load(Ordering::Relaxed);
-            at > 0 && now.saturating_sub(at) < FULL_DISK_REPORT_TICKS
-        };
-        let full = self.full_at.iter().filter(|(_, at)| is_full(at));
+        let is_full = |at: u64| at > 0 && now.saturating_sub(at) < FULL_DISK_REPORT_TICKS;
+        let all = self.lock();
+        let full = all.iter().filter(|(_, at)| is_full(**at));
         full.map(|(node, _)| *node).collect()
     }
 }

@@ -14,20 +14,24 @@
 //! ClientAddresses  the sender's addresses for clients    response  the receiver's; see `client_addresses`
 //! DirectoryEpoch   see `epochs`
 //! TransferLeaders  any number of { u64 group, i32 node }    response  empty
+//! Nodes        JSON, see `nodes`               response  the same
+//! Sizes        empty                           response  any number of { u64 group, u64 bytes }
 //! ```
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
 //! can be sent to nodes of any version.
 
 use super::{Cluster, Isr};
-use crate::limits::{ISR_UPDATE_GROUPS_MAX, NODES_MAX, PEER_CALL_BYTES_MAX, RPC_WAIT_MAX};
+use crate::limits::{ISR_UPDATE_GROUPS_MAX, PEER_CALL_BYTES_MAX, REPLICAS_MAX, RPC_WAIT_MAX, TICK};
 use crate::peer::{CallError, RequestKind};
 use crate::routing::ProposeAnswer;
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::ShardError;
 use laminarmq_replica::{GroupId, LogIndex, Term};
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 /// An RPC, with its number on the wire. Numbers are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +61,10 @@ pub(crate) enum Rpc {
     DirectoryEpoch = 11,
     /// Asks the receiver to transfer the leadership of groups to other nodes.
     TransferLeaders = 12,
+    /// Exchanges the newest registries, and the addresses of the two nodes.
+    Nodes = 13,
+    /// Returns the sizes of the receiver's replicas.
+    Sizes = 14,
 }
 
 impl Rpc {
@@ -74,6 +82,8 @@ impl Rpc {
             Self::ClientAddresses,
             Self::DirectoryEpoch,
             Self::TransferLeaders,
+            Self::Nodes,
+            Self::Sizes,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }
@@ -101,6 +111,30 @@ impl RpcError {
 }
 
 impl Cluster {
+    /// As [`Self::call`], for a request that is repeated after a failure. It stops waiting once the node is unreachable, because the
+    /// requests to the other nodes follow it.
+    pub(super) async fn call_while_reachable(
+        &self,
+        node: NodeId,
+        rpc: Rpc,
+        request: Bytes,
+    ) -> Option<Bytes> {
+        let mut call = pin!(self.call(node, rpc, request));
+        loop {
+            match timeout(TICK, &mut call).await {
+                Ok(response) => return response.ok(),
+                Err(_) if self.liveness.unreachable_nodes().contains(&node) => return None,
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Sends an update with [`Self::call_while_reachable`]. Returns whether it has arrived.
+    pub(super) async fn update(&self, node: NodeId, rpc: Rpc, request: Bytes) -> bool {
+        let response = self.call_while_reachable(node, rpc, request).await;
+        response.is_some()
+    }
+
     /// Sends a request and waits for the response, for at most [`RPC_WAIT_MAX`].
     pub(crate) async fn call(
         &self,
@@ -218,17 +252,20 @@ pub(crate) fn encode_isrs(groups: &[GroupIsr]) -> Bytes {
     for (group, Isr { term, nodes }) in groups {
         bytes.extend_from_slice(&group.0.to_le_bytes());
         bytes.extend_from_slice(&term.get().to_le_bytes());
-        bytes.push(u8::try_from(nodes.len()).expect("a cluster has few nodes"));
-        for node in nodes.iter() {
+        // Only the metadata group can have more, in the first seconds of a large cluster.
+        let nodes = &nodes[..nodes.len().min(REPLICAS_MAX)];
+        bytes.push(u8::try_from(nodes.len()).expect("asserted below"));
+        for node in nodes {
             bytes.extend_from_slice(&node.get().to_le_bytes());
         }
     }
     bytes.into()
 }
 
-const _: () = assert!(NODES_MAX <= u8::MAX as usize);
-const _: () =
-    assert!(4 + ISR_UPDATE_GROUPS_MAX * (LEADING_BYTES + 1 + 4 * NODES_MAX) <= PEER_CALL_BYTES_MAX);
+const _: () = assert!(REPLICAS_MAX <= u8::MAX as usize);
+const _: () = assert!(
+    4 + ISR_UPDATE_GROUPS_MAX * (LEADING_BYTES + 1 + 4 * REPLICAS_MAX) <= PEER_CALL_BYTES_MAX
+);
 
 /// Decodes the in-sync replicas of groups. `None`: invalid input.
 pub(crate) fn decode_isrs(bytes: &[u8]) -> Option<Vec<GroupIsr>> {
@@ -248,7 +285,7 @@ pub(crate) fn decode_isrs(bytes: &[u8]) -> Option<Vec<GroupIsr>> {
         let (nodes, _) = nodes.as_chunks::<4>();
         let node = |bytes: &[u8; 4]| NodeId::new(i32::from_le_bytes(*bytes));
         let nodes = nodes.iter().map(node).collect::<Option<Arc<[_]>>>()?;
-        if !(Term(1)..=Term::MAX).contains(&term) || nodes.len() > NODES_MAX {
+        if !(Term(1)..=Term::MAX).contains(&term) || nodes.len() > REPLICAS_MAX {
             return None;
         }
         let group = GroupId(u64::from_le_bytes(*group));
@@ -303,7 +340,7 @@ mod tests {
 
     #[test]
     fn isr_update_round_trips_and_rejects_invalid_bytes() {
-        let most: Vec<i32> = (1..).take(NODES_MAX).collect();
+        let most: Vec<i32> = (1..).take(REPLICAS_MAX).collect();
         for groups in [
             vec![],
             vec![
@@ -326,7 +363,13 @@ mod tests {
         let mut no_term = one.to_vec();
         no_term[12] = 0;
         let more = most.iter().copied().chain([99]).collect::<Vec<_>>();
-        let too_many = encode_isrs(&[(GroupId(1), at(2, &more))]);
+        let shortened = encode_isrs(&[(GroupId(1), at(2, &more))]);
+        assert_eq!(
+            decode_isrs(&shortened),
+            Some(vec![(GroupId(1), at(2, &most))])
+        );
+        let mut too_many = [&shortened[..], &99_i32.to_le_bytes()].concat();
+        too_many[16] += 1;
         for wrong in [&no_node[..], &no_term, &too_many, &[255; 4], &[]] {
             assert_eq!(decode_isrs(wrong), None, "{wrong:?}");
         }

@@ -25,6 +25,10 @@ impl Controller {
     ) -> Vec<Result<Arc<TopicImage>, CreateError>> {
         self.update_policy();
         let ignoring_case = self.ignoring_case(&requests).await;
+        let assigned: Vec<_> = requests
+            .iter()
+            .map(|it| !it.assignments.is_empty())
+            .collect();
         let plans = self.plan_creates(requests, &ignoring_case);
         if validate_only {
             return plans
@@ -52,6 +56,15 @@ impl Controller {
             .collect();
         let failed = self.publish_changes().await;
         self.roll_back(&mut results, failed).await;
+        for (result, _) in results
+            .iter()
+            .zip(assigned)
+            .filter(|(_, is_assigned)| *is_assigned)
+        {
+            if let Ok(image) = result {
+                self.pin(&image.topic).await;
+            }
+        }
         let made = results
             .iter()
             .flatten()
@@ -63,8 +76,9 @@ impl Controller {
         results
     }
 
-    /// Updates the nodes that wait for a data directory.
+    /// Updates the nodes that get new partitions.
     pub(super) fn update_policy(&mut self) {
+        self.wiring.policy.follow(self.metadata.state().registry());
         if let Some((cluster, _)) = &self.wiring.cluster {
             self.wiring.policy.without_directory = cluster.leaders.offline.nodes(cluster.me);
         }

@@ -47,7 +47,9 @@ impl Controller {
     /// Whether every node runs for the first time, so that none has run an earlier version.
     fn is_new(&self) -> bool {
         match &self.wiring.cluster {
-            Some((cluster, _)) => self.metadata.state().registrations() <= cluster.members.len(),
+            Some((cluster, _)) => {
+                self.metadata.state().registrations() <= cluster.others().len() + 1
+            }
             None => self.wiring.local.opener.dir().is_new(),
         }
     }

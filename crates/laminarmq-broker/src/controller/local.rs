@@ -9,12 +9,13 @@ use crate::limits::LEADERS_WAIT_MAX;
 use crate::parallel::in_parallel;
 use crate::routing::Router;
 use laminarmq::FileEnv;
-use laminarmq_core::ids::{Incarnations, NodeId};
-use laminarmq_core::metadata::{Topic, TopicImage, TopicPartition, tuning};
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{OpenReplicas, Reassignment, Topic, TopicImage, tuning};
+use laminarmq_core::moves::Target;
 use laminarmq_core::shard::{AssignedPartition, Input, OnRecovered, Readiness, ShardError};
 use laminarmq_replica::{GroupId, Replica};
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -27,22 +28,29 @@ type Job = (usize, u32);
 /// An opened replica; `None`: it stays offline.
 type Opened = Result<Option<Replica<FileEnv>>, OpenError>;
 
-/// The partitions of a topic that are to be opened: those from number `from` on.
+/// The partitions of a topic that are to be opened, as far as they are on this node.
 pub(super) struct ToOpen {
     pub(super) image: Arc<TopicImage>,
-    pub(super) from: u32,
+    pub(super) numbers: BTreeSet<u32>,
 }
 
 impl ToOpen {
     pub(super) fn all(image: &Arc<TopicImage>) -> Self {
+        Self::starting_at(0, image)
+    }
+
+    pub(super) fn starting_at(first: usize, image: &Arc<TopicImage>) -> Self {
         Self {
             image: Arc::clone(image),
-            from: 0,
+            numbers: (0..)
+                .take(image.topic.partitions.len())
+                .skip(first)
+                .collect(),
         }
     }
 
     fn names(&self, node: NodeId) -> impl Iterator<Item = (PartitionName, GroupId)> {
-        names(&self.image.topic, node).filter(|(name, _)| name.partition >= self.from)
+        names(&self.image.topic, node).filter(|(name, _)| self.numbers.contains(&name.partition))
     }
 }
 
@@ -59,6 +67,7 @@ pub(crate) struct LocalPartitions {
     pub(crate) opener: Opener,
     pub(crate) router: Arc<Router>,
     pub(crate) flusher: Flusher,
+    pub(crate) replicas: Mutex<OpenReplicas>,
     /// This node.
     pub(crate) node: NodeId,
     /// The known partition leaders; `None` on a single node, which leads all partitions.
@@ -94,18 +103,22 @@ impl LocalPartitions {
     /// partitions without another replica have elected this one as leader. Returns one result per topic; if a
     /// topic failed, some of its partitions may be open.
     pub(super) async fn open(&self, topics: &[ToOpen]) -> Vec<Result<(), ControllerError>> {
-        let partitions = topics.iter().map(|it| it.image.topic.partitions.len());
+        let partitions = topics.iter().map(|it| it.numbers.len());
         self.opener.dir().space().make_room(partitions.sum());
         let mut results: Vec<_> = topics.iter().map(|_| Ok(())).collect();
         let mut waiting = Vec::new();
         let mut offline = BTreeSet::new();
         for ((topic, partition), replica) in self.open_replicas(topics) {
-            let TopicPartition { group, nodes, .. } =
-                &topics[topic].image.topic.partitions[partition as usize];
-            let answer = match nodes.len() {
-                1 => Readiness::Leads,
-                _ => Readiness::Taken,
+            let placed = &topics[topic].image.topic.partitions[partition as usize];
+            let group = &placed.group;
+            let answer = if placed.is_alone() {
+                Readiness::Leads
+            } else {
+                Readiness::Taken
             };
+            if let (Ok(_), Some(assignment)) = (&replica, placed.assignment(self.node)) {
+                self.replicas().insert(*group, assignment.first);
+            }
             let assigned = match replica {
                 Ok(None) => {
                     offline.insert(*group);
@@ -191,8 +204,16 @@ impl LocalPartitions {
 
     /// Closes the partitions of deleted topics and removes their files.
     pub(super) async fn remove_topics(&self, topics: &[Arc<Topic>]) {
-        let held = topics.iter().flat_map(|topic| names(topic, self.node));
-        self.remove_partitions(held.collect()).await;
+        // A replica is still open if its partition moved away just before.
+        let all = topics
+            .iter()
+            .flat_map(|topic| (0..).zip(&topic.partitions).map(move |it| (topic, it)));
+        let held =
+            all.filter(|(_, (_, it))| it.is_on(self.node) || self.router.route(it.group).is_some());
+        let held: Vec<_> = held
+            .map(|(topic, (number, it))| (PartitionName::new(&topic.name, number), it.group))
+            .collect();
+        self.remove_partitions(held).await;
         if let Some(leaders) = &self.leaders {
             let all = topics.iter().flat_map(|topic| &topic.partitions);
             all.for_each(|partition| leaders.forget(partition.group));
@@ -229,6 +250,8 @@ impl LocalPartitions {
             // more.
             self.router.remove(*group);
             self.opener.forget(*group);
+            self.replicas().remove(*group);
+            self.leaders.iter().for_each(|it| it.offline.forget(*group));
         }
         self.flusher
             .forget(partitions.iter().map(|(_, group)| *group).collect())
@@ -240,14 +263,48 @@ impl LocalPartitions {
         }
     }
 
-    /// Notifies all shards of the nodes that lost their data directories, so that leaders replace the lost
-    /// replicas.
-    pub(super) async fn replace(&self, incarnations: Incarnations) {
-        let incarnations = Arc::new(incarnations);
-        for shard in 0..self.router.shard_count() {
-            let input = Input::Replaced(Arc::clone(&incarnations));
+    fn replicas(&self) -> MutexGuard<'_, OpenReplicas> {
+        self.replicas.lock().expect("no holder panics")
+    }
+
+    /// Deletes and opens replicas until they match the latest assignments of a topic, and updates their targets.
+    pub(super) async fn reassign(&self, image: &Arc<TopicImage>) -> Result<(), ControllerError> {
+        let topic = &image.topic;
+        let Reassignment { delete, open } = self.replicas().reassignment(topic, self.node);
+        if !delete.is_empty() {
+            tracing::info!(topic = topic.name, partitions = ?delete, "deleting replicas that have moved to other nodes");
+            let named = |number: u32| {
+                (
+                    PartitionName::new(&topic.name, number),
+                    topic.partitions[number as usize].group,
+                )
+            };
+            self.remove_partitions(delete.into_iter().map(named).collect())
+                .await;
+        }
+        let mut result = Ok(());
+        if !open.is_empty() {
+            tracing::info!(topic = topic.name, partitions = ?open, "copying partitions that move to this node");
+            let to_open = ToOpen {
+                image: Arc::clone(image),
+                numbers: open.into_iter().collect(),
+            };
+            result = self.open(&[to_open]).await.remove(0);
+        }
+        let targets = self.replicas().new_targets(topic);
+        for (group, target) in targets {
+            self.set_target(group, target).await;
+        }
+        result
+    }
+
+    pub(super) async fn set_target(&self, group: GroupId, target: Target) {
+        if let Some(route) = self.router.route(group) {
             // A shard that has stopped leads no partitions.
-            let _ = self.router.send(shard, input).await;
+            let _ = self
+                .router
+                .send(route.shard, Input::Target(group, Box::new(target)))
+                .await;
         }
     }
 

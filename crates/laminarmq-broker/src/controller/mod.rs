@@ -21,19 +21,21 @@ mod opener;
 mod producer_ids;
 mod proposer;
 mod publish;
+mod reassign;
 mod service;
 
 pub use error::ControllerError;
 pub(crate) use events::Events;
 use laminarmq_core::metadata::{
-    AlterError, Alteration, CreateError, DeleteError, GrowError, Growth, NewTopic,
-    ResourceAlteration, Topic, TopicImage, TopicRef,
+    AlterError, Alteration, Applied, Command, CreateError, DeleteError, GrowError, Growth,
+    NewTopic, ResourceAlteration, Topic, TopicImage, TopicRef,
 };
 pub(crate) use level_request::{LevelError, LevelRequest};
 pub(crate) use local::LocalPartitions;
 pub use opener::OpenError;
 pub(crate) use opener::Opener;
 pub(crate) use producer_ids::ProducerIds;
+pub(crate) use proposer::Proposer;
 pub(crate) use service::{Controller, ControllerWiring};
 
 use laminarmq_core::features::FeatureLevel;
@@ -76,6 +78,10 @@ pub(crate) enum Request {
     FinalizeLevel {
         requested: LevelRequest,
         reply: oneshot::Sender<Result<FeatureLevel, LevelError>>,
+    },
+    Propose {
+        command: Command,
+        reply: oneshot::Sender<Result<Applied, ShardError>>,
     },
     /// Stops the controller.
     Stop,
@@ -162,6 +168,12 @@ impl ControllerHandle {
         requested: LevelRequest,
     ) -> Result<FeatureLevel, LevelError> {
         self.ask(|reply| Request::FinalizeLevel { requested, reply })
+            .await?
+    }
+
+    /// Proposes a command that the caller has validated. When this returns, the image has its result.
+    pub(crate) async fn propose(&self, command: Command) -> Result<Applied, ShardError> {
+        self.ask(|reply| Request::Propose { command, reply })
             .await?
     }
 

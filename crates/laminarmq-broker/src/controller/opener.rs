@@ -5,7 +5,7 @@ use crate::env::Env;
 use crate::limits::PARTITION_TAIL_BYTES_MAX;
 use laminarmq::{FileEnv, Log, OpenFiles, Recovery, poll_ready};
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{LocalReplicas, StoredReplica, Topic};
+use laminarmq_core::metadata::{LocalReplicas, StoredReplica, Topic, TopicPartition};
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::TopicSettings;
 use laminarmq_replica::{Flush, GroupId, GroupState, Replica, ReplicaConfig, ReplicaId};
@@ -62,7 +62,7 @@ pub(crate) struct Opener {
     dir: Arc<DataDir>,
     env: Env,
     replicas: LocalReplicas,
-    /// All nodes of the cluster.
+    /// The nodes that have founded the cluster.
     nodes: Vec<NodeId>,
     /// Open files of all partitions; their number is limited.
     files: OpenFiles,
@@ -132,12 +132,18 @@ impl Opener {
         if self.replicas.is_offline(placed, stored)? {
             return Ok(None);
         }
+        if placed.revision > 0 && stored()?.is_some_and(|id| self.replicas.is_obsolete(placed, id))
+        {
+            self.dir
+                .remove_partitions(&[(name.clone(), placed.group)])?;
+        }
         // A state machine keeps the result of its commands in memory.
         if !config.state_machine {
             let mut tails = self.tails.lock().expect("no holder panics");
             config.tail_cache_bytes = tails.take(placed.group);
         }
-        self.open(&name, &meta, config, Some(settings)).map(Some)
+        self.open(&name, &meta, config, Some((placed, settings)))
+            .map(Some)
     }
 
     /// Removes and returns the groups with persisted Raft state that were not opened.
@@ -172,8 +178,9 @@ impl Opener {
         name: &PartitionName,
         meta: &PartitionMeta,
         mut config: ReplicaConfig,
-        settings: Option<&TopicSettings>,
+        partition: Option<(&TopicPartition, &TopicSettings)>,
     ) -> Result<Replica<FileEnv>, OpenError> {
+        let (placed, settings) = partition.unzip();
         let folder = self.dir.open_partition(name, meta)?;
         let path = folder.path;
         let state = self
@@ -181,13 +188,17 @@ impl Opener {
             .lock()
             .expect("no holder panics")
             .remove(&config.group);
-        let committed = state.as_ref().map(|state| state.commit);
+        let is_alone = placed.is_some_and(TopicPartition::is_alone);
+        let committed = state
+            .as_ref()
+            .filter(|_| is_alone)
+            .map(|state| state.commit);
         let stored = StoredReplica {
             state,
             has_directory: !folder.created,
             is_compacted: settings.is_some_and(|it| it.cleanup.compacts()),
         };
-        let Ok(saved) = self.replicas.saved_state(&mut config, stored) else {
+        let Ok(saved) = self.replicas.saved_state(placed, &mut config, stored) else {
             return Err(OpenError::Emptied { path });
         };
         if let (Some(committed), None) = (committed, &saved) {
@@ -218,6 +229,7 @@ impl Opener {
             let (was_unclean, older_copy_of) =
                 (shutdown.was_unclean(), self.dir.epochs().older_copy_of());
             config.possible_data_loss = self.replicas.possible_data_loss(
+                placed,
                 &config,
                 log.recovery(),
                 was_unclean,

@@ -14,16 +14,16 @@ use tokio::time::timeout;
 type Committed = Pin<Box<dyn Future<Output = ProposeAnswer> + Send>>;
 
 /// See the module's documentation.
-pub(super) struct Proposer<'a> {
-    pub(super) router: &'a Router,
+pub(crate) struct Proposer<'a> {
+    pub(crate) router: &'a Router,
     /// `None`: a single node, which is always the leader.
-    pub(super) cluster: Option<&'a Cluster>,
+    pub(crate) cluster: Option<&'a Cluster>,
 }
 
 impl Proposer<'_> {
     /// Sends a command to the leader. Commands that are sent one after the other to a local leader are
     /// appended in that order.
-    pub(super) async fn propose(&self, command: Bytes) -> Result<Committed, ShardError> {
+    pub(crate) async fn propose(&self, command: Bytes) -> Result<Committed, ShardError> {
         let Some(cluster) = self.cluster else {
             let answer = propose_here(self.router, command).await?;
             return Ok(Box::pin(confirmed(answer)));

@@ -19,17 +19,19 @@ impl Controller {
     /// Performs the changes that were applied since the last call.
     pub(super) async fn publish_changes(&mut self) -> Failed {
         let mut failed = Failed::new();
+        if self.is_replaced() {
+            // The changes may name the replica ids of the other data directory.
+            self.replace_lost().await;
+            return failed;
+        }
         for step in local_changes(std::mem::take(&mut self.unpublished)) {
             match step {
                 LocalChange::Open(topics) => self.open_new_topics(topics, &mut failed).await,
                 LocalChange::Delete(topics) => self.close_deleted_topics(topics).await,
                 LocalChange::Configure(topics) => self.apply_topic_configs(topics).await,
                 LocalChange::OpenAdded(topics) => self.open_more(topics, &mut failed).await,
-                LocalChange::Nodes => {
-                    let nodes = self.metadata.state().nodes().clone();
-                    let image = &self.wiring.image;
-                    image.send_modify(|image| Arc::make_mut(image).set_nodes(nodes));
-                }
+                LocalChange::Reassign(topics) => self.to_reassign.extend(topics),
+                LocalChange::Nodes => self.publish_nodes().await,
                 LocalChange::ReplaceLost => self.replace_lost().await,
                 LocalChange::Level => {
                     let level = self.metadata.state().level();
@@ -42,6 +44,7 @@ impl Controller {
                 }
             }
         }
+        self.reassign().await;
         failed
     }
 
@@ -56,11 +59,10 @@ impl Controller {
 
     /// Replaces the replicas of nodes that lost their data directories. Each partition leader does this for
     /// its group.
-    pub(super) async fn replace_lost(&self) {
+    pub(super) async fn replace_lost(&mut self) {
         let Some((cluster, _)) = &self.wiring.cluster else {
             return;
         };
-        let incarnations = self.metadata.state().incarnations();
         if self.is_replaced() {
             self.wiring
                 .failure
@@ -70,9 +72,9 @@ impl Controller {
         cluster
             .directories
             .set_replaced(self.metadata.state().replaced().clone());
-        if !incarnations.is_empty() {
-            self.wiring.local.replace(incarnations).await;
-        }
+        self.to_reassign
+            .extend(self.metadata.state().topics().map(|it| it.id));
+        self.publish_nodes().await;
     }
 
     /// Resolves topic configs. They were validated before they were committed, so an unknown config was
@@ -89,6 +91,8 @@ impl Controller {
     }
 
     async fn open_new_topics(&mut self, topics: Vec<Arc<Topic>>, failed: &mut Failed) {
+        // A checkpoint can bring a topic that is moving already.
+        self.to_reassign.extend(topics.iter().map(|it| it.id));
         let images = self.resolved(&topics);
         let to_open: Vec<_> = images.iter().map(ToOpen::all).collect();
         let opened = self.wiring.local.open(&to_open).await;
@@ -144,14 +148,11 @@ impl Controller {
 
     /// Opens the partitions that are not in the image yet, and adds them to it.
     pub(super) async fn open_more(&mut self, topics: Vec<Arc<Topic>>, failed: &mut Failed) {
+        self.to_reassign.extend(topics.iter().map(|it| it.id));
         let to_open: Vec<_> = self
             .resolved(&topics)
             .into_iter()
-            .map(|image| ToOpen {
-                from: u32::try_from(self.open_partitions(&image.topic.name))
-                    .expect("a limited number"),
-                image,
-            })
+            .map(|image| ToOpen::starting_at(self.open_partitions(&image.topic.name), &image))
             .collect();
         let opened = self.wiring.local.open(&to_open).await;
         for (result, opened) in opened.into_iter().zip(to_open) {

@@ -11,8 +11,8 @@ use crate::config::HostPort;
 use crate::env::Env;
 use crate::failure::FailStop;
 use crate::limits::{
-    CONTROLLER_QUEUE_LEN, METADATA_CHECKPOINT_BYTES_MIN, PRODUCER_ID_BLOCK, PROPOSE_WAIT_MAX,
-    REGISTER_RETRY_WAIT, TOPICS_PER_CHANGE_MAX,
+    BALANCE_INTERVAL, CONTROLLER_QUEUE_LEN, METADATA_CHECKPOINT_BYTES_MIN, PRODUCER_ID_BLOCK,
+    PROPOSE_WAIT_MAX, REGISTER_RETRY_WAIT, TOPICS_PER_CHANGE_MAX,
 };
 use crate::routing::host_input;
 use bytes::Bytes;
@@ -24,11 +24,13 @@ use laminarmq_core::metadata::{
     Topic, TopicImage,
 };
 use laminarmq_core::shard::{Readiness, ShardError};
+use laminarmq_kafka::Uuid;
 use laminarmq_replica::LogIndex;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{interval, timeout};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// Dependencies of the controller.
 pub(crate) struct ControllerWiring {
@@ -52,6 +54,8 @@ pub(crate) struct Controller {
     /// Changes since the start that were applied to `metadata`, but not to this node's partitions and the image
     /// yet.
     pub(super) unpublished: Vec<Applied>,
+    /// Topics whose local replicas may differ from their assignments.
+    pub(super) to_reassign: BTreeSet<Uuid>,
     /// Whether all commands that were in the log at the start have been applied.
     is_up_to_date: bool,
 }
@@ -72,6 +76,7 @@ impl Controller {
             ),
             outbox: Vec::new(),
             unpublished: Vec::new(),
+            to_reassign: BTreeSet::new(),
             is_up_to_date: false,
         };
         let local = &controller.wiring.local;
@@ -156,6 +161,8 @@ impl Controller {
 
     /// Processes requests and the changes that other nodes proposed, until it is stopped.
     pub(crate) async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
+        let mut retry = interval(BALANCE_INTERVAL);
+        retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             self.send_outbox().await;
             tokio::select! {
@@ -168,6 +175,7 @@ impl Controller {
                     None | Some(Request::Stop) => break,
                     Some(request) => self.serve(request).await,
                 },
+                _ = retry.tick(), if !self.to_reassign.is_empty() => drop(self.publish_changes().await),
             }
         }
     }
@@ -190,6 +198,7 @@ impl Controller {
     async fn serve(&mut self, request: Request) {
         match request {
             Request::Stop => {}
+            Request::Propose { command, reply } => drop(reply.send(self.commit(command).await)),
             Request::Create {
                 topics,
                 validate_only,
@@ -268,6 +277,9 @@ impl Controller {
                         reason: error.to_string(),
                     },
                 })?;
+        if let Some((cluster, _)) = &self.wiring.cluster {
+            cluster.nodes.learn(self.metadata.state().registry());
+        }
         let result = match &outcome {
             Outcome::Applied(applied) => Some(applied.clone()),
             Outcome::Unchanged | Outcome::Restored(_) => None,
@@ -316,7 +328,7 @@ impl Controller {
         let local = &self.wiring.local;
         let dir = local.opener.dir();
         // Their directories still exist, if this node was down when the topics were deleted.
-        dir.set_deleted(DeletedGroups::of(self.metadata.state()));
+        dir.set_deleted(DeletedGroups::of(self.metadata.state(), local.node));
         local.clear_leftovers(&topics)?;
         let to_open: Vec<_> = topics.iter().map(ToOpen::all).collect();
         let mut published = Vec::with_capacity(topics.len());
@@ -336,11 +348,9 @@ impl Controller {
         self.replace_lost().await;
         self.publish_level();
         self.publish_broker_configs().await;
-        let nodes = self.metadata.state().nodes().clone();
-        self.wiring
-            .image
-            .send_modify(|image| Arc::make_mut(image).set_nodes(nodes));
+        self.publish_nodes().await;
         self.publish_topics(published);
+        self.reassign().await;
         Ok(())
     }
 
@@ -377,13 +387,18 @@ impl Controller {
             node: self.wiring.policy.node.get().unsigned_abs(),
             count: PRODUCER_ID_BLOCK,
         };
-        let outcome = self.propose(vec![command]).await.pop();
-        self.publish_changes().await;
-        match outcome.expect("one per command")? {
+        match self.commit(command).await? {
             Applied::ProducerIds(ids) => Ok(ids),
             // The other node returned a wrong log index.
             _ => Err(ShardError::Unconfirmed),
         }
+    }
+
+    /// Proposes one command, and publishes the changes.
+    pub(super) async fn commit(&mut self, command: Command) -> Result<Applied, ShardError> {
+        let outcome = self.propose(vec![command]).await.pop();
+        self.publish_changes().await;
+        outcome.expect("one per command")
     }
 
     /// Proposes commands and returns the result of each once it is committed and applied here. The caller

@@ -47,7 +47,7 @@ pub enum DataDirError {
     /// It belongs to a single node, and this node is configured for a cluster.
     #[error(
         "the data directory {} was created by a single-node broker and cannot join a cluster; \
-         choose another directory with --data-dir",
+         choose another directory with --data-dir, or start it with --cluster-listen alone and let the other nodes join it",
         path.display()
     )]
     Alone {
@@ -56,7 +56,7 @@ pub enum DataDirError {
     },
     /// It belongs to a node of a cluster, and this node is configured as a single node.
     #[error(
-        "the data directory {} belongs to node {node} of a cluster; name its nodes with --cluster, or choose \
+        "the data directory {} belongs to node {node} of a cluster; name its nodes with --cluster or --join, or choose \
          another directory with --data-dir",
         path.display()
     )]
@@ -91,6 +91,30 @@ pub enum DataDirError {
         path: PathBuf,
         /// The first entry that was found.
         found: String,
+    },
+    /// The directory of the cluster metadata is missing.
+    #[error("{} is missing: it holds the cluster metadata (topics and partitions); restore it", path.display())]
+    MetadataMissing {
+        /// The missing directory.
+        path: PathBuf,
+    },
+    /// A file is corrupt.
+    #[error("{} is corrupt: {reason}", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// Human-readable reason.
+        reason: String,
+    },
+    /// An I/O error.
+    #[error("cannot {what} {}: {source}", path.display())]
+    Io {
+        /// The operation that failed, as a verb.
+        what: &'static str,
+        /// The file or directory.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
     },
     /// The recovery of a cluster has not finished writing it.
     #[error(
@@ -143,30 +167,6 @@ pub enum DataDirError {
         path: PathBuf,
         /// Its name on disk.
         there: String,
-    },
-    /// The directory of the cluster metadata is missing.
-    #[error("{} is missing: it holds the cluster metadata (topics and partitions); restore it", path.display())]
-    MetadataMissing {
-        /// The missing directory.
-        path: PathBuf,
-    },
-    /// A file is corrupt.
-    #[error("{} is corrupt: {reason}", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// Human-readable reason.
-        reason: String,
-    },
-    /// An I/O error.
-    #[error("cannot {what} {}: {source}", path.display())]
-    Io {
-        /// The operation that failed, as a verb.
-        what: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The error of the operating system.
-        source: io::Error,
     },
 }
 

@@ -1,6 +1,6 @@
 //! Partition directories that are no longer in use: deleted, interrupted, or unknown to the cluster metadata.
 //!
-//! A directory is removed only if the committed metadata log contains the deletion of its partition, and its
+//! A directory is removed only if the committed metadata log contains the deletion or move of its partition, and its
 //! `partition.meta` has the same topic id and group id. Every other directory is renamed and kept.
 
 use super::error::DataDirError;
@@ -8,7 +8,7 @@ use super::partition::{self, PartitionMeta, PartitionName};
 use super::{DataDir, files};
 use crate::parallel::in_parallel;
 use laminarmq_core::metadata::{DeletedGroups, Leftover};
-use laminarmq_replica::GroupId;
+use laminarmq_replica::{GroupId, ReplicaId};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -77,8 +77,11 @@ impl DataDir {
 
     fn was_deleted(&self, meta: &PartitionMeta) -> bool {
         let deleted = self.deleted.lock().unwrap_or_else(PoisonError::into_inner);
-        deleted.leftover(GroupId(meta.group_id), |topic| meta.is_of_topic(topic.0))
-            == Leftover::Remove
+        deleted.leftover(
+            GroupId(meta.group_id),
+            ReplicaId(meta.replica_id),
+            |topic| meta.is_of_topic(topic.0),
+        ) == Leftover::Remove
     }
 
     /// Removes or renames every partition directory that is not in `known`: those of deleted partitions are removed, the
@@ -153,7 +156,7 @@ impl DataDir {
 fn log_removal(entry: &str) {
     tracing::info!(
         directory = entry,
-        "removing the directory of a partition whose topic was deleted while this node did not run"
+        "removing the directory of a partition that was deleted or moved while this node did not run"
     );
 }
 

@@ -19,6 +19,7 @@ mod lock;
 mod meta;
 mod mount;
 mod names;
+mod nodes;
 mod partition;
 mod predecessor;
 mod shutdown_state;
@@ -31,6 +32,7 @@ pub use error::DataDirError;
 use laminarmq_core::metadata::DeletedGroups;
 pub(crate) use meta::{Meta, Owner, cluster_id as cluster_id_of};
 use names::TOPICS;
+pub(crate) use nodes::{StoredCluster, save_nodes};
 pub(crate) use partition::{PartitionMeta, PartitionName};
 pub(crate) use predecessor::{is_recovered, recovered_cluster_id};
 pub(crate) use shutdown_state::ShutdownState;
@@ -114,8 +116,14 @@ impl DataDir {
         let topics = root.join(TOPICS);
         let name = PartitionName::metadata();
         contents::check_interrupted(root)?;
-        let replica = owner.node.first_replica().get();
-        partition::create(&topics, &name, &PartitionMeta::metadata(replica))?;
+        let replica = PartitionMeta::metadata(owner.node.first_replica().get());
+        let folder = topics.join(name.to_string());
+        if folder.is_dir() {
+            // The start that left it may have had another node id.
+            partition::write_meta(&folder, &replica)?;
+        } else {
+            partition::create(&topics, &name, &replica)?;
+        }
         let meta = Meta::new(env, owner);
         meta.write(root)?;
         tracing::info!(path = %root.display(), cluster_id = %meta.cluster_id, "created a new data directory");
@@ -156,6 +164,25 @@ impl DataDir {
 
     pub(crate) fn meta(&self) -> &Meta {
         &self.meta
+    }
+
+    /// Persists that an unused directory, or that of a single node, belongs to a cluster.
+    pub(crate) fn record_cluster(
+        &mut self,
+        cluster_id: String,
+        directory: String,
+    ) -> Result<(), DataDirError> {
+        (self.meta.cluster_id, self.meta.directory_id) = (cluster_id, Some(directory));
+        self.meta.write(&self.root)
+    }
+
+    /// Removes the ids of the node and the cluster from a directory that this process has created, so that the next start can
+    /// join as any node. No replica may have been opened.
+    pub(crate) fn reset_if_new(&self) -> Result<(), DataDirError> {
+        if !self.is_new {
+            return Ok(());
+        }
+        files::remove(&self.root, meta::FILE)
     }
 
     /// Persists the data directory ids of the other nodes, once all of them have been reached.

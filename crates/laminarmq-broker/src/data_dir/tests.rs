@@ -28,6 +28,18 @@ fn reopened_directory_keeps_its_identity() {
 }
 
 #[test]
+fn interrupted_first_start_leaves_no_replica_id() {
+    let temp = tempfile::tempdir().unwrap();
+    open(temp.path()).unwrap().reset_if_new().unwrap();
+    let node = NodeId::new(4).unwrap();
+    let cluster_id = Some("other".to_owned());
+    let dir = DataDir::open(temp.path(), &Env::system(), &Owner { node, cluster_id }).unwrap();
+    let found = PartitionMeta::read(&dir.partition_path(&PartitionName::metadata()));
+    let replica = found.unwrap().unwrap().replica_id;
+    assert_eq!(replica, node.first_replica().get());
+}
+
+#[test]
 fn locked_directory_error_names_the_process() {
     let temp = tempfile::tempdir().unwrap();
     let _first = open(temp.path()).unwrap();

@@ -3,7 +3,7 @@
 
 use crate::partitions::ProduceError;
 use laminarmq_core::groups::GroupError;
-use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError};
+use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError, MoveError};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::SettingError;
 use laminarmq_kafka::ErrorCode;
@@ -108,6 +108,19 @@ pub(super) fn grow_code(error: &GrowError) -> ErrorCode {
         GrowError::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
         GrowError::Open(_) => ErrorCode::KAFKA_STORAGE_ERROR,
         GrowError::Refused(error) => change_code(error),
+    }
+}
+
+pub(super) fn move_code(error: &MoveError) -> ErrorCode {
+    match error {
+        MoveError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        MoveError::NotMoving => ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
+        MoveError::Count | MoveError::Node(_) | MoveError::NoRegistry => {
+            ErrorCode::INVALID_REPLICA_ASSIGNMENT
+        }
+        MoveError::ReplicationFactor => ErrorCode::INVALID_REPLICATION_FACTOR,
+        MoveError::Conflict => ErrorCode::REASSIGNMENT_IN_PROGRESS,
+        MoveError::Refused(error) => change_code(error),
     }
 }
 

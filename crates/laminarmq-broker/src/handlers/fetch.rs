@@ -6,11 +6,11 @@
 //! - Fetch sessions are not supported: every fetch is a full fetch.
 
 use super::error_codes::shard_error_code;
-use super::{Frame, Peer, wait_of};
+use super::{Frame, Peer, read_replica, wait_of};
 use crate::context::Context;
 use crate::limits::FETCH_WAIT_MAX;
 use crate::partitions::{Batches, Bounds, PartitionService, Principal, Target};
-use laminarmq_core::shard::ShardError;
+use laminarmq_core::shard::{ReadFrom, ShardError};
 use laminarmq_kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
 };
@@ -49,8 +49,22 @@ pub(super) async fn handle(context: &Context, peer: &Peer, request: FetchRequest
     let service = PartitionService::new(context, &image, Principal::Anonymous);
     let [min_bytes, max_bytes] =
         [request.min_bytes, request.max_bytes].map(|it| u64::try_from(it).unwrap_or(0));
+    let redirects = read_replica::redirects(context, &image, &request);
+    // The consumer gets nothing from a redirected partition until it has the response.
+    let min_bytes = if redirects.iter().any(Option::is_some) {
+        0
+    } else {
+        min_bytes
+    };
     let bounds = service.bounds(min_bytes, max_bytes);
-    let targets = targets(service, &request, bounds);
+    let from = match context.config.placement.rack.as_ref() == Some(&request.rack_id) {
+        true => ReadFrom::AnyVoter,
+        false => ReadFrom::Leader,
+    };
+    let mut targets = targets(service, &request, bounds, from);
+    let mut is_redirected = redirects.iter().map(Option::is_some);
+    targets.retain(|_| is_redirected.next() != Some(true));
+    let mut redirects = redirects.into_iter();
     let give_up = async {
         let _ = timeout(
             wait_of(request.max_wait_ms, FETCH_WAIT_MAX),
@@ -71,7 +85,12 @@ pub(super) async fn handle(context: &Context, peer: &Peer, request: FetchRequest
             partitions: topic
                 .partitions
                 .iter()
-                .map(|p| answer(p, isolation, next(), &mut records))
+                .map(|p| {
+                    redirects
+                        .next()
+                        .flatten()
+                        .unwrap_or_else(|| answer(p, isolation, next(), &mut records))
+                })
                 .collect(),
         });
     let responses = responses.collect();
@@ -118,7 +137,12 @@ fn isolation(request: &FetchRequest) -> Isolation {
     }
 }
 
-fn targets(service: PartitionService<'_>, request: &FetchRequest, bounds: Bounds) -> Vec<Target> {
+fn targets(
+    service: PartitionService<'_>,
+    request: &FetchRequest,
+    bounds: Bounds,
+    from: ReadFrom,
+) -> Vec<Target> {
     let isolation = isolation(request);
     let mut targets = Vec::new();
     for topic in &request.topics {
@@ -137,6 +161,7 @@ fn targets(service: PartitionService<'_>, request: &FetchRequest, bounds: Bounds
                 wanted.partition,
                 query,
                 wanted.current_leader_epoch,
+                from,
             ));
         }
     }

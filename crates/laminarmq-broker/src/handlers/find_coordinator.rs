@@ -96,7 +96,7 @@ fn of_one(found: Result<Broker, Refused>) -> FindCoordinatorResponse {
 
 fn with_key(found: Result<Broker, Refused>, key: String) -> Coordinator {
     match found {
-        Ok(Broker { id, address }) => Coordinator {
+        Ok(Broker { id, address, .. }) => Coordinator {
             key,
             node_id: id,
             host: address.host,
@@ -162,6 +162,7 @@ mod tests {
     #[test]
     fn both_response_forms_are_equivalent() {
         let here = Broker {
+            rack: None,
             id: 1,
             address: HostPort {
                 host: "h".to_owned(),

@@ -34,7 +34,7 @@ pub(super) async fn handle(
         node_id: broker.id,
         host: broker.address.host,
         port: broker.address.port.into(),
-        rack: None,
+        rack: broker.rack,
     };
     let mut topics = answer_topics(context, &request, version).await;
     for topic in &mut topics {

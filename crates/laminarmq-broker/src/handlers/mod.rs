@@ -21,6 +21,7 @@ mod peer;
 mod produce;
 mod produce_legacy;
 pub(crate) mod produce_single;
+mod read_replica;
 mod replicas;
 mod response;
 mod security;

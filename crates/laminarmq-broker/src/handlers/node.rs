@@ -40,6 +40,7 @@ pub(super) fn operations(asked: bool, all: i32) -> i32 {
 pub(super) struct Broker {
     pub(super) id: i32,
     pub(super) address: HostPort,
+    pub(super) rack: Option<String>,
 }
 
 /// All nodes that registered an address, and this one, with their addresses for the listener of the client.
@@ -53,13 +54,15 @@ pub(super) fn brokers(context: &Context, peer: &Peer) -> Vec<Broker> {
     let others = image.nodes().iter().map(|(node, registered)| {
         let id = node.cast_signed();
         let address = of_listener(id).unwrap_or_else(|| HostPort::registered(registered));
-        Broker { id, address }
+        let rack = image.registry().rack_of(id).map(str::to_owned);
+        Broker { id, address, rack }
     });
     let mut brokers: Vec<_> = others.collect();
     if brokers.iter().all(|broker| broker.id != context.node_id) {
         brokers.push(Broker {
             id: context.node_id,
             address: advertised(context, peer),
+            rack: context.config.placement.rack.clone(),
         });
     }
     brokers

@@ -89,3 +89,36 @@ pub const LEADER_TRANSFERS_MAX: usize = 128;
 
 /// Maximum time that a request waits for these transfers. A leader aborts a transfer after an election timeout.
 pub const LEADER_TRANSFER_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Default port for the other nodes, on a node that joins a cluster.
+pub const CLUSTER_PORT_DEFAULT: u16 = 9094;
+
+/// Number of nodes for which a node without `--cluster` reserves memory and file descriptors, unless it knows more at its start.
+pub const NODES_EXPECTED: usize = 5;
+
+/// Time for which a starting node waits for the response of one contact, and between two attempts to join.
+pub const JOIN_RETRY_WAIT: Duration = Duration::from_secs(1);
+
+/// Interval at which a node checks whether it should exchange its list of nodes with another one.
+pub const NODES_EXCHANGE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Interval at which the balancer plans while partitions move, and at which a node tries again to open a new replica.
+pub const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Default time for which the cluster must be uneven before partitions move. Nodes that join together thus cause one plan.
+pub const REBALANCE_DELAY_DEFAULT: Duration = Duration::from_secs(10);
+
+/// Default time after which other nodes take over the replicas and the vote of a node that is down.
+pub const NODE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(1800);
+
+/// Maximum number of reports about moves that wait to be proposed. Further ones are dropped, and repeated by their partitions.
+pub const MOVE_REPORTS_LEN: usize = 4096;
+
+/// Maximum size of a request about the membership of the cluster, in bytes.
+pub const CONTROL_REQUEST_BYTES_MAX: u32 = 4096;
+
+/// Maximum size of its response, in bytes: a plan that moves every partition.
+pub const CONTROL_RESPONSE_BYTES_MAX: u32 = 32 << 20;
+
+/// Timeout of such a request.
+pub const CONTROL_WAIT_MAX: Duration = Duration::from_secs(30);

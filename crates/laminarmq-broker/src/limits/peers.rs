@@ -19,7 +19,7 @@ pub const RESOLVE_WARN_EVERY: u32 = 30;
 pub const RESOLVE_WAIT_ALONE: Duration = Duration::from_secs(30);
 
 /// Maximum number of nodes that a node connects to.
-pub const PEER_NODES_MAX: usize = 128;
+pub const PEER_NODES_MAX: usize = super::NODES_MAX;
 
 /// Maximum number of connections from other nodes, over both lanes.
 pub const PEER_LINKS_MAX: usize = 2 * PEER_NODES_MAX;

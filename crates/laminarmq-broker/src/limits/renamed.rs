@@ -1,4 +1,4 @@
-//! Former names of limits, for programs that still use them.
+//! Former limits and former names of limits, for programs that still use them.
 
 use std::time::Duration;
 
@@ -65,3 +65,11 @@ pub const GROUPS_LOOK_MAX: Duration = super::GROUP_METRICS_WAIT_MAX;
 /// Former name of [`SPACE_CHECK_INTERVAL`](super::SPACE_CHECK_INTERVAL).
 #[deprecated(note = "renamed to `SPACE_CHECK_INTERVAL`")]
 pub const SPACE_LOOK_EVERY: Duration = super::SPACE_CHECK_INTERVAL;
+
+/// Former limit of the attempts of a starting node to reach the others.
+#[deprecated(note = "has no effect: a starting node waits for a majority of the nodes")]
+pub const BOOTSTRAP_LOOKS: u32 = 20;
+
+/// Former limit of the open files of sealed segments.
+#[deprecated(note = "has no effect: open files are a share of `Limits::descriptors`")]
+pub const SEALED_FILES_OPEN_MAX: usize = 1024;

@@ -101,3 +101,7 @@ pub const LISTENER_NAME_BYTES_MAX: usize = 64;
 
 /// Maximum length of a host name, in bytes: that of DNS.
 pub const HOST_BYTES_MAX: usize = 253;
+
+/// Maximum size in bytes of a fetch that is read from the page cache on a thread that serves connections. That takes about as long
+/// as validating a produce request of this size.
+pub(crate) const CACHED_READ_BYTES_MAX: u64 = 4 << 20;

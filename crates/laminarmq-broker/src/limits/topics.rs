@@ -20,8 +20,8 @@ pub const APPLIED_QUEUE_LEN: usize = 4096;
 
 /// Interval at which a node checks whether a new feature level can be finalized, until it is.
 pub const FEATURE_CHECK_EVERY: Duration = Duration::from_secs(1);
-/// A feature level is finalized after all nodes have supported it for this time. Until then, nodes can return to the previous
-/// version.
+/// By default, a feature level is finalized after all nodes have supported it for this time. Until then, nodes can return to the
+/// previous version.
 pub const FINALIZE_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 /// Maximum time that a metadata change waits for a leader of the metadata group.

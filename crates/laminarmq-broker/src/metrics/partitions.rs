@@ -31,6 +31,7 @@ struct Row {
     /// `min.insync.replicas`, as it applies to this partition.
     min_in_sync: u32,
     preferred: Option<u32>,
+    is_moving: bool,
 }
 
 fn status(router: &Router, group: GroupId) -> Option<PartitionStatus> {
@@ -57,8 +58,9 @@ impl Partitions {
                     labels: Labels::of(&[("topic", name), ("partition", &number)]),
                     is_here: status.is_some(),
                     status: status.unwrap_or_default(),
-                    replicas: partition.nodes.len(),
-                    min_in_sync: topic.settings.min_in_sync(partition.nodes.len()),
+                    replicas: partition.replication(),
+                    min_in_sync: topic.settings.min_in_sync(partition.replication()),
+                    is_moving: partition.moving.is_some(),
                     preferred: partition.nodes.first().copied(),
                 });
             }
@@ -152,6 +154,12 @@ impl Partitions {
     }
 
     fn replication(&self, node: i32, out: &mut Exposition) {
+        self.each(
+            out,
+            "laminarmq_partition_moving",
+            "1 while the partition moves to other nodes.",
+            |row| Some(u8::from(row.is_moving)),
+        );
         self.each(
             out,
             "kafka_topic_partition_leader",

@@ -2,11 +2,11 @@ use super::groups::GroupSnapshot;
 use super::partitions::Partitions;
 use super::*;
 use crate::routing::Router;
-use laminarmq_core::metadata::{ClientAddress, Image, Topic, TopicImage, TopicPartition};
+use laminarmq_core::metadata::{Command, Image, MetadataState, Topic, TopicImage, TopicPartition};
 use laminarmq_core::shard::PartitionStatus;
 use laminarmq_core::topics::{TopicDefaults, TopicSettings};
 use laminarmq_kafka::{ApiKey, ErrorCode, Uuid};
-use laminarmq_replica::{GroupId, Offset, ReplicaId, Term};
+use laminarmq_replica::{GroupId, Offset, Term};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -26,11 +26,7 @@ fn image_and_router() -> (Image, Router) {
             .map(|status| {
                 group += 1;
                 router.add(GroupId(group)).watch.update(status);
-                TopicPartition {
-                    group: GroupId(group),
-                    nodes: vec![1],
-                    founders: vec![ReplicaId(1)],
-                }
+                TopicPartition::new(GroupId(group), vec![1], &Default::default())
             })
             .collect();
         image.insert(Arc::new(TopicImage {
@@ -43,16 +39,15 @@ fn image_and_router() -> (Image, Router) {
             settings: TopicSettings::resolve(&BTreeMap::new(), TopicDefaults::default()).unwrap(),
         }));
     }
-    let nodes = [1, 2].map(|id| {
-        (
-            id,
-            ClientAddress {
-                host: "127.0.0.1".to_owned(),
-                port: 9092,
-            },
-        )
-    });
-    image.set_nodes(nodes.into());
+    let mut state = MetadataState::new();
+    for node in [1, 2] {
+        state.apply(Command::RegisterNode {
+            node,
+            host: "127.0.0.1".to_owned(),
+            port: 9092,
+        });
+    }
+    image.set_nodes(&state);
     (image, router)
 }
 
@@ -97,6 +92,9 @@ fn partition_metrics_omit_unknown_values() {
         r#"kafka_topic_partition_current_offset{topic="b",partition="0"} 7"#,
         r#"kafka_topic_partition_oldest_offset{topic="a",partition="0"} 3"#,
         r#"kafka_topic_partition_oldest_offset{topic="b",partition="0"} 0"#,
+        r#"laminarmq_partition_moving{topic="a",partition="0"} 0"#,
+        r#"laminarmq_partition_moving{topic="a",partition="1"} 0"#,
+        r#"laminarmq_partition_moving{topic="b",partition="0"} 0"#,
         r#"kafka_topic_partition_leader{topic="a",partition="0"} 1"#,
         r#"kafka_topic_partition_leader{topic="b",partition="0"} 1"#,
         r#"kafka_topic_partition_replicas{topic="a",partition="0"} 1"#,

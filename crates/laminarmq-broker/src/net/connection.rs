@@ -9,8 +9,9 @@ use super::frame::{FrameError, FrameReader};
 use super::outgoing::Received;
 use super::writer::{self, Queued, Work, WriteError};
 use crate::context::Context;
-use crate::handlers::{self, HeaderCheck, Peer, Started, produce_single};
+use crate::handlers::{self, Answer, Frame, HeaderCheck, Peer, Started, produce_single};
 use crate::sockets::Activity;
+use crate::{control, membership};
 use bytes::Bytes;
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Reader, RequestHeader};
@@ -111,32 +112,32 @@ async fn read_requests(
             () = queue.closed() => {}
         }
     });
+    // Checks for shutdown and reads the clock once per read from the socket, not once per frame.
     loop {
-        let frame = match frames.ready() {
-            Some(frame) => frame,
-            // Checks for shutdown once per read from the socket, not once per frame.
-            None => tokio::select! {
-                biased;
-                () = &mut end => return Ok(()),
-                frame = frames.next() => match frame? {
-                    Some(frame) => frame,
-                    None => return Ok(()),
-                },
-            },
+        let mut next = tokio::select! {
+            biased;
+            () = &mut end => None,
+            frame = frames.next() => frame?,
         };
+        if next.is_none() {
+            return Ok(());
+        }
         let arrived = context.metrics.now();
-        let (api, work) = start(context, peer, frame.bytes).await?;
-        let request = Received {
-            api,
-            arrived,
-            share: frame.share,
-        };
-        let place = match queue.try_reserve() {
-            Ok(place) => Ok(place),
-            Err(_) => queue.reserve().await,
-        };
-        let Ok(place) = place else { return Ok(()) };
-        place.send(Queued { work, request });
+        while let Some(frame) = next {
+            let (api, work) = start(context, peer, frame.bytes).await?;
+            let request = Received {
+                api,
+                arrived,
+                share: frame.share,
+            };
+            let place = match queue.try_reserve() {
+                Ok(place) => Ok(place),
+                Err(_) => queue.reserve().await,
+            };
+            let Ok(place) = place else { return Ok(()) };
+            place.send(Queued { work, request });
+            next = frames.ready();
+        }
     }
 }
 
@@ -162,6 +163,14 @@ async fn start_other(
     peer: &Peer,
     frame: Bytes,
 ) -> Result<(ApiKey, Work), CloseReason> {
+    if frame.starts_with(control::MAGIC) {
+        let frame = Frame::Memory(vec![membership::respond(context, &frame).await]);
+        // Not one of the APIs that the metrics count.
+        return Ok((
+            ApiKey::Envelope,
+            Work::Other(Box::new(Started::Answer(Answer { frame, share: None }))),
+        ));
+    }
     let frame_length = frame.len();
     let mut reader = Reader::new(frame);
     let header = RequestHeader::decode(&mut reader)?;

@@ -10,7 +10,7 @@ use super::read::{Batches, Plan, read};
 use crate::context::Context;
 use crate::limits::READS_PER_INPUT;
 use crate::routing::{Route, Waiter};
-use laminarmq_core::shard::{Input, Read, ShardError};
+use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
 use laminarmq_replica::{FetchQuery, GroupId};
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ pub(crate) struct Target {
     /// `None`: the offset is invalid in any log.
     query: Option<FetchQuery>,
     epoch: Option<i32>,
+    from: ReadFrom,
 }
 
 /// Size limits of the whole response.
@@ -51,6 +52,7 @@ impl PartitionService<'_> {
         partition: i32,
         query: Option<FetchQuery>,
         epoch: i32,
+        from: ReadFrom,
     ) -> Target {
         let found = self
             .image
@@ -61,6 +63,7 @@ impl PartitionService<'_> {
             place: group.and_then(|group| Ok((group, self.route(group)?))),
             query,
             epoch: (epoch >= 0).then_some(epoch),
+            from,
         }
     }
 
@@ -141,6 +144,7 @@ async fn plan(context: &Context, targets: &[Target]) -> Vec<Plan> {
             group: *group,
             query,
             epoch: target.epoch,
+            from: target.from,
         };
         match asked
             .iter_mut()

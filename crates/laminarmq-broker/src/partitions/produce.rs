@@ -72,7 +72,7 @@ impl PartitionService<'_> {
             .ok_or(ProduceError::UnknownPartition)?;
         let (group, settings) = (partition.group, &topic.settings);
         let batch = check(context, settings, records)?;
-        let shard = self.route(group)?.shard;
+        let shard = self.shard_of(group)?;
         let (reply, result) = oneshot::channel();
         let appending = Appending {
             append_time_ms: batch
@@ -89,7 +89,7 @@ impl PartitionService<'_> {
         let ack = match wait {
             Wait::Leader => Ack::Leader,
             Wait::Quorum => Ack::Quorum {
-                min_in_sync: settings.min_in_sync(partition.nodes.len()),
+                min_in_sync: settings.min_in_sync(partition.replication()),
             },
         };
         let append = Append {

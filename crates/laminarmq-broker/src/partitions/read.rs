@@ -1,6 +1,7 @@
 //! Runs the reads that the shards have planned.
 
 use crate::context::Context;
+use crate::limits::CACHED_READ_BYTES_MAX;
 use laminarmq::{FileEnv, ReadError};
 use laminarmq_core::groups::to_batches;
 use laminarmq_core::metadata::Image;
@@ -19,10 +20,29 @@ pub(crate) struct Batches {
     pub(crate) records: Vec<Sendable>,
 }
 
+impl Batches {
+    fn of(plan: &FetchPlan<FileEnv>, records: Vec<Sendable>) -> Self {
+        let aborted = plan.aborted.iter().map(|aborted| AbortedTransaction {
+            producer_id: aborted.producer_id,
+            first_offset: aborted.first_offset.0.cast_signed(),
+        });
+        Self {
+            high_watermark: plan.high_watermark,
+            last_stable_offset: plan.last_stable_offset,
+            start_offset: plan.start_offset,
+            aborted: aborted.collect(),
+            records,
+        }
+    }
+}
+
 pub(super) async fn read(context: &Context, plans: Vec<Plan>) -> Vec<Result<Batches, ShardError>> {
     let in_file =
         |plan: &FetchPlan<FileEnv>| plan.pieces.iter().any(|p| matches!(p, Piece::File(_)));
     if plans.iter().flatten().any(in_file) {
+        if let Some(results) = read_cached(&plans) {
+            return results;
+        }
         let (count, image) = (plans.len(), context.image());
         let reading = tokio::task::spawn_blocking(move || read_now(plans, &image));
         // A panic does not mean that the log is corrupt. Only this request fails.
@@ -35,22 +55,24 @@ pub(super) async fn read(context: &Context, plans: Vec<Plan>) -> Vec<Result<Batc
     }
 }
 
+/// Reads on the connection's thread if that is short and needs no disk. Another thread would take longer to wake up.
+fn read_cached(plans: &[Plan]) -> Option<Vec<Result<Batches, ShardError>>> {
+    let bytes: u64 = plans.iter().flatten().map(|plan| plan.bytes).sum();
+    if bytes > CACHED_READ_BYTES_MAX {
+        return None;
+    }
+    let read = |plan: &Plan| match plan {
+        Ok(plan) if plan.commands_from.is_some() => None,
+        Ok(plan) => Some(Ok(Batches::of(plan, plan.read_cached()?))),
+        Err(error) => Some(Err(error.clone())),
+    };
+    plans.iter().map(read).collect()
+}
+
 fn read_now(plans: Vec<Plan>, image: &Image) -> Vec<Result<Batches, ShardError>> {
     let read = |plan: Plan| {
         let plan = plan?;
-        let mut batches = Batches {
-            high_watermark: plan.high_watermark,
-            last_stable_offset: plan.last_stable_offset,
-            start_offset: plan.start_offset,
-            aborted: Vec::with_capacity(plan.aborted.len()),
-            records: Vec::new(),
-        };
-        batches
-            .aborted
-            .extend(plan.aborted.iter().map(|aborted| AbortedTransaction {
-                producer_id: aborted.producer_id,
-                first_offset: aborted.first_offset.0.cast_signed(),
-            }));
+        let mut batches = Batches::of(&plan, Vec::new());
         let read = match plan.commands_from {
             None => plan.read_for_sending(),
             Some(from) => {

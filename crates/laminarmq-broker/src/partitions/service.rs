@@ -65,6 +65,11 @@ impl<'a> PartitionService<'a> {
         route.ok_or_else(|| self.context.elsewhere())
     }
 
+    pub(super) fn shard_of(self, group: GroupId) -> Result<usize, ShardError> {
+        let shard = self.context.router.shard_of(group);
+        shard.ok_or_else(|| self.context.elsewhere())
+    }
+
     pub(super) async fn send<T>(
         self,
         group: Result<GroupId, ShardError>,
@@ -72,7 +77,7 @@ impl<'a> PartitionService<'a> {
     ) -> Pending<T> {
         let sending = async {
             let group = group?;
-            let shard = self.route(group)?.shard;
+            let shard = self.shard_of(group)?;
             let (reply, result) = oneshot::channel();
             self.context.router.send(shard, input(group, reply)).await?;
             Ok(result)

@@ -5,12 +5,16 @@
 //!   closed.
 
 use super::frame::{Frame, FrameKind, FrameReader, seal};
-use super::handshake::{HandshakeError, Hello};
+use super::handshake::{HandshakeError, Hello, Reason};
 use super::incoming::Incoming;
 use super::outgoing::write;
 use super::sessions::{Caller, Session, Sessions};
 use super::shared::Shared;
-use crate::limits::{PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX, PEER_HELLO_WAIT_MAX};
+use crate::control;
+use crate::limits::{
+    CONTROL_REQUEST_BYTES_MAX, CONTROL_WAIT_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX,
+    PEER_HELLO_WAIT_MAX,
+};
 use crate::sockets::Sockets;
 use laminarmq_replica::codec::GatherWriter;
 use std::collections::VecDeque;
@@ -86,6 +90,15 @@ async fn serve(
         tracing::debug!(%address, %error, "cannot use the socket");
         return;
     }
+    let mut start = [0; 8];
+    match timeout(PEER_HELLO_WAIT_MAX, stream.peek(&mut start)).await {
+        // A request is sent with one write. If its start is split nevertheless, it is rejected below, and sent again.
+        Ok(Ok(_)) if start.ends_with(control::MAGIC) => {
+            return drop(timeout(CONTROL_WAIT_MAX, serve_control(stream, &shared)).await);
+        }
+        Ok(Ok(_)) => {}
+        Ok(Err(_)) | Err(_) => return,
+    }
     let (read, mut socket) = stream.into_split();
     let mut reader = FrameReader::new(read, PEER_HELLO_BYTES_MAX);
     let greeted = timeout(
@@ -121,6 +134,13 @@ async fn serve(
     if let Err(reason) = end {
         tracing::warn!(node = %from, ?lane, %address, %reason, "closed a connection from the node");
     }
+}
+
+async fn serve_control(mut stream: TcpStream, shared: &Shared) -> std::io::Result<()> {
+    let request = control::read_frame(&mut stream, CONTROL_REQUEST_BYTES_MAX).await?;
+    stream
+        .write_all(&shared.inbox.control(request.into()).await)
+        .await
 }
 
 /// Performs the handshake. `None`: the connection was rejected, and the other end was notified.
@@ -161,7 +181,10 @@ async fn handshake(
             let written = write(socket, &mut out, PEER_HELLO_WAIT_MAX).await;
             written.is_ok().then_some(session)
         }
-        (Err(error), _) => {
+        (Err(error), hello) => {
+            if let Some(hello) = hello.filter(|_| error.reason == Reason::Cluster) {
+                let _ = shared.other_cluster.set((hello.node, address.ip()));
+            }
             if sessions.is_new_complaint(&error) {
                 tracing::warn!(%address, %error, "rejected a connection from another node");
             }

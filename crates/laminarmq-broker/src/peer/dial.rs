@@ -21,6 +21,7 @@ pub(super) async fn keep(
     let mut backoff = Backoff::new(limits.backoff_min, limits.backoff_max);
     let mut dialer = Dialer::default();
     let mut complaint = String::new();
+    let mut was_lost = false;
     loop {
         let address = match &*plan.borrow_and_update() {
             Plan::Dial(address) => address.clone(),
@@ -60,6 +61,7 @@ pub(super) async fn keep(
                     }
                 }
                 node.lost(lane, dropped);
+                was_lost = end.is_err();
                 if end.is_ok() {
                     // The plan changed.
                     continue;
@@ -72,8 +74,11 @@ pub(super) async fn keep(
                     None => node.forget_rejection(),
                 }
                 node.lost(lane, 0);
+                if std::mem::take(&mut was_lost) && lane == Lane::Live {
+                    shared.inbox.down(node.id);
+                }
                 complain(&error, &mut complaint, |error| {
-                    tracing::warn!(node = %node.id, ?lane, %address, %error, "cannot connect to the node, retrying; check that it runs and that --cluster has its address");
+                    tracing::warn!(node = %node.id, ?lane, %address, %error, "cannot connect to the node, retrying; check that it runs and that this is its address");
                 });
             }
         }

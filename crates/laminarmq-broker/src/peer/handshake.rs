@@ -17,8 +17,8 @@ use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, Mutex};
 
 const MAGIC: &[u8; 8] = b"LMQ-PEER";
 
@@ -36,7 +36,8 @@ pub(super) struct Identity {
     pub(super) feature_level: u16,
     /// The finalized feature level of the cluster, which each node must support.
     pub(super) required_level: Arc<AtomicU16>,
-    pub(super) process: Process,
+    /// Its directory gets another id when the node rejoins.
+    pub(super) process: Arc<Mutex<Process>>,
 }
 
 /// Identifies the process of a node. Two processes can have the same node id by mistake, for example after a service file
@@ -71,7 +72,7 @@ impl Hello {
             to,
             lane,
             cluster_id: identity.cluster_id.clone(),
-            process: Some(identity.process.clone()),
+            process: Some(identity.process.lock().expect("no holder panics").clone()),
         }
     }
 

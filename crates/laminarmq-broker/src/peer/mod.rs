@@ -95,8 +95,16 @@ pub(crate) trait Inbox: Send + Sync + 'static {
     /// the connection is restored or its queue has been emptied.
     fn unreachable(&self, node: NodeId);
 
+    /// The connection to this node was lost, and the next attempt to connect has failed. Called once per lost connection.
+    fn down(&self, node: NodeId);
+
     /// Whether `directory` is the id of the node's current data directory, as far as this node knows.
     fn is_registered(&self, node: NodeId, directory: &str) -> bool;
+
+    /// Handles a [request about the membership](crate::control). Resolves to the whole response.
+    fn control(&self, _request: Bytes) -> AnswerFuture {
+        Box::pin(async { Bytes::new() })
+    }
 
     /// Handles a call from another node. The future is dropped if the caller no longer waits for the response.
     fn request(&self, from: NodeId, kind: RequestKind, bytes: Bytes) -> AnswerFuture;

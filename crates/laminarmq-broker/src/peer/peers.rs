@@ -13,8 +13,9 @@ use bytes::Bytes;
 use laminarmq_core::envelope::{Envelope, Lane};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
@@ -40,15 +41,16 @@ impl Peers {
                 cluster_id: config.cluster_id,
                 feature_level: config.feature_level,
                 required_level: Arc::default(),
-                process: Process {
+                process: Arc::new(Mutex::new(Process {
                     run: env.next_u64(),
                     directory: config.directory,
-                },
+                })),
             },
             env,
             inbox,
             limits: config.limits,
             new_records: Arc::default(),
+            other_cluster: OnceLock::new(),
             nodes: RwLock::default(),
             counters: Mutex::default(),
             stopping: watch::Sender::new(false),
@@ -199,6 +201,11 @@ impl Peers {
         nodes.values().filter_map(|node| node.rejection()).collect()
     }
 
+    /// Returns the first node of another cluster that has tried to connect to this one.
+    pub(crate) fn other_cluster(&self) -> Option<(NodeId, IpAddr)> {
+        self.0.other_cluster.get().copied()
+    }
+
     /// Disconnects nodes that do not support this feature level, and rejects them from now on.
     pub(crate) fn require_level(&self, level: u16) {
         let required = &self.0.us.required_level;
@@ -217,9 +224,29 @@ impl Peers {
         }
     }
 
+    /// Connects again with this id of the data directory. Otherwise the other nodes would prefer a process with a copy of the
+    /// directory to this one.
+    pub(crate) fn set_directory(&self, id: String) {
+        self.0
+            .us
+            .process
+            .lock()
+            .expect("no holder panics")
+            .directory = id;
+        let nodes = self.0.nodes.read().expect("no holder panics");
+        nodes
+            .values()
+            .for_each(|node| node.plan.send_modify(|_| {}));
+    }
+
     /// Returns the highest feature level that a connected node supports.
     pub(crate) fn feature_level(&self, node: NodeId) -> Option<u16> {
         self.0.node(node)?.feature_level()
+    }
+
+    /// Returns how many connections to a node were opened so far.
+    pub(crate) fn connections_to(&self, node: NodeId) -> Option<u64> {
+        Some(self.0.node(node)?.counters.read().links_opened)
     }
 
     /// Returns the counters of each node.

@@ -12,8 +12,9 @@ use crate::limits;
 use crate::sockets::Sockets;
 use laminarmq_core::envelope::Lane;
 use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
@@ -194,6 +195,8 @@ pub(super) struct Shared {
     pub(super) limits: PeerLimits,
     /// Counts new records to and from all nodes.
     pub(super) new_records: Arc<Meter>,
+    /// The first node of another cluster that has tried to connect.
+    pub(super) other_cluster: OnceLock<(NodeId, IpAddr)>,
     pub(super) nodes: RwLock<HashMap<NodeId, Arc<Node>>>,
     /// Counters of all nodes ever seen, at most [`COUNTED_NODES_MAX`].
     pub(super) counters: Mutex<BTreeMap<NodeId, Arc<Counters>>>,

@@ -129,7 +129,7 @@ impl RecoveryPlan {
         });
 
         let nodes = target.node_ids();
-        let metadata = metadata.renew(&nodes);
+        let mut metadata = metadata.renew(&nodes);
         let term = dirs.iter().flat_map(|dir| dir.states.values());
         let mut term = term.map(|state| state.term).max().unwrap_or_default();
         let (mut partitions, mut logs) = (Vec::new(), Vec::new());
@@ -170,6 +170,10 @@ impl RecoveryPlan {
             }
             partitions.push(planned);
         }
+        metadata.set_last_indexes(
+            logs.iter()
+                .map(|log| log.as_ref().map_or(0, |log| log.end - 1)),
+        );
         let margin = RECOVERED_TERMS.min((Term::MAX.get() - term.get()) / 2);
         Ok(Self {
             cluster_id: recovered_cluster_id(&dirs[0].meta.cluster_id, &env),

@@ -181,7 +181,7 @@ impl RecoveryPlan {
         replica: ReplicaId,
         log: Option<&Candidate>,
     ) -> GroupState {
-        let members = partition.founding_members();
+        let members = partition.members.members.clone();
         let new = GroupState {
             // Also without a log: clients ignore leaders with a lower term than the last known one.
             term: self.term,

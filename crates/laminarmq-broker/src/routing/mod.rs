@@ -80,6 +80,12 @@ impl Router {
             .cloned()
     }
 
+    /// Returns the shard of a local group. Unlike [`Router::route`], it does not write to the route, which all cores read.
+    pub(crate) fn shard_of(&self, group: GroupId) -> Option<usize> {
+        let table = self.table.read().expect("no holder panics");
+        table.routes.get(&group).map(|route| route.shard)
+    }
+
     /// Assigns a group to the shard with the fewest partitions.
     pub(crate) fn add(&self, group: GroupId) -> Arc<Route> {
         let mut table = self.table.write().expect("no holder panics");

@@ -77,15 +77,9 @@ impl Runner {
     fn run(mut self) {
         let _guard = self.wiring.failure.clone().on_panic("a shard panicked");
         while !self.shard.is_closed() {
-            let Some(first) = self.wiring.mailbox.blocking_recv() else {
+            let mailbox = &mut self.wiring.mailbox;
+            if mailbox.blocking_recv_many(&mut self.inputs, SHARD_BATCH_LEN) == 0 {
                 break;
-            };
-            self.inputs.push(first);
-            while self.inputs.len() < SHARD_BATCH_LEN {
-                let Ok(next) = self.wiring.mailbox.try_recv() else {
-                    break;
-                };
-                self.inputs.push(next);
             }
             if self.wiring.failure.is_set() {
                 self.shard.fail(&mut self.outputs);
@@ -192,6 +186,12 @@ impl Runner {
             }
             Output::Misbehaved { group, from, what } => {
                 tracing::warn!(%group, replica = from.get(), what, "rejected an invalid message from another node");
+            }
+            Output::Move(report) => {
+                if let Some(cluster) = &self.wiring.cluster {
+                    // The partition repeats a report that does not fit.
+                    let _ = cluster.move_reports.try_send(*report);
+                }
             }
             Output::Ticked => {
                 if let Some(cluster) = &self.wiring.cluster {

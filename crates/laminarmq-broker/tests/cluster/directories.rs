@@ -1,7 +1,9 @@
 //! Nodes that start with another data directory, and directories that return.
 
 use crate::common::{create_request, in_time};
+use crate::older_copies::copy_of;
 use crate::{NODES, Trio, create, describe, pause};
+use laminarmq_broker::Broker;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_topics::CreatableReplicaAssignment;
 use laminarmq_kafka::messages::metadata::MetadataResponsePartition;
@@ -96,5 +98,28 @@ async fn partitions_are_offline_until_their_data_directory_returns() {
     // The second directory has no replica that the others lack.
     let _ = trio.restart_with(LOST, second).await;
     assert!(!trio.offline(1, "one").await.is_empty());
+    trio.stop_all().await;
+}
+
+/// A node that has rejoined has another directory id than at its start.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn second_process_with_a_copy_of_a_rejoined_directory_is_refused() {
+    let mut trio = Trio::start().await;
+    create(&mut trio.client(1).await, "t", 1, 3).await;
+    let _first = trio.restart_with(LOST, empty()).await;
+    trio.until_whole().await;
+
+    let copy = copy_of(&trio.dirs[Trio::place(LOST)]);
+    let (mut second, any_port) = (trio.config(LOST), || "127.0.0.1:0".parse().unwrap());
+    (second.data_dir, second.listen) = (copy.path().to_owned(), any_port());
+    second.cluster.as_mut().unwrap().listen = Some(any_port());
+    let started = in_time("the start", Broker::start(second)).await;
+    let error = started.err().map(|it| it.to_string()).unwrap_or_default();
+    assert!(
+        error.contains("another process is running as node 3"),
+        "{error}"
+    );
+    trio.stop(1).await;
+    assert_eq!(trio.produce(LOST, "t", 0, &["a"]).await, 0);
     trio.stop_all().await;
 }

@@ -2,7 +2,9 @@
 
 use crate::common::in_time;
 use crate::{NODES, Trio, create, free_addresses, pause};
-use laminarmq_broker::{Broker, Running, StartError};
+use laminarmq_broker::{Broker, BrokerConfig, Running, StartError};
+use laminarmq_kafka::messages::DescribeQuorumRequest;
+use laminarmq_kafka::messages::describe_quorum::{PartitionData, TopicData};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -150,34 +152,80 @@ async fn whole_cluster_moves_to_copies() {
     trio.stop_all().await;
 }
 
-/// Two nodes cannot replace a replica. The copy continues with its replica ids, and has all records when it votes again.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn copy_in_a_cluster_of_two_nodes_recovers_from_the_other_one() {
+fn two_nodes(config: &mut BrokerConfig) {
+    let cluster = config.cluster.as_mut().unwrap();
+    cluster.members.truncate(2);
+    cluster.default_replication = 2;
+}
+
+async fn start_pair(settings: fn(i32, &mut BrokerConfig)) -> Trio {
     let mut pair = Trio {
         peers: free_addresses(NODES.len() * 2),
         links: BTreeMap::new(),
         dirs: NODES.iter().map(|_| tempfile::tempdir().unwrap()).collect(),
         running: BTreeMap::new(),
-        settings: |_, config| {
-            let cluster = config.cluster.as_mut().unwrap();
-            cluster.members.truncate(2);
-            cluster.default_replication = 2;
-        },
+        settings,
     };
-    pair.start_nodes(&[COPIED, NEWEST]).await;
+    pair.start_nodes(&[1, 2]).await;
+    pair
+}
+
+/// Two nodes cannot replace a replica. The copy continues with its replica ids, and has all records when it votes again.
+async fn check_copy_in_pair(mut pair: Trio, copied: i32) {
     create(&mut pair.client(1).await, "t", 1, 2).await;
     pair.produce(1, "t", 0, &["old"]).await;
-    let copy = copy_of(&pair.dirs[Trio::place(COPIED)]);
+    pair.stop(copied).await;
+    let copy = copy_of(&pair.dirs[Trio::place(copied)]);
+    pair.start_nodes(&[copied]).await;
     pair.produce(1, "t", 0, &["newer"]).await;
-    pair.stop(COPIED).await;
-    pair.start_nodes(&[COPIED]).await;
-    let _original = pair.restart_with(COPIED, copy).await;
+    let _original = pair.restart_with(copied, copy).await;
     pair.produce(1, "t", 0, &["newest"]).await;
     let expected = ["old", "newer", "newest"];
-    assert_eq!(pair.read(COPIED, "t", 0, 3).await, expected);
+    assert_eq!(pair.read(copied, "t", 0, 3).await, expected);
     // It is the latest directory from now on.
-    pair.stop(COPIED).await;
-    pair.start_nodes(&[COPIED]).await;
-    assert_eq!(pair.read(COPIED, "t", 0, 3).await, expected);
+    pair.stop(copied).await;
+    pair.start_nodes(&[copied]).await;
+    assert_eq!(pair.read(copied, "t", 0, 3).await, expected);
     pair.stop_all().await;
+}
+
+/// Below feature level 5, both nodes are voters of the metadata.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn copy_in_a_cluster_of_two_nodes_recovers_from_the_other_one() {
+    let pair = start_pair(|_, config| {
+        two_nodes(config);
+        config.finalize_upgrade_delay = None;
+    });
+    check_copy_in_pair(pair.await, COPIED).await;
+}
+
+/// From feature level 5 on, the metadata of two nodes has one voter.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn copy_of_the_learner_of_two_nodes_recovers_from_the_voter() {
+    let pair = start_pair(|_, config| two_nodes(config)).await;
+    let learner = until_learner(&pair).await;
+    check_copy_in_pair(pair, learner).await;
+}
+
+/// Waits until the voter has applied the end of the change to one voter, and returns the learner. The registry names the voter
+/// earlier, while the group still needs both nodes.
+async fn until_learner(pair: &Trio) -> i32 {
+    let topics = vec![TopicData {
+        topic_name: "__cluster_metadata".to_owned(),
+        partitions: vec![PartitionData { partition_index: 0 }],
+    }];
+    let request = DescribeQuorumRequest { topics };
+    in_time("a learner", async {
+        loop {
+            for (voter, learner) in [(1, 2), (2, 1)] {
+                let response = pair.client(voter).await.ask(0, &request).await;
+                let observers = &response.topics[0].partitions[0].observers;
+                if observers.iter().any(|it| it.replica_id == learner) {
+                    return learner;
+                }
+            }
+            pause().await;
+        }
+    })
+    .await
 }

@@ -2,6 +2,7 @@
 //!
 //! - A node with a new data directory does not participate in any group until it has received the data
 //!   directory ids of all other nodes and persisted them.
+//! - A node that joins later has its directory id in the registry instead.
 //! - So every participating node knows all data directories of the cluster. A node that returns with a
 //!   different directory than the one the others know has lost the entries that it acknowledged, and its
 //!   votes. It must not participate again as the same replica.
@@ -15,7 +16,10 @@
 
 use super::directory_ids::DirectoryReply;
 use crate::ids::{NodeId, REPLICAS_TO_REPLACE};
-use crate::limits::{BOOTSTRAP_LAST_NODES_WAIT, BOOTSTRAP_LOG_ATTEMPTS, REPLACE_AFTER_ATTEMPTS};
+use crate::limits::{
+    BOOTSTRAP_ALONE_WAIT, BOOTSTRAP_LAST_NODES_WAIT, BOOTSTRAP_LOG_ATTEMPTS, REPLACE_AFTER_ATTEMPTS,
+};
+use crate::metadata::Registry;
 use laminarmq_replica::{DirectoryOrigin, DirectoryState, EpochReply};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,6 +44,8 @@ pub struct DirectoryFacts {
 /// One query of all other nodes about [`Bootstrap::directory`].
 #[derive(Debug)]
 pub struct Round<'a> {
+    /// The newest one that this node has seen.
+    pub registry: &'a Registry,
     pub replies: &'a Replies,
     /// Monotonic times of the requests and of the last reply.
     pub began: Duration,
@@ -78,6 +84,8 @@ enum Phase {
 #[derive(Debug)]
 pub struct Bootstrap {
     directory: DirectoryFacts,
+    node: NodeId,
+    /// As of the current round.
     others: Vec<NodeId>,
     /// The id of the directory if it has to be registered again.
     next_id: String,
@@ -91,7 +99,7 @@ pub struct Bootstrap {
 
 impl Bootstrap {
     /// `next_id` is random.
-    pub fn new(directory: DirectoryFacts, others: Vec<NodeId>, next_id: String) -> Self {
+    pub fn new(directory: DirectoryFacts, node: NodeId, next_id: String) -> Self {
         let phase = if directory.known.is_empty() {
             Phase::FirstStart
         } else {
@@ -99,7 +107,8 @@ impl Bootstrap {
         };
         Self {
             directory,
-            others,
+            node,
+            others: Vec::new(),
             next_id,
             phase,
             rounds: 0,
@@ -118,12 +127,43 @@ impl Bootstrap {
 
     pub fn step(&mut self, round: &Round<'_>) -> BootstrapStep {
         self.rounds = self.rounds.saturating_add(1);
+        self.others = round.registry.others(self.node);
+        if self.others.is_empty() && self.waited(round) < BOOTSTRAP_ALONE_WAIT {
+            return BootstrapStep::Wait;
+        }
         match self.phase {
+            Phase::FirstStart if round.registry.is_founded() => self.joined(round),
             Phase::FirstStart => self.first_start(round.replies),
             Phase::Check if round.has_rival => BootstrapStep::Wait,
             Phase::Check => self.check(round),
             Phase::Rejoin => self.rejoin(round),
         }
+    }
+
+    /// The time since the first round in which this was called.
+    fn waited(&mut self, round: &Round<'_>) -> Duration {
+        round
+            .ended
+            .saturating_sub(*self.majority_since.get_or_insert(round.began))
+    }
+
+    /// Compares the directory with the one that has joined under this node's id.
+    fn joined(&mut self, round: &Round<'_>) -> BootstrapStep {
+        match round.registry.nodes.get(&self.node) {
+            Some(info) if info.directory == self.directory.id => self.phase = Phase::Check,
+            Some(_) => self.begin_with_new_directory(),
+            None => {}
+        }
+        BootstrapStep::Wait
+    }
+
+    fn begin_with_new_directory(&mut self) {
+        tracing::warn!(
+            path = %self.directory.path,
+            "this node has a new data directory: rejoining the cluster and copying the data from the other nodes; \
+             partitions with fewer than three replicas stay offline until the previous data directory returns"
+        );
+        self.begin_rejoin();
     }
 
     /// Collects the directory ids of all other nodes.
@@ -133,13 +173,7 @@ impl Bootstrap {
             let was_used = epoch.received > epoch.reported;
             let rejoins = answer.knows_other || answer.incarnation > 0 || was_used;
             if rejoins {
-                tracing::warn!(
-                    by = %node,
-                    path = %self.directory.path,
-                    "this node has a new data directory: rejoining the cluster and copying the data from the other nodes; \
-                     partitions with fewer than three replicas stay offline until the previous data directory returns"
-                );
-                self.begin_rejoin();
+                self.begin_with_new_directory();
                 return BootstrapStep::Wait;
             }
         }
@@ -171,7 +205,9 @@ impl Bootstrap {
             true => DirectoryState::Older,
             false => self.directory.origin.state(by_node),
         };
-        if state == DirectoryState::Older && size > REPLICAS_TO_REPLACE {
+        // With a registry, one of two nodes is the only voter. An older log of that one would contradict its learner.
+        let must_rejoin = size > REPLICAS_TO_REPLACE || (size > 1 && round.registry.is_founded());
+        if state == DirectoryState::Older && must_rejoin {
             tracing::warn!(
                 path = %self.directory.path,
                 "this data directory is an older copy, or the node has used another one since: rejoining the cluster and copying the \
@@ -181,12 +217,10 @@ impl Bootstrap {
             return BootstrapStep::MarkOlder;
         }
         let nodes = self.names(|node| !replies.contains_key(node));
-        let has_majority = replies.len() >= size / 2;
-        let waited = has_majority.then(|| {
-            round
-                .ended
-                .saturating_sub(*self.majority_since.get_or_insert(round.began))
-        });
+        let has_majority = round
+            .registry
+            .has_quorum(|node| *node == self.node || replies.contains_key(node));
+        let waited = has_majority.then(|| self.waited(round));
         let may_start = state != DirectoryState::Unknown
             && waited.is_some_and(|waited| waited >= BOOTSTRAP_LAST_NODES_WAIT);
         if nodes.is_empty() || may_start {
@@ -228,7 +262,13 @@ impl Bootstrap {
             }
             latest = answer.incarnation.max(latest);
         }
-        if self.is_time_to_log() {
+        if self.is_time_to_log() && round.registry.voters == [self.node] {
+            tracing::error!(
+                path = %self.directory.path,
+                "this node is the only voter of the metadata, and cannot rejoin with a new or older data directory; start it with its \
+                 latest one, or use `laminarmq cluster recover`"
+            );
+        } else if self.is_time_to_log() {
             tracing::info!(
                 "waiting for a quorum of the metadata group to rejoin the cluster; start the other nodes; if all nodes have copies of \
                  different times, or of running nodes, use `laminarmq cluster recover`"

@@ -1,7 +1,7 @@
 //! The data directory ids of the nodes, as far as this node knows them, and the response to a node that sends its own.
 
 use crate::ids::NodeId;
-use crate::metadata::Replacement;
+use crate::metadata::{NodeCommand, Registry, Replacement};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
@@ -48,7 +48,34 @@ impl DirectoryIds {
     }
 
     pub fn set_known(&self, known: BTreeMap<i32, String>) {
-        *self.known.write().unwrap_or_else(PoisonError::into_inner) = known;
+        self.known
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend(known);
+    }
+
+    /// Adds the directories with which nodes have joined.
+    pub fn add_joined(&self, registry: &Registry) {
+        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        for (node, info) in registry
+            .nodes
+            .iter()
+            .filter(|(_, it)| !it.directory.is_empty())
+        {
+            known
+                .entry(node.get())
+                .or_insert_with(|| info.directory.clone());
+        }
+    }
+
+    /// Returns the command that creates the registry of the metadata from the `local` one.
+    pub fn found(&self, me: NodeId, local: &Registry) -> NodeCommand {
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let others = local
+            .founders
+            .iter()
+            .map(|node| (*node, known.get(&node.get()).cloned().unwrap_or_default()));
+        NodeCommand::Found(others.chain([(me, self.own())]).collect())
     }
 
     pub fn of(own: &str, known: BTreeMap<i32, String>) -> Self {

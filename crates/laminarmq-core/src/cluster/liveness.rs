@@ -3,8 +3,8 @@
 use crate::ids::NodeId;
 use crate::limits::{NODE_TIMEOUT_TICKS, SHARDS_MAX};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -12,27 +12,46 @@ pub struct NodeLiveness {
     /// Ticks since the broker started.
     now: AtomicU64,
     /// The tick of the last heartbeat from each other node.
-    heartbeats: BTreeMap<NodeId, AtomicU64>,
+    heartbeats: RwLock<BTreeMap<NodeId, AtomicU64>>,
     /// Number of ticks that each shard has processed.
     processed: [AtomicU64; SHARDS_MAX],
 }
 
 impl NodeLiveness {
     pub fn new(me: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> Self {
-        Self {
+        let liveness = Self {
             now: AtomicU64::new(0),
-            heartbeats: nodes
-                .into_iter()
-                .filter(|node| *node != me)
-                .map(|node| (node, AtomicU64::new(0)))
-                .collect(),
+            heartbeats: RwLock::default(),
             processed: [const { AtomicU64::new(0) }; SHARDS_MAX],
-        }
+        };
+        liveness.set_others(nodes.into_iter().filter(|node| *node != me));
+        liveness
+    }
+
+    /// Sets the other nodes. A new one counts as reachable at first.
+    pub fn set_others(&self, nodes: impl IntoIterator<Item = NodeId>) {
+        let mut all = self
+            .heartbeats
+            .write()
+            .unwrap_or_else(PoisonError::into_inner);
+        let last = |node| {
+            (
+                node,
+                all.remove(&node).unwrap_or(AtomicU64::new(self.ticks())),
+            )
+        };
+        *all = nodes.into_iter().map(last).collect();
+    }
+
+    fn heartbeats(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, AtomicU64>> {
+        self.heartbeats
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a heartbeat from another node.
     pub fn record_heartbeat(&self, node: NodeId) {
-        if let Some(last) = self.heartbeats.get(&node) {
+        if let Some(last) = self.heartbeats().get(&node) {
             last.store(self.now.load(Ordering::Relaxed), Ordering::Relaxed);
         }
     }
@@ -58,10 +77,8 @@ impl NodeLiveness {
         let is_unreachable = |last: &AtomicU64| {
             now.saturating_sub(last.load(Ordering::Relaxed)) >= u64::from(NODE_TIMEOUT_TICKS)
         };
-        let unreachable = self
-            .heartbeats
-            .iter()
-            .filter(|(_, last)| is_unreachable(last));
+        let all = self.heartbeats();
+        let unreachable = all.iter().filter(|(_, last)| is_unreachable(last));
         unreachable.map(|(node, _)| *node).collect()
     }
 

@@ -15,6 +15,9 @@ pub(super) struct Checkpoints<M: StateMachine> {
     own_bytes: u64,
     /// Index of the first command of the last checkpoint.
     last: Option<LogIndex>,
+    /// The last attempt was given up, and no command was committed since. An immediate retry would be rejected as well, for
+    /// example during a transfer of the leadership.
+    pub(super) is_postponed: bool,
     pub(super) under_way: Option<Pass<M>>,
 }
 
@@ -36,6 +39,7 @@ impl<M: StateMachine> Checkpoints<M> {
             bytes: 0,
             own_bytes: 0,
             last: None,
+            is_postponed: false,
             under_way: None,
         }
     }
@@ -51,6 +55,7 @@ impl<M: StateMachine> Checkpoints<M> {
         if let Some(CheckpointPart::Begin(_)) = part {
             (self.bytes, self.own_bytes, self.last) = (0, 0, Some(index));
         }
+        self.is_postponed = false;
         self.bytes += length;
         let Some(CheckpointPart::Begin(id) | CheckpointPart::Later(id)) = part else {
             return false;
@@ -65,10 +70,11 @@ impl<M: StateMachine> Checkpoints<M> {
 
     /// Whether the log has grown by more than a new checkpoint would take.
     pub(super) fn is_due(&self, state: &M) -> bool {
-        self.bytes
-            > self
-                .bytes_min
-                .max(2 * state.checkpoint_bytes().max(self.own_bytes))
+        !self.is_postponed
+            && self.bytes
+                > self
+                    .bytes_min
+                    .max(2 * state.checkpoint_bytes().max(self.own_bytes))
     }
 
     pub(super) fn begin(&mut self, id: u64) {

@@ -174,7 +174,7 @@ impl<M: StateMachine, R> Host<M, R> {
         refuse: impl Fn(M::Answer) -> M::Answer,
         out: &mut Vec<Output<R, M::Answer>>,
     ) {
-        self.checkpoints.under_way = None;
+        self.checkpoints.is_postponed |= self.checkpoints.under_way.take().is_some();
         self.queued.clear();
         self.queued_bytes = 0;
         for waiting in std::mem::take(&mut self.waiting).into_values() {

@@ -4,7 +4,7 @@
 use super::command::Command;
 use super::create_plan::CreatePolicy;
 use super::state::{MetadataState, Topic};
-use crate::limits::{COMMAND_BYTES_MAX, NODES_MAX, TOPIC_PARTITIONS_MAX};
+use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
 use crate::shard::ShardError;
 use crate::topics::{
     Edit, SettingError, TopicSettings, collect_pairs, edit_pairs, fit_to_level, is_internal,
@@ -158,7 +158,10 @@ pub fn plan_grow(
         Some(assignments) => check_assignments(policy, assignments, added)?,
         None => {
             let number = |count: usize| u32::try_from(count).expect("a limited number");
-            let replication = topic.partitions.first().map_or(1, |p| p.nodes.len());
+            let replication = topic
+                .partitions
+                .first()
+                .map_or(1, |p| p.target_nodes().len());
             let added = number(present)..number(wanted);
             let placed = policy.place(topic.id, added, replication);
             placed.map_err(GrowError::Assignment)?
@@ -188,7 +191,7 @@ fn check_assignments(
 
 // Each added partition takes four bytes of the command, plus four for each of its replicas.
 const _: () =
-    assert!(TOPIC_PARTITIONS_MAX as usize * 4 * (1 + NODES_MAX) + 64 <= COMMAND_BYTES_MAX);
+    assert!(TOPIC_PARTITIONS_MAX as usize * 4 * (1 + REPLICAS_MAX) + 64 <= COMMAND_BYTES_MAX);
 
 #[cfg(test)]
 mod tests {
@@ -204,6 +207,7 @@ mod tests {
         CreatePolicy {
             node,
             nodes: vec![node],
+            registry: Default::default(),
             without_directory: Vec::new(),
             default_replication: 1,
             default_partitions: 3,

@@ -3,9 +3,11 @@
 
 use super::codec::{CommandError, Decoder, Encoder, VERSION};
 use super::command::Command;
-use super::state::{ClientAddress, MetadataState, Replacement, Topic, TopicPartition};
-use crate::features::FeatureLevel;
+use super::partition::TopicPartition;
+use super::state::{ClientAddress, MetadataState, Replacement, Topic};
+use crate::features::{Feature, FeatureLevel};
 use crate::host::{CheckpointPart, StateMachine};
+use crate::ids::Incarnations;
 use crate::limits::COMMAND_BYTES_MAX;
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
@@ -75,7 +77,12 @@ impl StateMachine for MetadataState {
 
     fn checkpoint_bytes(&self) -> u64 {
         // With three replicas per partition.
-        (self.partitions() * 52 + self.deleted.len() * 24) as u64
+        let partition = if self.level.has(Feature::Membership) {
+            147
+        } else {
+            52
+        };
+        (self.partitions() * partition + self.deleted.len() * 24) as u64
     }
 
     fn checkpoint_begin(id: u64) -> Vec<u8> {
@@ -136,6 +143,7 @@ fn encode_state(state: &MetadataState) -> Vec<u8> {
         out.u64(group.0);
         out.0.extend_from_slice(&topic.0);
     }
+    let has_membership = state.level.has(Feature::Membership);
     out.count(state.topics().count());
     for topic in state.topics() {
         out.0.extend_from_slice(&topic.id.0);
@@ -143,14 +151,38 @@ fn encode_state(state: &MetadataState) -> Vec<u8> {
         out.settings(&topic.settings);
         out.count(topic.partitions.len());
         for partition in &topic.partitions {
-            out.u64(partition.group.0);
-            out.count(partition.nodes.len());
-            partition.nodes.iter().for_each(|node| out.u32(*node));
-            out.count(partition.founders.len());
-            partition.founders.iter().for_each(|id| out.u64(id.0));
+            match has_membership {
+                true => out.partition(partition),
+                false => encode_unmoved(partition, &mut out),
+            }
         }
     }
+    if has_membership {
+        out.registry(&state.registry);
+    }
     out.0
+}
+
+/// Without [`Feature::Membership`], the replicas of a partition follow from its first members and the incarnations of their nodes.
+fn encode_unmoved(partition: &TopicPartition, out: &mut Encoder) {
+    out.u64(partition.group.0);
+    out.numbers(&partition.nodes);
+    out.count(partition.replicas.len());
+    partition.replicas.iter().for_each(|it| out.u64(it.first.0));
+}
+
+fn decode_unmoved(
+    input: &mut Decoder<'_>,
+    incarnations: &Incarnations,
+) -> Result<TopicPartition, CommandError> {
+    let (group, nodes) = (GroupId(input.u64()?), input.list(Decoder::u32)?);
+    let founders: Vec<_> = input.list(|it| it.u64().map(ReplicaId))?;
+    Ok(TopicPartition::unmoved(
+        group,
+        nodes,
+        &founders,
+        incarnations,
+    ))
 }
 
 /// Of a state with a feature level that this program does not support, only the level is decoded.
@@ -186,22 +218,27 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
         Ok((it.resource(kind)?, Arc::new(it.settings()?)))
     })?);
     state.deleted = input.list(|it| Ok((GroupId(it.u64()?), Uuid(it.array()?))))?;
+    let (has_membership, incarnations) =
+        (state.level.has(Feature::Membership), state.incarnations());
     for _ in 0..input.u32()? {
         state.insert(Arc::new(Topic {
             id: Uuid(input.array()?),
             name: input.topic_name()?,
             settings: input.settings()?,
-            partitions: input.list(|it| {
-                Ok(TopicPartition {
-                    group: GroupId(it.u64()?),
-                    nodes: it.list(Decoder::u32)?,
-                    founders: it.list(|it| it.u64().map(ReplicaId))?,
-                })
+            partitions: input.list(|it| match has_membership {
+                true => it.partition(),
+                false => decode_unmoved(it, &incarnations),
             })?,
         }));
+    }
+    if has_membership {
+        state.registry = Arc::new(input.registry()?);
     }
     match input.0.len() {
         0 => Ok(state),
         more => Err(CommandError::Long(more)),
     }
 }
+
+#[cfg(test)]
+mod tests;

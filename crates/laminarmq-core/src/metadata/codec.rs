@@ -30,6 +30,8 @@ pub enum CommandError {
     Long(usize),
     #[error("metadata command with invalid UTF-8")]
     Text,
+    #[error("metadata command with an invalid {0}")]
+    Field(&'static str),
     /// The name is also used as a directory name.
     #[error("metadata command that creates topic {name:?}: {error}")]
     Name { name: String, error: NameError },

@@ -13,6 +13,9 @@
 use super::codec::{
     ALTER_BROKER, ALTER_GROUP, ALTER_LOGGERS, CommandError, Decoder, Encoder, VERSION,
 };
+use super::registry::NodeCommand;
+use crate::limits::MOVES_PER_COMMAND_MAX;
+use crate::moves::MoveCommand;
 use crate::topics::Resource;
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
@@ -25,6 +28,8 @@ const ADD_PARTITIONS: u8 = 5;
 const REGISTER_NODE: u8 = 6;
 const REPLACE_NODE: u8 = 7;
 const FINALIZE_LEVEL: u8 = 8;
+const NODES: u8 = 15;
+const MOVES: u8 = 16;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +66,10 @@ pub enum Command {
         /// Id of the new data directory.
         directory: String,
     },
+    /// Changes the nodes of the cluster.
+    Nodes(NodeCommand),
+    /// Changes the assignments of partitions, each by itself.
+    Moves(Vec<MoveCommand>),
     /// Finalizes a feature level. Programs that support only level 1 do not know this command.
     FinalizeLevel { level: u16 },
     /// Replaces the dynamic configs of a resource. See [`Resource::feature`].
@@ -82,6 +91,13 @@ pub struct CreateTopic {
 }
 
 impl Command {
+    /// Splits moves into commands of a limited size.
+    pub fn of_moves(moves: &[MoveCommand]) -> impl Iterator<Item = Self> {
+        moves
+            .chunks(MOVES_PER_COMMAND_MAX)
+            .map(|it| Self::Moves(it.to_vec()))
+    }
+
     /// Encodes the command for the log.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Encoder(vec![VERSION]);
@@ -137,6 +153,15 @@ impl Command {
                 out.resource(resource);
                 out.settings(settings);
             }
+            Command::Nodes(command) => {
+                out.0.push(NODES);
+                out.node_command(command);
+            }
+            Command::Moves(moves) => {
+                out.0.push(MOVES);
+                out.count(moves.len());
+                moves.iter().for_each(|it| out.move_command(it));
+            }
             Command::FinalizeLevel { level } => {
                 out.0.push(FINALIZE_LEVEL);
                 out.0.extend_from_slice(&level.to_le_bytes());
@@ -185,6 +210,8 @@ impl Command {
                 incarnation: input.u32()?,
                 directory: input.text()?,
             },
+            NODES => Command::Nodes(input.node_command()?),
+            MOVES => Command::Moves(input.list(Decoder::move_command)?),
             FINALIZE_LEVEL => Command::FinalizeLevel {
                 level: u16::from_le_bytes(input.array()?),
             },

@@ -5,8 +5,8 @@
 use super::command::{Command, CreateTopic};
 use super::state::{MetadataState, Topic};
 use crate::ids::{NodeId, REPLICAS_TO_REPLACE};
-use crate::limits::{COMMAND_BYTES_MAX, TOPIC_PARTITIONS_MAX};
-use crate::metadata::spread;
+use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
+use crate::metadata::{NodeState, Registry, spread};
 use crate::shard::ShardError;
 use crate::topics::{
     NameError, SettingError, TopicDefaults, TopicSettings, check_name, collect_pairs, fit_to_level,
@@ -99,12 +99,14 @@ fn are(count: usize) -> String {
 pub struct CreatePolicy {
     /// This node.
     pub node: NodeId,
-    /// All nodes, including this one.
+    /// The nodes that get new partitions.
     pub nodes: Vec<NodeId>,
+    /// Their racks and disks.
+    pub registry: Arc<Registry>,
     /// Nodes with partitions that are offline until a data directory returns. They get no new partition that would be offline
     /// after that.
     pub without_directory: Vec<NodeId>,
-    /// Default replication factor: at least 1, at most the number of nodes.
+    /// Default replication factor: at least 1. It is lowered to the number of nodes.
     pub default_replication: usize,
     pub default_partitions: u32,
     pub defaults: TopicDefaults,
@@ -180,7 +182,7 @@ fn choose_replicas(
     };
     if requested.assignments.is_empty() {
         let replication = match requested.replication_factor {
-            None => policy.default_replication,
+            None => policy.default_replication.min(policy.nodes.len()),
             Some(wanted) => usize::try_from(wanted)
                 .ok()
                 .filter(|wanted| (1..=policy.nodes.len()).contains(wanted))
@@ -225,7 +227,25 @@ fn choose_replicas(
     Ok(replicas)
 }
 
+/// Returns the reason if a partition may not have this many replicas.
+fn check_replication(replication: usize) -> Result<(), String> {
+    if replication > REPLICAS_MAX {
+        return Err(format!(
+            "a partition can have at most {REPLICAS_MAX} replicas"
+        ));
+    }
+    Ok(())
+}
+
 impl CreatePolicy {
+    /// Takes the nodes from the registry of the metadata, if there is one.
+    pub fn follow(&mut self, registry: &Arc<Registry>) {
+        if registry.is_founded() {
+            self.nodes = registry.in_state(NodeState::Active).collect();
+            self.registry = Arc::clone(registry);
+        }
+    }
+
     /// Assigns nodes to each of these partitions of a topic. Returns the reason if there are too few.
     pub fn place(
         &self,
@@ -233,6 +253,7 @@ impl CreatePolicy {
         partitions: Range<u32>,
         replication: usize,
     ) -> Result<Vec<Vec<u32>>, String> {
+        check_replication(replication)?;
         let number = |node: NodeId| node.get().unsigned_abs();
         let is_usable = |node: &NodeId| self.check_directory(*node, replication).is_ok();
         let usable: Vec<_> = self.nodes.iter().copied().filter(is_usable).collect();
@@ -240,7 +261,7 @@ impl CreatePolicy {
             let mut checks = self.nodes.iter();
             checks.try_for_each(|node| self.check_directory(*node, replication))?;
         }
-        let spread = spread(topic, partitions, &usable, replication).into_iter();
+        let spread = spread(topic, partitions, &usable, &self.registry, replication).into_iter();
         Ok(spread
             .map(|nodes| nodes.into_iter().map(number).collect())
             .collect())
@@ -261,6 +282,7 @@ impl CreatePolicy {
 
     /// Validates the nodes that a request assigns to a partition. Returns the reason if they are invalid.
     pub fn check_nodes(&self, chosen: &[i32]) -> Result<Vec<u32>, String> {
+        check_replication(chosen.len())?;
         let is_node = |id: &i32| self.nodes.iter().any(|node| node.get() == *id);
         if let Some(unknown) = chosen.iter().find(|id| !is_node(id)) {
             let there: Vec<_> = self.nodes.iter().map(NodeId::to_string).collect();
@@ -308,6 +330,7 @@ mod tests {
         CreatePolicy {
             node,
             nodes: vec![node],
+            registry: Default::default(),
             without_directory: Vec::new(),
             default_replication: 1,
             default_partitions: 3,

@@ -3,7 +3,8 @@
 //!
 //! A topic is part of the image only while its partitions on this node are open.
 
-use super::state::{ClientAddress, ResourceConfigs, Topic, TopicPartition};
+use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
+use super::{Registry, TopicPartition};
 use crate::features::FeatureLevel;
 use crate::topics::{Described, DynamicConfigs, Resource, TopicDefaults, TopicSettings};
 use laminarmq_kafka::Uuid;
@@ -16,6 +17,7 @@ pub struct Image {
     topics: BTreeMap<String, Arc<TopicImage>>,
     names: BTreeMap<Uuid, String>,
     nodes: BTreeMap<u32, ClientAddress>,
+    registry: Arc<Registry>,
     level: FeatureLevel,
     dynamic: DynamicConfigs,
     configs: Arc<ResourceConfigs>,
@@ -58,8 +60,12 @@ impl Image {
         &self.nodes
     }
 
-    pub fn set_nodes(&mut self, nodes: BTreeMap<u32, ClientAddress>) {
-        self.nodes = nodes;
+    pub fn registry(&self) -> &Registry {
+        &self.registry
+    }
+
+    pub fn set_nodes(&mut self, state: &MetadataState) {
+        (self.nodes, self.registry) = (state.nodes().clone(), Arc::clone(state.registry()));
     }
 
     /// The finalized feature level. It determines what may be written.

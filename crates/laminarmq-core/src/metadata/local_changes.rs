@@ -1,9 +1,11 @@
 //! Decides what a node does with its partitions and directories after changes of the metadata.
 
 use super::state::{Applied, MetadataState, Topic};
+use crate::ids::{NodeId, generation};
+use crate::moves::Target;
 use laminarmq_kafka::Uuid;
-use laminarmq_replica::GroupId;
-use std::collections::BTreeMap;
+use laminarmq_replica::{GroupId, ReplicaId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A step that a node performs. Consecutive changes of one kind share a step, which saves round trips to the shards and syncs.
@@ -17,7 +19,9 @@ pub enum LocalChange {
     Delete(Vec<Arc<Topic>>),
     /// Apply the configs to the open partitions.
     Configure(Vec<Arc<Topic>>),
-    /// Publish the addresses of the nodes.
+    /// Make the local partitions of these topics match the latest state, see [`OpenReplicas`].
+    Reassign(BTreeSet<Uuid>),
+    /// Publish the nodes, and pass the target of the metadata group to its shard.
     Nodes,
     /// Replace the replicas of lost data directories; stop if this one is among them.
     ReplaceLost,
@@ -29,7 +33,7 @@ pub enum LocalChange {
 
 /// Returns the steps for these results of commands, in order.
 pub fn local_changes(applied: Vec<Applied>) -> Vec<LocalChange> {
-    use LocalChange::{Configure, Delete, Open, OpenAdded};
+    use LocalChange::{Configure, Delete, Open, OpenAdded, Reassign};
     let mut steps = Vec::new();
     for applied in applied {
         let step = match applied {
@@ -37,11 +41,13 @@ pub fn local_changes(applied: Vec<Applied>) -> Vec<LocalChange> {
             Applied::PartitionsAdded(topic) => OpenAdded(vec![topic]),
             Applied::TopicDeleted(topic) => Delete(vec![topic]),
             Applied::TopicAltered(topic) => Configure(vec![topic]),
-            Applied::NodeRegistered(_) => LocalChange::Nodes,
+            Applied::Reassigned(moved) => Reassign(moved.iter().map(|it| it.topic).collect()),
+            Applied::NodeRegistered(_) | Applied::NodesChanged => LocalChange::Nodes,
             Applied::NodeReplaced(_) => LocalChange::ReplaceLost,
             Applied::LevelFinalized(_) => LocalChange::Level,
             Applied::ResourceAltered => LocalChange::DynamicConfigs,
-            Applied::OtherIncarnation
+            Applied::NodesUnchanged
+            | Applied::OtherIncarnation
             | Applied::TopicExists
             | Applied::TopicUnknown
             | Applied::OtherPartitions
@@ -56,6 +62,7 @@ pub fn local_changes(applied: Vec<Applied>) -> Vec<LocalChange> {
                 all.retain(|topic| topic.id != more[0].id);
                 all.extend(more);
             }
+            (Some(Reassign(all)), Reassign(more)) => all.extend(more),
             (Some(last), step) if *last == step => {}
             (_, step) => steps.push(step),
         }
@@ -69,6 +76,7 @@ pub(super) fn differences(old: &MetadataState, new: &MetadataState) -> Vec<Appli
     changes.extend((old.level != new.level).then_some(Applied::LevelFinalized(new.level)));
     changes.extend(new.replaced.keys().copied().map(Applied::NodeReplaced));
     changes.extend(new.nodes.keys().copied().map(Applied::NodeRegistered));
+    changes.extend((old.registry != new.registry).then_some(Applied::NodesChanged));
     let deleted = old.topics().filter(|it| new.topic_by_id(it.id).is_none());
     changes.extend(deleted.cloned().map(Applied::TopicDeleted));
     for topic in new.topics() {
@@ -79,6 +87,12 @@ pub(super) fn differences(old: &MetadataState, new: &MetadataState) -> Vec<Appli
         if before.partitions.len() != topic.partitions.len() {
             changes.push(Applied::PartitionsAdded(Arc::clone(topic)));
         }
+        let moved = topic
+            .revisions()
+            .zip(&before.partitions)
+            .filter(|((_, now), before)| now != before);
+        let moved: Vec<_> = moved.map(|((of, _), _)| of).collect();
+        changes.extend((!moved.is_empty()).then_some(Applied::Reassigned(moved)));
         if before.settings != topic.settings {
             changes.push(Applied::TopicAltered(Arc::clone(topic)));
         }
@@ -90,27 +104,93 @@ pub(super) fn differences(old: &MetadataState, new: &MetadataState) -> Vec<Appli
 /// What becomes of a directory that belongs to no partition of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leftover {
-    /// A committed command has deleted its partition.
+    /// A committed command has deleted its partition, or has moved it away.
     Remove,
     /// Rename and keep it: the metadata may be older than the directory.
     SetAside,
 }
 
-/// The partitions of deleted topics, with the ids of their topics.
+/// The replicas of a node that the metadata has deleted: by group, the id of the topic and the last deleted generation.
 #[derive(Debug, Default)]
-pub struct DeletedGroups(pub BTreeMap<GroupId, Uuid>);
+pub struct DeletedGroups(pub BTreeMap<GroupId, (Uuid, u32)>);
 
 impl DeletedGroups {
-    pub fn of(state: &MetadataState) -> Self {
-        Self(state.deleted.iter().copied().collect())
+    pub fn of(state: &MetadataState, node: NodeId) -> Self {
+        let deleted = state
+            .deleted
+            .iter()
+            .map(|(group, topic)| (*group, (*topic, u32::MAX)));
+        let partitions = state.topics().flat_map(|topic| topic.revisions());
+        let moved = partitions.filter(|(_, it)| it.revision > 0 && !it.is_on(node));
+        Self(
+            deleted
+                .chain(moved.map(|(of, it)| (it.group, (of.topic, it.generation))))
+                .collect(),
+        )
     }
 
-    /// Decides about the directory of a group. `is_of_topic` says whether the directory names a topic id.
-    pub fn leftover(&self, group: GroupId, is_of_topic: impl FnOnce(Uuid) -> bool) -> Leftover {
-        if self.0.get(&group).copied().is_some_and(is_of_topic) {
-            Leftover::Remove
-        } else {
-            Leftover::SetAside
+    /// Decides about the directory of a replica. `is_of_topic` says whether the directory names a topic id.
+    pub fn leftover(
+        &self,
+        group: GroupId,
+        replica: ReplicaId,
+        is_of_topic: impl FnOnce(Uuid) -> bool,
+    ) -> Leftover {
+        match self.0.get(&group) {
+            Some((topic, last)) if is_of_topic(*topic) && generation(replica) <= *last => {
+                Leftover::Remove
+            }
+            _ => Leftover::SetAside,
         }
+    }
+}
+
+/// The replicas that a node has opened or found offline: the first id of each, and the target that its shard has.
+#[derive(Debug, Default)]
+pub struct OpenReplicas(BTreeMap<GroupId, (ReplicaId, Option<Target>)>);
+
+/// The numbers of the partitions whose local replicas must be deleted, and then of those that must be opened.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Reassignment {
+    pub delete: Vec<u32>,
+    pub open: Vec<u32>,
+}
+
+impl OpenReplicas {
+    pub fn insert(&mut self, group: GroupId, first: ReplicaId) {
+        self.0.insert(group, (first, None));
+    }
+
+    pub fn remove(&mut self, group: GroupId) {
+        self.0.remove(&group);
+    }
+
+    /// Compares the open replicas with those that `topic` assigns to `node`.
+    pub fn reassignment(&self, topic: &Topic, node: NodeId) -> Reassignment {
+        let mut change = Reassignment::default();
+        for (number, partition) in (0..).zip(&topic.partitions) {
+            let open = self.0.get(&partition.group).map(|it| it.0);
+            let assigned = partition.assignment(node).map(|it| it.first);
+            if open != assigned {
+                change.delete.extend(open.map(|_| number));
+                change.open.extend(assigned.map(|_| number));
+            }
+        }
+        change
+    }
+
+    /// Returns the targets that the shards do not have yet. `topic` must be the latest one, so that no target goes back.
+    pub fn new_targets(&mut self, topic: &Topic) -> Vec<(GroupId, Target)> {
+        let mut targets = Vec::new();
+        for (of, partition) in topic.revisions() {
+            let Some((_, known)) = self.0.get_mut(&partition.group) else {
+                continue;
+            };
+            let target = partition.target(of);
+            if known.as_ref() != Some(&target) {
+                targets.push((partition.group, known.insert(target).clone()));
+            }
+        }
+        targets
     }
 }

@@ -8,9 +8,13 @@ mod create_plan;
 mod image;
 mod local_changes;
 mod machine;
+mod membership_codec;
+mod move_plan;
+mod partition;
 mod peers;
 mod placement;
 mod recovered;
+mod registry;
 mod replicas;
 mod resource_plan;
 mod state;
@@ -26,14 +30,18 @@ pub use create_plan::{
     plan_delete,
 };
 pub use image::{Image, TopicImage};
-pub use local_changes::{DeletedGroups, Leftover, LocalChange, local_changes};
+pub use local_changes::{
+    DeletedGroups, Leftover, LocalChange, OpenReplicas, Reassignment, local_changes,
+};
 pub use machine::{MetadataError, MetadataMachine, Outcome};
+pub use move_plan::{MoveError, NodeError, plan_move, plan_node_state};
+pub use partition::{Assignment, Move, TopicPartition};
 pub use peers::{is_command_of, replace_node};
-pub use placement::spread;
+pub use placement::{spread, weights};
 pub use recovered::{NewMetadata, RecoveredMetadata};
+pub use registry::{NodeCommand, NodeInfo, NodeProfile, NodeState, Registry, is_node_text};
 pub use replicas::{Emptied, LocalReplicas, StoredReplica, tuning};
 pub use resource_plan::{ResourceAlteration, plan_resource};
 pub use state::{
-    Applied, ClientAddress, MetadataState, Replacement, ResourceConfigs, Topic, TopicPartition,
-    flatten,
+    Applied, ClientAddress, MetadataState, Replacement, ResourceConfigs, Topic, flatten,
 };

@@ -1,6 +1,6 @@
 //! Commands that nodes send to the leader of the metadata group.
 
-use super::Command;
+use super::{Command, NodeCommand};
 use crate::ids::NodeId;
 use bytes::Bytes;
 
@@ -11,6 +11,7 @@ pub fn is_command_of(node: NodeId, bytes: &[u8]) -> bool {
         Ok(
             Command::RegisterNode { node: about, .. } | Command::ReplaceNode { node: about, .. },
         ) => about == node.get().unsigned_abs(),
+        Ok(Command::Nodes(NodeCommand::Describe(about, _))) => about == node,
         // Every node stops at a config that it cannot apply.
         Ok(Command::AlterResource { resource, settings }) => resource.check(&settings).is_ok(),
         other => other.is_ok(),

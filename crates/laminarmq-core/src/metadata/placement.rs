@@ -1,34 +1,56 @@
 //! Assigns partitions to nodes with rendezvous hashing, so that a change of the nodes moves as few partitions as possible.
 //!
-//! The weight of a node for a partition depends only on the two. Among the nodes that hold the fewest partitions of a topic,
-//! the next partition goes to those with the highest weight.
+//! The weight of a node for a partition depends only on the two. Among the nodes that hold the fewest partitions of a topic
+//! for the size of their disks, the next partition goes to those with the highest weight, in as many racks as possible.
 
+use super::Registry;
 use crate::ids::NodeId;
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Returns the `count` nodes of each of these partitions, preferred leader first. The numbers of partitions that two nodes
-/// lead differ by at most one, so a topic with as many partitions as there are nodes uses all of them.
+/// with equal disks lead differ by at most one, so a topic with as many partitions as there are nodes uses all of them.
 pub fn spread(
     topic: Uuid,
     partitions: Range<u32>,
     nodes: &[NodeId],
+    registry: &Registry,
     count: usize,
 ) -> Vec<Vec<NodeId>> {
     let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut holds: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let disks: BTreeMap<_, _> = nodes
+        .iter()
+        .copied()
+        .zip(weights(registry, nodes))
+        .collect();
+    let load = |of: &BTreeMap<NodeId, usize>, node: &NodeId| {
+        (of.get(node).map_or(0, |it| *it as u64) << 20) / disks[node]
+    };
     let mut spread = Vec::new();
     for partition in partitions {
         let mut ranked = place(topic, partition, nodes, nodes.len());
         // A stable sort: nodes with the same number of partitions stay ordered by weight.
-        ranked.sort_by_key(|node| holds.get(node).copied());
+        ranked.sort_by_cached_key(|node| load(&holds, node));
         let least = ranked.iter().enumerate();
-        let least = least.min_by_key(|(_, node)| leads.get(node).copied());
+        let least = least.min_by_key(|(_, node)| load(&leads, node));
         if let Some(at) = least.map(|(at, _)| at) {
             ranked[..=at].rotate_right(1);
         }
-        ranked.truncate(count);
+        let mut in_rack = BTreeMap::new();
+        let mut turn = |rack| {
+            *in_rack
+                .entry(rack)
+                .and_modify(|turn| *turn += 1)
+                .or_insert(0)
+        };
+        let mut turns: Vec<(usize, _)> = ranked
+            .iter()
+            .map(|it| (registry.rack_of(it.get()).map_or(0, &mut turn), *it))
+            .collect();
+        turns.sort_by_key(|(turn, _)| *turn);
+        let ranked: Vec<_> = turns.iter().take(count).map(|(_, node)| *node).collect();
         if let Some(first) = ranked.first() {
             *leads.entry(*first).or_default() += 1;
         }
@@ -38,6 +60,23 @@ pub fn spread(
         spread.push(ranked);
     }
     spread
+}
+
+/// Returns the size of each node's disk in percent of the largest one, at least 1. An unknown size counts as the largest.
+pub fn weights(registry: &Registry, nodes: &[NodeId]) -> Vec<u64> {
+    let sizes = nodes
+        .iter()
+        .map(|id| registry.nodes.get(id).map_or(0, |it| it.profile.disk_bytes));
+    let percent = sizes.clone().max().unwrap_or(0).div_ceil(100);
+    sizes
+        .map(|size| {
+            if size == 0 {
+                100
+            } else {
+                size.div_ceil(percent)
+            }
+        })
+        .collect()
 }
 
 /// Returns the `count` nodes with the highest weight for a partition, or all nodes if there are fewer.
@@ -105,7 +144,7 @@ mod tests {
         for topic in 0..200 {
             for count in 1..=3 {
                 let topic = Uuid([topic; 16]);
-                let placed = spread(topic, 0..7, &nodes, count);
+                let placed = spread(topic, 0..7, &nodes, &Registry::default(), count);
                 let number =
                     |of: &dyn Fn(&Vec<NodeId>) -> bool| placed.iter().filter(|p| of(p)).count();
                 for node in &nodes {
@@ -122,7 +161,7 @@ mod tests {
             }
         }
         assert_eq!(
-            spread(Uuid([1; 16]), 0..2, &nodes[..1], 1).concat(),
+            spread(Uuid([1; 16]), 0..2, &nodes[..1], &Registry::default(), 1).concat(),
             [nodes[0]; 2]
         );
     }

@@ -6,10 +6,11 @@
 use super::command::{Command, CreateTopic};
 use super::machine::MetadataMachine;
 use super::state::{MetadataState, Topic};
-use crate::features::FeatureLevel;
+use crate::features::{Feature, FeatureLevel};
 use crate::ids::NodeId;
 use crate::limits::RECOVERED_PRODUCER_IDS;
-use crate::metadata::spread;
+use crate::metadata::{Registry, TopicPartition, spread};
+use crate::moves::{MoveCommand, MoveStep};
 use crate::topics::Resource;
 use laminarmq_replica::{GroupId, LogIndex};
 use std::collections::BTreeSet;
@@ -103,6 +104,23 @@ impl RecoveredMetadata {
 }
 
 impl NewMetadata {
+    /// Records the last index of each recovered log, in the order of the topics and their partitions. Later replicas thus skip
+    /// the membership changes of the old cluster.
+    pub fn set_last_indexes(&mut self, last: impl Iterator<Item = u64>) {
+        if !self.state.level().has(Feature::Membership) {
+            return;
+        }
+        let partitions = self.state.topics().flat_map(|it| it.revisions()).zip(last);
+        let moves: Vec<_> = partitions
+            .map(|((of, _), last)| MoveCommand {
+                of,
+                step: MoveStep::Recovered(last),
+            })
+            .collect();
+        self.commands
+            .extend(Command::of_moves(&moves).map(|it| it.encode()));
+    }
+
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.state.topic(name)
     }
@@ -112,13 +130,19 @@ impl NewMetadata {
 fn placement(topic: &Topic, nodes: &[NodeId]) -> Vec<Vec<u32>> {
     let number = |node: &NodeId| node.get().unsigned_abs();
     let known: BTreeSet<u32> = nodes.iter().map(number).collect();
-    let before = topic.partitions.iter().map(|partition| &partition.nodes);
+    let before = topic.partitions.iter().map(TopicPartition::target_nodes);
     if before.clone().flatten().all(|node| known.contains(node)) {
-        return before.cloned().collect();
+        return before.map(<[u32]>::to_vec).collect();
     }
-    let replicas = before.clone().map(Vec::len).max().unwrap_or(1);
+    let replicas = before.clone().map(<[u32]>::len).max().unwrap_or(1);
     let count = u32::try_from(topic.partitions.len()).expect("topics have a limited size");
-    let placed = spread(topic.id, 0..count, nodes, replicas.min(nodes.len()));
+    let placed = spread(
+        topic.id,
+        0..count,
+        nodes,
+        &Registry::default(),
+        replicas.min(nodes.len()),
+    );
     let numbers = |nodes: &Vec<NodeId>| nodes.iter().map(number).collect();
     placed.iter().map(numbers).collect()
 }

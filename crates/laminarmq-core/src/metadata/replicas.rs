@@ -1,6 +1,7 @@
 //! Decides how a node opens its replicas: under which id, with which saved state, and whether they may vote at once.
 
-use super::state::{Topic, TopicPartition};
+use super::partition::{Assignment, TopicPartition};
+use super::state::Topic;
 use crate::ids::{METADATA_GROUP, NodeId};
 use crate::limits::{
     BATCH_BYTES_MAX, COMMAND_BYTES_MAX, GROUP_COMMAND_BYTES_MAX, GROUP_UNCOMMITTED_BYTES_MAX,
@@ -9,8 +10,8 @@ use crate::limits::{
 use crate::topics::{GROUPS_TOPIC, TopicSettings};
 use laminarmq::{LogOptions, Recovery};
 use laminarmq_replica::{
-    Flush, GroupId, GroupState, Membership, PRODUCERS_BYTES_MAX, Removal, ReplicaConfig, ReplicaId,
-    Tuning,
+    Flush, GroupId, GroupState, Membership, MembershipAt, PRODUCERS_BYTES_MAX, Removal,
+    ReplicaConfig, ReplicaId, Tuning,
 };
 
 /// Maximum length of a record in the log of any partition.
@@ -23,8 +24,7 @@ const _: () = assert!(GROUP_COMMAND_BYTES_MAX as u64 <= RECORD_BYTES_MAX);
 #[derive(Debug, Clone, Copy)]
 pub struct LocalReplicas {
     node: NodeId,
-    /// The id of its replicas, the same in nearly all groups.
-    replica: ReplicaId,
+    incarnation: u32,
 }
 
 /// What the data directory has of a replica.
@@ -43,10 +43,7 @@ pub struct Emptied;
 
 impl LocalReplicas {
     pub fn new(node: NodeId, incarnation: u32) -> Self {
-        Self {
-            node,
-            replica: node.replica(incarnation),
-        }
+        Self { node, incarnation }
     }
 
     /// The options of the log of any partition.
@@ -62,10 +59,11 @@ impl LocalReplicas {
         }
     }
 
-    /// The settings of the replica of the metadata group, in a cluster of these nodes.
+    /// The settings of the replica of the metadata group, in a cluster that these nodes have founded.
     pub fn metadata_config(&self, nodes: &[NodeId]) -> ReplicaConfig {
         let members = Membership::of_voters(nodes.iter().map(|node| node.first_replica()));
-        let mut config = replica_config(METADATA_GROUP, self.replica, members);
+        let mut config =
+            replica_config(METADATA_GROUP, self.node.replica(self.incarnation), members);
         config.state_machine = true;
         config.entry_bytes_max = u32::try_from(COMMAND_BYTES_MAX).expect("a limit of 1 MiB");
         config.segment_bytes = METADATA_CHECKPOINT_BYTES_MIN;
@@ -79,17 +77,22 @@ impl LocalReplicas {
         placed: &TopicPartition,
         settings: &TopicSettings,
     ) -> ReplicaConfig {
-        let replica = self.replica_of(placed);
-        let members = match placed.founders[..] {
-            [_] => Membership::of_voters([replica]),
-            _ => placed.founding_members(),
+        let replica = self.assignment(placed).id;
+        let members = match placed.is_alone() {
+            true => Membership::of_voters([replica]),
+            false => placed.members.members.clone(),
         };
         let group = placed.group;
         let mut config = replica_config(group, replica, members);
+        config.members_index = placed.members.index;
         config.tune(tuning(settings));
         // The first replica campaigns first, so that it leads a new partition without waiting for an election
         // timeout.
-        config.campaigns_first = placed.founders.first() == Some(&replica);
+        config.campaigns_first = placed.revision == 0
+            && placed
+                .replicas
+                .first()
+                .is_some_and(|it| it.first == replica);
         if topic.name == GROUPS_TOPIC {
             // Its entries are commands.
             config.state_machine = true;
@@ -99,18 +102,6 @@ impl LocalReplicas {
         config
     }
 
-    /// Returns the id of this node's replica of a partition.
-    ///
-    /// It changes with each data directory that was registered for this node, unless the group needs the vote of the
-    /// replica to replace it. In such a group no other replica of this node can have voted.
-    fn replica_of(&self, partition: &TopicPartition) -> ReplicaId {
-        let founder = partition.founder_on(self.node);
-        match partition.founders.len() {
-            2 => founder.unwrap_or(self.replica),
-            _ => self.replica,
-        }
-    }
-
     /// Whether the data of this partition is in another data directory of this node, and the other replicas, if there are any,
     /// cannot replace it. `stored` returns the replica that this directory has of the partition.
     pub fn is_offline<E>(
@@ -118,32 +109,57 @@ impl LocalReplicas {
         placed: &TopicPartition,
         stored: impl FnOnce() -> Result<Option<ReplicaId>, E>,
     ) -> Result<bool, E> {
-        let founder = placed.founder_on(self.node);
-        let Some(founder) = founder.filter(|id| *id != self.replica && !placed.can_replace())
-        else {
-            return Ok(false);
-        };
+        let Assignment {
+            first,
+            id,
+            incarnation,
+        } = self.assignment(placed);
+        if incarnation != self.incarnation {
+            return Ok(stored()? != Some(id));
+        }
         // Versions before feature level 2 recreated a partition without another replica under the node's new id.
-        let is_here = |id| id == founder || placed.founders.len() == 1;
-        Ok(!stored()?.is_some_and(is_here))
+        let was_replaced = placed.is_alone() && !placed.members.members.contains(id);
+        Ok(was_replaced && stored()?.is_none_or(|it| it < first))
+    }
+
+    /// The replica of this node, which the partition must have.
+    pub fn assignment(&self, placed: &TopicPartition) -> Assignment {
+        placed
+            .assignment(self.node)
+            .expect("only local partitions are opened")
+    }
+
+    /// Whether files or a saved state are from before the partition moved away from this node. They are not used again.
+    pub fn is_obsolete(&self, placed: &TopicPartition, stored: ReplicaId) -> bool {
+        NodeId::of(stored) == Some(self.node) && stored < self.assignment(placed).first
     }
 
     /// Returns the state that a replica starts with; `None`: it is new, or begins again. It takes over the state of an earlier
-    /// replica of this node, if the data directory was replaced and has returned.
+    /// replica of this node, if the data directory was replaced and has returned. `placed` is `None` for the metadata group.
     pub fn saved_state(
         &self,
+        placed: Option<&TopicPartition>,
         config: &mut ReplicaConfig,
         stored: StoredReplica,
     ) -> Result<Option<GroupState>, Emptied> {
-        let Some(mut state) = stored.state else {
+        let is_obsolete =
+            |state: &GroupState| placed.is_some_and(|it| self.is_obsolete(it, state.replica));
+        let Some(mut state) = stored.state.filter(|it| !is_obsolete(it)) else {
             return Ok(None);
         };
+        let is_alone = placed.is_some_and(TopicPartition::is_alone);
         if NodeId::of(state.replica) == Some(self.node) && state.replica < config.replica {
             state = state.taken_over_by(config.replica);
-            config.discards_log =
-                stored.is_compacted && !config.members.is_sole_voter(config.replica);
+            config.discards_log = stored.is_compacted && !is_alone;
         }
-        if !stored.has_directory && !state.membership.members.is_sole_voter(config.replica) {
+        if is_alone || state.membership.index < config.members_index {
+            // The members that it has saved may have deleted their files.
+            state.membership = MembershipAt {
+                index: config.members_index.max(state.membership.index),
+                members: config.members.clone(),
+            };
+        }
+        if !stored.has_directory && !is_alone {
             // It may have acknowledged entries that are now missing.
             return Err(Emptied);
         }
@@ -160,6 +176,7 @@ impl LocalReplicas {
     /// which the data directory was found to be an older copy.
     pub fn possible_data_loss(
         &self,
+        placed: Option<&TopicPartition>,
         config: &ReplicaConfig,
         recovery: &Recovery,
         was_unclean: bool,
@@ -171,7 +188,8 @@ impl LocalReplicas {
             Flush::Os => was_unclean,
         };
         // Replicas with later ids have neither voted nor acknowledged anything that is missing here.
-        by_crash || older_copy_of.is_some_and(|it| config.replica <= self.node.replica(it))
+        let since = placed.map_or(self.incarnation, |it| self.assignment(it).incarnation);
+        by_crash || older_copy_of.is_some_and(|it| since <= it)
     }
 }
 

@@ -17,7 +17,7 @@ pub fn plan_resource(
     requested: ResourceAlteration,
 ) -> Result<Option<Command>, SettingError> {
     let ResourceAlteration { resource, change } = requested;
-    let mut settings = match change {
+    let settings = match change {
         SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
         SettingsChange::Edit(edits) => {
             edit_dynamic(&resource, &state.configs_of(&resource), edits)?
@@ -32,16 +32,48 @@ pub fn plan_resource(
         return Err(SettingError::TooManyGroups);
     }
     let level = state.level();
-    if level.has(resource.feature()) {
-        return Ok(Some(Command::AlterResource { resource, settings }));
+    for (name, value) in &settings {
+        let feature = resource.feature_of(name);
+        if !level.has(feature) {
+            return Err(SettingError::Level {
+                name: name.clone(),
+                value: value.clone(),
+                needed: feature.level(),
+                level,
+            });
+        }
     }
-    let Some((name, value)) = settings.pop_first() else {
-        return Ok(None);
-    };
-    Err(SettingError::Level {
-        name,
-        value,
-        needed: resource.feature().level(),
-        level,
-    })
+    Ok(level
+        .has(resource.feature())
+        .then_some(Command::AlterResource { resource, settings }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan_at(level: u16, name: &str) -> Result<Option<Command>, SettingError> {
+        let mut state = MetadataState::new();
+        state.apply(Command::FinalizeLevel { level });
+        let requested = ResourceAlteration {
+            resource: Resource::Broker(None),
+            change: SettingsChange::Replace(vec![(name.to_owned(), Some("8".to_owned()))]),
+        };
+        plan_resource(&state, requested)
+    }
+
+    #[test]
+    fn broker_config_is_stored_from_the_level_that_knows_it() {
+        for (name, first) in [
+            ("num.io.threads", 3),
+            ("leader.replication.throttled.rate", 5),
+        ] {
+            let refused = plan_at(first - 1, name);
+            assert!(
+                matches!(refused, Err(SettingError::Level { needed, .. }) if needed.0 == first),
+                "{name}: {refused:?}"
+            );
+            assert!(matches!(plan_at(first, name), Ok(Some(_))), "{name}");
+        }
+    }
 }

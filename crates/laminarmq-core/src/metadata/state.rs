@@ -4,13 +4,18 @@
 //! - Group ids and producer ids are never reused, even after a topic is deleted.
 //! - A topic name is unique among the existing topics; a topic id is never reused.
 
+mod membership;
+
 use super::command::{Command, CreateTopic};
+use super::partition::TopicPartition;
+use super::registry::Registry;
 use crate::features::FeatureLevel;
-use crate::ids::{Incarnations, METADATA_GROUP, NodeId, REPLICAS_TO_REPLACE};
+use crate::ids::{Incarnations, METADATA_GROUP, NodeId};
 use crate::limits::DELETED_PARTITIONS_MAX;
+use crate::moves::PartitionRevision;
 use crate::topics::{DynamicConfigs, Resource};
 use laminarmq_kafka::Uuid;
-use laminarmq_replica::{GroupId, Membership, ReplicaId};
+use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -32,40 +37,21 @@ pub struct Topic {
     pub settings: BTreeMap<String, String>,
 }
 
-/// A partition of a topic.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TopicPartition {
-    pub group: GroupId,
-    /// The nodes that have a replica.
-    pub nodes: Vec<u32>,
-    /// The initial voters of its group. Replicas that have replaced them are not included.
-    pub founders: Vec<ReplicaId>,
-}
-
-impl TopicPartition {
-    /// The initial voter on `node`.
-    pub fn founder_on(&self, node: NodeId) -> Option<ReplicaId> {
-        let is_there = |founder: &ReplicaId| NodeId::of(*founder) == Some(node);
-        self.founders.iter().copied().find(is_there)
-    }
-
-    /// Whether the group can replace a lost replica.
-    pub fn can_replace(&self) -> bool {
-        self.founders.len() > REPLICAS_TO_REPLACE
-    }
-
-    /// Whether `node` has a replica.
-    pub fn is_on(&self, node: NodeId) -> bool {
-        self.nodes.contains(&node.get().unsigned_abs())
-    }
-
-    /// The initial membership of its group.
-    pub fn founding_members(&self) -> Membership {
-        Membership::of_voters(self.founders.iter().copied())
-    }
-}
-
 impl Topic {
+    /// Returns its partitions, each with the revision to which commands refer.
+    pub fn revisions(&self) -> impl Iterator<Item = (PartitionRevision, &TopicPartition)> {
+        (0..).zip(&self.partitions).map(|(partition, it)| {
+            (
+                PartitionRevision {
+                    topic: self.id,
+                    partition,
+                    revision: it.revision,
+                },
+                it,
+            )
+        })
+    }
+
     /// Returns a partition by its number, which may be any value from a request.
     pub fn partition(&self, number: i32) -> Option<&TopicPartition> {
         self.partitions.get(usize::try_from(number).ok()?)
@@ -74,10 +60,8 @@ impl Topic {
     /// Returns the topic that a command will create, without its group ids: they are assigned when the
     /// command is applied.
     pub fn planned(create: &CreateTopic) -> Self {
-        let partition = |nodes: &Vec<u32>| TopicPartition {
-            group: METADATA_GROUP,
-            nodes: nodes.clone(),
-            founders: Vec::new(),
+        let partition = |nodes: &Vec<u32>| {
+            TopicPartition::new(METADATA_GROUP, nodes.clone(), &Incarnations::default())
         };
         Self {
             id: create.topic_id,
@@ -115,6 +99,12 @@ pub enum Applied {
     LevelFinalized(FeatureLevel),
     /// The dynamic configs of a resource were replaced.
     ResourceAltered,
+    /// The registry has changed.
+    NodesChanged,
+    /// The command does not fit the registry; nothing changed.
+    NodesUnchanged,
+    /// The partitions whose assignments have changed.
+    Reassigned(Vec<PartitionRevision>),
 }
 
 /// The dynamic configs of all resources that have some.
@@ -137,6 +127,7 @@ pub struct MetadataState {
     pub(super) nodes: BTreeMap<u32, ClientAddress>,
     /// The nodes that lost their data directories, with their current ones.
     pub(super) replaced: BTreeMap<u32, Replacement>,
+    pub(super) registry: Arc<Registry>,
     pub(super) configs: Arc<ResourceConfigs>,
     pub(super) level: FeatureLevel,
     /// Number of registrations of nodes: each start adds one.
@@ -163,6 +154,7 @@ impl MetadataState {
             names: BTreeMap::new(),
             nodes: BTreeMap::new(),
             replaced: BTreeMap::new(),
+            registry: Arc::default(),
             configs: Arc::default(),
             level: FeatureLevel::FIRST,
             registrations: 0,
@@ -218,7 +210,7 @@ impl MetadataState {
     pub fn incarnations(&self) -> Incarnations {
         let known = self.replaced.iter();
         known
-            .filter_map(|(node, now)| Some((node_id(*node)?, now.incarnation)))
+            .filter_map(|(node, now)| Some((NodeId::from_number(*node)?, now.incarnation)))
             .collect()
     }
 
@@ -264,6 +256,7 @@ impl MetadataState {
                 Applied::ProducerIds(first..self.next_producer_id)
             }
             Command::AlterTopic { topic_id, settings } => self.alter_topic(topic_id, settings),
+            Command::RegisterNode { node, .. } if self.was_removed(node) => Applied::NodesUnchanged,
             Command::RegisterNode { node, host, port } => {
                 self.nodes.insert(node, ClientAddress { host, port });
                 self.registrations += 1;
@@ -288,6 +281,8 @@ impl MetadataState {
                 }
                 Applied::ResourceAltered
             }
+            Command::Nodes(command) => self.change_nodes(command),
+            Command::Moves(moves) => self.reassign(moves),
             Command::FinalizeLevel { level } => {
                 self.level = self.level.max(FeatureLevel(level));
                 Applied::LevelFinalized(self.level)
@@ -333,6 +328,7 @@ impl MetadataState {
             directory,
         };
         self.replaced.insert(node, now);
+        self.replace_replicas(node, incarnation);
         Applied::NodeReplaced(node)
     }
 
@@ -340,14 +336,9 @@ impl MetadataState {
     fn new_partitions(&mut self, replicas: Vec<Vec<u32>>) -> Vec<TopicPartition> {
         let groups = self.next_group..;
         let incarnations = self.incarnations();
-        let replica = |node: &u32| Some(incarnations.replica_of(node_id(*node)?));
         let partitions: Vec<_> = groups
             .zip(replicas)
-            .map(|(group, nodes)| TopicPartition {
-                group: GroupId(group),
-                founders: nodes.iter().filter_map(replica).collect(),
-                nodes,
-            })
+            .map(|(group, nodes)| TopicPartition::new(GroupId(group), nodes, &incarnations))
             .collect();
         self.next_group += partitions.len() as u64;
         partitions
@@ -403,11 +394,6 @@ impl MetadataState {
         }
         Applied::TopicDeleted(topic)
     }
-}
-
-/// Converts a node number from a command.
-fn node_id(number: u32) -> Option<NodeId> {
-    NodeId::new(i32::try_from(number).ok()?)
 }
 
 /// Replaces dots by underscores, as many tools do in the names of metrics.

@@ -15,10 +15,13 @@ mod in_sync;
 mod log_size;
 mod output;
 mod partition;
+mod reconfiguration;
 mod replica_replacement;
 mod retention;
 mod step;
 
+#[cfg(test)]
+mod failover_tests;
 #[cfg(test)]
 mod fencing_tests;
 #[cfg(test)]
@@ -43,7 +46,8 @@ pub use retention::Retention;
 pub use step::Shard;
 
 use crate::envelope::Envelope;
-use crate::ids::{Incarnations, NodeId};
+use crate::ids::NodeId;
+use crate::moves::Target;
 use bytes::Bytes;
 use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
@@ -110,7 +114,8 @@ pub type ScrubReply<E> = Box<dyn FnOnce(Result<NextScrub<E>, ShardError>) + Send
 pub enum Input<O: ShardTypeConfig> {
     /// Takes ownership of a partition. [`AssignedPartition::answer`] says when to reply.
     Assign(Box<AssignedPartition<O>>),
-    /// Removes a partition. Its pending requests get an error.
+    /// Removes a partition. Its pending requests get an error. The reply waits for its job in flight, after which the group
+    /// may be assigned again.
     Remove {
         /// The partition.
         group: GroupId,
@@ -193,8 +198,8 @@ pub enum Input<O: ShardTypeConfig> {
         /// Reply handle.
         reply: O::ChangeReply,
     },
-    /// Nodes lost their data directories: replaces their replicas in the partitions that this shard leads.
-    Replaced(Arc<Incarnations>),
+    /// Sets the members that a group should have.
+    Target(GroupId, Box<Target>),
     /// Proposes a command to a group with a state machine.
     Command {
         /// The group.
@@ -235,6 +240,12 @@ pub enum Input<O: ShardTypeConfig> {
     Release(Box<dyn Send>),
     /// The messages last sent to the replicas on this node may be lost.
     Unreachable {
+        /// The node.
+        node: NodeId,
+    },
+    /// The connection to this node was lost, and a new one has failed: its process has probably ended. The partitions that it leads
+    /// elect new leaders without the election timeout.
+    NodeDown {
         /// The node.
         node: NodeId,
     },
@@ -334,8 +345,17 @@ pub struct Read {
     pub group: GroupId,
     /// The query.
     pub query: FetchQuery,
+    pub from: ReadFrom,
     /// The leader epoch that the client expects.
     pub epoch: Option<i32>,
+}
+
+/// The replicas that serve a read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadFrom {
+    Leader,
+    /// A follower returns committed records, but may not have the latest ones.
+    AnyVoter,
 }
 
 /// An offset lookup in one partition.

@@ -5,6 +5,7 @@ use super::{
     PartitionStatus, ScrubReply, ShardError, ShardTypeConfig,
 };
 use crate::envelope::Envelope;
+use crate::moves::MoveCommand;
 use bytes::Bytes;
 use laminarmq::PrefixRemoval;
 use laminarmq_replica::{
@@ -167,6 +168,8 @@ pub enum Output<O: ShardTypeConfig> {
         /// The result.
         result: Result<(), ShardError>,
     },
+    /// Propose this to the metadata group. It may be lost: it is repeated until the target of the partition changes.
+    Move(Box<MoveCommand>),
     /// A tick was processed.
     Ticked,
     /// The data directory failed and must not be used any longer.

@@ -4,6 +4,7 @@ mod acks;
 mod append;
 mod compaction;
 mod effects;
+mod members;
 mod nodes;
 mod room;
 mod sequence_gaps;
@@ -16,9 +17,10 @@ use super::log_size::LogSize;
 use super::retention::{Observed, RetentionTime};
 use super::{
     Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
-    Readiness, Retention, ShardError, ShardTypeConfig, retention,
+    ReadFrom, Readiness, Retention, ShardError, ShardTypeConfig, retention,
 };
 use crate::envelope::Envelope;
+use crate::moves::Target;
 use crate::space::DiskSpace;
 use bytes::Bytes;
 use laminarmq_replica::{
@@ -62,6 +64,9 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     sequence_gaps: SequenceGaps,
     space: Arc<dyn DiskSpace>,
     observed: Observed,
+    target: Option<Box<Target>>,
+    /// Ticks until a report about its move may be repeated.
+    report_in: u32,
 }
 
 enum Waiting<O: ShardTypeConfig> {
@@ -69,7 +74,7 @@ enum Waiting<O: ShardTypeConfig> {
         ack: Ack,
         reply: O::AppendReply,
     },
-    /// An append that was acknowledged when it was in the log.
+    /// An append that was answered before its commit.
     Answered,
     Command {
         reply: O::CommandReply,
@@ -108,6 +113,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             sequence_gaps: SequenceGaps::default(),
             space,
             observed: Observed::default(),
+            target: None,
+            report_in: 0,
         }
     }
 
@@ -219,8 +226,19 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     pub(super) fn read(&self, read: &Read) -> Result<FetchPlan<O::Env>, ShardError> {
-        self.check_reader(read.epoch)?;
-        Ok(self.replica.fetch(read.query)?)
+        let replica = &self.replica;
+        let follows = || {
+            replica.leader().is_some()
+                && replica.members().is_voter(replica.id())
+                && !replica.is_in_doubt()
+        };
+        match self.check_reader(read.epoch) {
+            // Only the leader can tell that an offset is out of range.
+            Err(ShardError::NotLeader) if read.from == ReadFrom::AnyVoter && follows() => {
+                replica.fetch(read.query).map_err(|_| ShardError::NotLeader)
+            }
+            checked => checked.and_then(|()| Ok(replica.fetch(read.query)?)),
+        }
     }
 
     pub(super) fn look_up(&self, lookup: &Lookup) -> Result<OffsetAnswer<O::Env>, ShardError> {

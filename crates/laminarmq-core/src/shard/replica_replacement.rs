@@ -11,20 +11,26 @@
 //! - Each tick computes the next step from the current membership. So a new leader continues where the previous one
 //!   stopped, and a rejected step is retried.
 
-use crate::ids::{Incarnations, REPLICAS_TO_REPLACE};
+use crate::ids::{NodeId, REPLICAS_TO_REPLACE};
 use laminarmq_replica::{MemberStep, Membership, MembershipChange, ReplicaId};
 
-/// The next membership change, if one is due. `me` is the leader. `is_caught_up` is called for learners.
+/// The next membership change, if one is due. `current` has the latest ids of the replicas, and `me` is the
+/// leader. `is_caught_up` is called for learners.
 pub fn next_step(
     members: &Membership,
-    incarnations: &Incarnations,
+    current: &[ReplicaId],
     me: ReplicaId,
     is_caught_up: impl Fn(ReplicaId) -> bool,
 ) -> Option<MembershipChange> {
     if members.is_joint() {
         return Some(MembershipChange::Leave);
     }
-    let successor = |id: &ReplicaId| incarnations.successor(*id).map(|next| (*id, next));
+    let successor = |id: &ReplicaId| {
+        let next = current
+            .iter()
+            .find(|it| NodeId::of(**it) == NodeId::of(*id) && *it > id)?;
+        Some((*id, *next))
+    };
     // This learner's node lost its data directory before the learner became a voter.
     if let Some((lost, _)) = members.learners.iter().find_map(successor) {
         return Some(MembershipChange::Enter(vec![MemberStep::Remove(lost)]));

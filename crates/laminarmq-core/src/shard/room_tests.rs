@@ -1,9 +1,10 @@
 //! Partitions on full disks.
 
-use super::test_cluster::TestCluster;
+use super::test_cluster::{LONG, TestCluster};
 use super::tests::{Bench, ONE, QUORUM, Seen, config, produce, read};
 use super::*;
 use crate::ids::NodeId;
+use crate::moves::Goal;
 use crate::space::{FixedSpace, Level};
 use laminarmq::MemEnv;
 
@@ -60,6 +61,29 @@ fn leader_with_full_disk_transfers_leadership() {
         cluster.space(1).set_level(Level::Stopped);
         cluster.input(1, Input::Room);
         assert_eq!(cluster.leader(), Some(successor));
+    }
+}
+
+#[test]
+fn full_leader_transfers_at_the_next_tick() {
+    let mut cluster = TestCluster::new();
+    cluster.space(1).set_level(Level::Stopped);
+    cluster.ticks(1);
+    assert!(matches!(cluster.leader(), Some(2 | 3)));
+}
+
+#[test]
+fn leader_that_leaves_chooses_a_successor_with_space() {
+    for (full, successor) in [(&[][..], 2), (&[2], 3), (&[2, 3], 2)] {
+        let mut cluster = TestCluster::new();
+        cluster.space(1).set_full_nodes(nodes(full));
+        let goal = Goal {
+            voters: vec![ReplicaId(2), ReplicaId(3)],
+            ..Goal::default()
+        };
+        cluster.input(1, Input::Target(ONE, Box::new(Target::Metadata(goal))));
+        cluster.ticks(LONG);
+        assert_eq!(cluster.leader(), Some(successor), "{full:?}");
     }
 }
 

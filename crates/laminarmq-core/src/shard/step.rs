@@ -3,7 +3,7 @@
 use super::partition::Partition;
 use super::retention::RetentionTime;
 use super::{Append, AssignedPartition, Input, Output, ShardError, ShardTypeConfig};
-use crate::ids::{Incarnations, NodeId};
+use crate::ids::NodeId;
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
 use laminarmq_replica::{Fatal, GroupId, PersistDone, Replica, Token};
@@ -17,8 +17,8 @@ pub struct Shard<O: ShardTypeConfig> {
     dirty: BTreeSet<GroupId>,
     /// The last token that was assigned. Tokens are unique within the shard.
     token: Token,
-    /// Number of times that each node lost its data directory.
-    incarnations: Arc<Incarnations>,
+    /// Removed partitions whose last job is in flight.
+    removing: BTreeMap<GroupId, O::ChangeReply>,
     space: Arc<dyn DiskSpace>,
     state: State<O>,
 }
@@ -51,7 +51,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             partitions: BTreeMap::new(),
             dirty: BTreeSet::new(),
             token: Token(0),
-            incarnations: Arc::default(),
+            removing: BTreeMap::new(),
             space,
             state: State::Open,
         }
@@ -111,13 +111,7 @@ impl<O: ShardTypeConfig> Shard<O> {
     fn take(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
         match input {
             Input::Assign(assigned) => self.assign(*assigned, out),
-            Input::Remove { group, reply } => {
-                self.remove(group, out);
-                out.push(Output::Changed {
-                    reply,
-                    result: Ok(()),
-                });
-            }
+            Input::Remove { group, reply } => self.remove(group, reply, out),
             Input::Append(append) => self.append(append, out),
             Input::Read { reads, reply } => {
                 // Earlier inputs of this step must be in the logs before the reads are planned.
@@ -249,8 +243,12 @@ impl<O: ShardTypeConfig> Shard<O> {
                     true
                 });
             }
+            Input::NodeDown { node } => self.each_partition(|partition| {
+                partition.node_down(node);
+                false
+            }),
             Input::Tick { unreachable } => {
-                self.tick(&unreachable);
+                self.tick(&unreachable, out);
                 out.push(Output::Ticked);
             }
             Input::TransferLeader { group, to } => {
@@ -258,11 +256,12 @@ impl<O: ShardTypeConfig> Shard<O> {
                     partition.transfer_leadership(to);
                 }
             }
-            Input::Room => {
-                let full = self.space.full_nodes();
-                self.each_partition(|partition| partition.make_use_of_room(&full));
+            Input::Room => self.each_partition(Partition::make_use_of_room),
+            Input::Target(group, target) => {
+                if let Some(partition) = self.partitions.get_mut(&group) {
+                    partition.set_target(*target);
+                }
             }
-            Input::Replaced(incarnations) => self.incarnations = incarnations,
             Input::Persisted { group, done } => self.persisted(group, done, out),
             Input::Close { reply } => self.close(reply, out),
         }
@@ -283,12 +282,23 @@ impl<O: ShardTypeConfig> Shard<O> {
         self.dirty.insert(group);
     }
 
-    fn remove(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
+    fn remove(&mut self, group: GroupId, reply: O::ChangeReply, out: &mut Vec<Output<O>>) {
         self.dirty.remove(&group);
         if let Some(mut partition) = self.partitions.remove(&group) {
             partition.refuse_all(&ShardError::NoPartition, out);
             partition.forget_doubt();
+            if partition.replica().has_state_machine() {
+                out.push(Output::Reset { group });
+            }
+            if partition.is_persisting() {
+                self.removing.insert(group, reply);
+                return;
+            }
         }
+        out.push(Output::Changed {
+            reply,
+            result: Ok(()),
+        });
     }
 
     fn append(&mut self, append: Append<O>, out: &mut Vec<Output<O>>) {
@@ -310,6 +320,12 @@ impl<O: ShardTypeConfig> Shard<O> {
 
     /// The result of a job whose partition was removed meanwhile is ignored.
     fn persisted(&mut self, group: GroupId, done: PersistDone, out: &mut Vec<Output<O>>) {
+        if let Some(reply) = self.removing.remove(&group) {
+            return out.push(Output::Changed {
+                reply,
+                result: Ok(()),
+            });
+        }
         let Some(partition) = self.partitions.get_mut(&group) else {
             return;
         };
@@ -347,16 +363,15 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
     }
 
-    fn tick(&mut self, unreachable: &[NodeId]) {
-        self.each_partition(|partition| partition.tick(unreachable));
-        if self.incarnations.is_empty() || self.rejection().is_some() {
-            return;
-        }
-        for (group, partition) in &mut self.partitions {
-            if partition.replace_lost(&self.incarnations, &mut self.token) {
-                self.dirty.insert(*group);
-            }
-        }
+    fn tick(&mut self, unreachable: &[NodeId], out: &mut Vec<Output<O>>) {
+        let mut token = self.token;
+        self.each_partition(|partition| {
+            // The transfer is first, because each change of the members would delay it.
+            partition.hand_over_if_full()
+                | partition.change_members(&mut token, out)
+                | partition.tick(unreachable, out)
+        });
+        self.token = token;
     }
 
     fn reader(&self, group: GroupId) -> Result<&Partition<O>, ShardError> {

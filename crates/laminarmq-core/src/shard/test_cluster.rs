@@ -122,6 +122,19 @@ impl TestCluster {
     /// Passes an input to a node, and runs all nodes until they have nothing left to do.
     pub(super) fn input(&mut self, node: u64, input: Input<Test>) {
         self.step(node, vec![input]);
+        self.run();
+    }
+
+    /// Ticks these nodes before any message is delivered.
+    pub(super) fn tick_together(&mut self, nodes: &[u64]) {
+        for node in nodes {
+            let unreachable = Arc::default();
+            self.step(*node, vec![Input::Tick { unreachable }]);
+        }
+        self.run();
+    }
+
+    fn run(&mut self) {
         loop {
             if let Some(envelope) = self.links.pop_front() {
                 let [from, to] = [envelope.from, envelope.to].map(ReplicaId::get);

@@ -184,7 +184,8 @@ impl Bench {
             Output::Trimmed { reply, result } => {
                 Seen::Trimmed(reply, result.map(|offset| offset.0))
             }
-            Output::Ticked
+            Output::Move(_)
+            | Output::Ticked
             | Output::Send(_)
             | Output::Misbehaved { .. }
             | Output::Reset { .. }
@@ -227,6 +228,7 @@ pub(super) fn read(group: GroupId, offset: u64, epoch: Option<i32>, reply: u32) 
     };
     Input::Read {
         reads: vec![Read {
+            from: ReadFrom::Leader,
             group,
             query,
             epoch,
@@ -422,7 +424,7 @@ fn commands_are_delivered_before_their_response() {
 }
 
 #[test]
-fn removed_partition_fails_pending_requests_and_ignores_its_job() {
+fn removed_partition_fails_pending_requests_and_waits_for_its_job() {
     let disk = MemEnv::new();
     let mut bench = Bench::with(config(ONE), &disk);
     bench.step([append(ONE, &["a"], QUORUM, 1)]);
@@ -440,12 +442,11 @@ fn removed_partition_fails_pending_requests_and_ignores_its_job() {
     let want = [
         // The batch was in the log, so it may still be committed.
         Seen::Appended(1, Err(ShardError::Unconfirmed)),
-        Seen::Changed(2, Ok(())),
         Seen::Appended(3, Err(ShardError::NoPartition)),
         Seen::Changed(4, Ok(())),
     ];
     assert_eq!(seen, want);
-    assert_eq!(bench.persist(), []);
+    assert_eq!(bench.persist(), [Seen::Changed(2, Ok(()))]);
 }
 
 #[test]

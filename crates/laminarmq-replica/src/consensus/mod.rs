@@ -11,13 +11,14 @@
 //!   term, so it is overwritten before every tick. (The crate's setter rejects values outside the configured range, so
 //!   the range is left at its full width.)
 //! - Only a leader proposes, and there is no message that forwards proposals.
-//! - A sole voter campaigns immediately, and does not tick.
+//! - A sole voter campaigns immediately, and ticks only if it has learners.
 //! - A follower that needs entries before the start of a trimmed log receives a snapshot, which is a small message. It
 //!   is reported to the crate as delivered when it is sent (`report_snapshot`), since the crate would otherwise stop
 //!   sending to that peer. The next append shows whether it arrived; if not, it is sent again.
 
 mod catch_up;
 mod convert;
+mod failover;
 mod flow_control;
 mod outbox;
 mod ready;
@@ -35,6 +36,7 @@ use crate::{
     PeerProgress, ProposeError, RandomSource, ReplicaConfig, ReplicaId, Term,
 };
 
+use failover::Silences;
 use flow_control::FlowControl;
 use store::Store;
 
@@ -75,6 +77,7 @@ pub(crate) struct Consensus<E: LogEnv> {
     drawn_for: (u64, StateRole),
     vote_state: VoteState,
     flow: FlowControl,
+    silences: Silences,
     joined_append_bytes: usize,
     sole_voter: bool,
     /// Peers to which the current `Ready` sends a snapshot.
@@ -118,6 +121,7 @@ impl<E: LogEnv> Consensus<E> {
             election_timeout: 0,
             vote_state,
             flow: FlowControl::new(config.inflight_bytes_max, config.catch_up_bytes),
+            silences: Silences::default(),
             joined_append_bytes: config.joined_append_bytes,
             sole_voter,
             snapshots: Vec::new(),
@@ -197,7 +201,9 @@ impl<E: LogEnv> Consensus<E> {
     pub(crate) fn tick(&mut self) -> bool {
         if self.sole_voter {
             self.campaign_if_sole_voter();
-            return self.raw.has_ready();
+            if self.role() != Role::Leader || self.raw.raft.prs().iter().len() == 1 {
+                return self.raw.has_ready();
+            }
         }
         if self.raw.raft.state != StateRole::Leader && self.term() >= Term::MAX {
             return false;
@@ -205,6 +211,7 @@ impl<E: LogEnv> Consensus<E> {
         let timeout = self.election_timeout;
         self.raw.raft.set_randomized_election_timeout(timeout);
         self.raw.tick();
+        self.silences.tick();
         self.flow.tick(&self.raw.raft);
         self.after_call();
         self.raw.has_ready()
@@ -247,6 +254,11 @@ impl<E: LogEnv> Consensus<E> {
     /// Whether no leadership transfer is in progress.
     pub(crate) fn is_steady(&self) -> bool {
         self.raw.raft.lead_transferee.is_none()
+    }
+
+    /// As leader: whether the log may have a membership change that is not applied.
+    pub(crate) fn has_pending_membership(&self) -> bool {
+        self.raw.raft.has_pending_conf()
     }
 
     pub(crate) fn draw(&mut self) -> u64 {
@@ -344,6 +356,7 @@ impl<E: LogEnv> Consensus<E> {
         message: &PeerMessage,
         numbers: impl FnMut(LogIndex) -> Option<u64>,
     ) -> Result<(), PeerError> {
+        self.observe(from, message);
         let message = convert::incoming(from, self.id, message, numbers);
         let result = self.raw.step(message);
         self.after_call();
@@ -406,6 +419,11 @@ impl<E: LogEnv> Consensus<E> {
         let state = self.raw.apply_conf_change(&convert::change(change)).ok()?;
         let members = convert::members(&state);
         self.sole_voter = members.is_sole_voter(self.id);
+        if self.role() != Role::Follower && !members.is_voter(self.id) {
+            // The crate would go on leading. It happens to a leader that inherits its own demotion.
+            self.become_follower();
+        }
+        self.silences.retain(&members);
         self.after_call();
         Some(members)
     }
@@ -420,6 +438,7 @@ impl<E: LogEnv> Consensus<E> {
                 // The last entry is the no-op that starts the term; nothing was proposed after it
                 // yet.
                 self.flow.lead(self.raw.raft.raft_log.last_index());
+                self.silences = Silences::default();
             }
         }
         self.flow.settle(&mut self.raw.raft);

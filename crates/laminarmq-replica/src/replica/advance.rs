@@ -130,6 +130,9 @@ impl<E: LogEnv> Replica<E> {
         let number = ready.number;
         self.persisting.seen = number;
         self.persisting.state |= ready.vote_state.is_some();
+        if ready.vote_state.is_some() {
+            self.persisting.voted = number;
+        }
         if !ready.entries.is_empty() {
             let entries = std::mem::take(&mut ready.entries);
             self.append(entries, effects)?;
@@ -159,7 +162,8 @@ impl<E: LogEnv> Replica<E> {
             if !messages.is_empty() {
                 self.persisting.held.push_back((number, messages));
             }
-        } else {
+        } else if self.persisting.is_vote_saved() {
+            // A sole voter leads before its term is saved. After a crash it would send its learners other entries of that term.
             effects.messages.extend(messages);
         }
         let committed = std::mem::take(&mut ready.committed);

@@ -3,7 +3,7 @@
 use laminarmq::LogEnv;
 
 use crate::replica::Replica;
-use crate::{LogIndex, ReplicaId, Term};
+use crate::{LogIndex, Membership, ReplicaId, Term};
 
 /// The state of a replica and its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +18,10 @@ pub struct ReplicaDescription {
     pub commit: LogIndex,
     /// The voters, with the last entry that each is known to have. Only the leader knows that of the others.
     pub voters: Vec<(ReplicaId, Option<LogIndex>)>,
+    /// The learners, likewise.
+    pub learners: Vec<(ReplicaId, Option<LogIndex>)>,
+    /// The members, if this replica [may change them](Replica::may_change_members).
+    pub settled_members: Option<Membership>,
     /// The idempotent producers, ordered by id.
     pub producers: Vec<ProducerDescription>,
 }
@@ -50,6 +54,13 @@ impl<E: LogEnv> Replica<E> {
             leader: self.leader(),
             commit: self.consensus.commit(),
             voters: voters.map(|id| (*id, last_of(id))).collect(),
+            learners: self
+                .members()
+                .learners
+                .iter()
+                .map(|id| (*id, last_of(id)))
+                .collect(),
+            settled_members: self.may_change_members().then(|| self.members().clone()),
             producers: self.producers.table().describe(),
         }
     }

@@ -21,6 +21,7 @@ mod compacting;
 mod compaction_progress;
 mod describe;
 mod doubt;
+mod failover;
 mod fetch;
 mod offsets;
 mod open;
@@ -235,8 +236,7 @@ impl<E: LogEnv> Replica<E> {
     /// Returns whether there is anything to do. If not, as for a quiesced replica, the caller need
     /// not call [`advance`](Self::advance).
     pub fn tick(&mut self) -> bool {
-        let takes_part = !self.ended && !self.uninitialized && self.install.is_none();
-        if !takes_part {
+        if !self.takes_part() {
             return false;
         }
         if let Some(is_due) = self.tick_doubt() {
@@ -273,14 +273,6 @@ impl<E: LogEnv> Replica<E> {
             self.update_quiescence(from, term, kind, before);
         }
         Ok(())
-    }
-
-    /// Reports that the connection to a peer was lost: messages in flight to it count as lost.
-    pub fn report_unreachable(&mut self, peer: ReplicaId) {
-        if !self.ended && self.install.is_none() {
-            self.record_activity();
-            self.consensus.unreachable(peer);
-        }
     }
 
     /// As leader: transfers the leadership to `to`. Proposals are rejected meanwhile.

@@ -77,6 +77,10 @@ impl<E: LogEnv> Replica<E> {
         }
         let before = LogIndex(state.start.index.get() - 1);
         let last = LogIndex(log.end_index() - 1);
+        if alone {
+            // The log may be an older copy. Membership changes up to this index would be skipped.
+            state.membership.index = state.membership.index.min(last);
+        }
         if saved_commit > last {
             let what = if alone {
                 "the log ends before the last committed entry, and there is no other replica: the entries after `last` \
@@ -117,7 +121,7 @@ impl<E: LogEnv> Replica<E> {
         let applied = if config.state_machine { before } else { commit };
         let saved = Saved {
             vote_state,
-            commit,
+            commit: implied_commit(&log, commit)?,
             applied,
             members: state.membership.members.clone(),
             start: state.start,
@@ -235,6 +239,23 @@ fn known_state<E: LogEnv>(
     let mut state = GroupState::first(config.group, config.replica, config.members.clone());
     state.membership.index = config.members_index;
     Ok(state)
+}
+
+/// Returns the saved commit index, or the index of the last but one membership change after it: a leader appends a change only
+/// once the previous one is committed.
+///
+/// The log can be ahead of the saved state by several changes. A replica must apply all but the last one before it campaigns,
+/// because only the majorities of consecutive configurations intersect.
+fn implied_commit<E: LogEnv>(log: &Log<E>, saved: LogIndex) -> Result<LogIndex, OpenError> {
+    let mut has_later = false;
+    for index in (saved.get() + 1..log.end_index()).rev() {
+        let is_change = poll_ready(log.entry(index))?.kind == EntryKind::Membership.as_u8();
+        if is_change && has_later {
+            return Ok(LogIndex(index));
+        }
+        has_later |= is_change;
+    }
+    Ok(saved)
 }
 
 /// Reads the terms of all entries. Terms never decrease, so if two entries have the same term, so

@@ -11,7 +11,7 @@ use laminarmq::LogEnv;
 
 use crate::membership::MembershipAt;
 use crate::replica::Replica;
-use crate::{LogIndex, ReplicaId};
+use crate::{Flush, LogIndex, ReplicaId};
 
 /// A peer that lacks at most this many committed entries counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 64;
@@ -35,6 +35,18 @@ impl<E: LogEnv> Replica<E> {
         &self.members
     }
 
+    /// Whether this replica leads, has applied all membership changes of its log, and is not transferring the leadership.
+    pub fn may_change_members(&self) -> bool {
+        self.leads_in_full()
+            && !self.consensus.has_pending_membership()
+            && self.consensus.is_steady()
+    }
+
+    /// When entries count as persisted.
+    pub fn flush(&self) -> Flush {
+        self.config.flush
+    }
+
     /// The progress of another member. `None` if this replica is not the leader, or `peer` is not a
     /// member.
     pub fn progress(&self, peer: ReplicaId) -> Option<PeerProgress> {
@@ -50,12 +62,19 @@ impl<E: LogEnv> Replica<E> {
         self.is_leader() && self.consensus.is_behind(peer)
     }
 
+    /// Whether a follower knows the current members, also after a restart. Its commit index alone does not tell: with a full disk,
+    /// it applies entries that are only in its memory.
+    pub fn knows_members(&self, peer: ReplicaId) -> bool {
+        self.progress(peer)
+            .is_some_and(|it| it.commit.min(it.matched) >= self.members.index)
+    }
+
     /// Whether a learner can become a voter: it is active, has nearly all committed entries, and
     /// knows that it is a member, so it is ready to vote.
     pub fn is_caught_up(&self, peer: ReplicaId) -> bool {
         self.progress(peer).is_some_and(|it| {
             it.active
-                && it.commit >= self.members.index
+                && self.knows_members(peer)
                 && it.matched.get() + CAUGHT_UP_ENTRIES >= self.consensus.commit().get()
         })
     }

@@ -22,6 +22,8 @@ pub(super) struct Persisting {
     done: u64,
     /// The newest `Ready` whose vote state is persisted, like those of all earlier ones.
     vote_states: u64,
+    /// The newest `Ready` that changed the vote state.
+    pub(super) voted: u64,
     out: Option<Out>,
     /// Whether a `Ready` in `(out or done, seen]` appended entries.
     pub(super) log: bool,
@@ -79,6 +81,10 @@ impl Persisting {
 
     pub(super) fn is_out(&self) -> bool {
         self.out.is_some()
+    }
+
+    pub(super) fn is_vote_saved(&self) -> bool {
+        self.voted <= self.vote_states
     }
 
     pub(super) fn seen(&self) -> u64 {

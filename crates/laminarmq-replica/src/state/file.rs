@@ -32,9 +32,9 @@ const ASIDE: &str = "raft-state.new";
 const REWRITE_BYTES_MIN: usize = 256 << 10;
 /// A file is rewritten if it is this many times larger than the rewritten one would be.
 const REWRITE_RATIO: usize = 4;
-/// Maximum number of changes per frame. This keeps a frame far below its size limit, even with the
+/// Maximum number of changes per frame. This keeps a frame below its size limit, even with the
 /// maximum number of members.
-const FRAME_CHANGES_MAX: usize = 4096;
+const FRAME_CHANGES_MAX: usize = 3072;
 const STATE_BYTES_MAX: usize = 65 + 1 + 4 * 2 + 8 * crate::membership::MEMBERS_MAX;
 const _: () = assert!(FRAME_CHANGES_MAX * (1 + STATE_BYTES_MAX) + 2 <= frame::PAYLOAD_BYTES_MAX);
 

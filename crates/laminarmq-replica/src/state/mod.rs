@@ -103,13 +103,9 @@ impl GroupState {
     /// Returns the state of a new replica that takes over the log of this one.
     ///
     /// The log stays valid, because replicas never disagree about the entry of an index and a term. The vote and the
-    /// acknowledgements of this replica do not count for the new one, which is not a member of the group yet. If this replica
-    /// was the only member, the new one replaces it.
+    /// acknowledgements of this replica do not count for the new one, which is not a member of the group yet.
     #[must_use]
-    pub fn taken_over_by(mut self, replica: ReplicaId) -> Self {
-        if self.membership.members.is_sole_voter(self.replica) {
-            self.membership.members = Membership::of_voters([replica]);
-        }
+    pub fn taken_over_by(self, replica: ReplicaId) -> Self {
         Self {
             replica,
             vote: None,

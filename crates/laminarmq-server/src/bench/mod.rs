@@ -12,6 +12,7 @@
 //! - Acknowledged records are read back: each must exist exactly once, with the bytes that were sent.
 //! - If a leader fails, the run continues with the next one. Only records that were sent again may exist twice.
 
+mod acks;
 mod connect;
 mod consume;
 mod frames;

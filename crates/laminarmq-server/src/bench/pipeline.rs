@@ -14,6 +14,7 @@ use laminarmq_kafka::messages::{ApiVersionsRequest, ProduceRequest};
 use laminarmq_kafka::{decode_response, encode_request};
 use rustix::event::{PollFd, PollFlags};
 
+use super::acks::AckPattern;
 use super::connect::{FrameReader, connect};
 use super::frames::{Frames, Shape};
 use super::leaders::Stop;
@@ -47,6 +48,8 @@ pub(super) struct Batch {
 pub(super) struct Pipeline {
     stream: TcpStream,
     frames: Frames,
+    /// `None`: all responses are decoded.
+    ack: Option<AckPattern>,
     /// The partitions to write to, the next one first.
     partitions: VecDeque<i32>,
     pub(super) answers: Answers,
@@ -71,9 +74,11 @@ impl Pipeline {
         let stream = connect(address)?;
         let unusable = |error| Stop::lost("cannot use the socket", &error);
         stream.set_nonblocking(true).map_err(unusable)?;
+        let frames = Frames::new(shape).map_err(ClientError::Encode)?;
         Ok(Self {
             stream,
-            frames: Frames::new(shape).map_err(ClientError::Encode)?,
+            ack: AckPattern::of(frames.current()),
+            frames,
             partitions: partitions.into(),
             answers,
             correlation_id: 0,
@@ -160,8 +165,15 @@ impl Pipeline {
                 if self.received.len() < LEN_BYTES + length {
                     break;
                 }
-                self.received.advance(LEN_BYTES);
-                check(self.received.split_to(length).freeze(), version, id)?;
+                let response = &self.received[LEN_BYTES..][..length];
+                if !self
+                    .ack
+                    .as_ref()
+                    .is_some_and(|ack| ack.matches(response, id))
+                {
+                    check(Bytes::copy_from_slice(response), version, id)?;
+                }
+                self.received.advance(LEN_BYTES + length);
             } else {
                 self.received.advance(LEN_BYTES);
             }

@@ -1,19 +1,20 @@
-//! `laminarmq cluster info|health|finalize-upgrade|recover|demo`.
-
-use std::collections::BTreeMap;
+//! The commands of `laminarmq cluster`, and `cluster info`.
 
 use clap::{Args, Subcommand};
+use laminarmq_broker::control::{Description, NodeState};
 use serde_json::{Value, json};
 
 use super::demo::{self, DemoArgs};
 use super::finalize_upgrade::{self, FinalizeArgs};
+use super::health::{self, Silent};
+use super::membership::{self, NodeArgs, RebalanceArgs};
 use super::recover::{self, RecoverArgs};
 use super::topic::replicas;
-use super::{BrokerArgs, JsonArgs};
-use crate::client::{ClientError, Cluster, FeatureLevels, Node, Topic};
+use super::{BrokerArgs, JsonArgs, moves};
+use crate::client::{Cluster, FeatureLevels, Node, Topic};
 use crate::failure::Failure;
+use crate::output::Out;
 use crate::output::table::{Align, Table};
-use crate::output::{Out, human};
 
 const INFO_EXAMPLES: &str = "\
 Examples:
@@ -36,6 +37,15 @@ pub(super) enum ClusterCommand {
     /// Check that all nodes respond, and that all partitions have a leader and in-sync replicas
     #[command(after_help = HEALTH_EXAMPLES)]
     Health(ClusterArgs),
+    /// Move all partitions away from a node
+    #[command(after_help = membership::DRAIN_EXAMPLES)]
+    Drain(NodeArgs),
+    /// Remove a node from the cluster, also one that is lost
+    #[command(after_help = membership::REMOVE_EXAMPLES, alias = "decommission")]
+    Remove(NodeArgs),
+    /// Spread partitions and leaders evenly over the nodes
+    #[command(after_help = membership::REBALANCE_EXAMPLES)]
+    Rebalance(RebalanceArgs),
     /// Enable the features of a new version, after all nodes were upgraded
     #[command(after_help = finalize_upgrade::EXAMPLES)]
     FinalizeUpgrade(FinalizeArgs),
@@ -71,6 +81,8 @@ impl ClusterCommand {
             Self::Health(args) => args.json.json,
             Self::FinalizeUpgrade(args) => args.json.json,
             Self::Recover(args) => args.json.json,
+            Self::Drain(args) | Self::Remove(args) => args.common.json.json,
+            Self::Rebalance(args) => args.json.json,
             Self::Demo(_) => false,
         }
     }
@@ -79,7 +91,10 @@ impl ClusterCommand {
 pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
     match command {
         ClusterCommand::Info(args) => info(&args).await,
-        ClusterCommand::Health(args) => health(&args).await,
+        ClusterCommand::Health(args) => health::run(&args.brokers, args.json.json).await,
+        ClusterCommand::Drain(args) => membership::leave(&args, NodeState::Draining).await,
+        ClusterCommand::Remove(args) => membership::leave(&args, NodeState::Leaving).await,
+        ClusterCommand::Rebalance(args) => membership::rebalance(&args).await,
         ClusterCommand::FinalizeUpgrade(args) => finalize_upgrade::run(&args).await,
         ClusterCommand::Recover(args) => recover::run(&args),
         ClusterCommand::Demo(args) => demo::run(&args).await,
@@ -97,16 +112,18 @@ async fn info(
     let (topics, silent) = tokio::join!(client.topics(), client.silent(&cluster.nodes));
     let topics = topics?;
     let levels = client.feature_levels().await?;
+    let members = moves::describe(&client).await;
+    let members = members.as_ref();
     let mut out = Out::stdout();
     if args.json.json {
-        let mut info = info_json(&cluster, &topics, &silent);
+        let mut info = info_json(&cluster, &topics, &silent, members);
         info["feature_level"] = levels.map(|levels| levels.finalized).into();
         if *lists {
             info["topic_names"] = topics.iter().map(|topic| topic.name.as_str()).collect();
         }
         out.json(&info)?;
     } else {
-        info_text(&cluster, &topics, &silent, levels, &mut out)?;
+        info_text(&cluster, &topics, &silent, levels, members, &mut out)?;
         if *lists {
             out.line("")?;
             out.table(&topics_table(&topics))?;
@@ -114,9 +131,6 @@ async fn info(
     }
     out.flush()
 }
-
-/// Nodes that do not respond, with the error.
-type Silent = BTreeMap<i32, ClientError>;
 
 /// The number of partitions that a node leads, and the number of its replicas. A node that does not respond
 /// leads none.
@@ -130,11 +144,18 @@ fn load(node: &Node, topics: &[Topic], silent: &Silent) -> (usize, usize) {
     (leads.count(), holds.count())
 }
 
+fn state_of(node: &Node, members: Option<&Description>) -> NodeState {
+    members
+        .and_then(|it| it.registry.state_of(node.id.cast_unsigned()))
+        .unwrap_or_default()
+}
+
 fn info_text(
     cluster: &Cluster,
     topics: &[Topic],
     silent: &Silent,
     levels: Option<FeatureLevels>,
+    members: Option<&Description>,
     out: &mut Out,
 ) -> Result<(), Failure> {
     let dash = || String::from("-");
@@ -148,6 +169,16 @@ fn info_text(
     let id = cluster.id.clone().unwrap_or_else(dash);
     out.line(format_args!("cluster     {id}"))?;
     out.line(format_args!("controller  {controller}"))?;
+    if let Some(Description { registry, .. }) = members {
+        out.line(format_args!(
+            "voters      {}",
+            moves::list(&registry.voters)
+        ))?;
+        let joining: Vec<_> = registry.in_state(NodeState::Joining).collect();
+        if !joining.is_empty() {
+            out.line(format_args!("joining     {}", moves::list(&joining)))?;
+        }
+    }
     out.line(format_args!("nodes       {}", cluster.nodes.len()))?;
     out.line(format_args!("topics      {}{note}", topics.len()))?;
     out.line(format_args!("partitions  {partitions}"))?;
@@ -174,6 +205,10 @@ fn info_text(
     ]);
     for node in &cluster.nodes {
         let (leads, holds) = load(node, topics, silent);
+        let state = match state_of(node, members) {
+            NodeState::Active => String::new(),
+            other => format!(", {}", other.name()),
+        };
         table.row([
             node.id.to_string(),
             node.address.to_string(),
@@ -181,8 +216,8 @@ fn info_text(
             leads.to_string(),
             holds.to_string(),
             match silent.get(&node.id) {
-                None => String::from("up"),
-                Some(error) => format!("down: {error}"),
+                None => format!("up{state}"),
+                Some(error) => format!("down{state}: {error}"),
             },
         ]);
     }
@@ -202,7 +237,12 @@ fn topics_table(topics: &[Topic]) -> Table {
     table
 }
 
-fn info_json(cluster: &Cluster, topics: &[Topic], silent: &Silent) -> Value {
+fn info_json(
+    cluster: &Cluster,
+    topics: &[Topic],
+    silent: &Silent,
+    members: Option<&Description>,
+) -> Value {
     let nodes = cluster.nodes.iter().map(|node| {
         let (leads, holds) = load(node, topics, silent);
         json!({
@@ -212,6 +252,7 @@ fn info_json(cluster: &Cluster, topics: &[Topic], silent: &Silent) -> Value {
             "rack": node.rack,
             "leads": leads,
             "replicas": holds,
+            "state": state_of(node, members),
             "up": !silent.contains_key(&node.id),
         })
     });
@@ -220,146 +261,9 @@ fn info_json(cluster: &Cluster, topics: &[Topic], silent: &Silent) -> Value {
         "cluster": cluster.id,
         "controller": cluster.controller,
         "nodes": nodes.collect::<Vec<_>>(),
+        "voters": members.map(|it| &it.registry.voters),
         "topics": topics.len(),
         "internal_topics": topics.iter().filter(|topic| topic.internal).count(),
         "partitions": partitions,
     })
-}
-
-/// Everything that makes the cluster unhealthy.
-#[derive(Debug, Default)]
-struct Missing {
-    /// There is no controller for administrative requests.
-    controller: bool,
-    /// Nodes that do not respond, with the reason.
-    nodes: Vec<(i32, String)>,
-    /// Partitions (`topic/partition`) without a leader.
-    leaders: Vec<String>,
-    /// Partitions with a replica that is lagging or offline.
-    replicas: Vec<String>,
-    /// Partitions without a leader whose data is in a data directory that is missing, by node.
-    directories: BTreeMap<i32, Vec<String>>,
-}
-
-impl Missing {
-    fn nothing(&self) -> bool {
-        let Self {
-            controller,
-            nodes,
-            leaders,
-            replicas,
-            // They have no leader.
-            directories: _,
-        } = self;
-        !controller && nodes.is_empty() && leaders.is_empty() && replicas.is_empty()
-    }
-
-    fn find(cluster: &Cluster, topics: &[Topic], silent: &Silent) -> Self {
-        let answers = |node: &i32| !silent.contains_key(node);
-        let mut missing = Self {
-            controller: !cluster.controller.as_ref().is_some_and(answers),
-            nodes: silent
-                .iter()
-                .map(|(node, error)| (*node, error.to_string()))
-                .collect(),
-            ..Self::default()
-        };
-        for topic in topics {
-            for partition in &topic.partitions {
-                let place = format!("{}/{}", topic.name, partition.index);
-                // Metadata names a failed leader until another is elected; a single replica has no other.
-                if !partition.leader.as_ref().is_some_and(answers) {
-                    missing.leaders.push(place.clone());
-                }
-                for node in &partition.without_directory {
-                    let places = missing.directories.entry(*node).or_default();
-                    places.push(place.clone());
-                }
-                if partition.in_sync.len() < partition.replicas.len()
-                    || !partition.replicas.iter().all(answers)
-                {
-                    missing.replicas.push(place);
-                }
-            }
-        }
-        missing
-    }
-}
-
-async fn health(args: &ClusterArgs) -> Result<(), Failure> {
-    let client = args.brokers.connect().await?;
-    let cluster = client.cluster().await?;
-    let silent = client.silent(&cluster.nodes).await;
-    // Fetched after the check of the nodes: a node that has just failed may have been replaced as leader by
-    // now.
-    let topics = client.topics().await?;
-    let missing = Missing::find(&cluster, &topics, &silent);
-    let mut out = Out::stdout();
-    if args.json.json {
-        let nodes = missing
-            .nodes
-            .iter()
-            .map(|(node, reason)| json!({ "node": node, "reason": reason }));
-        out.json(&json!({
-            "healthy": missing.nothing(),
-            "controller": cluster.controller,
-            "nodes": cluster.nodes.len(),
-            "nodes_down": nodes.collect::<Vec<_>>(),
-            "leaderless_partitions": missing.leaders,
-            "under_replicated_partitions": missing.replicas,
-            "partitions_without_directory": missing.directories,
-        }))?;
-    } else {
-        health_text(&cluster, &topics, &missing, &mut out)?;
-    }
-    out.flush()?;
-    if missing.nothing() {
-        return Ok(());
-    }
-    let hint = if missing.directories.is_empty() {
-        "start the nodes that are down, and check their logs"
-    } else {
-        "restart the node with the missing data directory (is its disk mounted?), or delete the topics if it cannot be restored"
-    };
-    Err(Failure::failed("the cluster is not healthy").hint(hint))
-}
-
-fn health_text(
-    cluster: &Cluster,
-    topics: &[Topic],
-    missing: &Missing,
-    out: &mut Out,
-) -> Result<(), Failure> {
-    let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
-    if missing.nothing() {
-        let nodes = human::plural(cluster.nodes.len() as u64, "node");
-        let partitions = human::plural(partitions as u64, "partition");
-        return out.line(format_args!(
-            "healthy: {nodes} responding, {partitions} with a leader and all replicas in sync"
-        ));
-    }
-    out.line("not healthy")?;
-    if missing.controller {
-        out.line("  no controller")?;
-    }
-    for (node, reason) in &missing.nodes {
-        out.line(format_args!("  node {node} is down: {reason}"))?;
-    }
-    for (what, places) in [
-        ("without a leader", &missing.leaders),
-        ("with replicas missing", &missing.replicas),
-    ] {
-        if !places.is_empty() {
-            let count = human::plural(places.len() as u64, "partition");
-            out.line(format_args!("  {count} {what}: {}", places.join(" ")))?;
-        }
-    }
-    for (node, places) in &missing.directories {
-        let count = human::plural(places.len() as u64, "partition");
-        let places = places.join(" ");
-        out.line(format_args!(
-            "  {count} offline until the previous data directory of node {node} returns: {places}"
-        ))?;
-    }
-    Ok(())
 }

@@ -11,7 +11,14 @@ use crate::failure::EXIT_USAGE;
 use crate::output;
 
 /// Commands that delete data. They are never suggested for a misspelt command.
-const DESTRUCTIVE: [&str; 4] = ["delete", "rm", "trim", "trim-prefix"];
+const DESTRUCTIVE: [&str; 6] = [
+    "decommission",
+    "delete",
+    "remove",
+    "rm",
+    "trim",
+    "trim-prefix",
+];
 
 /// Prints clap's help (stdout, 0) or usage error (stderr, 2).
 pub(super) fn report(mut error: Error, typed: &Translated) -> ExitCode {
@@ -44,9 +51,9 @@ fn add_tip(error: &mut Error, typed: &Translated) {
         ErrorKind::InvalidSubcommand => {
             let wrong = text(ContextKind::InvalidSubcommand).unwrap_or_default();
             let suggested = error.remove(ContextKind::SuggestedSubcommand);
-            // Clap also suggests `reset` for `create`.
+            // Clap also suggests `reset` for `create`, and `move` for `remove`.
             let near = match &suggested {
-                Some(ContextValue::Strings(names)) => {
+                Some(ContextValue::Strings(names)) if !DESTRUCTIVE.contains(&wrong.as_str()) => {
                     suggest::nearest(&wrong, names.iter().map(String::as_str))
                 }
                 _ => None,

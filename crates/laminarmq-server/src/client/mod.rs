@@ -35,6 +35,7 @@ mod nodes;
 mod offsets;
 mod partitioner;
 mod producer;
+mod reassignments;
 mod records;
 mod retry;
 mod sizes;
@@ -60,6 +61,7 @@ pub(crate) use producer::{
 };
 #[cfg(test)]
 pub(crate) use producer::{Unwritten, Written};
+pub(crate) use reassignments::Moves;
 
 /// The client id in requests.
 pub(crate) const CLIENT_ID: &str = "laminarmq";

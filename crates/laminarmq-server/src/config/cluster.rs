@@ -1,6 +1,6 @@
 //! The settings of a cluster, and the cluster configuration of the broker.
 
-use laminarmq_broker::{ClusterConfig, HostPort, Member, NodeId};
+use laminarmq_broker::{ClusterConfig, HostPort, JoinConfig, Member, NodeId};
 
 use super::{address, typed};
 
@@ -15,12 +15,36 @@ pub(crate) struct ClusterSettings {
     pub(crate) nodes: Option<Vec<Member>>,
     pub(crate) node: Option<u32>,
     pub(crate) listen: Option<HostPort>,
+    pub(crate) advertise: Option<HostPort>,
+    pub(crate) contacts: Vec<HostPort>,
     pub(crate) id: Option<String>,
     pub(crate) replication: Option<u32>,
 }
 
 impl ClusterSettings {
-    /// Combines the settings; `None` for a single-node broker.
+    fn node_id(&self) -> Option<NodeId> {
+        NodeId::new(i32::try_from(self.node?).ok()?)
+    }
+
+    /// Whether the node is a part of a cluster without having a list of its nodes.
+    fn is_open(&self) -> bool {
+        self.nodes.is_none() && (self.listen.is_some() || !self.contacts.is_empty())
+    }
+
+    /// Combines the settings of such a node.
+    pub(crate) fn assemble_join(&self, has_default_listener: bool) -> Option<JoinConfig> {
+        self.is_open().then(|| JoinConfig {
+            contacts: self.contacts.clone(),
+            listen: self.listen.clone(),
+            advertise: self.advertise.clone(),
+            node: self.node_id(),
+            cluster_id: self.id.clone(),
+            default_replication: self.replication.and_then(|it| it.try_into().ok()),
+            shares_host_with_clients: has_default_listener,
+        })
+    }
+
+    /// Combines the settings of a node with a list of nodes; `None` for other nodes.
     ///
     /// # Errors
     ///
@@ -29,7 +53,7 @@ impl ClusterSettings {
         let Some(members) = self.nodes.clone() else {
             let given = [
                 ("node-id", self.node.is_some()),
-                ("cluster-listen", self.listen.is_some()),
+                ("cluster-advertise", self.advertise.is_some()),
                 ("cluster-id", self.id.is_some()),
                 (
                     "default-replication",
@@ -37,16 +61,18 @@ impl ClusterSettings {
                 ),
             ];
             return match given.into_iter().find(|(_, is_given)| *is_given) {
-                None => Ok(None),
-                Some((name, _)) => Err(format!(
-                    "`{name}` is for a node of a cluster, and `cluster` does not name any nodes"
+                Some((name, _)) if !self.is_open() => Err(format!(
+                    "`{name}` is for a node of a cluster, and none of `join`, `cluster-listen` and `cluster` is set"
                 )),
+                _ => Ok(None),
             };
         };
-        let node = self
-            .node
-            .and_then(|id| NodeId::new(i32::try_from(id).ok()?));
-        let node = node.ok_or_else(|| {
+        if !self.contacts.is_empty() || self.advertise.is_some() {
+            return Err(String::from(
+                "`cluster` has the addresses of the nodes already; remove it, or `join` and `cluster-advertise`",
+            ));
+        }
+        let node = self.node_id().ok_or_else(|| {
             let ids: Vec<_> = members
                 .iter()
                 .map(|member| member.node.to_string())

@@ -90,6 +90,10 @@ impl Resolved {
             entries.push(Entry { setting, source });
         }
         settings.broker.cluster = settings.cluster.assemble().map_err(Failure::usage)?;
+        let has_default_listener = entries
+            .iter()
+            .any(|it| it.setting.name == "listen" && matches!(it.source, Source::Default));
+        settings.broker.join = settings.cluster.assemble_join(has_default_listener);
         let listeners = settings.listeners.clone();
         let assembled = listeners.assemble(&mut settings.broker);
         assembled.map_err(Failure::usage)?;
@@ -125,14 +129,24 @@ fn pick(
 /// They only cause a warning: other programs may own such names (an orchestrator sets
 /// `LAMINARMQ_SERVICE_HOST` and the like for a service of that name).
 pub(crate) fn misspelt_variables(names: impl Iterator<Item = String>) -> Vec<(String, String)> {
+    const PREFIX: &str = "LAMINARMQ_";
     let known: Vec<String> = SETTINGS.iter().map(Setting::environment).collect();
-    let others = ["LAMINARMQ_BROKERS", "LAMINARMQ_CONFIG", "LAMINARMQ_COMMIT"];
+    let others = [
+        "LAMINARMQ_BROKERS",
+        "LAMINARMQ_CONFIG",
+        "LAMINARMQ_COMMIT",
+        "LAMINARMQ_BIN",
+        "LAMINARMQ_LONG",
+    ];
     names
-        .filter(|name| name.starts_with("LAMINARMQ_"))
+        .filter(|name| name.starts_with(PREFIX))
         .filter(|name| !known.contains(name) && !others.contains(&name.as_str()))
         .filter_map(|name| {
-            let meant = suggest::nearest(&name, known.iter().map(String::as_str))?;
-            Some((name, meant.to_owned()))
+            let meant = suggest::nearest(
+                &name[PREFIX.len()..],
+                known.iter().map(|it| &it[PREFIX.len()..]),
+            )?;
+            Some((name, format!("{PREFIX}{meant}")))
         })
         .collect()
 }
@@ -197,6 +211,7 @@ mod tests {
             "LAMINARMQ_LISTN",
             "LAMINARMQ_SERVICE_HOST",
             "LAMINARMQ_LISTEN",
+            "LAMINARMQ_PORT",
             "PATH",
         ];
         let misspelt = misspelt_variables(names.into_iter().map(String::from));

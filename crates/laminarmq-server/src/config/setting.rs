@@ -47,6 +47,10 @@ pub(crate) enum Kind {
     Filter(fn(&mut ServeSettings, LogFilter)),
     /// The nodes of a cluster.
     Nodes(fn(&mut ServeSettings, Vec<Member>)),
+    /// Addresses of brokers.
+    Brokers(fn(&mut ServeSettings, Vec<HostPort>)),
+    /// Any text; empty counts as unset.
+    Name(fn(&mut ServeSettings, Option<String>)),
     /// The id of the cluster.
     ClusterId(fn(&mut ServeSettings, String)),
     /// A duration that may be zero.
@@ -140,6 +144,8 @@ impl Setting {
             },
             Kind::Filter(set) => set(settings, LogFilter::parse(text)?),
             Kind::Nodes(set) => set(settings, cluster::parse_nodes(text)?),
+            Kind::Brokers(set) => set(settings, address::parse_brokers(text)?.0),
+            Kind::Name(set) => set(settings, Some(text.to_owned()).filter(|it| !it.is_empty())),
             Kind::ClusterId(set) => set(settings, cluster::parse_id(text)?),
             Kind::Delay(set) => set(settings, quantity::parse_duration(text)?),
             Kind::Choice { names, set, .. } => {
@@ -160,7 +166,10 @@ impl Setting {
 
     /// Whether the value is a list. A file may have an array of strings, and flags may be repeated.
     pub(super) fn is_list(&self) -> bool {
-        matches!(self.kind, Kind::Listeners(_) | Kind::Nodes(_))
+        matches!(
+            self.kind,
+            Kind::Listeners(_) | Kind::Nodes(_) | Kind::Brokers(_)
+        )
     }
 
     /// The placeholder of the value in `--help`.
@@ -177,7 +186,8 @@ impl Setting {
             Kind::PeriodOrNone(_) => "TIME|none",
             Kind::Filter(_) => "FILTER",
             Kind::Nodes(_) => "ID@HOST:PORT,...",
-            Kind::ClusterId(_) => "NAME",
+            Kind::Brokers(_) => "HOST:PORT,...",
+            Kind::ClusterId(_) | Kind::Name(_) => "NAME",
             Kind::Choice { shown, .. } => shown,
         }
     }
@@ -202,6 +212,8 @@ impl Setting {
             | Kind::Filter(_)
             | Kind::Nodes(_)
             | Kind::ClusterId(_)
+            | Kind::Brokers(_)
+            | Kind::Name(_)
             | Kind::Choice { .. } => {
                 json!(text)
             }

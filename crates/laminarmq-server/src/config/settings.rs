@@ -86,15 +86,24 @@ pub(crate) static SETTINGS: &[Setting] = &[
         get: |s| Some(s.broker.data_dir.display().to_string()),
     },
     Setting {
+        name: "join",
+        help: "Join the cluster of this node, at its address for clients or for nodes; several may be named",
+        kind: Kind::Brokers(|s, contacts| s.cluster.contacts = contacts),
+        get: |s| {
+            let all: Vec<_> = s.cluster.contacts.iter().map(HostPort::to_string).collect();
+            (!all.is_empty()).then(|| all.join(","))
+        },
+    },
+    Setting {
         name: "cluster",
-        help: "All nodes of the cluster, including this one, with their ids and their addresses for each other; \
-               the same on all nodes; unset: single-node broker",
+        help: "The nodes that begin a cluster together, including this one, with their ids and their addresses for each other; \
+               later, the nodes to contact",
         kind: Kind::Nodes(|s, nodes| s.cluster.nodes = Some(nodes)),
         get: |s| s.cluster.nodes.as_deref().map(cluster::write_nodes),
     },
     Setting {
         name: "node-id",
-        help: "Id of this node in `cluster`",
+        help: "Id of this node in `cluster`; with `join`, the cluster assigns one",
         kind: Kind::Count {
             min: 1,
             max: i32::MAX.unsigned_abs(),
@@ -104,13 +113,26 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "cluster-listen",
-        help: "Address and port to listen on for the other nodes; unset: the address of this node in `cluster`",
+        help: "Address and port to listen on for the other nodes; by itself, it lets others join this node; unset: the address of this \
+               node in `cluster`, or port 9094 of the address from which it joins",
         kind: Kind::Address(|s, address| s.cluster.listen = Some(address)),
         get: |s| s.cluster.listen.as_ref().map(HostPort::to_string),
     },
     Setting {
+        name: "cluster-advertise",
+        help: "Address at which the other nodes reach this one, if it is not the one that it listens on",
+        kind: Kind::Address(|s, address| s.cluster.advertise = Some(address)),
+        get: |s| s.cluster.advertise.as_ref().map(HostPort::to_string),
+    },
+    Setting {
+        name: "rack",
+        help: "Rack or zone of this node: replicas are spread over racks, and consumers with the same client.rack read from it",
+        kind: Kind::Name(|s, rack| s.broker.placement.rack = rack),
+        get: |s| s.broker.placement.rack.clone(),
+    },
+    Setting {
         name: "cluster-id",
-        help: "Name of the cluster, the same on all nodes; unset: derived from `cluster`",
+        help: "Name of the cluster, the same on all nodes; unset: chosen when the cluster begins",
         kind: Kind::ClusterId(|s, id| s.cluster.id = Some(id)),
         get: |s| s.cluster.id.clone(),
     },
@@ -119,7 +141,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "Default replication factor of new topics; unset: three, or the number of nodes if there are fewer",
         kind: Kind::Count {
             min: 1,
-            max: small(limits::NODES_MAX),
+            max: small(limits::REPLICAS_MAX),
             set: |s, count| s.cluster.replication = Some(count),
         },
         get: |s| s.cluster.replication.map(|count| count.to_string()),
@@ -156,7 +178,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "Default of min.insync.replicas: in-sync replicas required for a write with acks=all; at least a majority",
         kind: Kind::Count {
             min: 1,
-            max: small(limits::NODES_MAX),
+            max: small(limits::REPLICAS_MAX),
             set: |s, count| s.broker.default_min_insync_replicas = count,
         },
         get: |s| Some(s.broker.default_min_insync_replicas.to_string()),
@@ -240,11 +262,30 @@ pub(crate) static SETTINGS: &[Setting] = &[
         get: |s| Some(quantity::exact_duration(s.broker.limits.idle)),
     },
     Setting {
+        name: "rebalance-delay",
+        help: "Time for which the nodes must be loaded unevenly before partitions move; `none`: only on request",
+        kind: Kind::PeriodOrNone(|s, period| s.broker.placement.rebalance_delay = period),
+        get: |s| Some(period_or_none(s.broker.placement.rebalance_delay)),
+    },
+    Setting {
+        name: "node-timeout",
+        help: "Time after which other nodes take over the replicas of a node that is down; `none`: only on request",
+        kind: Kind::PeriodOrNone(|s, period| s.broker.placement.node_timeout = period),
+        get: |s| Some(period_or_none(s.broker.placement.node_timeout)),
+    },
+    Setting {
         name: "leader-rebalance-delay",
         help: "Time for which the preferred replica of a partition must be in sync before the leadership returns to it; \
                `none`: only on request",
         kind: Kind::PeriodOrNone(|s, period| s.broker.leader_rebalance_delay = period),
         get: |s| Some(period_or_none(s.broker.leader_rebalance_delay)),
+    },
+    Setting {
+        name: "finalize-upgrade-delay",
+        help: "Time after the upgrade of the last node in which nodes can return to the previous version; `none`: until \
+               `cluster finalize-upgrade`, also in a new cluster",
+        kind: Kind::PeriodOrNone(|s, period| s.broker.finalize_upgrade_delay = period),
+        get: |s| Some(period_or_none(s.broker.finalize_upgrade_delay)),
     },
     Setting {
         name: "scrub-interval",
@@ -358,7 +399,8 @@ mod tests {
                 Kind::Period(_) | Kind::Delay(_) | Kind::PeriodOrNone(_) => String::from("7s"),
                 Kind::Filter(_) => String::from("warn,laminarmq=debug"),
                 Kind::Nodes(_) => String::from("1@a:1,2@[::1]:2"),
-                Kind::ClusterId(_) => String::from("a-name_1"),
+                Kind::Brokers(_) => String::from("a:1,[::1]:2"),
+                Kind::ClusterId(_) | Kind::Name(_) => String::from("a-name_1"),
                 Kind::Choice { names, .. } => names[1].to_owned(),
             };
             let mut after = ServeSettings::default();

@@ -72,6 +72,10 @@ impl Progress {
         }
     }
 
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.bar.is_hidden()
+    }
+
     /// Changes the position at which the bar is complete.
     pub(crate) fn set_length(&self, length: u64) {
         self.bar.set_length(length);

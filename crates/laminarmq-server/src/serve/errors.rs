@@ -44,6 +44,9 @@ pub(super) fn explain(error: &StartError, config: &BrokerConfig) -> Failure {
 
 /// Converts a fatal error of a running broker to a failure with a hint.
 pub(super) fn explain_failure(failure: &BrokerFailure) -> Failure {
+    if failure.reason.contains("was removed from its cluster") {
+        return Failure::failed(&failure.reason);
+    }
     // The reason is only available as text here. It contains either the system's error number, or the error kind if a
     // log returned the error again later.
     let errno = [Errno::NOSPC, Errno::DQUOT].map(|no| format!("(os error {})", no.raw_os_error()));
@@ -129,9 +132,12 @@ impl Listening {
     fn peers(config: &BrokerConfig) -> Self {
         let cluster = config.cluster.as_ref();
         let address = cluster.and_then(|c| c.listen.as_ref().or_else(|| c.own_address()));
+        let address = address.or(config.join.as_ref().and_then(|it| it.listen.as_ref()));
         Self {
             purpose: " for the other nodes",
-            port: address.map_or(0, |address| address.port),
+            port: address.map_or(laminarmq_broker::limits::CLUSTER_PORT_DEFAULT, |address| {
+                address.port
+            }),
             flag: "--cluster-listen",
             example: "HOST:PORT",
             or_else: "",

@@ -30,6 +30,8 @@ Examples:
   laminarmq serve
   laminarmq serve --listen 127.0.0.1:19092 --data-dir /var/lib/laminarmq
   LAMINARMQ_DEFAULT_PARTITIONS=3 laminarmq serve
+  laminarmq serve --cluster-listen 10.0.0.1:9094      the first node of a cluster
+  laminarmq serve --join 10.0.0.1:9094                each further one
   laminarmq serve --config broker.toml
 
 Every flag is also an environment variable (--data-dir: LAMINARMQ_DATA_DIR) and a key in the file

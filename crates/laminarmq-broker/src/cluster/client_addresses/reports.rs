@@ -5,17 +5,12 @@ use crate::limits::LEADER_UPDATE_RETRY;
 use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::ids::NodeId;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Exchanges the addresses with each other node once.
 pub(crate) async fn run(cluster: &Cluster, mut stopping: watch::Receiver<bool>) {
-    let mut exchanging = JoinSet::new();
-    for node in cluster.others() {
-        exchanging.spawn(exchange(cluster.clone(), node));
-    }
     tokio::select! {
-        () = async { while exchanging.join_next().await.is_some() {} } => {}
+        () = cluster.for_each_node(exchange) => {}
         _ = stopping.wait_for(|stop| *stop) => {}
     }
 }

@@ -61,15 +61,18 @@ async fn report(cluster: &Cluster, node: NodeId) -> bool {
 
 /// Reports the epochs of this node's directory until the broker stops. A node that has an older copy stops.
 pub(crate) async fn run(cluster: Cluster, failure: FailStop, mut stopping: watch::Receiver<bool>) {
-    for node in cluster.others() {
-        let (cluster, failure, stopping) = (cluster.clone(), failure.clone(), stopping.clone());
-        tokio::spawn(report_until_stopped(cluster, node, failure, stopping));
-    }
-    while timeout(EPOCH_LENGTH, stopping.wait_for(|stop| *stop))
-        .await
-        .is_err()
-    {
-        cluster.epochs.advance().await;
+    let each = stopping.clone();
+    let advancing = async {
+        while timeout(EPOCH_LENGTH, stopping.wait_for(|stop| *stop))
+            .await
+            .is_err()
+        {
+            cluster.epochs.advance().await;
+        }
+    };
+    tokio::select! {
+        () = advancing => {}
+        () = cluster.for_each_node(|cluster, node| report_until_stopped(cluster, node, failure.clone(), each.clone())) => {}
     }
 }
 

@@ -5,7 +5,7 @@ use laminarmq_replica::LogIndex;
 fn messages_are_dropped_until_their_node_knows_the_epoch() {
     let two = NodeId::new(2).expect("positive");
     let dir = tempfile::tempdir().expect("a directory");
-    let reports = EpochReports::of_files_in(dir.path(), two);
+    let reports = EpochReports::of_files_in(dir.path());
     assert!(!reports.admits(two, &PeerBody::TimeoutNow));
     reports.confirm(two);
     assert!(reports.admits(two, &PeerBody::TimeoutNow));
@@ -15,7 +15,7 @@ fn messages_are_dropped_until_their_node_knows_the_epoch() {
 async fn a_new_epoch_begins_only_while_replicas_change() {
     let two = NodeId::new(2).expect("positive");
     let dir = tempfile::tempdir().expect("a directory");
-    let reports = EpochReports::of_files_in(dir.path(), two);
+    let reports = EpochReports::of_files_in(dir.path());
     reports.confirm(two);
     let mut reported = Vec::new();
     let commit = LogIndex(0);

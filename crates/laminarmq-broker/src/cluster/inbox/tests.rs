@@ -41,16 +41,21 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
     let cell = OnceLock::new();
     assert!(cell.set(router).is_ok());
     let dir = tempfile::tempdir().expect("a directory");
-    let epochs = Arc::new(EpochReports::of_files_in(dir.path(), two));
+    let epochs = Arc::new(EpochReports::of_files_in(dir.path()));
     let inbox = PeerInbox {
         me: NodeId::new(1).expect("positive"),
+        nodes: Arc::new(KnownNodes::new(
+            laminarmq_core::cluster::AddressBook::of_founders([two]),
+            "a:1".parse().expect("an address"),
+        )),
+        control: Arc::default(),
         leaders: Arc::new(LeaderCache::new()),
         directories: Arc::new(DirectoryIds::of("d", BTreeMap::new())),
         epochs,
         liveness: Arc::new(NodeLiveness::new(two, [])),
         rooms: Arc::new(Rooms::new([two].into_iter())),
         client_addresses: Arc::new(ClientAddresses::new(two, BTreeMap::new())),
-        budget: ReceiveBudget::new([two].into_iter(), 100_000),
+        budget: ReceiveBudget::new(100_000),
         time: Arc::new(Timekeeper::open(&Env::system(), None)),
         router: Arc::new(cell),
     };

@@ -22,7 +22,12 @@ fn deleted(groups: &[(u64, u8)]) -> DeletedGroups {
     let groups = groups.iter();
     DeletedGroups(
         groups
-            .map(|(group, topic)| (GroupId(*group), laminarmq_kafka::Uuid([*topic; 16])))
+            .map(|(group, topic)| {
+                (
+                    GroupId(*group),
+                    (laminarmq_kafka::Uuid([*topic; 16]), u32::MAX),
+                )
+            })
             .collect(),
     )
 }

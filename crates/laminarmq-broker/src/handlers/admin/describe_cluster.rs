@@ -46,7 +46,7 @@ pub(super) fn handle(
         broker_id: broker.id,
         host: broker.address.host,
         port: broker.address.port.into(),
-        rack: None,
+        rack: broker.rack,
     };
     DescribeClusterResponse {
         cluster_id: context.cluster_id.clone(),

@@ -25,11 +25,13 @@ pub(super) async fn start(
             let response = elect_leaders::handle(context, request).await;
             ready(context, &header, &response)
         }
-        AnyRequest::AlterPartitionReassignments(request) => {
-            ready(context, &header, &reassignments::alter(context, request))
-        }
-        AnyRequest::ListPartitionReassignments(_) => {
-            ready(context, &header, &reassignments::list())
+        AnyRequest::AlterPartitionReassignments(request) => ready(
+            context,
+            &header,
+            &reassignments::alter(context, request).await,
+        ),
+        AnyRequest::ListPartitionReassignments(request) => {
+            ready(context, &header, &reassignments::list(context, request))
         }
         AnyRequest::DescribeQuorum(request) => {
             let response = quorum::describe(context, request).await;

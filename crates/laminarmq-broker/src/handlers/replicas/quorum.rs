@@ -8,7 +8,7 @@ use laminarmq_kafka::messages::describe_quorum::{
     PartitionData, QuorumPartition, QuorumTopic, ReplicaState, TopicData,
 };
 use laminarmq_kafka::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
-use laminarmq_replica::{LogIndex, ReplicaDescription};
+use laminarmq_replica::{LogIndex, ReplicaDescription, ReplicaId};
 
 /// Kafka's name for the log of the cluster metadata; its only partition is 0.
 const TOPIC: &str = "__cluster_metadata";
@@ -58,18 +58,19 @@ pub(super) async fn describe(
 fn to_response(found: &ReplicaDescription) -> QuorumPartition {
     // Kafka's offsets are exclusive.
     let end = |last: LogIndex| i64::try_from(last.get() + 1).unwrap_or(i64::MAX);
-    let voters = found.voters.iter().filter_map(|(replica, last)| {
+    let state = |(replica, last): &(ReplicaId, Option<LogIndex>)| {
         Some(ReplicaState {
             replica_id: NodeId::of(*replica)?.get(),
             log_end_offset: last.map_or(-1, end),
             ..ReplicaState::default()
         })
-    });
+    };
     QuorumPartition {
         leader_id: found.leader.and_then(NodeId::of).map_or(-1, NodeId::get),
         leader_epoch: found.term.leader_epoch(),
         high_watermark: end(found.commit),
-        current_voters: voters.collect(),
+        current_voters: found.voters.iter().filter_map(state).collect(),
+        observers: found.learners.iter().filter_map(state).collect(),
         ..QuorumPartition::default()
     }
 }

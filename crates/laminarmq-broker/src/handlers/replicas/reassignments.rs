@@ -1,43 +1,119 @@
-//! AlterPartitionReassignments and ListPartitionReassignments. Partitions cannot be moved yet, so there are no
-//! reassignments, and only a request for the present replicas succeeds.
+//! AlterPartitionReassignments and ListPartitionReassignments.
 
 use crate::context::Context;
-use laminarmq_core::metadata::TopicPartition;
+use crate::handlers::error_codes::move_code;
+use crate::membership::start_moves;
+use laminarmq_core::metadata::{MoveError, Topic, TopicPartition, plan_move};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_partition_reassignments::{
     ReassignablePartition, ReassignablePartitionResponse, ReassignableTopic,
     ReassignableTopicResponse,
 };
+use laminarmq_kafka::messages::list_partition_reassignments::{
+    OngoingPartitionReassignment, OngoingTopicReassignment,
+};
 use laminarmq_kafka::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
-    ListPartitionReassignmentsResponse,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
-pub(super) fn list() -> ListPartitionReassignmentsResponse {
-    ListPartitionReassignmentsResponse::default()
+pub(super) fn list(
+    context: &Context,
+    request: ListPartitionReassignmentsRequest,
+) -> ListPartitionReassignmentsResponse {
+    let image = context.image();
+    let topics = match request.topics {
+        None => image
+            .topics()
+            .filter_map(|it| of_topic(&it.topic, (0..).take(it.topic.partitions.len())))
+            .collect(),
+        Some(named) => named
+            .into_iter()
+            .filter_map(|it| of_topic(&image.topic(&it.name)?.topic, it.partition_indexes))
+            .collect(),
+    };
+    ListPartitionReassignmentsResponse {
+        topics,
+        ..ListPartitionReassignmentsResponse::default()
+    }
 }
 
-pub(super) fn alter(
+fn of_topic(
+    topic: &Topic,
+    numbers: impl IntoIterator<Item = i32>,
+) -> Option<OngoingTopicReassignment> {
+    let partitions: Vec<_> = numbers
+        .into_iter()
+        .filter_map(|number| ongoing(number, topic.partition(number)?))
+        .collect();
+    (!partitions.is_empty()).then(|| OngoingTopicReassignment {
+        name: topic.name.clone(),
+        partitions,
+    })
+}
+
+fn ongoing(
+    partition_index: i32,
+    partition: &TopicPartition,
+) -> Option<OngoingPartitionReassignment> {
+    let moving = partition.moving.as_ref()?;
+    let without = |all: &[u32], others: &[u32]| {
+        all.iter()
+            .filter(|it| !others.contains(it))
+            .map(|it| it.cast_signed())
+            .collect::<Vec<_>>()
+    };
+    let removing_replicas = without(&partition.nodes, &moving.to);
+    Some(OngoingPartitionReassignment {
+        partition_index,
+        replicas: [without(&moving.to, &[]), removing_replicas.clone()].concat(),
+        adding_replicas: without(&moving.to, &moving.from),
+        removing_replicas,
+    })
+}
+
+pub(super) async fn alter(
     context: &Context,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
     let image = context.image();
+    let plan = |topic: &str, wanted: &ReassignablePartition| {
+        let planned = plan_move(
+            &image,
+            topic,
+            wanted.partition_index,
+            wanted.replicas.as_deref(),
+        )?;
+        let both = image
+            .partition(topic, wanted.partition_index)
+            .zip(wanted.replicas.as_ref());
+        if !request.allow_replication_factor_change
+            && both.is_some_and(|(it, nodes)| it.target_nodes().len() != nodes.len())
+        {
+            return Err(MoveError::ReplicationFactor);
+        }
+        Ok(planned)
+    };
+    let plans: Vec<_> = request
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|it| plan(&topic.name, it)))
+        .collect();
+    let moves: Vec<_> = plans.iter().flatten().flatten().cloned().collect();
+    let mut started = start_moves(context, &moves).await.into_iter();
+    let mut results = plans
+        .into_iter()
+        .map(|plan| plan?.map_or(Ok(()), |_| started.next().expect("one per move")));
     let topic = |ReassignableTopic { name, partitions }| {
-        let partition = |wanted: ReassignablePartition| {
-            let partition = image.partition(&name, wanted.partition_index);
-            let refused = check(partition, wanted.replicas.as_deref()).err();
-            let (error_code, error_message) = match refused {
-                Some((code, why)) => (code, Some(why.to_owned())),
-                None => (ErrorCode::NONE, None),
-            };
+        let partitions = partitions.iter().zip(&mut results).map(|(wanted, result)| {
             ReassignablePartitionResponse {
                 partition_index: wanted.partition_index,
-                error_code,
-                error_message,
+                error_code: result.as_ref().err().map_or(ErrorCode::NONE, move_code),
+                error_message: result.err().map(|error| error.to_string()),
             }
-        };
+        });
         ReassignableTopicResponse {
-            partitions: partitions.into_iter().map(partition).collect(),
+            partitions: partitions.collect(),
             name,
         }
     };
@@ -46,24 +122,4 @@ pub(super) fn alter(
         allow_replication_factor_change: request.allow_replication_factor_change,
         ..AlterPartitionReassignmentsResponse::default()
     }
-}
-
-fn check(
-    partition: Option<&TopicPartition>,
-    replicas: Option<&[i32]>,
-) -> Result<(), (ErrorCode, &'static str)> {
-    let Some(partition) = partition else {
-        let why = "there is no such partition";
-        return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
-    };
-    let Some(replicas) = replicas else {
-        let why = "the partition is not being moved";
-        return Err((ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, why));
-    };
-    let present = partition.nodes.iter().map(|node| node.cast_signed());
-    if present.eq(replicas.iter().copied()) {
-        return Ok(());
-    }
-    let why = "moving partitions to other nodes is not supported yet";
-    Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why))
 }

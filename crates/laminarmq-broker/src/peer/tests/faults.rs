@@ -148,7 +148,8 @@ fn handshake_encoding_is_stable() {
     ];
     assert_eq!(bytes, golden);
     let hello = Hello::decode(bytes.clone().into()).unwrap();
-    assert_eq!(hello.process, Some(identity(258, "abc").process));
+    let process = identity(258, "abc").process.lock().unwrap().clone();
+    assert_eq!(hello.process, Some(process));
     // The first version ended after the cluster id.
     const FIRST_VERSION: usize = 28;
     for end in 0..bytes.len() {
@@ -202,6 +203,30 @@ async fn stalled_node_does_not_delay_others() {
     let counts = a.counts(id(9));
     assert!(counts.messages_dropped > 50 && counts.messages_dropped < index);
     drop((silent, again));
+}
+
+#[tokio::test]
+async fn node_is_reported_down_once_if_it_cannot_be_reached_again() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = local(listener.local_addr().unwrap().port());
+    let a = node(1).await;
+    a.peers.set_nodes([(id(9), address)].into());
+    let links = async || {
+        (
+            Raw::accept(&listener, 9).await,
+            Raw::accept(&listener, 9).await,
+        )
+    };
+    drop(links().await);
+    let second = links().await;
+    until(|| a.counts(id(9)).links_opened == 4).await;
+    assert_eq!(*a.inbox.down.lock().unwrap(), []);
+    drop(listener);
+    drop(second);
+    until(|| !a.inbox.down.lock().unwrap().is_empty()).await;
+    let failed = a.counts(id(9)).dials_failed;
+    until(|| a.counts(id(9)).dials_failed > failed + 4).await;
+    assert_eq!(*a.inbox.down.lock().unwrap(), [id(9)]);
 }
 
 /// A host that has failed: the socket buffers accept data, and no ping is answered.

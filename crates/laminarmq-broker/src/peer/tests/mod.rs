@@ -46,6 +46,7 @@ const NEVER: RequestKind = RequestKind(3);
 struct Letterbox {
     received: Mutex<Vec<(NodeId, Envelope)>>,
     unreachable: Mutex<Vec<NodeId>>,
+    down: Mutex<Vec<NodeId>>,
     heartbeats: Mutex<Vec<NodeId>>,
     /// Messages of this group are rejected as if the mailbox were full.
     full: Mutex<Option<GroupId>>,
@@ -85,6 +86,10 @@ impl Inbox for Letterbox {
 
     fn unreachable(&self, node: NodeId) {
         self.unreachable.lock().unwrap().push(node);
+    }
+
+    fn down(&self, node: NodeId) {
+        self.down.lock().unwrap().push(node);
     }
 
     fn is_registered(&self, _: NodeId, directory: &str) -> bool {
@@ -303,10 +308,10 @@ fn identity(number: i32, cluster: &str) -> Identity {
         cluster_id: cluster.to_owned(),
         feature_level: 1,
         required_level: Arc::default(),
-        process: Process {
+        process: Arc::new(Mutex::new(Process {
             run: 9,
             directory: "d".to_owned(),
-        },
+        })),
     }
 }
 

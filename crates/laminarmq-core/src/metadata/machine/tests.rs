@@ -1,10 +1,11 @@
 use super::*;
 use crate::ids::METADATA_GROUP as GROUP;
-use crate::metadata::CreateTopic;
+use crate::metadata::{CreateTopic, Topic};
 use crate::topics::Resource;
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 fn machine(start: u64) -> MetadataMachine {
     let mut next = 0;
@@ -108,8 +109,14 @@ fn written(level: u16) -> (MetadataMachine, Vec<Bytes>, Vec<u64>) {
 
 #[test]
 fn a_node_that_skips_trimmed_commands_gets_the_same_state_and_topics() {
-    let (leader, log, trims) = written(4);
-    assert!(trims.len() > 1, "{trims:?}");
+    skip_trimmed_commands(4, 2);
+    // These checkpoints are larger, and so less frequent.
+    skip_trimmed_commands(5, 1);
+}
+
+fn skip_trimmed_commands(level: u16, checkpoints_min: usize) {
+    let (leader, log, trims) = written(level);
+    assert!(trims.len() >= checkpoints_min, "{trims:?}");
     for start in 2..=trims[trims.len() - 1] {
         let (mut node, mut topics) = (machine(1), BTreeMap::new());
         for (index, command) in (1..)
@@ -134,11 +141,34 @@ fn a_node_that_skips_trimmed_commands_gets_the_same_state_and_topics() {
             }
         }
         assert!(node.state == leader.state, "from {start}");
-        assert!(topics.values().eq(leader.state.topics()), "from {start}");
+        // Replica ids change without these steps; nodes take them from the latest state.
+        let shape = |it: &Arc<Topic>| {
+            let groups: Vec<_> = it.partitions.iter().map(|it| it.group).collect();
+            (it.id, it.settings.clone(), groups)
+        };
+        let (published, all) = (topics.values(), leader.state.topics());
+        assert!(published.map(shape).eq(all.map(shape)), "from {start}");
     }
 }
 
 #[test]
 fn no_checkpoint_is_written_before_the_upgrade() {
     assert_eq!(written(3).1.len(), 251);
+}
+
+#[test]
+fn rejected_checkpoint_waits_for_the_next_command() {
+    let (state, mut host) = (MetadataState::new(), Host::<MetadataState, ()>::new(1));
+    let (mut random, mut out): (Random, _) = (Box::new(|| [0; 16]), Vec::new());
+    for index in [1, 2] {
+        host.applied(&state, LogIndex(index), None, 100);
+        host.advance(&state, &mut random, &mut out);
+        let Some(Output::Propose { token, .. }) = out.pop() else {
+            panic!("no checkpoint")
+        };
+        host.complete_proposal(token);
+        host.refuse_all(|()| (), &mut out);
+        host.advance(&state, &mut random, &mut out);
+        assert!(out.is_empty());
+    }
 }

@@ -1,4 +1,5 @@
 use super::*;
+use laminarmq_replica::ReplicaId;
 
 fn create(id: u8, name: &str, partitions: usize) -> Command {
     Command::CreateTopic(CreateTopic {
@@ -139,7 +140,13 @@ fn node_is_replaced_once_per_directory() {
     assert_eq!(state.replaced()[&1].directory, "b");
     assert_eq!(state.apply(replace(2, "c")), Applied::NodeReplaced(1));
     state.apply(create(2, "b", 1));
-    let founders = |name| state.topic(name).unwrap().partitions[0].founders.clone();
+    let founders = |name| {
+        state.topic(name).unwrap().partitions[0]
+            .members
+            .members
+            .voters
+            .clone()
+    };
     assert_eq!(founders("a"), [ReplicaId(1)]);
     assert_eq!(founders("b"), [ReplicaId(2 << 32 | 1)]);
     // An invalid node id.

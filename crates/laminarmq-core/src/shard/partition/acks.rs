@@ -5,7 +5,7 @@
 //!   leader of the term in which it was written can tell: in a later term its log index may hold another
 //!   entry.
 //! - If the number of in-sync replicas falls below `min.insync.replicas` meanwhile, the append fails
-//!   without further waiting.
+//!   without further waiting. It also fails if the leader loses its quorum.
 
 use super::{Outputs, Partition, Waiting};
 use crate::limits::DELAYED_APPENDS_MAX;
@@ -75,9 +75,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             return replica.is_leader();
         }
         // A replica that does not know the current membership might need a vote from a lost replica.
-        let known = replica.membership().index;
-        let progress = replica.progress(id);
-        progress.is_some_and(|it| it.active && it.commit >= known) && !replica.is_behind(id)
+        let is_active = replica.progress(id).is_some_and(|it| it.active);
+        is_active && replica.knows_members(id) && !replica.is_behind(id)
     }
 
     /// Acknowledges the delayed appends that enough replicas have persisted, and fails those whose outcome
@@ -95,6 +94,16 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         for delayed in self.delayed.take_over(replica) {
             self.answer(delayed, out);
+        }
+    }
+
+    /// Fails the appends that wait for their commit. An isolated replica would learn their outcome only after its links return,
+    /// while the producers could write to the new leader.
+    pub(super) fn refuse_uncommitted(&mut self, out: &mut Outputs<O>) {
+        for waiting in self.waiting.values_mut() {
+            if matches!(waiting, Waiting::Append { .. }) {
+                std::mem::replace(waiting, Waiting::Answered).refuse(ShardError::Unconfirmed, out);
+            }
         }
     }
 

@@ -1,10 +1,10 @@
-//! Reacts to other nodes: unreachable ones, and those that lost their data directories.
+//! Ticks, unreachable nodes, and transfers of the leadership.
 
-use super::{Partition, next};
-use crate::ids::{Incarnations, NodeId};
+use super::{Outputs, Partition};
+use crate::ids::NodeId;
 use crate::limits::NODE_TIMEOUT_TICKS;
-use crate::shard::{ShardTypeConfig, replica_replacement};
-use laminarmq_replica::{GroupId, ReplicaId, Token};
+use crate::shard::ShardTypeConfig;
+use laminarmq_replica::{GroupId, ReplicaId, Role};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 impl<O: ShardTypeConfig> Partition<O> {
@@ -43,11 +43,18 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Handles a tick. Returns whether the partition has work to do.
-    pub(in crate::shard) fn tick(&mut self, unreachable: &[NodeId]) -> bool {
-        if self.replica.is_quiesced() && self.has_members_on(unreachable) {
+    pub(in crate::shard) fn tick(&mut self, unreachable: &[NodeId], out: &mut Outputs<O>) -> bool {
+        let was_leader = self.replica.is_leader();
+        if self.has_members_on(unreachable) {
             self.replica.unquiesce(NODE_TIMEOUT_TICKS);
+            self.replica
+                .suspect(|id| NodeId::of(id).is_some_and(|node| unreachable.contains(&node)));
         }
         let has_work = self.replica.tick();
+        let has_lost_quorum = was_leader && !self.replica.is_leader();
+        if has_lost_quorum || self.replica.role() == Role::PreCandidate {
+            self.refuse_uncommitted(out);
+        }
         let replica = &self.replica;
         let all_told = self.in_sync.len() == replica.members().voters.len();
         if !replica.is_leader() || replica.is_quiesced() && all_told {
@@ -60,38 +67,20 @@ impl<O: ShardTypeConfig> Partition<O> {
         is_news || has_work
     }
 
-    /// Proposes the next membership change that replaces replicas lost with their nodes' data directories.
-    /// Returns whether the partition has work to do.
-    pub(in crate::shard) fn replace_lost(
-        &mut self,
-        incarnations: &Incarnations,
-        token: &mut Token,
-    ) -> bool {
-        let replica = &self.replica;
-        if !replica.leads_in_full() {
-            return false;
-        }
-        let caught_up = |learner| replica.is_caught_up(learner);
-        let members = replica.members();
-        let Some(step) =
-            replica_replacement::next_step(members, incarnations, replica.id(), caught_up)
-        else {
-            return false;
-        };
-        // Rejected while the previous change is in progress; the next tick retries.
-        let proposed = self.replica.propose_membership(&step, next(token));
-        if proposed.is_ok() {
-            tracing::info!(group = %self.group, ?step, "replacing a lost replica");
-        }
-        proposed.is_ok()
-    }
-
     /// Reports to the replica that the messages last sent to this node may be lost.
     pub(in crate::shard) fn unreachable(&mut self, node: NodeId) {
         let there = |member: &ReplicaId| NodeId::of(*member) == Some(node);
         let there: Vec<_> = self.members().filter(there).collect();
         for member in there {
             self.replica.report_unreachable(member);
+        }
+    }
+
+    /// Reports to the replica that the process of this node has ended.
+    pub(in crate::shard) fn node_down(&mut self, node: NodeId) {
+        let is_there = |id: &ReplicaId| NodeId::of(*id) == Some(node);
+        if let Some(leader) = self.replica.leader().filter(is_there) {
+            self.replica.report_down(leader);
         }
     }
 

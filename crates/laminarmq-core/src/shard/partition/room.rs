@@ -59,20 +59,37 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Retries writes that wait for disk space, and transfers the leadership to a node that has space.
     /// Returns whether the partition has work to do.
-    pub(in crate::shard) fn make_use_of_room(&mut self, full: &[NodeId]) -> bool {
+    pub(in crate::shard) fn make_use_of_room(&mut self) -> bool {
         let waits = self.replica.waits_for_room();
         if waits {
             self.replica.retry();
         }
-        if self.space.level() == Level::Open || !self.replica.is_leader() {
-            return waits;
+        self.hand_over_if_full() || waits
+    }
+
+    /// Starts a transfer of the leadership if this node has no space and another one has. Returns whether it did.
+    pub(in crate::shard) fn hand_over_if_full(&mut self) -> bool {
+        if !self.replica.is_leader() || self.space.level() == Level::Open {
+            return false;
         }
-        let own = self.replica.id();
-        let successor = self.successor(|id| id != own && has_room(id, full) && self.is_in_sync(id));
+        let successor = self.successor_with_room();
         if let Some(successor) = successor {
             self.replica.transfer_leadership(successor);
         }
-        waits || successor.is_some()
+        successor.is_some()
+    }
+
+    /// Returns `wanted`, unless its node is full and another voter can lead instead.
+    pub(super) fn unless_full(&self, wanted: ReplicaId) -> ReplicaId {
+        if has_room(wanted, &self.space.full_nodes()) {
+            return wanted;
+        }
+        self.successor_with_room().unwrap_or(wanted)
+    }
+
+    fn successor_with_room(&self) -> Option<ReplicaId> {
+        let (own, full) = (self.replica.id(), self.space.full_nodes());
+        self.successor(|id| id != own && has_room(id, &full) && self.is_in_sync(id))
     }
 
     /// Reports to the space keeper that writes wait for disk space.

@@ -10,10 +10,8 @@ fn members(voters: &[ReplicaId], learners: &[ReplicaId]) -> Membership {
     }
 }
 
-fn lost(incarnation: u32) -> Incarnations {
-    [(NodeId::new(3).expect("a node"), incarnation)]
-        .into_iter()
-        .collect()
+fn lost(incarnation: u32) -> [ReplicaId; 1] {
+    [NodeId::new(3).expect("a node").replica(incarnation)]
 }
 
 #[test]
@@ -28,10 +26,7 @@ fn replacement_steps_wait_for_previous_one() {
     let enter = |steps: &[MemberStep]| Some(MembershipChange::Enter(steps.to_vec()));
 
     let old = members(&[one, two, three], &[]);
-    assert_eq!(
-        next_step(&old, &Incarnations::default(), one, |_| true),
-        None
-    );
+    assert_eq!(next_step(&old, &[], one, |_| true), None);
     assert_eq!(step(&old, true), enter(&[MemberStep::Learner(NEXT)]));
 
     let learning = members(&[one, two, three], &[NEXT]);
@@ -62,4 +57,10 @@ fn lost_learner_is_removed_and_leader_never_removes_itself() {
     let both = members(&[one, two, three, NEXT], &[]);
     assert_eq!(next_step(&both, &lost(1), one, |_| true), remove(three));
     assert_eq!(next_step(&both, &lost(1), three, |_| true), None);
+}
+
+#[test]
+fn leader_with_older_metadata_replaces_nothing() {
+    let now = members(&[ReplicaId(1), ReplicaId(2), NEXT], &[ReplicaId(4)]);
+    assert_eq!(next_step(&now, &lost(0), ReplicaId(1), |_| true), None);
 }

@@ -6,7 +6,7 @@
 use super::describe::{Source, Synonym};
 use super::setting::{Rule, Setting, stored};
 use super::table::{RETENTION_MS, TOPIC_CONFIGS};
-use super::values::{bound, int};
+use super::values::{NO_LIMIT, bound, int, long};
 use super::{Described, SettingError, TopicDefaults, TopicSettings, ValueType};
 use crate::topics::is_internal;
 use std::collections::BTreeMap;
@@ -21,6 +21,25 @@ pub(super) static THREAD_CONFIGS: &[Setting] = &[
     threads("num.recovery.threads.per.data.dir", "2"),
     threads("num.replica.fetchers", "1"),
 ];
+
+/// Configs that `kafka-reassign-partitions.sh` sets and deletes. As in Kafka, they are described only while they are set.
+pub(super) static THROTTLE_CONFIGS: &[Setting] = &[
+    throttle("follower.replication.throttled.rate"),
+    throttle("leader.replication.throttled.rate"),
+    throttle("replica.alter.log.dirs.io.max.bytes.per.second"),
+];
+
+const fn throttle(name: &'static str) -> Setting {
+    let documentation = "Has no effect: replicas that catch up are throttled automatically.";
+    stored(
+        name,
+        name,
+        ValueType::Long,
+        NO_LIMIT,
+        |value| long(value, 0).map(drop),
+        documentation,
+    )
+}
 
 const fn threads(name: &'static str, default: &'static str) -> Setting {
     let documentation =
@@ -37,7 +56,10 @@ const fn threads(name: &'static str, default: &'static str) -> Setting {
 
 /// Finds a config that clients can change, by its name as a broker config.
 pub fn find_dynamic(name: &str) -> Option<&'static Setting> {
-    let mut all = TOPIC_CONFIGS.iter().chain(THREAD_CONFIGS);
+    let mut all = TOPIC_CONFIGS
+        .iter()
+        .chain(THREAD_CONFIGS)
+        .chain(THROTTLE_CONFIGS);
     let setting = all.find(|setting| setting.node_name == name)?;
     // Only the operator lowers the durability of all topics.
     let is_fixed = name.is_empty() || name == "flush" || matches!(setting.rule, Rule::Only { .. });

@@ -28,7 +28,7 @@ pub use setting::ValueType;
 pub use types::{SettingError, TimestampType, TopicDefaults, TopicSettings};
 
 use describe::{Source, Synonym};
-use dynamic::THREAD_CONFIGS;
+use dynamic::{THREAD_CONFIGS, THROTTLE_CONFIGS};
 use setting::Setting;
 use table::{FLUSH_LIMITS, RETENTION_MS, TOPIC_CONFIGS, find};
 
@@ -220,6 +220,11 @@ impl TopicSettings {
         TOPIC_CONFIGS
             .iter()
             .chain(THREAD_CONFIGS)
+            .chain(
+                THROTTLE_CONFIGS
+                    .iter()
+                    .filter(|it| dynamic.get(it).is_some()),
+            )
             .map(describe)
             .collect()
     }

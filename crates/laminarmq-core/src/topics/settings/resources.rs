@@ -1,7 +1,7 @@
 //! Dynamic configs of other resources than topics: brokers, their loggers, and groups.
 
 use super::describe::{Described, Source, Synonym};
-use super::dynamic::find_dynamic;
+use super::dynamic::{THROTTLE_CONFIGS, find_dynamic};
 use super::setting::{Setting, stored};
 use super::values::{boolean, int};
 use super::{SettingError, TopicDefaults, TopicSettings, ValueType, check_dynamic};
@@ -132,6 +132,16 @@ impl Resource {
         match self {
             Self::Broker(_) => Feature::DynamicConfigs,
             Self::Loggers(_) | Self::Group(_) => Feature::GroupAndLoggerConfigs,
+        }
+    }
+
+    /// The feature without which this one of its configs cannot be stored.
+    pub fn feature_of(&self, name: &str) -> Feature {
+        match self {
+            Self::Broker(_) if THROTTLE_CONFIGS.iter().any(|it| it.node_name == name) => {
+                Feature::Membership
+            }
+            _ => self.feature(),
         }
     }
 

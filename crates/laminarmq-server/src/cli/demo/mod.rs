@@ -9,9 +9,11 @@ mod nodes;
 mod story;
 
 use std::fs;
+use std::future::poll_fn;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
+use std::task::Poll;
 
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
@@ -23,15 +25,17 @@ use crate::output::{self, Out};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  laminarmq cluster demo                          watch a cluster lose a node, but no data
+  laminarmq cluster demo                          watch a cluster grow, and lose a node but no data
   laminarmq cluster demo --data-dir /tmp/demo     three nodes to try things with
 
-Without --data-dir a topic is filled with orders, the leader of a partition is killed, and all
+Without --data-dir a topic is filled with orders, a node joins, the leader of a partition is killed, and all
 acknowledged orders are read back. On a terminal the cluster then keeps running until Ctrl-C. All
 files are deleted at the end.
 With --data-dir the nodes run until Ctrl-C, and the next start continues with their data.";
 
 const NODES: u16 = 3;
+/// The node that joins them in the story.
+const JOINER: u16 = NODES + 1;
 /// Offset of the HTTP ports from the Kafka ports. The ports for the other nodes follow them.
 const HTTP_FROM: u16 = 10;
 const PEERS_FROM: u16 = 20;
@@ -80,16 +84,31 @@ impl Place {
     }
 
     fn cluster(&self) -> String {
-        self.all(|id| format!("{id}@127.0.0.1:{}", self.port + PEERS_FROM + id - 1))
+        self.all(|id| format!("{id}@{}", self.peer(id)))
+    }
+
+    fn peer(&self, id: u16) -> String {
+        format!("127.0.0.1:{}", self.port + PEERS_FROM + (id - 1))
     }
 
     /// The arguments that start a node, without the program name.
     fn words(&self, id: u16) -> Vec<String> {
         let dir = self.directory.join(format!("node-{id}"));
         let mut words = vec!["serve".to_owned()];
+        let [first, second] = match id {
+            JOINER => [
+                ("--join", self.kafka(1)),
+                ("--cluster-listen", self.peer(id)),
+            ],
+            _ => [("--node-id", id.to_string()), ("--cluster", self.cluster())],
+        };
+        if self.is_temporary {
+            // The story does not wait as long as a cluster usually does.
+            words.extend(["--rebalance-delay=1s", "--leader-rebalance-delay=1s"].map(String::from));
+        }
         for (flag, value) in [
-            ("--node-id", id.to_string()),
-            ("--cluster", self.cluster()),
+            first,
+            second,
             ("--listen", self.kafka(id)),
             ("--http", self.http(id)),
             ("--data-dir", dir.display().to_string()),
@@ -161,14 +180,14 @@ fn free_port() -> u16 {
     let free = |first: &u16| {
         let parts = [0, HTTP_FROM, PEERS_FROM].into_iter();
         parts
-            .flat_map(|from| from..from + NODES)
+            .flat_map(|from| from..from + JOINER)
             .all(|offset| is_free(first + offset))
     };
     blocks.into_iter().find(free).unwrap_or(PORT)
 }
 
 /// Waits until all nodes are ready. Then it plays the story, or waits until no node is left.
-async fn show(args: &DemoArgs, place: &Place, nodes: &mut [Node]) -> Result<(), Failure> {
+async fn show(args: &DemoArgs, place: &Place, nodes: &mut Vec<Node>) -> Result<(), Failure> {
     output::note("starting three nodes, and waiting for them to form a cluster");
     for node in nodes.iter_mut() {
         node.ready().await?;
@@ -190,30 +209,31 @@ async fn show(args: &DemoArgs, place: &Place, nodes: &mut [Node]) -> Result<(), 
 
 /// Reports nodes that end, until no node is left.
 async fn watch(place: &Place, nodes: &mut [Node]) -> Result<(), Failure> {
-    let [first, second, third] = nodes else {
-        unreachable!("the demo has three nodes")
-    };
-    let mut left = NODES;
-    let mut running = [true; NODES as usize];
-    while left > 0 {
-        let (id, status) = tokio::select! {
-            status = first.child.wait(), if running[0] => (1, status),
-            status = second.child.wait(), if running[1] => (2, status),
-            status = third.child.wait(), if running[2] => (3, status),
-        };
-        running[usize::from(id) - 1] = false;
-        left -= 1;
-        report_exit(place, id, status.ok(), left);
+    let mut running: Vec<_> = nodes
+        .iter_mut()
+        .map(|node| (node.id, Box::pin(node.child.wait())))
+        .collect();
+    let all = running.len();
+    while !running.is_empty() {
+        let ended = poll_fn(|context| {
+            let mut polled = running
+                .iter_mut()
+                .map(|(id, it)| it.as_mut().poll(context).map(|status| (*id, status)));
+            polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+        });
+        let (id, status) = ended.await;
+        running.retain(|(other, _)| *other != id);
+        report_exit(place, id, status.ok(), running.len(), all);
     }
     Err(Failure::failed("no node is running"))
 }
 
-fn report_exit(place: &Place, id: u16, status: Option<ExitStatus>, left: u16) {
+fn report_exit(place: &Place, id: u16, status: Option<ExitStatus>, left: usize, all: usize) {
     let how = status.map_or_else(String::new, |status| format!(" ({status})"));
     let rest = match left {
-        2 => "the other two continue, and no acknowledged record is lost",
-        1 => "one node is not a quorum: it rejects requests until another is back",
-        _ => "no node is left",
+        0 => "no node is left",
+        _ if left + 1 == all => "the others continue, and no acknowledged record is lost",
+        _ => "partitions with only one replica left reject requests until a node is back",
     };
     output::note(format_args!("\nnode {id} ended{how}: {rest}"));
     if left > 0 {
@@ -277,7 +297,7 @@ fn introduce(args: &DemoArgs, place: &Place, nodes: &[Node]) -> Result<(), Failu
     let mut out = Out::stdout();
     out.table(&table)?;
     out.line("")?;
-    out.line("each record is acknowledged when two of the three nodes have synced it to disk")?;
+    out.line("each record is acknowledged when two of its three replicas have synced it to disk")?;
     out.line("")?;
     for (what, command) in commands {
         out.line(format_args!("  {what:<9} {command}"))?;

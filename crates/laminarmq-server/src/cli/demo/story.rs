@@ -1,4 +1,4 @@
-//! The first minute: a topic fills with events, the leader of a partition is killed, and every acknowledged event is
+//! The first minute: a topic fills with events, a node joins, the leader of a partition is killed, and every acknowledged event is
 //! read back.
 
 use std::collections::BTreeMap;
@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use laminarmq_kafka::batch::{Compression, NewRecord};
 
-use super::Place;
 use super::events::{event, number_of};
 use super::nodes::Node;
+use super::{JOINER, Place};
+use crate::cli::moves;
 use crate::client::{
     Acks, Assignment, Client, ClientOptions, Consumer, Missing, NewTopic, Producer,
     ProducerOptions, Topic,
@@ -19,20 +20,20 @@ use crate::failure::Failure;
 use crate::output::{Out, bold, human, styled};
 
 pub(super) const TOPIC: &str = "orders";
-const PARTITIONS: i32 = 3;
+const PARTITIONS: i32 = 4;
 /// Events that are written together; the next ones follow when all of them are acknowledged.
 const AT_ONCE: u64 = 250;
 /// The pause between them: about a thousand events per second.
 const PAUSE: Duration = Duration::from_millis(230);
 /// Events between two lines of output.
 const SHOWN_EVERY: u64 = 1000;
-/// Events before the leader is killed, before it starts again, and until the end.
-const KILL_AT: u64 = 3000;
-const RESTART_AT: u64 = 6000;
-const END_AT: u64 = 9000;
+/// Lines of output between two changes of the cluster.
+const LINES_PER_CHAPTER: u64 = 2;
+/// About a minute.
+const CHAPTERS_TO_MOVE_MAX: u32 = 30;
 
 /// Plays the story with the running `nodes`.
-pub(super) async fn play(place: &Place, nodes: &mut [Node]) -> Result<(), Failure> {
+pub(super) async fn play(place: &Place, nodes: &mut Vec<Node>) -> Result<(), Failure> {
     let Brokers(brokers) = address::parse_brokers(&place.brokers()).map_err(Failure::failed)?;
     let client = Client::connect(&brokers, ClientOptions::default()).await?;
     let topic = NewTopic {
@@ -52,7 +53,15 @@ pub(super) async fn play(place: &Place, nodes: &mut [Node]) -> Result<(), Failur
         "topic `{TOPIC}` has {PARTITIONS} partitions, each with a replica on every node"
     ))?;
     story.say("an order is acknowledged when two of the three nodes have synced it to disk")?;
-    story.write_until(KILL_AT).await?;
+    story.write_chapter().await?;
+
+    story.title(format_args!(
+        "laminarmq serve --join {}: node {JOINER} joins and takes its share",
+        place.kafka(1)
+    ))?;
+    nodes.push(Node::start(&place.program, place, JOINER)?);
+    nodes[usize::from(JOINER) - 1].ready().await?;
+    story.write_until_moved().await?;
 
     let topic = story.topic().await?;
     let partition = &topic.partitions[0];
@@ -77,14 +86,14 @@ pub(super) async fn play(place: &Place, nodes: &mut [Node]) -> Result<(), Failur
     story.say(format_args!(
         "node {successor} leads the partition now; writing continued after {pause}"
     ))?;
-    story.write_until(RESTART_AT).await?;
+    story.write_chapter().await?;
 
     story.title(format_args!(
         "node {leader} starts again and copies the records that it is missing"
     ))?;
     *victim = Node::start(&place.program, place, leader)?;
     victim.ready().await?;
-    story.write_until(END_AT).await?;
+    story.write_chapter().await?;
     story.check().await
 }
 
@@ -110,6 +119,36 @@ impl Story {
 
     async fn topic(&self) -> Result<Topic, Failure> {
         Ok(self.client.topic(TOPIC, Missing::Refuse).await?)
+    }
+
+    async fn write_chapter(&mut self) -> Result<(), Failure> {
+        self.write_until((self.acknowledged / SHOWN_EVERY + LINES_PER_CHAPTER) * SHOWN_EVERY)
+            .await
+    }
+
+    /// Writes until the new node has replicas, and no partition moves.
+    async fn write_until_moved(&mut self) -> Result<(), Failure> {
+        for _ in 0..CHAPTERS_TO_MOVE_MAX {
+            self.write_chapter().await?;
+            let has_begun = self
+                .topic()
+                .await?
+                .partitions
+                .iter()
+                .any(|it| it.replicas.contains(&JOINER.into()));
+            if has_begun && self.client.moves().await?.is_empty() {
+                for it in self.topic().await?.partitions {
+                    self.say(format_args!(
+                        "partition {} is on the nodes {}",
+                        it.index,
+                        moves::list(&it.replicas)
+                    ))?;
+                }
+                return Ok(());
+            }
+        }
+        Err(Failure::failed("no partition has moved to the new node")
+            .hint("check that the disk has free space"))
     }
 
     async fn write_until(&mut self, end: u64) -> Result<(), Failure> {

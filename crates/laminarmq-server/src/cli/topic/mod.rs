@@ -7,6 +7,7 @@ mod create;
 mod delete;
 mod describe;
 mod list;
+mod reassign;
 mod trim;
 mod typed_setting;
 
@@ -38,6 +39,12 @@ pub(super) enum TopicCommand {
     /// Add partitions to topics
     #[command(after_help = add_partitions::EXAMPLES)]
     AddPartitions(add_partitions::AddArgs),
+    /// Move partitions to other nodes
+    #[command(after_help = reassign::MOVE_EXAMPLES, alias = "reassign")]
+    Move(reassign::MoveTopicArgs),
+    /// Change the number of replicas of topics
+    #[command(after_help = reassign::REPLICATION_EXAMPLES)]
+    AlterReplication(reassign::ReplicationArgs),
     /// Copy the records of a topic to another one, in this or another cluster
     #[command(after_help = copy::EXAMPLES)]
     Copy(copy::CopyArgs),
@@ -62,6 +69,8 @@ impl TopicCommand {
             Self::List(args) => args.json.json,
             Self::AlterConfig(args) => args.json.json,
             Self::AddPartitions(args) => args.json.json,
+            Self::Move(args) => args.common.json.json,
+            Self::AlterReplication(args) => args.common.json.json,
             Self::Copy(args) => args.json.json,
             Self::Export(args) => args.json.json,
             Self::Import(args) => args.json.json,
@@ -79,6 +88,8 @@ pub(super) async fn run(command: TopicCommand) -> Result<(), Failure> {
         TopicCommand::Describe(args) => describe::run(&args).await,
         TopicCommand::AlterConfig(args) => alter_config::run(&args).await,
         TopicCommand::AddPartitions(args) => add_partitions::run(&args).await,
+        TopicCommand::Move(args) => reassign::run_move(&args).await,
+        TopicCommand::AlterReplication(args) => reassign::alter_replication(&args).await,
         TopicCommand::Copy(args) => copy::run(&args).await,
         TopicCommand::Export(args) => export::run(&args).await,
         TopicCommand::Import(args) => import::run(&args).await,

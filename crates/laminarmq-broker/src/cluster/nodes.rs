@@ -1,0 +1,71 @@
+//! The nodes that this one knows. They come from the metadata log, and from the other nodes: a node that was down may know none
+//! of the present voters.
+
+mod exchange;
+
+use crate::config::HostPort;
+use bytes::Bytes;
+pub(super) use exchange::run;
+use laminarmq_core::cluster::AddressBook;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{Registry, is_node_text};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub(crate) struct KnownNodes {
+    book: watch::Sender<AddressBook>,
+    /// The address that this node reports.
+    pub(crate) own_address: HostPort,
+}
+
+/// Request and response of `Rpc::Nodes`.
+#[derive(Serialize, Deserialize)]
+struct Message {
+    address: String,
+    registry: Registry,
+}
+
+impl KnownNodes {
+    pub(super) fn new(book: AddressBook, own_address: HostPort) -> Self {
+        Self {
+            book: watch::Sender::new(book),
+            own_address,
+        }
+    }
+
+    /// Calls `read` with the newest registry, under a lock.
+    pub(crate) fn with<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
+        read(&self.book.borrow().registry)
+    }
+
+    pub(crate) fn learn(&self, registry: &Registry) {
+        self.book.send_if_modified(|book| book.learn(registry));
+    }
+
+    pub(super) fn was_removed(&self, node: NodeId) -> bool {
+        self.with(|it| it.removed.contains(&node))
+    }
+
+    pub(super) fn message(&self) -> Bytes {
+        let message = Message {
+            address: self.own_address.to_string(),
+            registry: self.with(Registry::clone),
+        };
+        serde_json::to_vec(&message)
+            .expect("plain fields always serialise")
+            .into()
+    }
+
+    /// Handles the message of another node. Invalid input is ignored.
+    pub(super) fn on_message(&self, from: NodeId, bytes: &[u8]) {
+        if let Ok(Message { address, registry }) = serde_json::from_slice(bytes)
+            && registry.is_valid()
+            && is_node_text(&address)
+        {
+            self.book
+                .send_if_modified(|book| book.learn(&registry) | book.report(from, &address));
+        }
+    }
+}

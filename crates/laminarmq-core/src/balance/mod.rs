@@ -1,0 +1,15 @@
+//! Decides where partitions and the votes of the metadata group should be; see `docs/adr/0029-placement.md`.
+
+mod balancer;
+mod even_out;
+mod layout;
+mod plan;
+mod view;
+mod voters;
+
+pub use balancer::{BalanceSettings, Balancer};
+pub use plan::{PlannedMove, Scope, plan, plan_replication, startable};
+pub use view::{ClusterView, Condition};
+
+#[cfg(test)]
+mod tests;

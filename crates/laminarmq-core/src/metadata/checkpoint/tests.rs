@@ -1,0 +1,65 @@
+use super::*;
+use crate::ids::NodeId;
+use crate::metadata::{CreateTopic, NodeCommand};
+use crate::moves::{MoveCommand, MoveStep, Placement};
+use std::collections::BTreeMap;
+
+/// Node 2 loses its directory once before a topic is created, and twice afterwards.
+fn state_at(level: u16) -> MetadataState {
+    let replace = |incarnation| Command::ReplaceNode {
+        node: 2,
+        incarnation,
+        directory: "d".to_owned(),
+    };
+    let create = Command::CreateTopic(CreateTopic {
+        topic_id: Uuid([7; 16]),
+        name: "t".to_owned(),
+        replicas: vec![vec![2, 3, 1], vec![1, 2]],
+        settings: BTreeMap::new(),
+    });
+    let mut state = MetadataState::new();
+    let finalize = Command::FinalizeLevel { level };
+    for command in [finalize, replace(1), create, replace(2), replace(3)] {
+        state.apply(command);
+    }
+    state
+}
+
+#[test]
+fn checkpoint_of_level_4_keeps_its_format() {
+    let lines = [
+        "0400 0300000000000000 0000000000000000 0000000000000000",
+        // No addresses, one replaced node, no configs, no deleted partitions.
+        "00000000 01000000 02000000 03000000 0100 64 00000000 00000000",
+        "01000000 07070707070707070707070707070707 0100 74 00000000 02000000",
+        "0100000000000000 03000000 02000000 03000000 01000000",
+        "03000000 0200000001000000 0300000000000000 0100000000000000",
+        "0200000000000000 02000000 01000000 02000000",
+        "02000000 0100000000000000 0200000001000000",
+    ];
+    let digits = lines.concat().replace(' ', "");
+    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+    let bytes: Vec<_> = (0..digits.len()).step_by(2).map(byte).collect();
+
+    let state = state_at(4);
+    assert_eq!(encode_state(&state), bytes);
+    assert!(decode_state(&bytes) == Ok(state));
+}
+
+#[test]
+fn checkpoint_has_the_registry_and_the_moves() {
+    let mut state = state_at(5);
+    let nodes = (1..=4).map(|it| (NodeId::new(it).unwrap(), it.to_string()));
+    state.apply(Command::Nodes(NodeCommand::Found(nodes.collect())));
+    let (of, _) = state.topic("t").unwrap().revisions().next().unwrap();
+    let step = MoveStep::Request {
+        to: vec![4, 3, 1],
+        placement: Placement::Pinned,
+    };
+    state.apply(Command::Moves(vec![MoveCommand { of, step }]));
+    assert!(state.topic("t").unwrap().partitions[0].moving.is_some());
+
+    let bytes = encode_state(&state);
+    assert!(decode_state(&bytes) == Ok(state));
+    assert!((0..bytes.len()).all(|length| decode_state(&bytes[..length]).is_err()));
+}

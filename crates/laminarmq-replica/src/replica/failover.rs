@@ -1,0 +1,38 @@
+//! What the caller reports about the nodes of the other members. A wrong report may cause an election, and nothing else.
+
+use laminarmq::LogEnv;
+
+use crate::replica::Replica;
+use crate::{ReplicaId, Role};
+
+impl<E: LogEnv> Replica<E> {
+    /// Reports that the connection to a peer was lost: messages in flight to it count as lost.
+    pub fn report_unreachable(&mut self, peer: ReplicaId) {
+        if !self.ended && self.install.is_none() {
+            self.record_activity();
+            self.consensus.unreachable(peer);
+        }
+    }
+
+    /// Reports that the process of a peer has ended. If that was the leader, the election starts without the minimum timeout.
+    pub fn report_down(&mut self, peer: ReplicaId) {
+        if self.takes_part() && self.role() == Role::Follower && self.leader() == Some(peer) {
+            self.record_activity();
+            self.consensus.end_lease();
+        }
+    }
+
+    /// Reports the members whose nodes send no heartbeats, before each tick while there are any. An isolated leader then steps down
+    /// sooner, and the others replace it sooner.
+    pub fn suspect(&mut self, is_unreachable: impl Fn(ReplicaId) -> bool) {
+        if self.takes_part() {
+            self.consensus
+                .suspect(&self.members.members, is_unreachable);
+        }
+    }
+
+    /// Whether the replica has timers.
+    pub(super) fn takes_part(&self) -> bool {
+        !self.ended && !self.uninitialized && self.install.is_none()
+    }
+}
