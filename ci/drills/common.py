@@ -1,4 +1,6 @@
 """Brokers for the drills, and a reader of records and offsets that shares no code with them (librdkafka)."""
+import contextlib
+import itertools
 import os
 import re
 import signal
@@ -14,6 +16,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/release/laminarmq"))
 # Seconds that anything may take; all of it takes far less.
 WAIT = 120
+PORT_NUMBERS = itertools.count()
 
 
 class Failed(Exception):
@@ -22,12 +25,13 @@ class Failed(Exception):
 
 def free_ports(count):
     """Ports that were free a moment ago."""
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
+    ports = []
+    while len(ports) < count:
+        # Below the ports of outgoing connections, which could take one while its node is down. Each drill has a block of its own.
+        port = 10_000 + os.getpid() % 40 * 200 + next(PORT_NUMBERS) % 200
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            ports.append(port)
     return ports
 
 
@@ -48,11 +52,11 @@ class Node:
     def __init__(self, data, port=None, arguments=(), binary=BINARY):
         self.data, self.arguments, self.binary = data, list(arguments), binary
         self.address = f"127.0.0.1:{port or free_ports(1)[0]}"
-        self.process = None
+        self.process, self.log_path = None, f"{data}.log"
 
     def launch(self):
         """Starts the process without waiting for it."""
-        log = open(f"{self.data}.log", "a", encoding="utf-8")
+        log = open(self.log_path, "a", encoding="utf-8")
         self.process = subprocess.Popen([self.binary, "serve", "--listen", self.address, "--http", "off", "--data-dir",
                                          self.data, *self.arguments], stdout=subprocess.PIPE, stderr=log, text=True)
         Node.started.append(self.process)
@@ -75,7 +79,7 @@ class Node:
             raise Failed(f"the broker ended with {status}: {self.log()[-800:]}")
 
     def log(self):
-        with open(f"{self.data}.log", encoding="utf-8") as log:
+        with open(self.log_path, encoding="utf-8") as log:
             return log.read()
 
 
@@ -107,10 +111,10 @@ def addresses(nodes):
 
 
 def run(brokers, *arguments, status=0, **options):
-    """Runs a command of laminarmq, which must exit with `status`; returns its output."""
+    """Runs a command of laminarmq, which must exit with `status` unless that is None; returns its output."""
     done = subprocess.run([BINARY, *arguments], env={**os.environ, "LAMINARMQ_BROKERS": brokers}, text=True, timeout=WAIT,
                           capture_output=True, check=False, **options)
-    if done.returncode != status:
+    if status not in (None, done.returncode):
         raise Failed(f"laminarmq {' '.join(arguments)} ended with {done.returncode}: {done.stdout}{done.stderr}")
     return done.stdout + done.stderr
 

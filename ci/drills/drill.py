@@ -8,11 +8,13 @@ import time
 
 import backup
 import common
+import membership
 import recover
 import transfer
 import upgrade
 
-DRILLS = {"transfer": transfer.main, "backup": backup.main, "recover": recover.main, "upgrade": upgrade.main}
+DRILLS = {"transfer": transfer.main, "backup": backup.main, "recover": recover.main, "upgrade": upgrade.main,
+          "membership": membership.main}
 
 
 def drill(task):
@@ -33,10 +35,13 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all]")
     parser.add_argument("--records", type=int, help="records of the transfer")
+    parser.add_argument("--faults", type=int, help="changes of the membership, each with a fault")
+    parser.add_argument("--seed", type=int, help="chooses these faults")
     arguments = parser.parse_args()
     if unknown := set(arguments.drills) - set(DRILLS):
         parser.error(f"no drill is called {', '.join(unknown)}")
-    tasks = [(name, {"records": arguments.records} if name == "transfer" and arguments.records else {})
+    options = {"transfer": ["records"], "membership": ["faults", "seed"]}
+    tasks = [(name, {key: value for key in options.get(name, []) if (value := getattr(arguments, key))})
              for name in arguments.drills or DRILLS]
     all_passed = True
     with multiprocessing.Pool(len(tasks)) as pool:
