@@ -8,6 +8,7 @@ Commands: the indented lines of the pages in PAGES. They run in their order, in 
 this program starts; its addresses replace the default ones. Commands that follow new records are stopped after a while.
 Commands of cargo are checked by the packages, programs and examples that they name.
 """
+import atexit
 import glob
 import json
 import os
@@ -22,6 +23,8 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/release/laminarmq"))
 PAGES = ["README.md", "docs/operations.md"]
+# The commands of this page run against five nodes with the topic `orders`.
+CLUSTER_PAGE = "docs/cluster.md"
 # Seconds after which a command that follows new records is stopped.
 FOLLOW_SECONDS = 3
 # Seconds that any other command may take.
@@ -112,10 +115,12 @@ def check_cargo(command, packages):
 class Broker:
     """A broker with default settings but for its ports."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, *arguments):
+        os.makedirs(directory, exist_ok=True)
         self.log = open(f"{directory}/broker.log", "w+", encoding="utf-8")
-        self.process = subprocess.Popen([BINARY, "serve", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"], cwd=directory,
-                                        stdout=subprocess.PIPE, stderr=self.log, text=True)
+        self.process = subprocess.Popen([BINARY, "serve", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", *arguments],
+                                        cwd=directory, stdout=subprocess.PIPE, stderr=self.log, text=True)
+        atexit.register(self.process.kill)
         self.kafka = self.http = None
         for line in self.process.stdout:
             if http := re.match(r" *http +http://([^/\s]+)", line):
@@ -134,6 +139,15 @@ class Broker:
     def stop(self):
         self.process.send_signal(signal.SIGTERM)
         return self.process.wait(COMMAND_SECONDS)
+
+
+def start_cluster(directory):
+    nodes = []
+    for number in range(5):
+        contacts = [f"--join={it.kafka}" for it in nodes]
+        nodes.append(Broker(f"{directory}/node-{number}", "--cluster-listen=127.0.0.1:0", *contacts))
+    subprocess.run([BINARY, "topic", "create", "orders", "-p", "5", "-b", nodes[0].kafka], check=True)
+    return nodes
 
 
 def run(command, broker, directory):
@@ -179,19 +193,22 @@ def main():
         os.mkdir(f"{directory}/bin")
         os.symlink(BINARY, f"{directory}/bin/laminarmq")
         broker = Broker(directory)
-        for page in PAGES:
+        nodes = start_cluster(directory)
+        for page in [*PAGES, CLUSTER_PAGE]:
             for command in commands(page):
                 started = time.monotonic()
                 if command.startswith("cargo "):
                     found = "; ".join(check_cargo(command, packages))
                 elif command.startswith(RUN):
-                    found = run(command, broker, directory)
+                    found = run(command, nodes[0] if page == CLUSTER_PAGE else broker, directory)
                 else:
                     continue
                 passed += not found
                 print(f"{'FAILED' if found else 'ok':7}{time.monotonic() - started:5.1f} s  {command}", flush=True)
                 if found:
                     failures.append(f"{page}: {command}: {found}")
+        for node in nodes:
+            node.stop()
         status = broker.stop()
         if status != 0:
             failures.append(f"the broker ended with {status}: {broker.errors()[-800:]}")

@@ -53,7 +53,7 @@ metadata:
   labels: {app.kubernetes.io/name: laminarmq}
 spec:
   serviceName: laminarmq-nodes
-  # The set of nodes is fixed: it is also in LAMINARMQ_CLUSTER.
+  # To grow, add the new nodes to LAMINARMQ_CLUSTER too. To shrink, run `laminarmq cluster remove` first.
   replicas: 3
   # Node ids begin at 1.
   ordinals:
