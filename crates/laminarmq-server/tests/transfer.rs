@@ -90,19 +90,24 @@ fn import(broker: &Broker, topic: &str, lines: &str) -> Running {
     import
 }
 
-/// Waits until the topic has some records.
-fn wait_for_records(broker: &Broker, topic: &str) {
+/// The number of records in a topic.
+fn record_count(broker: &Broker, topic: &str) -> u64 {
+    let described = broker.ok(&["topic", "describe", topic, "--json"]);
+    let described: Value = serde_json::from_str(&described).expect("JSON");
+    let partitions = described["partitions"].as_array().expect("a list");
+    let end = |partition: &Value| partition["end_offset"].as_u64().expect("a number");
+    partitions.iter().map(end).sum()
+}
+
+/// Waits until the topic has more than `count` records.
+fn wait_for_more_records(broker: &Broker, topic: &str, count: u64) {
     for _ in 0..6000 {
-        let list = said(&mut broker.command(&["topic", "describe", topic, "--json"]));
-        let described: Value = serde_json::from_str(&list.stdout).unwrap_or_default();
-        let partitions = described["partitions"].as_array();
-        let mut partitions = partitions.into_iter().flatten();
-        if partitions.any(|partition| partition["end_offset"].as_u64() > Some(0)) {
+        if record_count(broker, topic) > count {
             return;
         }
         thread::park_timeout(Duration::from_millis(10));
     }
-    panic!("`{topic}` has no records");
+    panic!("`{topic}` has only {count} records");
 }
 
 #[test]
@@ -117,10 +122,12 @@ fn an_import_that_is_stopped_or_killed_continues_exactly() {
         (Signal::KILL, 9_000),
         (Signal::TERM, 10_000),
     ] {
+        let before = record_count(&broker, "t");
         let import = import(&broker, "t", &whole[..end].concat());
         import.wait_until_read();
         if stop == Signal::KILL {
-            wait_for_records(&broker, "t");
+            // The next import must find records that were written after the stored positions.
+            wait_for_more_records(&broker, "t", before);
         }
         import.signal(stop);
         let (status, _, stderr) = import.end();
