@@ -43,6 +43,25 @@ fn isolated_leader_fails_its_appends_after_one_election_timeout() {
     }
 }
 
+/// Node 1 learns of the new leader, and is cut off again before it learns the outcome of its append.
+#[test]
+fn former_leader_fails_its_appends_when_it_campaigns() {
+    let mut cluster = TestCluster::new();
+    cluster.no_appends = true;
+    cluster.append(1, 0, QUORUM, 1);
+    cluster.cut.insert(1);
+    (0..election_ticks() + 3).for_each(|_| cluster.tick_together(&[2, 3]));
+    cluster.cut.clear();
+    (0..election_ticks() / 2).for_each(|_| cluster.tick_together(&[2]));
+    assert_eq!(cluster.status(1).leader, Some(ReplicaId(2)));
+
+    cluster.cut.insert(1);
+    cluster.ticks(election_ticks() - 1);
+    assert_eq!(cluster.appended(), []);
+    cluster.ticks(election_ticks());
+    assert_eq!(cluster.appended(), [(1, Err(ShardError::Unconfirmed))]);
+}
+
 /// A node sends no heartbeats while one of its shards is slow.
 #[test]
 fn leader_stays_while_replicas_on_unreachable_nodes_respond() {
