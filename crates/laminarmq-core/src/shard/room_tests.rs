@@ -97,3 +97,21 @@ fn leader_rejects_appends_if_majority_has_full_disks() {
     cluster.input(1, produce(7, 0, 0, QUORUM, 2));
     assert_eq!(cluster.appended(), [(2, Ok(0))]);
 }
+
+#[test]
+fn joint_configuration_needs_space_on_the_old_voters() {
+    let mut cluster = TestCluster::new();
+    cluster.space(1).set_full_nodes(nodes(&[2, 3]));
+    let goal = Goal {
+        voters: vec![ReplicaId(1)],
+        ..Goal::default()
+    };
+    cluster.input(1, Input::Target(ONE, Box::new(Target::Metadata(goal))));
+    // The first tick enters the joint configuration, and the next one leaves it.
+    cluster.ticks(1);
+    cluster.append(1, 0, QUORUM, 1);
+    assert_eq!(cluster.appended(), [(1, NO_ROOM)]);
+    cluster.ticks(1);
+    cluster.append(1, 0, QUORUM, 2);
+    assert_eq!(cluster.appended(), [(2, Ok(0))]);
+}

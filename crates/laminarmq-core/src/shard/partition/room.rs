@@ -1,6 +1,6 @@
 //! Behaviour of a partition when disks are full.
 //!
-//! - A leader rejects batches if its own disk, or the disks of a majority, have no space.
+//! - A leader rejects batches if its own disk, or the disks that a quorum needs, have no space.
 //! - It transfers the leadership to a replica on a node that has space.
 //! - A follower accepts entries from the leader until only the space reserved for deletions is left.
 //! - Accepted entries that cannot be written wait. See
@@ -20,9 +20,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         if !self.replica.is_leader() {
             return Ok(());
         }
-        let a_majority_has_room =
-            !self.space.has_full_nodes() || self.a_majority_has_room(&self.space.full_nodes());
-        let has_room = a_majority_has_room && self.space.admits(batch.size());
+        let has_room = self.quorum_has_room() && self.space.admits(batch.size());
         if has_room || self.replica.is_stored(batch) {
             Ok(())
         } else {
@@ -39,10 +37,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         Ok(())
     }
 
-    fn a_majority_has_room(&self, full: &[NodeId]) -> bool {
-        let voters = &self.replica.members().voters;
-        let have = voters.iter().filter(|voter| has_room(**voter, full));
-        have.count() * 2 > voters.len()
+    fn quorum_has_room(&self) -> bool {
+        if !self.space.has_full_nodes() {
+            return true;
+        }
+        let full = self.space.full_nodes();
+        self.replica.members().has_quorum(|id| has_room(id, &full))
     }
 
     /// Whether a message contains batches that would use the space reserved for deletions. Such a message
