@@ -131,12 +131,6 @@ fn replicas_that_compact_at_different_times() {
 }
 
 #[test]
-fn a_directory_that_returns_brings_no_deleted_key_back() {
-    let counts = all_fine_compacted(Scenario::Trio, 9..10);
-    assert!(counts.tombstone_removals > 0, "{counts}");
-}
-
-#[test]
 fn a_removed_newest_record_is_detected() {
     let words = "the newest record of its key";
     caught_in(0..10, Scenario::Trio, Canary::RemovedNewest, words);

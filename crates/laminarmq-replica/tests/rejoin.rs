@@ -298,6 +298,25 @@ fn a_log_that_returns_belongs_to_a_new_replica() {
 }
 
 #[test]
+fn a_log_that_is_discarded_is_copied_again() {
+    let (mut group, leader) = three();
+    let mut returned = group.nodes.remove(&(leader % 3 + 1)).unwrap();
+    let new = ReplicaId(4);
+    returned.config.replica = new;
+    returned.config.discards_log = true;
+    returned.saved = returned.saved.map(|saved| saved.taken_over_by(new));
+    returned.restart(true);
+    assert_eq!(returned.replica.log().end_index(), 1);
+
+    group.nodes.insert(4, returned);
+    change(&mut group, leader, vec![MemberStep::Learner(new)], 100);
+    (0..5).for_each(|_| group.tick());
+    let values = group.node(leader).values(0);
+    assert!(!values.is_empty());
+    assert_eq!(group.node(4).values(0), values);
+}
+
+#[test]
 fn follower_accepts_a_leader_that_joined_while_it_was_offline() {
     let (mut group, leader) = three();
     let away = leader % 3 + 1;

@@ -121,6 +121,27 @@ fn a_backup_from_before_a_move_is_no_sole_voter() {
     );
 }
 
+/// The other replicas may have removed tombstones meanwhile, so the log could bring deleted keys back.
+#[test]
+fn a_directory_that_returns_discards_its_compacted_logs() {
+    for is_compacted in [false, true] {
+        let mut it = on(&[1, 2, 3]);
+        let members = it.members.members.clone();
+        let state = Some(GroupState::first(it.group, ReplicaId(1), members.clone()));
+        it.replace(node(1), 1, 1);
+        let replicas = LocalReplicas::new(node(1), 1);
+        let mut config = ReplicaConfig::new(it.group, replicas.assignment(&it).id, members);
+        let stored = StoredReplica {
+            state,
+            has_directory: true,
+            is_compacted,
+        };
+        let saved = replicas.saved_state(Some(&it), &mut config, stored);
+        assert_eq!(saved.unwrap().unwrap().replica, config.replica);
+        assert_eq!(config.discards_log, is_compacted);
+    }
+}
+
 #[test]
 fn learners_start_again_if_a_sole_voter_may_have_lost_entries() {
     let mut it = on(&[1]);
