@@ -1,4 +1,4 @@
-//! A cluster of three real nodes, killed when dropped.
+//! A cluster of three real nodes, killed if the test fails.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -29,7 +29,22 @@ pub(crate) struct Demo {
     pub(crate) brokers: String,
     /// The output before the cluster was ready.
     pub(crate) text: String,
-    pids: Vec<Pid>,
+    nodes: Nodes,
+}
+
+/// The demo stops its nodes when it is terminated, but a test that fails kills it.
+#[derive(Debug)]
+struct Nodes(Vec<Pid>);
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            for pid in &self.0 {
+                // The node may have exited already.
+                let _ = kill_process(*pid, Signal::KILL);
+            }
+        }
+    }
 }
 
 impl Demo {
@@ -58,14 +73,14 @@ impl Demo {
         Self {
             process,
             brokers: brokers.join(","),
-            pids: (1..=3).map(pid).collect(),
+            nodes: Nodes((1..=3).map(pid).collect()),
             text: lines.join("\n"),
         }
     }
 
     /// Sends a signal to a node. The first node is 1.
     pub(crate) fn signal(&self, node: usize, signal: Signal) {
-        kill_process(self.pids[node - 1], signal).expect("the node runs");
+        kill_process(self.nodes.0[node - 1], signal).expect("the node runs");
     }
 
     /// Runs a command that connects to these nodes.
