@@ -135,11 +135,39 @@ impl Client {
         }
     }
 
-    /// Queries all nodes once, concurrently.
+    /// Queries all nodes, and determines whether the groups of those that do not respond are missing.
     async fn list_groups(&self) -> Result<ListedGroups, ClientError> {
+        let mut nodes = self.cluster().await?.nodes;
+        let first = self.groups_of_all(&nodes).await;
+        if first.silent.is_empty() {
+            return Ok(first);
+        }
+        // A node may have become a coordinator after it responded. So the nodes are queried again, between two lookups.
+        nodes.retain(|node| !first.silent.contains_key(&node.id));
+        let before = self.coordinators().await?;
+        let mut listed = self.groups_of_all(&nodes).await;
+        let after = self.coordinators().await?;
+        listed.silent.extend(first.silent);
+        let has_responded = |id| !listed.silent.contains_key(&id);
+        listed.uncoordinated = uncoordinated(&before, &after, has_responded);
+        Ok(listed)
+    }
+
+    /// The leader of each partition of the offsets topic.
+    async fn coordinators(&self) -> Result<Vec<Option<i32>>, ClientError> {
+        match self.topic(OFFSETS_TOPIC, Missing::Refuse).await {
+            Ok(topic) => Ok(topic.partitions.iter().map(|it| it.leader).collect()),
+            // There are no groups before this topic exists.
+            Err(ClientError::NoSuchTopic(_)) => Ok(Vec::new()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Queries these nodes once, concurrently.
+    async fn groups_of_all(&self, nodes: &[Node]) -> ListedGroups {
         let mut asking = JoinSet::new();
-        for node in self.cluster().await?.nodes {
-            let client = self.clone();
+        for node in nodes {
+            let (client, node) = (self.clone(), node.clone());
             asking.spawn(async move { (node.id, client.groups_of(&node).await) });
         }
         let mut listed = ListedGroups::default();
@@ -161,20 +189,7 @@ impl Client {
             }
         }
         listed.groups.sort_by(|a, b| a.name.cmp(&b.name));
-        if !listed.silent.is_empty() {
-            listed.uncoordinated = match self.topic(OFFSETS_TOPIC, Missing::Refuse).await {
-                Ok(topic) => {
-                    let answers = |leader: &i32| !listed.silent.contains_key(leader);
-                    let led = topic.partitions.iter().map(|partition| partition.leader);
-                    led.filter(|leader| !leader.as_ref().is_some_and(answers))
-                        .count()
-                }
-                // There are no groups before this topic exists.
-                Err(ClientError::NoSuchTopic(_)) => 0,
-                Err(error) => return Err(error),
-            };
-        }
-        Ok(listed)
+        listed
     }
 
     /// Lists the groups that a node coordinates.
@@ -187,6 +202,18 @@ impl Client {
         let what = format!("node {} does not list its groups", node.id);
         Err(ClientError::refused(what, response.error_code, None))
     }
+}
+
+/// Counts the partitions that did not have the same leader before and after a query, or whose leader did not respond to it.
+fn uncoordinated(
+    before: &[Option<i32>],
+    after: &[Option<i32>],
+    has_responded: impl Fn(i32) -> bool,
+) -> usize {
+    let is_listed = |(partition, leader): &(usize, &Option<i32>)| {
+        before.get(*partition) == Some(leader) && leader.is_some_and(&has_responded)
+    };
+    after.len() - after.iter().enumerate().filter(is_listed).count()
 }
 
 impl Coordinator {
@@ -271,5 +298,22 @@ fn described_member(member: ReportedMember, consumers: bool) -> DescribedMember 
         client: member.client_id,
         host: member.client_host.trim_start_matches('/').to_owned(),
         assignment,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_coordinator_that_takes_over_during_the_query_does_not_count() {
+        let count =
+            |before, after| uncoordinated(&[Some(1), before], &[Some(1), after], |id| id != 2);
+        assert_eq!(count(Some(3), Some(3)), 0);
+        assert_eq!(count(Some(2), Some(3)), 1);
+        assert_eq!(count(None, Some(3)), 1);
+        assert_eq!(count(Some(2), Some(2)), 1);
+        assert_eq!(count(None, None), 1);
+        assert_eq!(uncoordinated(&[], &[Some(1)], |_| true), 1);
     }
 }
