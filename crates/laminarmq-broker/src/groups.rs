@@ -321,10 +321,13 @@ impl GroupService {
                 });
             }
             ServiceRequest::List { reply } => {
-                let _ = reply.send(self.of_all(Coordinator::list));
+                let _ = reply.send(self.of_all(|group, coordinator| {
+                    let route = self.wiring.router.route(group);
+                    coordinator.list_at(&route.map(|it| it.watch.status()).unwrap_or_default())
+                }));
             }
             ServiceRequest::Overview { reply } => {
-                let _ = reply.send(self.of_all(Coordinator::overview));
+                let _ = reply.send(self.of_all(|_, coordinator| coordinator.overview()));
             }
             ServiceRequest::Stop => unreachable!("the loop ends with it"),
         }
@@ -332,11 +335,11 @@ impl GroupService {
 
     fn of_all<T>(
         &self,
-        list: impl Fn(&Coordinator<Reply>) -> Option<Vec<T>>,
+        list: impl Fn(GroupId, &Coordinator<Reply>) -> Option<Vec<T>>,
     ) -> Result<Vec<T>, GroupError> {
         let mut all = Vec::new();
-        for coordinator in self.coordinators.values() {
-            all.extend(list(coordinator).ok_or(GroupError::Loading)?);
+        for (group, coordinator) in &self.coordinators {
+            all.extend(list(*group, coordinator).ok_or(GroupError::Loading)?);
         }
         Ok(all)
     }

@@ -8,6 +8,7 @@ use crate::groups::request::{
 };
 use crate::groups::state::Stored;
 use crate::groups::{Now, Output, Outputs};
+use crate::shard::PartitionStatus;
 use std::sync::Arc;
 
 impl<R> Coordinator<R> {
@@ -27,6 +28,15 @@ impl<R> Coordinator<R> {
             let description = describe(step.group);
             step.answer(reply, Answer::Describe(Ok(description)));
         });
+    }
+
+    /// As [`Self::list`], with the status of the coordinator's partition. A new leader is still loading until it has applied the
+    /// commands of its predecessors, although clients already know it as the coordinator.
+    pub fn list_at(&self, status: &PartitionStatus) -> Option<Vec<GroupSummary>> {
+        if status.leads && self.is_following() {
+            return None;
+        }
+        self.list()
     }
 
     /// Returns all groups of this coordinator; `None` while they are being loaded.

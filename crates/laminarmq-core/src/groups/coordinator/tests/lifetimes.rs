@@ -157,6 +157,24 @@ fn log_reset_discards_old_state() {
 }
 
 #[test]
+fn new_leader_is_loading_until_it_coordinates() {
+    let mut bench = Bench::new();
+    bench.stable("g", 1);
+    let listed = |bench: &Bench, leads| {
+        let status = crate::shard::PartitionStatus {
+            leads,
+            ..Default::default()
+        };
+        bench.coordinator.list_at(&status).map(|it| it.len())
+    };
+    bench.call(|coordinator, _, out| coordinator.on_resigned(out));
+    assert_eq!(listed(&bench, false), Some(0));
+    assert_eq!(listed(&bench, true), None);
+    bench.call(|coordinator, now, out| coordinator.on_elected(now, out));
+    assert_eq!(listed(&bench, true), Some(1));
+}
+
+#[test]
 fn pending_requests_fail_on_leadership_loss() {
     let mut bench = Bench::new();
     let (ids, generation) = bench.stable("g", 1);
