@@ -12,6 +12,8 @@ use laminarmq_kafka::{DecodeReason, Message, Reader};
 
 use support::{Body, Numbers, every_body};
 
+#[allow(dead_code, reason = "this program uses a part")]
+#[path = "it/support/mod.rs"]
 mod support;
 
 /// Maximum bytes of memory per byte of input. The worst element is an empty string in a flexible version: 24

@@ -7,6 +7,8 @@
     reason = "a global allocator that counts, around the system's"
 )]
 
+#[allow(dead_code, reason = "this program uses a part")]
+#[path = "it/batch_support/mod.rs"]
 mod batch_support;
 
 use std::alloc::{GlobalAlloc, Layout, System};

@@ -1,0 +1,26 @@
+//! Integration tests with brokers that run in this process.
+//!
+//! No test here may start a process: until it runs its program, a child holds the file locks and sockets of all threads,
+//! and a broker that another test restarts would find them in use.
+
+#![allow(clippy::unwrap_used, reason = "this is test code")]
+
+mod common;
+
+mod admin;
+mod clock_jumps;
+mod cluster;
+mod compaction;
+mod connections;
+mod descriptors;
+mod groups;
+mod http;
+mod large_batches;
+mod lifecycle;
+mod memory;
+mod metrics;
+mod produce_fetch;
+mod recover;
+mod retention;
+mod settings;
+mod topics;

@@ -1,0 +1,18 @@
+//! End-to-end tests with real broker processes and real clients.
+
+mod cluster_chaos;
+mod data_v1;
+mod full_disk;
+mod graceful;
+mod group_stress;
+mod hostile_bytes;
+mod idempotent;
+mod kill_under_load;
+mod node_identity;
+mod power_cut;
+mod rdkafka_roundtrip;
+mod real_text_roundtrip;
+mod released_data;
+mod small_limits;
+mod start_without_room;
+mod sync_before_ack;

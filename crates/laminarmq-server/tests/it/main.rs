@@ -1,0 +1,17 @@
+//! Integration tests of the `laminarmq` binary.
+
+mod common;
+
+mod bench_failover;
+mod cli;
+mod completion;
+mod demo;
+mod everyday;
+mod files;
+mod groups;
+mod log;
+mod one_node_away;
+mod serve;
+mod topics;
+mod transfer;
+mod verbs;

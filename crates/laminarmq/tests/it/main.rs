@@ -1,0 +1,39 @@
+//! Integration tests of the log.
+//!
+//! No test here may start a process: until it runs its program, a child holds the file locks of all threads, and a log
+//! that another test reopens would be locked. Such tests are in `mapped.rs`, and those with a counting allocator in `allocations/`.
+
+#![allow(clippy::unwrap_used, reason = "this is test code")]
+
+mod common;
+mod hooked;
+mod replay;
+
+mod beside;
+mod conformance;
+mod crash;
+mod damage;
+mod durable;
+mod edges;
+mod fixtures;
+mod full_disk;
+mod golden;
+mod group_commit;
+mod index_cache;
+mod index_files;
+mod matrix;
+mod model;
+mod open_files;
+mod partial_reads;
+mod prefix;
+mod proofs;
+mod reader_handles;
+mod recovery;
+mod removal;
+mod rewrite;
+mod sealed_segments;
+mod segmented_log;
+mod sparse;
+mod stored;
+mod stored_lookup;
+mod sync_order;
