@@ -1,0 +1,5 @@
+"""The parts of ci/mutants/run. docs/mutants.md is the manual."""
+
+
+class MutantError(Exception):
+    """A problem that the user can repair; it is reported without a traceback."""
