@@ -241,6 +241,7 @@ pub(crate) struct Found {
 /// - A request that was acknowledged before another one was sent comes first, and requests on one connection
 ///   keep their order.
 /// - Consumers received the same records.
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(crate) fn partition(history: &History, records: &[Read]) -> Result<Found, Broken> {
     if let Some((want, got)) = (0..)
         .zip(records)

@@ -216,6 +216,7 @@ impl Cluster {
         self.trace.event(self.clock.now(), words);
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn handle(&mut self, event: Event) -> Result<(), Broken> {
         match event {
             Event::Start(id) => self.start(id),
@@ -391,6 +392,7 @@ impl Cluster {
         self.observe(id)
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn perform(&mut self, id: u64, effects: Effects<Disk>) -> Result<(), Broken> {
         let now = self.clock.now();
         for (to, mut message) in effects.messages {

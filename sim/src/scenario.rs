@@ -149,6 +149,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     pub(crate) fn new(options: &Options) -> Self {
         let mut random = Random::new(options.seed, 1);
         let is_plain = options.canary.is_none();

@@ -1,26 +1,22 @@
 //! The laminarmq broker: serves the Kafka protocol on top of replicated logs.
 //!
-//! ```text
-//! net         client connections: sockets, frames, responses in request order
-//! http        HTTP port: metrics, liveness, readiness
-//! metrics     counters, and the metrics page
-//! handlers    request handlers, one file per API
-//! partitions  produce, fetch, offset lookups and trims, for all protocols and background tasks
-//! peer        connections between nodes: frames, messages, RPCs
-//! routing     maps partitions to shards, and wakes requests that wait for a partition
-//! runtime     the threads that run the shards, which own the partitions
-//! flusher     syncs the data that the shards wrote
-//! groups      the thread that runs the coordinators of consumer groups
-//! controller  proposes changes of the metadata, and opens and closes partitions accordingly
-//! discovery   finds the cluster and the id of a starting node
-//! membership  runs the balancer, and the requests to join, drain and move
-//! retention   periodically deletes expired records
-//! scrub       verifies the checksums of segments in the background
-//! budget      divides memory and file descriptors among their users
-//! data_dir    the data directory: lock, identity, subdirectories
-//! space       free disk space: admission of batches, and the reserve
-//! recover     new data directories from those that are left of a lost cluster
-//! ```
+//! Each layer imports only those below it; `ci/check-layers` enforces this order.
+//!
+//! | layer | job |
+//! |---|---|
+//! | `startup` | Starts and stops a node, with its threads and background tasks. |
+//! | `kafka` | Speaks Kafka's protocol: connections, the table of requests, and a handler for each API. |
+//! | `http` | Serves the HTTP port: metrics and probes. It and `kafka` do not import each other. |
+//! | `tasks` | Does the periodic work, such as retention, compaction and scrubbing. |
+//! | `services` | Implements what a request can do, for any protocol. |
+//! | `engine` | Runs the core on threads: shards, flusher, controller and group coordinators. |
+//! | `metrics` | Has the counters, and writes their page. |
+//! | `cluster` | Knows the other nodes, and has the connections to them. |
+//! | `net` | Opens sockets and listeners, and admits connections. |
+//! | `disk` | Owns the data directory, its free space and its recovery. |
+//! | `config` | Has the settings as plain data. |
+//! | `base` | Has what every layer uses: clocks, supervision, budgets, and the routes to the shards. |
+//! | [`limits`] | Has the constants that bound everything else. |
 //!
 //! # Invariants
 //!
@@ -30,65 +26,37 @@
 //!   `flush=os`. A failed sync stops the broker.
 //! - No request, valid or not, affects other connections.
 
-mod broker;
-mod budget;
-mod clock_checks;
+mod base;
 mod cluster;
-mod compaction;
 mod config;
-mod context;
-#[doc(hidden)]
-pub mod control;
-mod controller;
-mod data_dir;
-mod discovery;
+mod disk;
 mod engine;
-mod env;
-mod failure;
-mod features;
-mod flusher;
-mod groups;
-mod handlers;
 mod http;
+mod kafka;
 pub mod limits;
-mod listeners;
-mod log_levels;
-mod membership;
 mod metrics;
 mod net;
-mod node_id;
-mod parallel;
-mod partitions;
-mod peer;
-mod ports;
-mod preferred_leaders;
-mod recover;
-mod retention;
-mod routing;
-mod runtime;
-mod scrub;
-mod sockets;
-mod space;
-mod space_keeper;
-mod start_error;
+mod services;
+mod startup;
+mod tasks;
 #[cfg(feature = "test-util")]
 pub mod test_util;
-mod timekeeping;
 
-pub use broker::{Broker, Running};
+pub use base::env::{Clock, Entropy, Env};
+pub use base::failure::BrokerFailure;
+pub use base::log_levels::LogLevels;
+pub use base::node_id::{NodeId, NodeIdError};
 pub use cluster::BootstrapError;
+#[doc(hidden)]
+pub use cluster::control;
 pub use config::{
     BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort, Member,
 };
 pub use config::{JoinConfig, ListenerConfig, PlacementConfig};
-pub use controller::{ControllerError, OpenError};
-pub use data_dir::DataDirError;
-pub use env::{Clock, Entropy, Env};
-pub use failure::BrokerFailure;
-pub use limits::Limits;
-pub use log_levels::LogLevels;
-pub use node_id::{NodeId, NodeIdError};
-pub use recover::{
+pub use disk::data_dir::DataDirError;
+pub use disk::recover::{
     OnProgress, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryProgress, RecoveryTarget,
 };
-pub use start_error::StartError;
+pub use engine::controller::{ControllerError, OpenError};
+pub use limits::Limits;
+pub use startup::{Broker, Running, StartError};

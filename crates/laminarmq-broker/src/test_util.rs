@@ -8,9 +8,9 @@ use bytes::Bytes;
 use tokio::io::AsyncRead;
 use tokio::sync::Semaphore;
 
+use crate::cluster::peer;
+use crate::kafka::connections::frame::FrameReader;
 use crate::limits::{BYTES_IN_FLIGHT_DEFAULT, IDLE_DEFAULT};
-use crate::net::frame::FrameReader;
-use crate::peer;
 
 /// Reads request frames from a socket like a client connection.
 #[derive(Debug)]

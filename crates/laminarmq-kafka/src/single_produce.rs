@@ -45,6 +45,15 @@ impl SingleProduce {
         Self::read(&mut Reader::new(frame.clone())).ok()?
     }
 
+    /// The client id in a frame that [`Self::parse`] has accepted. It is borrowed, because most requests do not need it.
+    #[must_use]
+    pub fn client_id(frame: &[u8]) -> Option<&str> {
+        // After the API key, the version and the correlation id; a negative length means null.
+        let (length, rest) = frame.get(8..)?.split_first_chunk()?;
+        let length = usize::try_from(i16::from_be_bytes(*length)).ok()?;
+        std::str::from_utf8(rest.get(..length)?).ok()
+    }
+
     fn read(r: &mut Reader) -> Result<Option<Self>, DecodeError> {
         let _api_key = r.i16()?;
         let api_version = r.i16()?;

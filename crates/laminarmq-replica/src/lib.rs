@@ -43,7 +43,7 @@ mod terms;
 mod trim;
 mod types;
 mod unwritten;
-mod wire;
+pub mod wire;
 
 pub use config::{
     ConfigError, ELECTION_TICKS, ELECTION_TICKS_MAX, ENTRY_BYTES_CEILING, Flush, Removal,

@@ -15,7 +15,7 @@
 
 use thiserror::Error;
 
-use crate::wire::{Cursor, Short};
+use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, ReplicaId};
 
 /// Maximum number of members of a group, voters and learners together: the metadata group of the largest cluster,

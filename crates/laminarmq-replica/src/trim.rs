@@ -9,7 +9,7 @@
 
 use thiserror::Error;
 
-use crate::wire::{Cursor, Short};
+use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
 
 const VERSION: u8 = 1;

@@ -3,6 +3,7 @@
 //! Every failure has two sentences: what went wrong, and what to do next. A closed pipe is not a
 //! failure: the reader of the output needed no more of it.
 
+use laminarmq_client::ClientError;
 use std::fmt::Display;
 use std::io;
 
@@ -35,6 +36,16 @@ pub(crate) struct Report {
     details: Map<String, Value>,
     /// The failure was already reported.
     reported: bool,
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        let failure = Self::failed(&error);
+        match error.hint() {
+            Some(hint) => failure.hint(hint),
+            None => failure,
+        }
+    }
 }
 
 impl Failure {
@@ -189,5 +200,69 @@ mod tests {
         let value: Value = serde_json::from_str(&json).expect("valid JSON");
         assert_eq!(value["error"], "no brokers");
         assert_eq!(value["hint"], "give -b HOST:PORT");
+    }
+}
+
+#[cfg(test)]
+mod client_error_tests {
+    use super::*;
+    use laminarmq_client::BrokerAddress;
+    use laminarmq_kafka::ErrorCode;
+
+    fn broker() -> BrokerAddress {
+        BrokerAddress {
+            host: String::from("127.0.0.1"),
+            port: 9092,
+        }
+    }
+
+    fn text(error: ClientError) -> String {
+        let failure = Failure::from(error);
+        failure.render(false).expect("a text")
+    }
+
+    #[test]
+    fn unreachable_broker_error_has_a_start_hint() {
+        let error = ClientError::Unreachable {
+            broker: broker(),
+            reason: String::from("connection refused"),
+        };
+        assert!(error.retriable());
+        assert_eq!(
+            text(error),
+            "error: cannot reach 127.0.0.1:9092: is the broker running? \
+             start one with `laminarmq serve`"
+        );
+    }
+
+    #[test]
+    fn a_refusal_speaks_in_words() {
+        let error = ClientError::refused(
+            "cannot create topic `a`",
+            ErrorCode::TOPIC_ALREADY_EXISTS,
+            None,
+        );
+        assert!(!error.retriable());
+        assert_eq!(
+            text(error),
+            "error: cannot create topic `a`: it already exists (TOPIC_ALREADY_EXISTS): \
+             `laminarmq topic describe NAME` shows it"
+        );
+        let error = ClientError::refused(
+            "cannot create topic `a`",
+            ErrorCode::INVALID_CONFIG,
+            Some(String::from("unknown setting `retention`")),
+        );
+        assert_eq!(
+            text(error),
+            "error: cannot create topic `a`: unknown setting `retention` (INVALID_CONFIG)"
+        );
+    }
+
+    #[test]
+    fn codes_decide_whether_to_try_again() {
+        let refused = |code| ClientError::refused("x", code, None).retriable();
+        assert!(refused(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        assert!(!refused(ErrorCode::MESSAGE_TOO_LARGE));
     }
 }

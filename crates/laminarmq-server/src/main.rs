@@ -7,8 +7,6 @@
 
 mod bench;
 mod cli;
-mod client;
-mod clock;
 mod config;
 mod encoding;
 mod failure;

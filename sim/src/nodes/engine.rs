@@ -237,6 +237,7 @@ impl World {
         Ok(())
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn perform(&mut self, id: NodeId, output: Output<Simulated>) -> Result<(), Broken> {
         let lifetime = self.nodes[&id].lifetime;
         match output {

@@ -2,8 +2,8 @@
 
 use super::rpc::read_proposal_answer;
 use super::{BootstrapError, Cluster, Rpc, epochs, rejection};
-use crate::data_dir::{DataDir, cluster_id_of, is_recovered};
-use crate::env::Env;
+use crate::base::env::Env;
+use crate::disk::data_dir::{DataDir, cluster_id_of, is_recovered};
 use crate::limits::{BOOTSTRAP_REPLY_WAIT, BOOTSTRAP_RETRY_WAIT};
 use bytes::Bytes;
 use laminarmq_core::cluster::{

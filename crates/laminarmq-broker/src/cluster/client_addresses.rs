@@ -8,13 +8,11 @@
 //! u8 count, count x { u8 length, name, u16 length, host, u16 port }
 //! ```
 
-mod reports;
-
 use crate::config::HostPort;
 use crate::limits::{HOST_BYTES_MAX, LISTENER_NAME_BYTES_MAX, LISTENERS_MAX};
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
-pub(crate) use reports::run;
+use laminarmq_replica::wire::{Cursor, Decode};
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
@@ -72,22 +70,26 @@ fn encode(addresses: &ByListener) -> Bytes {
 /// `None`: invalid input.
 fn decode(bytes: &[u8]) -> Option<ByListener> {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
-    let (count, mut rest) = bytes.split_first()?;
+    let listeners: Vec<_> = Cursor::whole(bytes, |input| {
+        let count = input.u8()?;
+        let listener = |_| {
+            let length = input.u8()?;
+            Ok((
+                input.take(length.into())?,
+                input.short_bytes()?,
+                input.u16()?,
+            ))
+        };
+        (0..count).map(listener).collect()
+    })?;
     let mut addresses = ByListener::new();
-    for _ in 0..*count {
-        let (length, tail) = rest.split_first()?;
-        let (name, tail) = tail.split_at_checked((*length).into())?;
-        let (length, tail) = tail.split_first_chunk::<2>()?;
-        let (host, tail) = tail.split_at_checked(u16::from_le_bytes(*length).into())?;
-        let (port, tail) = tail.split_first_chunk::<2>()?;
-        rest = tail;
-        let port = u16::from_le_bytes(*port);
+    for (name, host, port) in listeners {
         let is_valid = (1..=HOST_BYTES_MAX).contains(&host.len())
             && (1..=LISTENER_NAME_BYTES_MAX).contains(&name.len());
         let host = text(host).filter(|_| is_valid)?;
         addresses.insert(text(name)?, HostPort { host, port });
     }
-    (rest.is_empty() && addresses.len() <= LISTENERS_MAX).then_some(addresses)
+    (addresses.len() <= LISTENERS_MAX).then_some(addresses)
 }
 
 #[cfg(test)]

@@ -12,15 +12,16 @@
 
 mod reports;
 
-use crate::data_dir::{DataDirError, DirectoryEpochs};
+use crate::base::supervisor::blocking;
+use crate::disk::data_dir::{DataDirError, DirectoryEpochs};
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
+use laminarmq_replica::wire::{Cursor, Decode};
 use laminarmq_replica::{DirectoryEpoch, PeerBody};
-pub(crate) use reports::{query, run};
+pub(crate) use reports::{query, report};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
-use tokio::task::spawn_blocking;
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -95,14 +96,14 @@ impl EpochReports {
             return Bytes::new();
         };
         let epochs = Arc::clone(&self.epochs);
-        match spawn_blocking(move || epochs.receive(node, epoch)).await {
-            Ok(Ok(before)) => encode(before),
-            Ok(Err(error)) => {
+        match blocking(move || epochs.receive(node, epoch)).await {
+            Some(Ok(before)) => encode(before),
+            Some(Err(error)) => {
                 tracing::warn!(%node, %error, "cannot save the epoch of the node's data directory");
                 Bytes::new()
             }
             // The runtime is shutting down.
-            Err(_) => Bytes::new(),
+            None => Bytes::new(),
         }
     }
 
@@ -119,8 +120,8 @@ impl EpochReports {
             .copied()
             .collect();
         let epochs = Arc::clone(&self.epochs);
-        let advanced = spawn_blocking(move || epochs.advance(&nodes)).await;
-        if let Ok(Err(error)) = advanced {
+        let advanced = blocking(move || epochs.advance(&nodes)).await;
+        if let Some(Err(error)) = advanced {
             warn_unsaved(&error);
         }
     }
@@ -140,11 +141,8 @@ fn encode(epoch: DirectoryEpoch) -> Bytes {
 
 /// Decodes an epoch. `None`: invalid input, or the response of a node that does not know the request.
 fn decode(bytes: &[u8]) -> Option<DirectoryEpoch> {
-    let (incarnation, epoch) = bytes.split_first_chunk::<4>()?;
-    Some(DirectoryEpoch {
-        incarnation: u32::from_le_bytes(*incarnation),
-        epoch: u64::from_le_bytes(epoch.try_into().ok()?),
-    })
+    let (incarnation, epoch) = Cursor::whole(bytes, |it| Ok((it.u32()?, it.u64()?)))?;
+    Some(DirectoryEpoch { incarnation, epoch })
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Errors of the start of a node.
 
-use crate::data_dir::DataDirError;
-use crate::node_id::NodeId;
+use crate::base::node_id::NodeId;
+use crate::disk::data_dir::DataDirError;
 use std::net::IpAddr;
 
 /// Error of a node that was started with an outdated data directory.

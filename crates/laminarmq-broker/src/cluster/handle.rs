@@ -4,24 +4,24 @@ use super::bootstrap::{self};
 use super::client_addresses::ClientAddresses;
 use super::inbox::{ControlHandler, PeerInbox};
 use super::receive_budget::ReceiveBudget;
-use super::{
-    BootstrapError, Cluster, EpochReports, KnownNodes, LeaderCache, Rooms, leader_updates, liveness,
-};
+use super::{BootstrapError, Cluster, EpochReports, KnownNodes, LeaderCache, Rooms};
+use crate::base::env::Env;
+use crate::base::failure::FailStop;
+use crate::base::routing::Router;
+use crate::base::supervisor::Supervisor;
+use crate::cluster::peer::{AnswerFuture, PeerConfig, PeerLimits, Peers};
 use crate::config::{ClusterConfig, HostPort, Member};
-use crate::data_dir::{DataDir, cluster_id_of};
-use crate::env::Env;
+use crate::disk::data_dir::{DataDir, cluster_id_of};
 use crate::limits::MOVE_REPORTS_LEN;
-use crate::peer::{AnswerFuture, PeerConfig, PeerLimits, Peers};
-use crate::routing::Router;
-use crate::sockets::Sockets;
+use crate::net::Sockets;
 use bytes::Bytes;
 use laminarmq_core::cluster::{AddressBook, DirectoryIds, NodeLiveness};
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::moves::MoveCommand;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinHandle;
+use tokio::sync::mpsc;
 
 /// The connections of a node to the others, and the tasks that need them.
 #[derive(Debug)]
@@ -31,9 +31,8 @@ pub(crate) struct ClusterHandle {
     control: Arc<OnceLock<ControlHandler>>,
     /// The other end of [`Cluster::move_reports`], until the node serves.
     reports: Option<mpsc::Receiver<MoveCommand>>,
-    nodes_task: JoinHandle<()>,
-    /// Dropping it ends that task.
-    stop_nodes: oneshot::Sender<()>,
+    /// Follows the nodes of the cluster, also while this node starts and closes its logs.
+    tasks: Supervisor,
 }
 
 /// Returns the cluster id. The default is derived from the nodes and their addresses, so that all nodes
@@ -64,20 +63,13 @@ pub(crate) async fn join(
     config: &ClusterConfig,
     book: AddressBook,
     clients: BTreeMap<String, HostPort>,
-    sockets: Sockets,
-    limits: PeerLimits,
+    (sockets, limits): (Sockets, PeerLimits),
     env: &Env,
+    failure: &FailStop,
     dir: &mut DataDir,
 ) -> Result<ClusterHandle, BootstrapError> {
     let leaders = Arc::new(LeaderCache::new());
-    let directories = Arc::new(
-        DirectoryIds::of(
-            dir.meta().directory_id.as_deref().unwrap_or_default(),
-            dir.meta().directories.clone(),
-        )
-        .with_ignores_case(dir.ignores_case()),
-    );
-    directories.add_joined(&book.registry);
+    let directories = Arc::new(directory_ids(dir, &book));
     let others = book.registry.others(config.node.0);
     let liveness = Arc::new(NodeLiveness::new(config.node.0, others.clone()));
     let epochs = Arc::new(EpochReports::new(dir.epochs()));
@@ -110,6 +102,7 @@ pub(crate) async fn join(
         listen: sockets,
         nodes: BTreeMap::new(),
         limits,
+        failure: failure.clone(),
     };
     let peers = Peers::start(peer_config, env.clone(), Arc::new(inbox));
     let cluster = Cluster {
@@ -124,19 +117,15 @@ pub(crate) async fn join(
         rooms,
         client_addresses,
     };
-    let (stop_nodes, stop) = oneshot::channel();
-    let nodes_task = tokio::spawn(super::nodes::run(
-        cluster.clone(),
-        dir.root().to_owned(),
-        stop,
-    ));
+    let mut tasks = Supervisor::new(failure.clone());
+    let nodes = super::nodes::run(cluster.clone(), dir.root().to_owned(), tasks.stopping());
+    tasks.spawn_graceful("nodes", nodes);
     let handle = ClusterHandle {
         cluster,
         router,
         control,
         reports: Some(reports),
-        nodes_task,
-        stop_nodes,
+        tasks,
     };
     if let Err(error) = bootstrap::wait_for_nodes(&handle.cluster, dir, env).await {
         handle.stop().await;
@@ -145,28 +134,25 @@ pub(crate) async fn join(
     Ok(handle)
 }
 
+fn directory_ids(dir: &DataDir, book: &AddressBook) -> DirectoryIds {
+    let own = dir.meta().directory_id.as_deref().unwrap_or_default();
+    let ids = DirectoryIds::of(own, dir.meta().directories.clone());
+    let ids = ids.with_ignores_case(dir.ignores_case());
+    ids.add_joined(&book.registry);
+    ids
+}
+
 impl ClusterHandle {
-    /// Starts to deliver messages to the shards, and starts their ticks, until `stopping`.
-    pub(crate) fn begin(&self, router: &Arc<Router>, stopping: &watch::Receiver<bool>) {
-        let first = self.router.set(Arc::clone(router));
+    /// Starts to deliver messages to the shards.
+    pub(crate) fn begin(&self, router: Arc<Router>) {
+        let first = self.router.set(router);
         assert!(first.is_ok(), "a node begins once");
-        tokio::spawn(liveness::run(
-            Arc::clone(&self.cluster.liveness),
-            self.cluster.peers.clone(),
-            Arc::clone(router),
-            stopping.clone(),
-        ));
-        tokio::spawn(leader_updates::run(
-            self.cluster.clone(),
-            Arc::clone(router),
-            stopping.clone(),
-        ));
     }
 
     /// Starts to answer requests about the membership with `respond`. Returns the reports of partitions about their moves.
     pub(crate) fn serve(
         &mut self,
-        respond: impl Fn(Bytes) -> Option<AnswerFuture> + Send + Sync + 'static,
+        respond: impl Fn(SocketAddr, Bytes) -> Option<AnswerFuture> + Send + Sync + 'static,
     ) -> mpsc::Receiver<MoveCommand> {
         self.control
             .set(ControlHandler(Box::new(respond)))
@@ -175,10 +161,9 @@ impl ClusterHandle {
     }
 
     /// Closes the connections.
-    pub(crate) async fn stop(self) {
-        drop(self.stop_nodes);
-        // It writes to the data directory, which is unlocked next.
-        let _ = self.nodes_task.await;
+    pub(crate) async fn stop(mut self) {
+        // They write to the data directory, which is unlocked next.
+        self.tasks.stop().await;
         self.cluster.peers.stop().await;
     }
 }
@@ -186,7 +171,7 @@ impl ClusterHandle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node_id::NodeId;
+    use crate::base::node_id::NodeId;
 
     #[test]
     fn default_cluster_id_depends_only_on_members() {

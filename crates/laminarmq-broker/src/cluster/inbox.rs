@@ -10,21 +10,24 @@ use super::{
     ClientAddresses, EpochReports, KnownNodes, LeaderCache, PartitionLeader, Rooms, Rpc,
     decode_isrs, decode_leaders, leader_discovery, proposal_answer, sizes,
 };
-use crate::control::{self, ControlError};
-use crate::peer::{AnswerFuture, Delivered, Inbox, RequestKind};
-use crate::routing::{MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here};
-use crate::timekeeping::{self, Timekeeper};
+use crate::base::routing::{
+    MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here,
+};
+use crate::cluster::control::{self, ControlError};
+use crate::cluster::peer::{AnswerFuture, Delivered, Inbox, RequestKind};
+use crate::disk::timekeeping::{self, Timekeeper};
 use bytes::Bytes;
 use laminarmq_core::cluster::{DirectoryIds, NodeLiveness};
 use laminarmq_core::envelope::Envelope;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::is_command_of;
 use laminarmq_core::shard::{Input, ShardError};
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 /// See [`Inbox::control`]. `None`: the node has stopped.
 pub(super) struct ControlHandler(
-    pub(super) Box<dyn Fn(Bytes) -> Option<AnswerFuture> + Send + Sync>,
+    pub(super) Box<dyn Fn(SocketAddr, Bytes) -> Option<AnswerFuture> + Send + Sync>,
 );
 
 impl std::fmt::Debug for ControlHandler {
@@ -113,7 +116,7 @@ impl Inbox for PeerInbox {
         self.directories.is_registered(node, directory)
     }
 
-    fn control(&self, request: Bytes) -> AnswerFuture {
+    fn control(&self, remote: SocketAddr, request: Bytes) -> AnswerFuture {
         let not_ready = async {
             control::frame(
                 &[],
@@ -122,10 +125,11 @@ impl Inbox for PeerInbox {
         };
         self.control
             .get()
-            .and_then(|it| it.0(request))
+            .and_then(|it| it.0(remote, request))
             .unwrap_or_else(|| Box::pin(not_ready))
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn request(&self, from: NodeId, kind: RequestKind, bytes: Bytes) -> AnswerFuture {
         match Rpc::from_number(kind.0) {
             Some(Rpc::Nodes) => {

@@ -3,33 +3,31 @@
 //!
 //! No requests are sent while all nodes are reachable.
 
-use super::rpc::Rpc;
+use super::rpc::{Rpc, is_valid, read_group_term};
 use super::{Cluster, LeaderCache, PartitionLeader};
+use crate::base::env::pause;
+use crate::base::routing::Router;
 use crate::limits::{FIND_LEADERS_GROUPS_MAX, LEADER_UPDATE_RETRY, PEER_CALL_BYTES_MAX};
-use crate::routing::Router;
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
+use laminarmq_replica::wire::{Cursor, Decode};
 use laminarmq_replica::{GroupId, Term};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tokio::sync::watch;
-use tokio::time::timeout;
 
 /// Length of a group in a response.
 const LED_BYTES: usize = 16;
 const _: () = assert!(4 + FIND_LEADERS_GROUPS_MAX * LED_BYTES <= PEER_CALL_BYTES_MAX);
 
 /// Runs until the broker stops.
-pub(super) async fn run(cluster: &Cluster, router: &Router, mut stopping: watch::Receiver<bool>) {
-    while timeout(LEADER_UPDATE_RETRY, stopping.wait_for(|stop| *stop))
-        .await
-        .is_err()
-    {
+pub(crate) async fn run(cluster: Cluster, router: Arc<Router>) {
+    loop {
+        pause(LEADER_UPDATE_RETRY).await;
         let unreachable = cluster.liveness.unreachable_nodes();
         if unreachable.is_empty() {
             continue;
         }
-        let leaderless_groups = leaderless_groups(router);
+        let leaderless_groups = leaderless_groups(&router);
         if leaderless_groups.is_empty() {
             continue;
         }
@@ -90,8 +88,8 @@ fn request(groups: &BTreeSet<GroupId>) -> Bytes {
 }
 
 fn read_request(bytes: &[u8]) -> Option<Vec<GroupId>> {
-    let groups = items::<8>(bytes)?.iter();
-    Some(groups.map(|it| GroupId(u64::from_le_bytes(*it))).collect())
+    let groups: Vec<_> = Cursor::whole(bytes, |it| it.list(|it| it.u64().map(GroupId)))?;
+    (groups.len() <= FIND_LEADERS_GROUPS_MAX).then_some(groups)
 }
 
 fn write_response(known: &[(GroupId, Term, NodeId)]) -> Bytes {
@@ -106,32 +104,17 @@ fn write_response(known: &[(GroupId, Term, NodeId)]) -> Bytes {
 
 /// Decodes a response. `None`: invalid input.
 fn read_response(bytes: &[u8]) -> Option<Vec<(GroupId, PartitionLeader)>> {
-    let read = |bytes: &[u8; LED_BYTES]| {
-        let (group, rest) = bytes.split_first_chunk::<8>()?;
-        let (term, node) = rest.split_first_chunk::<4>()?;
-        let term = Term(u32::from_le_bytes(*term));
-        let node = NodeId::new(i32::from_le_bytes(*node.first_chunk()?))?;
-        let node = Some(node);
-        let is_sound = (Term(1)..=Term::MAX).contains(&term);
-        is_sound.then_some((
-            GroupId(u64::from_le_bytes(*group)),
-            PartitionLeader { term, node },
-        ))
+    let read = |input: &mut Cursor<'_>| {
+        let ((group, term), node) = (read_group_term(input)?, NodeId::new(input.i32()?));
+        Ok((node.is_some() && is_valid(term)).then_some((group, PartitionLeader { term, node })))
     };
-    items::<LED_BYTES>(bytes)?.iter().map(read).collect()
+    let groups: Option<Vec<_>> = Cursor::whole(bytes, |it| it.list(read))?;
+    groups.filter(|groups| groups.len() <= FIND_LEADERS_GROUPS_MAX)
 }
 
 fn count_of(count: usize) -> Vec<u8> {
     let count = u32::try_from(count).expect("a bounded number of groups");
     count.to_le_bytes().to_vec()
-}
-
-/// Splits a list into its items. `None`: the count is wrong or more than [`FIND_LEADERS_GROUPS_MAX`].
-fn items<const LENGTH: usize>(bytes: &[u8]) -> Option<&[[u8; LENGTH]]> {
-    let (count, rest) = bytes.split_first_chunk::<4>()?;
-    let (items, tail) = rest.as_chunks::<LENGTH>();
-    let is_whole = tail.is_empty() && u32::from_le_bytes(*count) as usize == items.len();
-    (is_whole && items.len() <= FIND_LEADERS_GROUPS_MAX).then_some(items)
 }
 
 #[cfg(test)]

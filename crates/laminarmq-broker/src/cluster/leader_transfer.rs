@@ -4,8 +4,8 @@
 //! as a new leader.
 
 use super::{Cluster, Rpc};
+use crate::base::routing::Router;
 use crate::limits::LEADER_TRANSFERS_MAX;
-use crate::routing::Router;
 use bytes::{Buf, BufMut, Bytes};
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::Input;

@@ -143,12 +143,6 @@ impl LeaderCache {
         .collect()
     }
 
-    /// Wakes the tasks that wait for changes, so that a new node gets the leaders.
-    pub(super) fn notify(&self) {
-        count(&self.changes);
-        count(&self.isr_changes);
-    }
-
     /// Notifies of leader changes.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()

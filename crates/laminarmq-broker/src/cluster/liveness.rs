@@ -7,30 +7,23 @@
 //! - A node is unreachable if no heartbeat was received from it for `NODE_TIMEOUT_TICKS`. Each tick carries the
 //!   unreachable nodes, and the shards unquiesce the groups that have a replica there.
 
+use super::Cluster;
+use crate::base::routing::Router;
 use crate::limits::{HEARTBEAT_TICKS, TICK};
-use crate::peer::Peers;
-use crate::routing::Router;
-use laminarmq_core::cluster::NodeLiveness;
 use laminarmq_core::shard::Input;
 use std::sync::Arc;
-use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Sends ticks to the shards and heartbeats to the other nodes, until `stopping`.
-pub(super) async fn run(
-    liveness: Arc<NodeLiveness>,
-    peers: Peers,
-    router: Arc<Router>,
-    mut stopping: watch::Receiver<bool>,
-) {
+/// Sends ticks to the shards and heartbeats to the other nodes.
+pub(crate) async fn run(cluster: Cluster, router: Arc<Router>) {
+    let Cluster {
+        liveness, peers, ..
+    } = cluster;
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut sent = vec![0; router.shard_count()];
     loop {
-        tokio::select! {
-            _ = stopping.wait_for(|stop| *stop) => return,
-            _ = ticks.tick() => {}
-        }
+        ticks.tick().await;
         let all_keep_up = liveness.all_keep_up(&sent);
         let now = liveness.advance();
         let unreachable = liveness.unreachable_nodes();

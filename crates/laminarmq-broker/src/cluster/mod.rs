@@ -11,28 +11,30 @@
 
 mod bootstrap;
 mod client_addresses;
+#[doc(hidden)]
+pub mod control;
 mod epochs;
 mod error;
 mod handle;
 mod inbox;
-mod isr_updates;
 mod leader_discovery;
 mod leader_transfer;
-mod leader_updates;
 mod leaders;
 mod levels;
 mod liveness;
 mod nodes;
 mod offline;
+pub(crate) mod peer;
 mod receive_budget;
 mod rejection;
+mod reports;
 mod room;
 mod rpc;
 mod sizes;
 
 pub(crate) use bootstrap::was_replaced;
 pub(crate) use client_addresses::ClientAddresses;
-pub(crate) use epochs::{EpochReports, run as report_epochs};
+pub(crate) use epochs::{EpochReports, report as report_epochs};
 pub use error::BootstrapError;
 pub(crate) use error::REPLACED;
 pub(crate) use handle::{ClusterHandle, cluster_id, join};
@@ -40,11 +42,18 @@ pub(crate) use laminarmq_core::cluster::DirectoryIds;
 pub(crate) use laminarmq_core::cluster::NodeLiveness;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::moves::MoveCommand;
+pub(crate) use leader_discovery::run as discover_leaders;
 pub(crate) use leader_transfer::Transfer;
 pub(crate) use leaders::{Isr, LeaderCache, PartitionLeader};
 pub(crate) use levels::common_level;
+pub(crate) use liveness::run as send_ticks;
 use nodes::KnownNodes;
 pub(crate) use rejection::run as watch_rejections;
+pub(crate) use reports::client_addresses::report as report_client_addresses;
+pub(crate) use reports::full_disk::report as report_full_disk;
+pub(crate) use reports::isr::report as report_in_sync_replicas;
+pub(crate) use reports::leaders::report as report_leaders;
+pub(crate) use reports::offline::report as report_offline_replicas;
 pub(crate) use room::Rooms;
 pub(crate) use rpc::{
     Rpc, decode_isrs, decode_leaders, encode_isrs, encode_leaders, proposal_answer,
@@ -52,7 +61,7 @@ pub(crate) use rpc::{
 };
 pub(crate) use sizes::ReplicaSizes;
 
-use crate::peer::Peers;
+use peer::Peers;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 

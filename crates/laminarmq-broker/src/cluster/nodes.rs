@@ -12,7 +12,6 @@ use laminarmq_core::metadata::{Registry, is_node_text};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct KnownNodes {
     book: watch::Sender<AddressBook>,
@@ -38,6 +37,10 @@ impl KnownNodes {
     /// Calls `read` with the newest registry, under a lock.
     pub(crate) fn with<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
         read(&self.book.borrow().registry)
+    }
+
+    pub(super) fn changes(&self) -> watch::Receiver<AddressBook> {
+        self.book.subscribe()
     }
 
     pub(crate) fn learn(&self, registry: &Registry) {

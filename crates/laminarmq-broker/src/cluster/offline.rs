@@ -4,13 +4,11 @@
 //! Each node reports its own to the others: after the start, after each change, and periodically while there are any, because a
 //! restarted node has lost them.
 
-mod reports;
-
 use crate::limits::{PARTITIONS_MAX, PEER_CALL_BYTES_MAX};
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::GroupId;
-pub(crate) use reports::run;
+use laminarmq_replica::wire::{Cursor, Decode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
@@ -23,7 +21,7 @@ const _: () = assert!(4 + PARTITIONS_MAX * 8 <= PEER_CALL_BYTES_MAX);
 pub(crate) struct OfflineReplicas {
     others: RwLock<BTreeMap<NodeId, BTreeSet<GroupId>>>,
     /// Those of this node; `None` until its partitions are open.
-    own: watch::Sender<Option<BTreeSet<GroupId>>>,
+    pub(super) own: watch::Sender<Option<BTreeSet<GroupId>>>,
     /// Whether there are any. The usual case takes no lock.
     exist: AtomicBool,
 }
@@ -105,7 +103,7 @@ impl OfflineReplicas {
     }
 }
 
-fn encode(groups: &BTreeSet<GroupId>) -> Bytes {
+pub(super) fn encode(groups: &BTreeSet<GroupId>) -> Bytes {
     let count = u32::try_from(groups.len()).expect("a limited number of partitions");
     let mut bytes = count.to_le_bytes().to_vec();
     for group in groups {
@@ -116,11 +114,7 @@ fn encode(groups: &BTreeSet<GroupId>) -> Bytes {
 
 /// Decodes a report. `None`: invalid input.
 fn decode(bytes: &[u8]) -> Option<BTreeSet<GroupId>> {
-    let (count, rest) = bytes.split_first_chunk::<4>()?;
-    let (groups, tail) = rest.as_chunks::<8>();
-    let is_whole = tail.is_empty() && u32::from_le_bytes(*count) as usize == groups.len();
-    let read = |group: &[u8; 8]| GroupId(u64::from_le_bytes(*group));
-    is_whole.then(|| groups.iter().map(read).collect())
+    Cursor::whole(bytes, |it| it.list(|it| it.u64().map(GroupId)))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! A leader limits its entries in flight per partition only. With many partitions, a follower whose shard is slow would
 //! otherwise keep a full mailbox of large batches in memory.
 
-use crate::budget::byte_budget;
+use crate::base::budget::byte_budget;
 use crate::limits::PEER_UNCOUNTED_BYTES;
 use laminarmq_core::envelope::{Envelope, Lane};
 use laminarmq_core::ids::NodeId;

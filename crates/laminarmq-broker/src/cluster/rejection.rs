@@ -6,11 +6,10 @@
 //! continues.
 
 use super::{BootstrapError, Cluster};
-use crate::failure::FailStop;
+use crate::base::failure::FailStop;
+use crate::base::node_id::NodeId;
+use crate::cluster::peer::Rejection;
 use crate::limits::{REJECTED_CHECK_EVERY, REJECTED_WAIT_MAX};
-use crate::node_id::NodeId;
-use crate::peer::Rejection;
-use tokio::sync::watch;
 use tokio::time::interval;
 
 /// Returns whether a node rejects this starting process. This is an error after [`REJECTED_WAIT_MAX`]: until
@@ -54,13 +53,10 @@ fn error(cluster: &Cluster, rejection: &Rejection) -> BootstrapError {
 }
 
 /// Stops this process if another node has rejected it since its start.
-pub(crate) async fn run(cluster: Cluster, failure: FailStop, mut stopping: watch::Receiver<bool>) {
+pub(crate) async fn run(cluster: Cluster, failure: FailStop) {
     let mut pace = interval(REJECTED_CHECK_EVERY);
     loop {
-        tokio::select! {
-            _ = pace.tick() => {}
-            _ = stopping.wait_for(|stop| *stop) => return,
-        }
+        pace.tick().await;
         if let Err(error) = check_not_removed(&cluster) {
             return failure.set(&error.to_string());
         }

@@ -4,24 +4,21 @@
 //! is sent. A leader whose own disk is full transfers its leadership to a node that has space. No leader accepts batches
 //! that a majority has no space for.
 
-mod reports;
-
 use crate::limits::FULL_DISK_REPORT_TICKS;
 use laminarmq_core::ids::NodeId;
-pub(crate) use reports::run;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
-const HAS_ROOM: &[u8] = &[0];
-const IS_FULL: &[u8] = &[1];
+pub(super) const HAS_ROOM: &[u8] = &[0];
+pub(super) const IS_FULL: &[u8] = &[1];
 
 /// The last known state of the nodes' disks.
 #[derive(Debug)]
 pub(crate) struct Rooms {
     /// The tick of the last notification that a node's disk is full; 0: it is not full.
     full_at: Mutex<BTreeMap<NodeId, u64>>,
-    own: watch::Sender<bool>,
+    pub(super) own: watch::Sender<bool>,
     /// Notified of each report from another node.
     pub(crate) reported: Notify,
 }

@@ -21,12 +21,13 @@
 //! can be sent to nodes of any version.
 
 use super::{Cluster, Isr};
+use crate::base::routing::ProposeAnswer;
+use crate::cluster::peer::{CallError, RequestKind};
 use crate::limits::{ISR_UPDATE_GROUPS_MAX, PEER_CALL_BYTES_MAX, REPLICAS_MAX, RPC_WAIT_MAX, TICK};
-use crate::peer::{CallError, RequestKind};
-use crate::routing::ProposeAnswer;
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::ShardError;
+use laminarmq_replica::wire::{Cursor, Decode, Short};
 use laminarmq_replica::{GroupId, LogIndex, Term};
 use std::pin::pin;
 use std::sync::Arc;
@@ -111,8 +112,8 @@ impl RpcError {
 }
 
 impl Cluster {
-    /// As [`Self::call`], for a request that is repeated after a failure. It stops waiting once the node is unreachable, because the
-    /// requests to the other nodes follow it.
+    /// As [`Self::call`], for a request that is repeated after a failure. It stops waiting once the node is unreachable, so that
+    /// the next request is not delayed.
     pub(super) async fn call_while_reachable(
         &self,
         node: NodeId,
@@ -127,12 +128,6 @@ impl Cluster {
                 Err(_) => {}
             }
         }
-    }
-
-    /// Sends an update with [`Self::call_while_reachable`]. Returns whether it has arrived.
-    pub(super) async fn update(&self, node: NodeId, rpc: Rpc, request: Bytes) -> bool {
-        let response = self.call_while_reachable(node, rpc, request).await;
-        response.is_some()
     }
 
     /// Sends a request and waits for the response, for at most [`RPC_WAIT_MAX`].
@@ -199,7 +194,7 @@ pub(crate) fn proposal_answer(result: &ProposeAnswer) -> Bytes {
 pub(crate) fn read_proposal_answer(bytes: &[u8]) -> Option<ProposeAnswer> {
     match bytes.split_first()? {
         (&COMMITTED, index) => {
-            let index = u64::from_le_bytes(index.try_into().ok()?);
+            let index = Cursor::whole(index, Cursor::u64)?;
             Some(Ok(LogIndex(index)))
         }
         (&NOT_LEADER, []) => Some(Err(ShardError::NotLeader)),
@@ -225,20 +220,20 @@ const LEADING_BYTES: usize = 12;
 
 /// Decodes the groups that a node leads. `None`: invalid input.
 pub(crate) fn decode_leaders(bytes: &[u8]) -> Option<Vec<(GroupId, Term)>> {
-    let (count, rest) = bytes.split_first_chunk::<4>()?;
-    let (groups, tail) = rest.as_chunks::<LEADING_BYTES>();
-    if !tail.is_empty() || u32::from_le_bytes(*count) as usize != groups.len() {
-        return None;
-    }
-    let is_sound = |(_, term): &(GroupId, Term)| (Term(1)..=Term::MAX).contains(term);
-    let read = |bytes: &[u8; LEADING_BYTES]| {
-        let (group, term) = bytes.split_at(8);
-        let group = u64::from_le_bytes(group.try_into().expect("8 of 12 bytes"));
-        let term = u32::from_le_bytes(term.try_into().expect("4 of 12 bytes"));
-        (GroupId(group), Term(term))
-    };
-    let read: Vec<_> = groups.iter().map(read).collect();
-    read.iter().all(is_sound).then_some(read)
+    let groups: Vec<_> = Cursor::whole(bytes, |it| it.list(read_group_term))?;
+    groups
+        .iter()
+        .all(|(_, term)| is_valid(*term))
+        .then_some(groups)
+}
+
+pub(super) fn read_group_term(input: &mut Cursor<'_>) -> Result<(GroupId, Term), Short> {
+    Ok((GroupId(input.u64()?), Term(input.u32()?)))
+}
+
+/// Whether a leader can have this term.
+pub(super) fn is_valid(term: Term) -> bool {
+    (Term(1)..=Term::MAX).contains(&term)
 }
 
 /// The in-sync replicas of a group.
@@ -269,29 +264,15 @@ const _: () = assert!(
 
 /// Decodes the in-sync replicas of groups. `None`: invalid input.
 pub(crate) fn decode_isrs(bytes: &[u8]) -> Option<Vec<GroupIsr>> {
-    let (count, mut rest) = bytes.split_first_chunk::<4>()?;
-    let count = u32::from_le_bytes(*count) as usize;
-    if count > ISR_UPDATE_GROUPS_MAX {
-        return None;
-    }
-    let mut groups = Vec::with_capacity(count);
-    for _ in 0..count {
-        let (group, tail) = rest.split_first_chunk::<8>()?;
-        let (term, tail) = tail.split_first_chunk::<4>()?;
-        let (nodes, tail) = tail.split_first()?;
-        let (nodes, tail) = tail.split_at_checked(usize::from(*nodes) * 4)?;
-        rest = tail;
-        let term = Term(u32::from_le_bytes(*term));
-        let (nodes, _) = nodes.as_chunks::<4>();
-        let node = |bytes: &[u8; 4]| NodeId::new(i32::from_le_bytes(*bytes));
-        let nodes = nodes.iter().map(node).collect::<Option<Arc<[_]>>>()?;
-        if !(Term(1)..=Term::MAX).contains(&term) || nodes.len() > REPLICAS_MAX {
-            return None;
-        }
-        let group = GroupId(u64::from_le_bytes(*group));
-        groups.push((group, Isr { term, nodes }));
-    }
-    rest.is_empty().then_some(groups)
+    let read = |input: &mut Cursor<'_>| {
+        let (group, term) = read_group_term(input)?;
+        let nodes = (0..input.u8()?).map(|_| input.i32().map(NodeId::new));
+        let nodes: Option<Arc<[_]>> = nodes.collect::<Result<_, _>>()?;
+        let nodes = nodes.filter(|nodes| is_valid(term) && nodes.len() <= REPLICAS_MAX);
+        Ok(nodes.map(|nodes| (group, Isr { term, nodes })))
+    };
+    let groups: Option<Vec<_>> = Cursor::whole(bytes, |it| it.list(read))?;
+    groups.filter(|groups| groups.len() <= ISR_UPDATE_GROUPS_MAX)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Collects the sizes of the replicas on all nodes.
 
 use super::{Cluster, Rpc};
+use crate::base::routing::Router;
 use crate::limits::{BOOTSTRAP_REPLY_WAIT, PARTITIONS_MAX, PEER_CALL_BYTES_MAX};
-use crate::routing::Router;
 use bytes::{Buf, Bytes};
 use laminarmq_replica::GroupId;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Addresses of nodes.
 
-use crate::node_id::NodeId;
+use crate::base::node_id::NodeId;
 use laminarmq_core::metadata::ClientAddress;
 use std::fmt;
 use std::str::FromStr;

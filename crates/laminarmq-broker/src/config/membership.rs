@@ -1,8 +1,8 @@
 //! Settings of the nodes of a cluster.
 
 use super::address::{HostPort, Member};
+use crate::base::node_id::NodeId;
 use crate::limits::{self, NODE_TEXT_BYTES_MAX, NODE_TIMEOUT_DEFAULT, REBALANCE_DELAY_DEFAULT};
-use crate::node_id::NodeId;
 use laminarmq_core::metadata::is_node_text;
 use std::time::Duration;
 

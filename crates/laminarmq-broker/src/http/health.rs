@@ -1,6 +1,6 @@
 //! State behind `/livez` and `/readyz`.
 
-use crate::failure::FailStop;
+use crate::base::failure::FailStop;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -51,7 +51,7 @@ impl fmt::Display for NotReady {
 pub(crate) struct Health {
     /// A [`Phase`].
     phase: Arc<AtomicU8>,
-    failure: FailStop,
+    pub(super) failure: FailStop,
 }
 
 impl Health {

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 /// State shared by the handlers.
 #[derive(Debug)]
 pub(crate) struct AppState {
-    health: Health,
+    pub(super) health: Health,
     metrics: Arc<Metrics>,
     /// Set once the broker has started.
     serving: OnceLock<Serving>,
@@ -112,7 +112,7 @@ async fn metrics(State(state): State<Arc<AppState>>) -> Response {
     };
     let place = place.expect("the semaphore is never closed");
     let groups = match state.serving.get() {
-        Some(serving) => serving.group_snapshots().await,
+        Some(serving) => serving.groups().await,
         None => None,
     };
     // With many partitions this takes a while. A blocking thread keeps it from delaying the connections.

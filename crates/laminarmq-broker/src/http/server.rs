@@ -1,10 +1,11 @@
 //! Accepts and serves HTTP connections, with limits for each.
 
 use super::routes::{AppState, router};
+use crate::base::supervisor::Supervisor;
 use crate::limits::{
     HTTP_BUFFER_BYTES, HTTP_CONNECTION_LIFE_MAX, HTTP_FINISH_MAX, HTTP_HEADERS_MAX, HTTP_IDLE_MAX,
 };
-use crate::sockets::{ListenError, Port, Sockets};
+use crate::net::{ListenError, Port, Sockets};
 use axum::Router;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// Length of the listen backlog.
@@ -29,7 +30,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(crate) struct HttpServer {
     addresses: Vec<SocketAddr>,
-    task: JoinHandle<()>,
+    task: Supervisor,
 }
 
 impl HttpServer {
@@ -41,27 +42,20 @@ impl HttpServer {
     ) -> Result<Self, ListenError> {
         let sockets = port.open(BACKLOG)?;
         let addresses = sockets.addresses().to_vec();
-        let task = tokio::spawn(accept(sockets, router(state), connections));
+        let mut task = Supervisor::new(state.health.failure.clone());
+        task.spawn("HTTP port", accept(sockets, router(state), connections));
         Ok(Self { addresses, task })
     }
 
     /// Closes the port and waits until it is closed.
     pub(crate) async fn close(mut self) {
-        self.task.abort();
-        // The result is a cancellation. The connections end with the task.
-        let _ = (&mut self.task).await;
+        // The connections belong to the task and end with it.
+        self.task.stop().await;
     }
 
     /// The addresses, IPv4 first; never empty.
     pub(crate) fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
-    }
-}
-
-impl Drop for HttpServer {
-    fn drop(&mut self) {
-        // The connections belong to the task and end with it.
-        self.task.abort();
     }
 }
 
@@ -115,9 +109,9 @@ async fn serve(stream: TcpStream, router: Router) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::env::Env;
+    use crate::base::failure::FailStop;
     use crate::config::BuildInfo;
-    use crate::env::Env;
-    use crate::failure::FailStop;
     use crate::http::Health;
     use crate::limits::HTTP_CONNECTIONS_MAX;
     use crate::metrics::Metrics;

@@ -1,26 +1,25 @@
 //! Metrics that a scrape reads from the state of a running broker.
 //!
 //! A scrape does not wait for shards or the controller, and for the group coordinators only up to a timeout. Offsets
-//! are those that the shards published last ([`PartitionWatch`](crate::routing::PartitionWatch)); the other values are
+//! are those that the shards published last ([`PartitionWatch`](crate::base::routing::PartitionWatch)); the other values are
 //! existing counts.
 
-use crate::budget::Descriptors;
-use crate::context::Context;
-use crate::flusher::Flusher;
+use crate::base::budget::Descriptors;
+use crate::disk::space::{Space, SpaceNumbers};
+use crate::engine::flusher::Flusher;
 use crate::limits::GROUP_METRICS_WAIT_MAX;
 use crate::metrics::exposition::{Exposition, Kind, Labels};
-use crate::metrics::groups::{self, GroupSnapshot};
-use crate::metrics::{partitions, peers};
-use crate::space::{Space, SpaceNumbers};
+use crate::metrics::{groups, partitions, peers};
+use crate::services::{self, NodeContext, RequestContext};
 use laminarmq::OpenFiles;
+use laminarmq_core::groups::GroupLag;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct Serving {
-    pub(crate) context: Arc<Context>,
+    pub(crate) context: Arc<NodeContext>,
     pub(crate) flusher: Flusher,
     /// Open files of all partitions.
     pub(crate) files: OpenFiles,
@@ -30,15 +29,12 @@ pub(crate) struct Serving {
 
 impl Serving {
     /// Returns the groups that this node coordinates, or `None` if the coordinators do not respond before the timeout.
-    pub(crate) async fn group_snapshots(&self) -> Option<Vec<GroupSnapshot>> {
-        let overview = timeout(GROUP_METRICS_WAIT_MAX, self.context.groups.overview()).await;
-        let overview = overview.ok()?.ok()?;
-        let image = self.context.image();
-        let snapshot = |group| GroupSnapshot::of(group, &image);
-        Some(overview.into_iter().map(snapshot).collect())
+    pub(crate) async fn groups(&self) -> Option<Vec<GroupLag>> {
+        let lag = services::groups::lag(RequestContext::internal(&self.context));
+        timeout(GROUP_METRICS_WAIT_MAX, lag).await.ok()?.ok()
     }
 
-    pub(crate) fn write(&self, groups: Option<&[GroupSnapshot]>, out: &mut Exposition) {
+    pub(crate) fn write(&self, groups: Option<&[GroupLag]>, out: &mut Exposition) {
         self.bounds(out);
         self.shards(out);
         self.storage(out);
@@ -58,7 +54,7 @@ impl Serving {
             &Labels::NONE,
             cluster.map_or(0, |cluster| cluster.leaders.offline.own_count()),
         );
-        groups::write(groups, &partitions, out);
+        groups::write(groups, out);
     }
 
     fn bounds(&self, out: &mut Exposition) {

@@ -30,8 +30,8 @@ use register::{SECONDS, counter, counters, gauge, histogram, registered, seconds
 pub(crate) use requests::RequestMetrics;
 pub(crate) use scrub::ScrubMetrics;
 
+use crate::base::env::Env;
 use crate::config::BuildInfo;
-use crate::env::Env;
 use exposition::{Exposition, Kind, Labels};
 use prometheus::{Registry, TextEncoder};
 use std::fmt;

@@ -1,12 +1,11 @@
 //! Topic and partition metrics: those of kafka_exporter, with its names, and our own.
 
 use super::exposition::{Exposition, Kind, Labels};
-use crate::routing::Router;
+use crate::base::routing::Router;
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::{Image, TopicImage};
 use laminarmq_core::shard::PartitionStatus;
 use laminarmq_replica::GroupId;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Snapshot of all partitions, taken once so that the metrics of a page are consistent.
@@ -17,8 +16,6 @@ pub(crate) struct Partitions {
     metadata: PartitionStatus,
     /// Number of brokers in the cluster; 1 for a single-node broker.
     brokers: usize,
-    /// Index of the first row of each topic, by topic name.
-    first: HashMap<String, usize>,
 }
 
 struct Row {
@@ -45,11 +42,9 @@ impl Partitions {
             rows: Vec::new(),
             metadata: status(router, METADATA_GROUP).unwrap_or_default(),
             brokers: image.nodes().len().max(1),
-            first: HashMap::new(),
         };
         for topic in image.topics() {
             let name = topic.topic.name.as_str();
-            all.first.insert(name.to_owned(), all.rows.len());
             for (number, partition) in topic.topic.partitions.iter().enumerate() {
                 // A partition that is being removed has no route. Its row is kept.
                 let status = status(router, partition.group);
@@ -68,29 +63,6 @@ impl Partitions {
             all.topics.push((labels, Arc::clone(topic)));
         }
         all
-    }
-
-    /// Returns the high watermark, which is known only if this node is the leader.
-    pub(crate) fn high_watermark(&self, topic: &str, partition: u32) -> Option<u64> {
-        let count = self.partition_count(topic)?;
-        if partition >= count {
-            return None;
-        }
-        let row = &self.rows[self.first[topic] + partition as usize];
-        row.led()?.high_watermark.map(|offset| offset.0)
-    }
-
-    /// Returns the number of partitions of a topic; `None` if it does not exist.
-    pub(crate) fn partition_count(&self, topic: &str) -> Option<u32> {
-        let first = *self.first.get(topic)?;
-        // Topics are sorted by name.
-        let at = self
-            .topics
-            .binary_search_by(|(_, image)| image.topic.name.as_str().cmp(topic))
-            .ok()?;
-        let count = self.topics[at].1.topic.partitions.len();
-        debug_assert!(first + count <= self.rows.len(), "a topic's rows are there");
-        u32::try_from(count).ok()
     }
 
     pub(crate) fn write(&self, node: i32, out: &mut Exposition) {

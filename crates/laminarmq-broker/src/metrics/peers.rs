@@ -1,7 +1,7 @@
 //! Metrics of the connections between nodes. A single-node broker has none.
 
 use super::exposition::{Exposition, Kind, Labels};
-use crate::peer::PeerCounts;
+use crate::cluster::peer::PeerCounts;
 use laminarmq_core::ids::NodeId;
 
 /// A metric family: name, help text, and the function that reads its value.

@@ -1,7 +1,9 @@
-use super::groups::GroupSnapshot;
 use super::partitions::Partitions;
 use super::*;
-use crate::routing::Router;
+use crate::base::routing::Router;
+use laminarmq_core::groups::{
+    Description, GroupLag, GroupOverview, GroupStateName, MemberDescription, MemberRef, OffsetKey,
+};
 use laminarmq_core::metadata::{Command, Image, MetadataState, Topic, TopicImage, TopicPartition};
 use laminarmq_core::shard::PartitionStatus;
 use laminarmq_core::topics::{TopicDefaults, TopicSettings};
@@ -119,28 +121,44 @@ fn partition_metrics_omit_unknown_values() {
 #[test]
 fn group_metrics_include_lag() {
     let (image, router) = image_and_router();
-    let partitions = Partitions::look(&image, &router);
-    let committed = |offsets: &[(&str, u32, u64)]| {
-        let mut by_topic = BTreeMap::<String, BTreeMap<u32, u64>>::new();
-        for (topic, partition, offset) in offsets {
-            let topic = by_topic.entry((*topic).to_owned()).or_default();
-            topic.insert(*partition, *offset);
-        }
-        by_topic
+    let member = MemberDescription {
+        member: MemberRef {
+            id: "m".to_owned(),
+            instance: None,
+        },
+        client_id: String::new(),
+        client_host: String::new(),
+        metadata: Default::default(),
+        assignment: Default::default(),
     };
+    let group = |name: &str, members, offsets: &[(u8, i64)]| {
+        let key = |topic| OffsetKey {
+            topic: Uuid([topic; 16]),
+            partition: 0,
+        };
+        let overview = GroupOverview {
+            group: name.to_owned(),
+            description: Description {
+                state: GroupStateName::Stable,
+                protocol_type: String::new(),
+                protocol: String::new(),
+                members: vec![member.clone(); members],
+            },
+            offsets: offsets
+                .iter()
+                .map(|(topic, offset)| (key(*topic), *offset))
+                .collect(),
+        };
+        GroupLag::of(overview, &image, |it| {
+            router.route(it)?.watch.status().high_watermark
+        })
+    };
+    // Past the end of `b`, and in a deleted topic.
     let groups = [
-        GroupSnapshot {
-            name: "g".to_owned(),
-            members: 2,
-            // Past the end of `b`, and in a deleted topic.
-            committed: committed(&[("a", 0, 4), ("b", 0, 9), ("gone", 0, 5)]),
-        },
-        GroupSnapshot {
-            name: "idle".to_owned(),
-            ..GroupSnapshot::default()
-        },
+        group("g", 2, &[(1, 4), (2, 9), (3, 5)]),
+        group("idle", 0, &[]),
     ];
-    let page = samples(|page| groups::write(Some(&groups), &partitions, page));
+    let page = samples(|page| groups::write(Some(&groups), page));
     let want = [
         "laminarmq_groups 2",
         r#"kafka_consumergroup_members{consumergroup="g"} 2"#,
@@ -161,10 +179,8 @@ fn group_metrics_include_lag() {
 
 #[test]
 fn unknown_groups_have_no_metrics() {
-    let (image, router) = image_and_router();
-    let partitions = Partitions::look(&image, &router);
-    assert!(samples(|page| groups::write(None, &partitions, page)).is_empty());
-    let none = samples(|page| groups::write(Some(&[]), &partitions, page));
+    assert!(samples(|page| groups::write(None, page)).is_empty());
+    let none = samples(|page| groups::write(Some(&[]), page));
     assert_eq!(none, ["laminarmq_groups 0"]);
 }
 

@@ -1,10 +1,16 @@
-//! TCP connections of Kafka clients: accepts them, reads request frames, and writes the responses in request order.
+//! Sockets, listeners, names and buffers, for connections of clients and of other nodes.
 
-mod connection;
-pub(crate) mod frame;
-mod listener;
-mod outgoing;
-mod send_file;
-mod writer;
+mod admission;
+mod buf_list;
+mod listen;
+pub(crate) mod listeners;
+mod names;
+mod same_network;
+mod timer;
 
-pub(crate) use listener::Listener;
+pub(crate) use admission::{Activity, Admission, Place};
+pub(crate) use buf_list::BufList;
+pub(crate) use listen::{ListenError, Port, Sockets};
+pub(crate) use names::resolve;
+pub(crate) use same_network::is_neighbour;
+pub(crate) use timer::Timer;

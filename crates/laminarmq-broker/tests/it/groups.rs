@@ -216,6 +216,7 @@ async fn describe(client: &mut Client, group: &str) -> (String, Vec<(String, Byt
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 async fn members_share_and_take_over_partitions() {
     let mut fixture = group_fixture().await;
     let address = fixture.broker.kafka_addr();
@@ -317,9 +318,11 @@ async fn member_without_heartbeats_is_removed() {
     assert_eq!((silent.error_code, silent.generation_id), (NONE, 1));
     let mut other = Client::connect(fixture.broker.kafka_addr()).await;
     let joined = other.ask(3, &join_request("g", "", 30_000)).await;
+    // If the session has ended before this join, the empty group had a generation of its own.
+    assert!((2..=3).contains(&joined.generation_id), "{joined:?}");
     assert_eq!(
-        (joined.generation_id, &joined.leader),
-        (2, &joined.member_id)
+        (joined.members.len(), &joined.leader),
+        (1, &joined.member_id)
     );
     let code = beat(client, "g", 1, &silent.member_id).await;
     assert_eq!(code, ErrorCode::UNKNOWN_MEMBER_ID);
@@ -355,6 +358,7 @@ async fn members_and_offsets_survive_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 async fn committed_offsets_round_trip() {
     let mut fixture = group_fixture().await;
     let client = &mut fixture.client;
@@ -496,6 +500,7 @@ async fn recreated_topic_has_no_offsets() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 async fn groups_are_listed_and_deleted() {
     let mut fixture = group_fixture().await;
     let client = &mut fixture.client;

@@ -121,6 +121,7 @@ async fn two_of_five_nodes_have_all_acknowledged_records() {
 
 /// The new cluster uses no directory of the old one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 async fn backups_of_different_times_become_a_new_cluster() {
     let temporary = [0; 3].map(|_| tempfile::tempdir().unwrap());
     let [one, two, three] = temporary.each_ref().map(|dir| dir.path().to_owned());

@@ -319,6 +319,7 @@ async fn alter_configs_resets_missing_configs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 async fn invalid_config_change_is_rejected_as_a_whole() {
     let mut fixture = fixture().await;
     let client = &mut fixture.client;

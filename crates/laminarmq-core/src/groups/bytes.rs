@@ -10,6 +10,7 @@
 
 use super::decode_error::CommandError;
 use bytes::Bytes;
+use laminarmq_replica::wire::{Decode, Short};
 
 /// Appends values to a buffer.
 #[derive(Debug, Default)]
@@ -80,45 +81,23 @@ impl Encoder {
 #[derive(Debug)]
 pub(super) struct Decoder<'a>(pub(super) &'a [u8]);
 
-impl<'a> Decoder<'a> {
-    pub(super) fn take(&mut self, length: usize) -> Result<&'a [u8], CommandError> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(CommandError::Short)?;
-        self.0 = rest;
-        Ok(taken)
+impl From<Short> for CommandError {
+    fn from(Short: Short) -> Self {
+        Self::Short
     }
+}
 
-    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], CommandError> {
-        Ok(self
-            .take(N)?
-            .try_into()
-            .expect("take returns the requested length"))
+impl<'a> Decode<'a> for Decoder<'a> {
+    type Error = CommandError;
+
+    fn rest(&mut self) -> &mut &'a [u8] {
+        &mut self.0
     }
+}
 
-    pub(super) fn u8(&mut self) -> Result<u8, CommandError> {
-        let [value] = self.array()?;
-        Ok(value)
-    }
-
-    pub(super) fn u32(&mut self) -> Result<u32, CommandError> {
-        Ok(u32::from_le_bytes(self.array()?))
-    }
-
-    pub(super) fn u64(&mut self) -> Result<u64, CommandError> {
-        Ok(u64::from_le_bytes(self.array()?))
-    }
-
-    pub(super) fn i32(&mut self) -> Result<i32, CommandError> {
-        Ok(i32::from_le_bytes(self.array()?))
-    }
-
-    pub(super) fn i64(&mut self) -> Result<i64, CommandError> {
-        Ok(i64::from_le_bytes(self.array()?))
-    }
-
+impl Decoder<'_> {
     pub(super) fn text(&mut self) -> Result<String, CommandError> {
-        let length = u16::from_le_bytes(self.array()?);
-        let text = std::str::from_utf8(self.take(length.into())?);
-        text.map(str::to_owned).map_err(|_| CommandError::Text)
+        String::from_utf8(self.short_bytes()?.to_vec()).map_err(|_| CommandError::Text)
     }
 
     pub(super) fn option(&mut self) -> Result<Option<String>, CommandError> {
@@ -134,20 +113,6 @@ impl<'a> Decoder<'a> {
         let length = self.u32()?;
         let length = usize::try_from(length).map_err(|_| CommandError::Short)?;
         Ok(Bytes::copy_from_slice(self.take(length)?))
-    }
-
-    /// Reads a list. Each element takes at least one byte, so an invalid count fails at the end of the
-    /// input, before the list takes more memory than the input.
-    pub(super) fn list<T>(
-        &mut self,
-        mut element: impl FnMut(&mut Self) -> Result<T, CommandError>,
-    ) -> Result<Vec<T>, CommandError> {
-        let count = self.u32()?;
-        let mut list = Vec::new();
-        for _ in 0..count {
-            list.push(element(self)?);
-        }
-        Ok(list)
     }
 
     pub(super) fn end(&self) -> Result<(), CommandError> {

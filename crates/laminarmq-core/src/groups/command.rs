@@ -11,6 +11,7 @@ use super::bytes::{Decoder, Encoder};
 use super::decode_error::{CommandError, VERSION};
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
 use laminarmq_kafka::Uuid;
+use laminarmq_replica::wire::Decode;
 
 const OFFSETS: u8 = 1;
 const GROUP: u8 = 2;

@@ -22,6 +22,7 @@ mod decode_error;
 mod group;
 mod hosted;
 mod kafka_records;
+mod lag;
 mod partitioner;
 mod record;
 mod request;
@@ -34,6 +35,7 @@ pub use coordinator::Coordinator;
 use hosted::{GroupHost, Outputs};
 pub use hosted::{Now, Output};
 pub use kafka_records::{record_times, to_batches};
+pub use lag::{GroupLag, PartitionLag};
 pub use partitioner::{GROUPS_PARTITIONS, partition_for};
 pub use record::{CommittedOffset, OffsetKey};
 pub use request::{

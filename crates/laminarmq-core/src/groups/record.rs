@@ -4,6 +4,7 @@ use super::bytes::{Decoder, Encoder};
 use super::decode_error::CommandError;
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
+use laminarmq_replica::wire::Decode;
 
 /// The type of groups with Kafka's classic protocol. New group types get their own numbers.
 const TYPE_CLASSIC: u8 = 1;

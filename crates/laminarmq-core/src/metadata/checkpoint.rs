@@ -11,6 +11,7 @@ use crate::ids::Incarnations;
 use crate::limits::COMMAND_BYTES_MAX;
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
+use laminarmq_replica::wire::Decode;
 use laminarmq_replica::{GroupId, ReplicaId};
 use std::sync::Arc;
 
@@ -188,7 +189,7 @@ fn decode_unmoved(
 /// Of a state with a feature level that this program does not support, only the level is decoded.
 pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> {
     let (mut input, mut state) = (Decoder(bytes), MetadataState::new());
-    state.level = FeatureLevel(u16::from_le_bytes(input.array()?));
+    state.level = FeatureLevel(input.u16()?);
     if state.level > FeatureLevel::SUPPORTED {
         return Ok(state);
     }
@@ -200,7 +201,7 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
             it.u32()?,
             ClientAddress {
                 host: it.text()?,
-                port: u16::from_le_bytes(it.array()?),
+                port: it.u16()?,
             },
         ))
     })?;

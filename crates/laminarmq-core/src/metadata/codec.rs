@@ -2,6 +2,7 @@
 
 use crate::features::FeatureLevel;
 use crate::topics::{NameError, Resource, check_name};
+use laminarmq_replica::wire::{Decode, Short};
 use std::collections::BTreeMap;
 
 /// The version that is written, and the only one that is read.
@@ -94,32 +95,23 @@ impl Encoder {
 
 pub(super) struct Decoder<'a>(pub(super) &'a [u8]);
 
+impl From<Short> for CommandError {
+    fn from(Short: Short) -> Self {
+        Self::Short
+    }
+}
+
+impl<'a> Decode<'a> for Decoder<'a> {
+    type Error = CommandError;
+
+    fn rest(&mut self) -> &mut &'a [u8] {
+        &mut self.0
+    }
+}
+
 impl Decoder<'_> {
-    pub(super) fn take(&mut self, length: usize) -> Result<&[u8], CommandError> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(CommandError::Short)?;
-        self.0 = rest;
-        Ok(taken)
-    }
-
-    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], CommandError> {
-        Ok(self
-            .take(N)?
-            .try_into()
-            .expect("take gives as many bytes as asked"))
-    }
-
-    pub(super) fn u32(&mut self) -> Result<u32, CommandError> {
-        Ok(u32::from_le_bytes(self.array()?))
-    }
-
-    pub(super) fn u64(&mut self) -> Result<u64, CommandError> {
-        Ok(u64::from_le_bytes(self.array()?))
-    }
-
     pub(super) fn text(&mut self) -> Result<String, CommandError> {
-        let length = u16::from_le_bytes(self.array()?);
-        let bytes = self.take(length.into())?;
-        String::from_utf8(bytes.to_vec()).map_err(|_| CommandError::Text)
+        String::from_utf8(self.short_bytes()?.to_vec()).map_err(|_| CommandError::Text)
     }
 
     pub(super) fn resource(&mut self, kind: u8) -> Result<Resource, CommandError> {
@@ -145,15 +137,5 @@ impl Decoder<'_> {
 
     pub(super) fn settings(&mut self) -> Result<BTreeMap<String, String>, CommandError> {
         self.list(|input| Ok((input.text()?, input.text()?)))
-    }
-
-    /// Reads a list. Each element takes at least one byte, so a wrong count reaches the end of the input
-    /// before it allocates more memory than the input has.
-    pub(super) fn list<T, C: FromIterator<T>>(
-        &mut self,
-        mut element: impl FnMut(&mut Self) -> Result<T, CommandError>,
-    ) -> Result<C, CommandError> {
-        let count = self.u32()?;
-        (0..count).map(|_| element(self)).collect()
     }
 }

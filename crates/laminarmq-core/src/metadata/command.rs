@@ -18,6 +18,7 @@ use crate::limits::MOVES_PER_COMMAND_MAX;
 use crate::moves::MoveCommand;
 use crate::topics::Resource;
 use laminarmq_kafka::Uuid;
+use laminarmq_replica::wire::Decode;
 use std::collections::BTreeMap;
 
 const CREATE_TOPIC: u8 = 1;
@@ -189,7 +190,7 @@ impl Command {
             },
             ALLOCATE_PRODUCER_IDS => Command::AllocateProducerIds {
                 node: input.u32()?,
-                count: u64::from_le_bytes(input.array()?),
+                count: input.u64()?,
             },
             ALTER_TOPIC => Command::AlterTopic {
                 topic_id: Uuid(input.array()?),
@@ -203,7 +204,7 @@ impl Command {
             REGISTER_NODE => Command::RegisterNode {
                 node: input.u32()?,
                 host: input.text()?,
-                port: u16::from_le_bytes(input.array()?),
+                port: input.u16()?,
             },
             REPLACE_NODE => Command::ReplaceNode {
                 node: input.u32()?,
@@ -213,7 +214,7 @@ impl Command {
             NODES => Command::Nodes(input.node_command()?),
             MOVES => Command::Moves(input.list(Decoder::move_command)?),
             FINALIZE_LEVEL => Command::FinalizeLevel {
-                level: u16::from_le_bytes(input.array()?),
+                level: input.u16()?,
             },
             ALTER_BROKER | ALTER_LOGGERS | ALTER_GROUP => Command::AlterResource {
                 resource: input.resource(kind)?,

@@ -6,6 +6,7 @@ use super::registry::{NodeCommand, NodeInfo, NodeProfile, NodeState, Registry, i
 use crate::ids::NodeId;
 use crate::moves::{LeaderReport, MoveCommand, MoveStep, PartitionRevision, Placement};
 use laminarmq_kafka::Uuid;
+use laminarmq_replica::wire::Decode;
 use laminarmq_replica::{GroupId, LogIndex, Membership, MembershipAt, ReplicaId, Term};
 
 type Decoded<T> = Result<T, CommandError>;
@@ -191,7 +192,7 @@ impl Decoder<'_> {
     }
 
     pub(super) fn registry(&mut self) -> Decoded<Registry> {
-        let info = |it: &mut Self| {
+        let info = |it: &mut Self| -> Decoded<_> {
             Ok(NodeInfo {
                 state: it.node_state()?,
                 directory: it.node_text()?,

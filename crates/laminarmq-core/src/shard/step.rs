@@ -108,6 +108,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn take(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
         match input {
             Input::Assign(assigned) => self.assign(*assigned, out),

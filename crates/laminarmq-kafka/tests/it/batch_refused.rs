@@ -196,6 +196,7 @@ fn producers() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn records() {
     let base = RawRecord::default;
     let cases = [

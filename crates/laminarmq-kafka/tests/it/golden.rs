@@ -121,6 +121,7 @@ fn records_of(batch: &Bytes, context: &str) {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn said(request: &AnyRequest, context: &str) {
     use AnyRequest as Any;
     let text = format!("{request:?}");

@@ -9,6 +9,8 @@
 //! A `v` is a varint: seven bits per byte, lowest first; the top bit is set if more bytes follow. Groups, replicas and
 //! terms are small numbers or close together, so most values need one or two bytes.
 
+use crate::wire::Decode;
+use bytes::Buf;
 use bytes::Bytes;
 
 use super::input::Input;
@@ -119,17 +121,19 @@ impl HeartbeatReader {
         if bytes.is_empty() {
             return Ok(None);
         }
-        let mut input = Input(bytes);
+        let mut input = Input::new(bytes);
         let step = unzigzag(input.varint()?).cast_unsigned();
         self.before = self.before.wrapping_add(step);
         let (from, to) = (input.varint()?, input.varint()?);
-        let term = input.varint()?;
+        let (term, commit) = (input.varint()?, input.varint()?);
+        let rest = input.remaining();
+        bytes.advance(bytes.len() - rest);
         Ok(Some(PackedHeartbeat {
             group: GroupId(self.before),
             from: ReplicaId(from),
             to: ReplicaId(to),
             term: Term(u32::try_from(term >> FLAG_BITS).map_err(|_| CodecError::Number)?),
-            commit: LogIndex(input.varint()?),
+            commit: LogIndex(commit),
             reply: term & REPLY != 0,
             quiesce: term & QUIESCE != 0,
         }))

@@ -1,29 +1,36 @@
 //! Reads values from the front of a shared buffer of untrusted bytes.
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 
 use super::CodecError;
-use crate::wire::Cursor;
+use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, LogPoint, Membership, MembershipError, Term};
 
-/// A buffer that is read from the front.
-pub(super) struct Input<'a>(pub(super) &'a mut Bytes);
+pub(super) struct Input<'a> {
+    buffer: &'a Bytes,
+    rest: &'a [u8],
+}
 
-impl Input<'_> {
-    pub(super) fn remaining(&self) -> usize {
-        self.0.len()
+impl From<Short> for CodecError {
+    fn from(Short: Short) -> Self {
+        Self::Short
     }
+}
 
-    pub(super) fn u8(&mut self) -> Result<u8, CodecError> {
-        self.0.try_get_u8().map_err(|_| CodecError::Short)
+impl<'a> Decode<'a> for Input<'a> {
+    type Error = CodecError;
+
+    fn rest(&mut self) -> &mut &'a [u8] {
+        &mut self.rest
     }
+}
 
-    pub(super) fn u32(&mut self) -> Result<u32, CodecError> {
-        self.0.try_get_u32_le().map_err(|_| CodecError::Short)
-    }
-
-    pub(super) fn u64(&mut self) -> Result<u64, CodecError> {
-        self.0.try_get_u64_le().map_err(|_| CodecError::Short)
+impl<'a> Input<'a> {
+    pub(super) fn new(buffer: &'a Bytes) -> Self {
+        Self {
+            buffer,
+            rest: buffer,
+        }
     }
 
     /// One byte, which must be 0 or 1.
@@ -37,11 +44,7 @@ impl Input<'_> {
 
     /// The next `count` bytes, without copying them.
     pub(super) fn slice(&mut self, count: u32) -> Result<Bytes, CodecError> {
-        let count = count as usize;
-        if count > self.0.len() {
-            return Err(CodecError::Short);
-        }
-        Ok(self.0.split_to(count))
+        Ok(self.buffer.slice_ref(self.take(count as usize)?))
     }
 
     pub(super) fn term(&mut self) -> Result<Term, CodecError> {
@@ -61,13 +64,12 @@ impl Input<'_> {
 
     /// Decodes and checks a membership.
     pub(super) fn members(&mut self) -> Result<Membership, CodecError> {
-        let mut cursor = Cursor::new(self.0);
+        let mut cursor = Cursor::new(self.rest);
         let members = Membership::decode(&mut cursor).map_err(|error| match error {
             MembershipError::Short => CodecError::Short,
             other => CodecError::Members(other),
         })?;
-        let rest = cursor.remaining();
-        self.0.advance(self.0.len() - rest);
+        self.rest = cursor.rest();
         Ok(members)
     }
 

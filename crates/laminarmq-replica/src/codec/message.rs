@@ -25,6 +25,7 @@
 //! entry    u64 index, u32 term, u8 kind, u8 flags, u32 length, the payload
 //! ```
 
+use crate::wire::Decode;
 use bytes::Bytes;
 
 use super::input::Input;
@@ -80,6 +81,7 @@ impl PeerMessage {
     }
 
     /// Appends the encoded message to `out`. After an error, `out` contains a part of it.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     pub fn encode(&self, out: &mut GatherWriter) -> Result<(), Unencodable> {
         out.term(self.term);
         match &self.body {
@@ -172,8 +174,12 @@ impl PeerMessage {
     }
 
     /// Decodes a message that fills `bytes`. Payloads are slices of `bytes`, with one buffer each.
-    pub fn decode(mut bytes: Bytes) -> Result<Self, CodecError> {
-        let mut input = Input(&mut bytes);
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "the payloads take over the buffer"
+    )]
+    pub fn decode(bytes: Bytes) -> Result<Self, CodecError> {
+        let mut input = Input::new(&bytes);
         let term = input.term()?;
         let body = decode_body(&mut input)?;
         match input.remaining() {

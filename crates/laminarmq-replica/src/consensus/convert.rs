@@ -222,6 +222,7 @@ pub(super) fn outgoing(
 }
 
 /// Converts a validated incoming message.
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(super) fn incoming(
     from: ReplicaId,
     to: ReplicaId,

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use thiserror::Error;
 
 use super::{BATCHES_KEPT, KnownBatch, PRODUCERS_MAX, Producer, Table};
-use crate::wire::{Cursor, Short};
+use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
 
 const VERSION: u8 = 1;

@@ -103,6 +103,7 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Prepares an entry for writing: assigns its offsets and flags, and encodes it.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn place(
         &mut self,
         entry: NewEntry,

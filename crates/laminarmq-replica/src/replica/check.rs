@@ -296,6 +296,7 @@ fn is_vote(body: &PeerBody) -> bool {
 }
 
 /// Checks that need only the message.
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn check_alone(message: &PeerMessage) -> Result<(), PeerError> {
     let term = message.term;
     if term.get() == 0 || term > Term::MAX {

@@ -39,6 +39,7 @@ impl<E: LogEnv> Replica<E> {
     /// If there is no saved state, the log must be empty and this must be the first start of the replica, or it must be
     /// the only voter of its group. Any other replica may have voted and has no record of it. A new replica saves its
     /// first state before it takes part in the group.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     pub fn open(
         config: ReplicaConfig,
         mut log: Log<E>,

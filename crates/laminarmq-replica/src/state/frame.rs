@@ -18,7 +18,7 @@
 
 use crate::GroupId;
 use crate::state::{GroupState, StateDecodeError};
-use crate::wire::Cursor;
+use crate::wire::{Cursor, Decode};
 
 /// Size of the file header in bytes.
 pub(super) const HEADER_BYTES: usize = 32;

@@ -11,7 +11,7 @@ pub use fs::{StateDir, StateFs};
 use thiserror::Error;
 
 use crate::membership::{MembershipAt, MembershipError};
-use crate::wire::{Cursor, Short};
+use crate::wire::{Cursor, Decode, Short};
 use crate::{GroupId, LogIndex, Membership, Offset, ReplicaId, Term};
 
 /// The start of a group's log.

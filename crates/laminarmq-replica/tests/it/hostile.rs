@@ -235,6 +235,7 @@ impl Target {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn entries(&self, prev: LogPoint, term: Term, entries: &[Entry]) -> Vec<PeerEntry> {
         let log = self.node.replica.log();
         let mut offset = laminarmq::poll_ready(log.entry(prev.index.get().saturating_add(1)))
@@ -323,6 +324,7 @@ impl Target {
         out
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn message(&self, term: TermOf, body: Body) -> PeerMessage {
         let own = self.node.replica.leader_epoch().get();
         let term = Term(match term {
@@ -519,6 +521,7 @@ fn the_random_messages_reach_the_replica() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn each_refusal_by_name() {
     let mut target = Target::new(false);
     let own = target.node.replica.leader_epoch();

@@ -54,7 +54,7 @@ mod tests {
 
     use super::super::frames::{Frames, Shape};
     use super::*;
-    use crate::client::Acks;
+    use laminarmq_client::Acks;
 
     fn response(api_version: i16, topic: &str, error_code: ErrorCode) -> Vec<u8> {
         let header = RequestHeader {

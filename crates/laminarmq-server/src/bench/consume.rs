@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::net::TcpStream;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -19,14 +18,15 @@ use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic};
 use laminarmq_kafka::{decode_response, encode_request};
 
 use super::Check;
-use super::connect::{FrameReader, connect};
+use super::leaders::connect;
 use super::leaders::{Leaders, Outage, Stop};
 use super::read_back::ReadBack;
 use super::report::{Consumed, histogram, record};
 use super::values::Mark;
-use crate::client::{CLIENT_ID, FRAME_BYTES_MAX};
-use crate::clock;
 use crate::failure::Failure;
+use laminarmq_client::blocking::{FrameReader, Stream};
+use laminarmq_client::clock;
+use laminarmq_client::{CLIENT_ID, FRAME_BYTES_MAX};
 
 /// Maximum time that a broker waits for records before it responds without any.
 const WAIT_MS: i32 = 100;
@@ -38,7 +38,7 @@ const LIMITS: BatchLimits = BatchLimits {
 
 /// A connected consumer.
 pub(super) struct Worker {
-    stream: TcpStream,
+    frames: FrameReader<Stream>,
     /// Version of the fetch request.
     version: i16,
     /// The next offset of each assigned partition.
@@ -71,7 +71,7 @@ pub(super) fn workers(
     for leader in leaders.of::<FetchRequest>(&partitions)? {
         let own = leader.partitions.iter().map(|it| (*it, positions[it]));
         workers.push(Worker {
-            stream: connect(&leader.address)?,
+            frames: FrameReader::new(connect(&leader.address)?),
             version: leader.version,
             positions: own.collect(),
         });
@@ -150,18 +150,15 @@ impl<'a> Reader<'a> {
 
     /// Reads from the current connection.
     fn read(&mut self) -> Result<(), Stop> {
-        let reading = self.worker.stream.try_clone();
-        let mut frames = FrameReader::new(
-            reading
-                .map_err(|error| Stop::lost("cannot open a second handle of a socket", &error))?,
-        );
         if self.is_done() {
             return Ok(());
         }
         self.ask()?;
         loop {
-            let frame = frames
-                .next()
+            let frame = self
+                .worker
+                .frames
+                .read_frame()
                 .map_err(|error| Stop::lost("no response to a fetch", &error))?;
             let came = clock::now();
             record(
@@ -176,7 +173,7 @@ impl<'a> Reader<'a> {
                 self.verify(piece, came)?;
             }
             asked?;
-            frames.recycle(frame);
+            self.worker.frames.recycle(frame);
             if done {
                 self.consumed.elapsed = clock::now().saturating_duration_since(self.work.start);
                 return Ok(());
@@ -221,7 +218,8 @@ impl<'a> Reader<'a> {
             .map_err(|error| Failure::failed(format_args!("cannot write a request: {error}")))?;
         self.asked = clock::now();
         self.worker
-            .stream
+            .frames
+            .get_mut()
             .write_all(&pieces.concat())
             .map_err(|error| Stop::lost("cannot send a fetch", &error))
     }

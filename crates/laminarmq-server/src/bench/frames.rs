@@ -15,7 +15,7 @@ use laminarmq_kafka::messages::ProduceRequest;
 use laminarmq_kafka::messages::produce::{PartitionProduceData, TopicProduceData};
 
 use super::values::Mark;
-use crate::client::{Acks, CLIENT_ID};
+use laminarmq_client::{Acks, CLIENT_ID};
 
 /// The correlation id follows the length, the API key and the API version.
 const CORRELATION_ID: Range<usize> = 8..12;

@@ -9,11 +9,12 @@ use std::time::{Duration, Instant};
 use laminarmq_kafka::{ErrorCode, Request};
 use tokio::runtime::Runtime;
 
-use super::connect::reason;
-use crate::client::{Client, ClientError};
-use crate::config::HostPort;
 use crate::failure::Failure;
-use crate::{clock, output};
+use crate::output;
+use laminarmq_client::BrokerAddress;
+use laminarmq_client::blocking::{Stream, reason};
+use laminarmq_client::clock;
+use laminarmq_client::{Client, ClientError};
 
 /// A run fails if it makes no progress for this time after an interruption.
 const OUTAGE_MAX: Duration = Duration::from_secs(30);
@@ -48,6 +49,11 @@ impl Stop {
             Self::Failed(failure) => failure,
         }
     }
+}
+
+pub(super) fn connect(address: &BrokerAddress) -> Result<Stream, Stop> {
+    Stream::connect(address)
+        .map_err(|error| Stop::lost(&format!("cannot connect to {address}"), &error))
 }
 
 impl From<Failure> for Stop {
@@ -111,7 +117,7 @@ impl Outage {
 /// A broker, and the partitions that it leads.
 #[derive(Debug)]
 pub(super) struct Leader {
-    pub(super) address: HostPort,
+    pub(super) address: BrokerAddress,
     /// The version of the request that both sides support.
     pub(super) version: i16,
     pub(super) partitions: Vec<i32>,

@@ -13,7 +13,6 @@
 //! - If a leader fails, the run continues with the next one. Only records that were sent again may exist twice.
 
 mod acks;
-mod connect;
 mod consume;
 mod frames;
 mod leaders;
@@ -32,8 +31,8 @@ use std::time::Duration;
 pub(crate) use run::run;
 pub(crate) use values::RECORD_BYTES_MIN;
 
-use crate::client::Acks;
-use crate::config::HostPort;
+use laminarmq_client::Acks;
+use laminarmq_client::BrokerAddress;
 
 /// Parameters of a benchmark run.
 #[derive(Debug, Clone)]
@@ -70,8 +69,8 @@ pub(crate) enum Target {
     Produce,
     Consume,
     Both,
-    RawSink(HostPort),
-    RawSource { source: HostPort, bytes: u64 },
+    RawSink(BrokerAddress),
+    RawSource { source: BrokerAddress, bytes: u64 },
 }
 
 /// When producers stop.

@@ -5,7 +5,6 @@
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::net::TcpStream;
 use std::time::Instant;
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -15,13 +14,14 @@ use laminarmq_kafka::{decode_response, encode_request};
 use rustix::event::{PollFd, PollFlags};
 
 use super::acks::AckPattern;
-use super::connect::{FrameReader, connect};
 use super::frames::{Frames, Shape};
 use super::leaders::Stop;
+use super::leaders::connect;
 use super::values::Mark;
-use crate::client::{CLIENT_ID, ClientError, FRAME_BYTES_MAX};
-use crate::config::HostPort;
 use crate::failure::Failure;
+use laminarmq_client::BrokerAddress;
+use laminarmq_client::blocking::{FrameReader, Stream};
+use laminarmq_client::{CLIENT_ID, ClientError, FRAME_BYTES_MAX};
 
 /// Small requests are joined until they reach this size. A larger request is not copied.
 const JOINED_BYTES_MAX: usize = 32 << 10;
@@ -46,7 +46,7 @@ pub(super) struct Batch {
 }
 
 pub(super) struct Pipeline {
-    stream: TcpStream,
+    stream: Stream,
     frames: Frames,
     /// `None`: all responses are decoded.
     ack: Option<AckPattern>,
@@ -66,7 +66,7 @@ pub(super) struct Pipeline {
 
 impl Pipeline {
     pub(super) fn connect(
-        address: &HostPort,
+        address: &BrokerAddress,
         shape: &Shape<'_>,
         partitions: Vec<i32>,
         answers: Answers,
@@ -191,7 +191,9 @@ impl Pipeline {
         let lost = |error| Stop::lost("cannot confirm that all batches were read", &error);
         self.stream.set_nonblocking(false).map_err(lost)?;
         self.stream.write_all(&pieces.concat()).map_err(lost)?;
-        FrameReader::new(&mut self.stream).next().map_err(lost)?;
+        FrameReader::new(&mut self.stream)
+            .read_frame()
+            .map_err(lost)?;
         Ok(())
     }
 

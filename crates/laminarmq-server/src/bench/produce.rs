@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
-use super::connect::SILENCE_MAX;
 use super::leaders::{Outage, Stop};
 use super::pipeline::{Answers, Batch, Pipeline};
 use super::report::{Produced, record};
 use super::schedule::Schedule;
 use super::values::Mark;
-use crate::clock;
 use crate::failure::Failure;
+use laminarmq_client::blocking::SILENCE_MAX;
+use laminarmq_client::clock;
 
 /// Size of a read of responses.
 const ANSWERS_BYTES: usize = 32 << 10;

@@ -16,11 +16,11 @@ use super::report::{Produced, Report};
 use super::schedule::Schedule;
 use super::session::Session;
 use super::{Check, Goal, Plan, Target, raw};
-use crate::clock;
-use crate::config::HostPort;
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::{Out, human};
+use laminarmq_client::BrokerAddress;
+use laminarmq_client::clock;
 
 /// Update interval of the progress bar.
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -31,7 +31,7 @@ const RAW_TOPIC: &str = "bench";
 pub(super) const PRODUCE_VERSION: i16 = <ProduceRequest as Message>::VERSIONS.max;
 
 /// Runs `plan` against the cluster of `brokers` and prints the report.
-pub(crate) fn run(plan: &Plan, brokers: &[HostPort]) -> Result<(), Failure> {
+pub(crate) fn run(plan: &Plan, brokers: &[BrokerAddress]) -> Result<(), Failure> {
     // Each producer needs a socket for each leader.
     crate::serve::raise_open_files_limit();
     let report = match &plan.target {
@@ -67,7 +67,7 @@ pub(crate) fn run(plan: &Plan, brokers: &[HostPort]) -> Result<(), Failure> {
 }
 
 /// Sends the same frames to a plain sink.
-fn raw_sink(plan: &Plan, sink: &HostPort) -> Result<Report, Failure> {
+fn raw_sink(plan: &Plan, sink: &BrokerAddress) -> Result<Report, Failure> {
     let shape = plan.shape(RAW_TOPIC, PRODUCE_VERSION);
     let one = |_| {
         let pipeline = Pipeline::connect(sink, &shape, vec![0], Answers::Lengths);

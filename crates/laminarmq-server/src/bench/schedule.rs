@@ -80,7 +80,7 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock;
+    use laminarmq_client::clock;
 
     fn claims(schedule: &Schedule, now: Instant) -> Vec<(u64, Option<u128>)> {
         std::iter::from_fn(|| schedule.claim(now))

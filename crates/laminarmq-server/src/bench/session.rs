@@ -20,11 +20,11 @@ use super::read_back::{ReadBack, Verdict};
 use super::report::{Consumed, Produced, Report};
 use super::run::{PRODUCE_VERSION, TICK, random_run, watch};
 use super::{Check, Plan, Target};
-use crate::client::{Acks, Client, ClientError, ClientOptions, Missing, NewTopic, Topic};
-use crate::clock;
-use crate::config::HostPort;
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
+use laminarmq_client::BrokerAddress;
+use laminarmq_client::clock;
+use laminarmq_client::{Acks, Client, ClientError, ClientOptions, Missing, NewTopic, Topic};
 
 /// Maximum time from the acknowledgement of a record until it is readable.
 const READABLE_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -42,7 +42,7 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Connects, and finds or creates the topic.
-    pub(super) fn open(plan: &'a Plan, brokers: &[HostPort]) -> Result<Self, Failure> {
+    pub(super) fn open(plan: &'a Plan, brokers: &[BrokerAddress]) -> Result<Self, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -7,10 +7,11 @@ use clap::{Args, ValueEnum};
 use super::produce::parse_acks;
 use super::{BrokerArgs, JsonArgs};
 use crate::bench::{self, Check, Goal, Plan, Target};
-use crate::client::Acks;
-use crate::config::{HostPort, address, quantity};
+use crate::config::{address, quantity};
 use crate::failure::Failure;
 use crate::output::human;
+use laminarmq_client::Acks;
+use laminarmq_client::BrokerAddress;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -99,11 +100,11 @@ pub(super) struct BenchArgs {
     announce: bool,
     /// Send the frames to a plain sink, which responds with their lengths: measures the limit of
     /// the machine
-    #[arg(long, value_name = "HOST:PORT", hide_short_help = true, value_parser = address::parse, conflicts_with_all = ["raw_source", "mode", "topic"])]
-    raw_sink: Option<HostPort>,
+    #[arg(long, value_name = "HOST:PORT", hide_short_help = true, value_parser = address::parse_for_client, conflicts_with_all = ["raw_source", "mode", "topic"])]
+    raw_sink: Option<BrokerAddress>,
     /// Read bytes from a plain sender: measures the limit of the machine
-    #[arg(long, value_name = "HOST:PORT", hide_short_help = true, value_parser = address::parse, requires = "bytes", conflicts_with_all = ["mode", "topic"])]
-    raw_source: Option<HostPort>,
+    #[arg(long, value_name = "HOST:PORT", hide_short_help = true, value_parser = address::parse_for_client, requires = "bytes", conflicts_with_all = ["mode", "topic"])]
+    raw_source: Option<BrokerAddress>,
     /// Number of bytes to read from --raw-source
     #[arg(long, value_name = "SIZE", hide_short_help = true, value_parser = quantity::parse_bytes, requires = "raw_source")]
     bytes: Option<u64>,

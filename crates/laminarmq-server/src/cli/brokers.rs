@@ -2,11 +2,11 @@
 
 use clap::Args;
 
-use crate::client::{Client, ClientOptions};
-use crate::config::HostPort;
 use crate::config::address::{self, Brokers};
 use crate::config::typed;
 use crate::failure::Failure;
+use laminarmq_client::BrokerAddress;
+use laminarmq_client::{Client, ClientOptions};
 
 const VARIABLE: &str = "LAMINARMQ_BROKERS";
 const DEFAULT: &str = "127.0.0.1:9092";
@@ -27,7 +27,7 @@ pub(crate) struct BrokerArgs {
 
 impl BrokerArgs {
     /// All given addresses, in order.
-    pub(crate) fn addresses(&self) -> Result<Vec<HostPort>, Failure> {
+    pub(crate) fn addresses(&self) -> Result<Vec<BrokerAddress>, Failure> {
         if !self.brokers.is_empty() {
             let lists = self.brokers.iter().flat_map(|Brokers(list)| list);
             return Ok(lists.cloned().collect());

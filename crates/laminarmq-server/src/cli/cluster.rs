@@ -11,10 +11,10 @@ use super::membership::{self, NodeArgs, RebalanceArgs};
 use super::recover::{self, RecoverArgs};
 use super::topic::replicas;
 use super::{BrokerArgs, JsonArgs, moves};
-use crate::client::{Cluster, FeatureLevels, Node, Topic};
 use crate::failure::Failure;
 use crate::output::Out;
 use crate::output::table::{Align, Table};
+use laminarmq_client::{Cluster, FeatureLevels, Node, Topic};
 
 const INFO_EXAMPLES: &str = "\
 Examples:

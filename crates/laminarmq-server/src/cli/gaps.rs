@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::client::ClientError;
 use crate::failure::Failure;
+use laminarmq_client::ClientError;
 
 /// The missing parts of a result.
 #[derive(Debug, Default)]

@@ -6,9 +6,9 @@ use laminarmq_broker::control::Description;
 use serde_json::json;
 
 use super::{BrokerArgs, moves};
-use crate::client::{ClientError, Cluster, Moves, Topic};
 use crate::failure::Failure;
 use crate::output::{Out, human};
+use laminarmq_client::{ClientError, Cluster, Moves, Topic};
 
 /// Nodes that do not respond, with the error.
 pub(super) type Silent = BTreeMap<i32, ClientError>;

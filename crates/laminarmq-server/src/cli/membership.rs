@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::moves::{self, Control, Meter, MoveArgs, POLL_INTERVAL};
 use super::{BrokerArgs, JsonArgs};
-use crate::clock;
 use crate::failure::Failure;
 use crate::output::human;
+use laminarmq_client::clock;
 
 pub(super) const DRAIN_EXAMPLES: &str = "\
 Examples:

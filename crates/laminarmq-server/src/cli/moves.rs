@@ -1,5 +1,6 @@
 //! What the commands that move partitions share: their requests, their plans, and waiting for the end.
 
+use laminarmq_client::BrokerAddress;
 use std::time::Duration;
 
 use clap::Args;
@@ -11,12 +12,12 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::{BrokerArgs, JsonArgs};
-use crate::client::Client;
-use crate::clock;
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::table::{Align, Table};
 use crate::output::{self, Out, human};
+use laminarmq_client::Client;
+use laminarmq_client::clock;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Time for which a request is repeated, for example during an election.
@@ -40,6 +41,11 @@ pub(super) struct Control {
     addresses: Vec<HostPort>,
 }
 
+fn for_control(broker: &BrokerAddress) -> HostPort {
+    let BrokerAddress { host, port } = broker.clone();
+    HostPort { host, port }
+}
+
 /// Describes the nodes, if the broker is a part of a cluster that has a registry.
 pub(super) async fn describe(client: &Client) -> Option<Description> {
     client
@@ -48,10 +54,13 @@ pub(super) async fn describe(client: &Client) -> Option<Description> {
         .ok()?
         .filter(|it| it.finalized >= LEVEL)?;
     Some(
-        control::call(client.any().await.ok()?.broker(), &Request::Describe)
-            .await
-            .ok()?
-            .0,
+        control::call(
+            &for_control(client.any().await.ok()?.broker()),
+            &Request::Describe,
+        )
+        .await
+        .ok()?
+        .0,
     )
 }
 
@@ -67,14 +76,14 @@ impl Control {
                     .hint("upgrade all nodes first"),
             );
         }
-        let mut addresses = vec![client.any().await?.broker().clone()];
+        let mut addresses = vec![for_control(client.any().await?.broker())];
         addresses.extend(
             client
                 .cluster()
                 .await?
                 .nodes
                 .into_iter()
-                .map(|it| it.address),
+                .map(|it| for_control(&it.address)),
         );
         Ok(Self { addresses })
     }

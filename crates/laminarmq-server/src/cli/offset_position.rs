@@ -18,9 +18,9 @@ use std::str::FromStr;
 
 use super::gaps::Gaps;
 use super::time;
-use crate::client::{Client, ClientError};
-use crate::clock;
 use crate::config::quantity;
+use laminarmq_client::clock;
+use laminarmq_client::{Client, ClientError};
 
 /// A position in a partition, not yet resolved to an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::client::{ClientError, Topic};
+use laminarmq_client::{ClientError, Topic};
 
 /// The partitions in `named`, or all partitions if it is empty; in ascending order.
 pub(super) fn choose(topic: &Topic, named: &[i32]) -> Result<Vec<i32>, ClientError> {

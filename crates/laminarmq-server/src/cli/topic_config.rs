@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::client::{Client, ClientError, Missing, NewTopic, SettingSource, Topic};
 use crate::output;
+use laminarmq_client::{Client, ClientError, Missing, NewTopic, SettingSource, Topic};
 
 /// What another topic needs to have in common with a topic so that it can hold its records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,13 +16,13 @@ use std::time::{Duration, Instant};
 use laminarmq_kafka::batch::{Compression, NewRecord};
 use serde::{Deserialize, Serialize};
 
-use crate::client::{
+use crate::failure::Failure;
+use crate::output::human;
+use laminarmq_client::clock;
+use laminarmq_client::{
     Acks, AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Identity, Producer,
     ProducerOptions, Sequences, Stopped, Summary, Topic, identity, written_by,
 };
-use crate::clock;
-use crate::failure::Failure;
-use crate::output::human;
 
 /// Batch size in bytes.
 const BATCH_BYTES: usize = 1 << 20;

@@ -1,6 +1,7 @@
 //! Parses `HOST:PORT`, also as copied from the settings of a Kafka client.
 
 use laminarmq_broker::HostPort;
+use laminarmq_client::BrokerAddress;
 
 use super::typed;
 
@@ -11,7 +12,7 @@ const HOST_BYTES_MAX: usize = 253;
 
 /// Bootstrap brokers. A newtype, since clap interprets a plain `Vec` as several values.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Brokers(pub(crate) Vec<HostPort>);
+pub(crate) struct Brokers(pub(crate) Vec<BrokerAddress>);
 
 /// Parses a list of `HOST[:PORT]`, in every form that the Java client and librdkafka accept for
 /// `bootstrap.servers`.
@@ -19,7 +20,7 @@ pub(crate) struct Brokers(pub(crate) Vec<HostPort>);
 /// # Errors
 ///
 /// Describes the invalid part.
-pub(crate) fn parse_brokers(text: &str) -> Result<Brokers, String> {
+pub(crate) fn parse_list(text: &str) -> Result<Vec<HostPort>, String> {
     // A whole line of a properties file is accepted too.
     let text = ["bootstrap.servers", "metadata.broker.list"]
         .into_iter()
@@ -42,7 +43,23 @@ pub(crate) fn parse_brokers(text: &str) -> Result<Brokers, String> {
     if brokers.is_empty() {
         return Err(String::from("it names no broker (want HOST:PORT,...)"));
     }
-    Ok(Brokers(brokers))
+    Ok(brokers)
+}
+
+/// Like [`parse_list`], for a client.
+pub(crate) fn parse_brokers(text: &str) -> Result<Brokers, String> {
+    Ok(Brokers(
+        parse_list(text)?.into_iter().map(for_client).collect(),
+    ))
+}
+
+/// Parses one address to connect to.
+pub(crate) fn parse_for_client(text: &str) -> Result<BrokerAddress, String> {
+    parse(text).map(for_client)
+}
+
+fn for_client(HostPort { host, port }: HostPort) -> BrokerAddress {
+    BrokerAddress { host, port }
 }
 
 /// Parses `HOST[:PORT]`, where a missing port is 9092.
@@ -155,7 +172,7 @@ mod tests {
 
     fn brokers(text: &str) -> Result<String, String> {
         let Brokers(brokers) = parse_brokers(text)?;
-        let brokers: Vec<_> = brokers.iter().map(HostPort::to_string).collect();
+        let brokers: Vec<_> = brokers.iter().map(ToString::to_string).collect();
         Ok(brokers.join(" "))
     }
 

@@ -3,7 +3,7 @@
 //! ```text
 //! info
 //! warn,laminarmq_broker=debug
-//! off,laminarmq_broker::net=trace
+//! off,laminarmq_broker::kafka=trace
 //! ```
 
 use std::collections::BTreeMap;
@@ -20,6 +20,38 @@ const LEVELS: [(&str, LevelFilter); 6] = [
     ("info", LevelFilter::INFO),
     ("debug", LevelFilter::DEBUG),
     ("trace", LevelFilter::TRACE),
+];
+
+/// Names of modules of the broker without their layer. Released versions logged under them, so filters keep using them.
+const SHORT_NAMES: [(&str, &str); 28] = [
+    ("broker", "startup::broker"),
+    ("broker", "startup::running"),
+    ("clock_checks", "tasks::clock_checks"),
+    ("compaction", "tasks::compaction"),
+    ("controller", "engine::controller"),
+    ("data_dir", "disk::data_dir"),
+    ("discovery", "startup::discovery"),
+    ("failure", "base::failure"),
+    ("features", "tasks::features"),
+    ("flusher", "engine::flusher"),
+    ("groups", "engine::groups"),
+    ("handlers", "kafka::handlers"),
+    ("handlers", "services::groups"),
+    ("membership", "services::membership"),
+    ("membership", "tasks::balancer"),
+    ("net", "kafka::connections"),
+    ("parallel", "base::parallel"),
+    ("partitions", "services::partitions"),
+    ("peer", "cluster::peer"),
+    ("preferred_leaders", "tasks::preferred_leaders"),
+    ("recover", "disk::recover"),
+    ("retention", "tasks::retention"),
+    ("routing", "base::routing"),
+    ("runtime", "engine::shards"),
+    ("scrub", "tasks::scrub"),
+    ("sockets", "net"),
+    ("space", "disk::space"),
+    ("timekeeping", "disk::timekeeping"),
 ];
 
 /// A parsed filter and its source text.
@@ -83,18 +115,16 @@ impl LogFilter {
     }
 
     pub(crate) fn targets_of(levels: &BTreeMap<String, String>) -> Targets {
-        levels
-            .iter()
-            .fold(Targets::new(), |targets, (module, level)| {
-                // The only other level that the broker accepts is Kafka's FATAL.
-                let level = parse_level(level).unwrap_or(LevelFilter::ERROR);
-                match module.as_str() {
-                    ROOT => targets.with_default(level),
-                    _ => targets
-                        .with_target(module, level)
-                        .with_targets(core_modules(module).map(|core| (core, level))),
-                }
-            })
+        let mut targets = Targets::new();
+        for (module, level) in levels {
+            // The only other level that the broker accepts is Kafka's FATAL.
+            let level = parse_level(level).unwrap_or(LevelFilter::ERROR);
+            targets = match module.as_str() {
+                ROOT => targets.with_default(level),
+                _ => targets.with_targets(modules_of(module).into_iter().map(|it| (it, level))),
+            };
+        }
+        targets
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -102,13 +132,26 @@ impl LogFilter {
     }
 }
 
-/// The modules of the internal crate that the level of a module of the broker also applies to.
-fn core_modules(module: &str) -> Option<String> {
-    let rest = module.strip_prefix("laminarmq_broker")?;
-    Some(format!(
-        "laminarmq_core{}",
-        rest.replace("::controller", "::metadata")
-    ))
+/// The modules that the level of a name applies to.
+fn modules_of(name: &str) -> Vec<String> {
+    let mut modules = vec![name.to_owned()];
+    let Some(path) = name.strip_prefix("laminarmq_broker") else {
+        return modules;
+    };
+    for (short, in_layer) in SHORT_NAMES {
+        let rest = path
+            .strip_prefix("::")
+            .and_then(|it| it.strip_prefix(short));
+        if let Some(rest) = rest.filter(|it| it.is_empty() || it.starts_with("::")) {
+            modules.push(format!("laminarmq_broker::{in_layer}{rest}"));
+        }
+    }
+    // The decisions of a module are in the internal crate.
+    let in_core = path
+        .replace("::engine::", "::")
+        .replace("::controller", "::metadata");
+    modules.push(format!("laminarmq_core{in_core}"));
+    modules
 }
 
 fn parse_level(text: &str) -> Result<LevelFilter, String> {
@@ -147,6 +190,28 @@ mod tests {
         assert!(parts_only.targets().would_enable("hyper", &Level::INFO));
         assert!(!parts_only.targets().would_enable("hyper", &Level::DEBUG));
         assert_eq!(LogFilter::parse("info"), Ok(LogFilter::default()));
+    }
+
+    #[test]
+    fn a_module_can_be_named_with_and_without_its_layer() {
+        for (name, module) in [
+            (
+                "controller",
+                "laminarmq_broker::engine::controller::service",
+            ),
+            ("controller", "laminarmq_core::metadata"),
+            ("engine::controller", "laminarmq_core::metadata"),
+            (
+                "net::listener",
+                "laminarmq_broker::kafka::connections::listener",
+            ),
+            ("broker", "laminarmq_broker::startup::running"),
+        ] {
+            let filter = LogFilter::parse(&format!("off,laminarmq_broker::{name}=info"));
+            let targets = filter.expect("a good filter").targets();
+            assert!(targets.would_enable(module, &Level::INFO), "{name}");
+            assert!(!targets.would_enable("laminarmq_broker::tasks::scrub", &Level::INFO));
+        }
     }
 
     #[test]

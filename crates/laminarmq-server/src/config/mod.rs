@@ -19,7 +19,6 @@ pub(crate) mod suggest;
 pub(crate) mod typed;
 
 pub(crate) use flags::ServeFlags;
-pub(crate) use laminarmq_broker::HostPort;
 pub(crate) use layers::Resolved;
 pub(crate) use log_filter::LogFilter;
 pub(crate) use settings::{LogFormat, ServeSettings};

@@ -144,7 +144,7 @@ impl Setting {
             },
             Kind::Filter(set) => set(settings, LogFilter::parse(text)?),
             Kind::Nodes(set) => set(settings, cluster::parse_nodes(text)?),
-            Kind::Brokers(set) => set(settings, address::parse_brokers(text)?.0),
+            Kind::Brokers(set) => set(settings, address::parse_list(text)?),
             Kind::Name(set) => set(settings, Some(text.to_owned()).filter(|it| !it.is_empty())),
             Kind::ClusterId(set) => set(settings, cluster::parse_id(text)?),
             Kind::Delay(set) => set(settings, quantity::parse_duration(text)?),

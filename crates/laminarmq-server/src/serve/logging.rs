@@ -1,8 +1,8 @@
 //! Log output on stderr: one line per event, as human-readable text or as JSON.
 //!
 //! ```text
-//! 2026-01-02T03:04:05.678901Z  INFO laminarmq_broker::broker: shutting down the broker took_ms=12
-//! {"timestamp":"...","level":"INFO","message":"shutting down the broker","took_ms":12,"target":"laminarmq_broker::broker"}
+//! 2026-01-02T03:04:05.678901Z  INFO laminarmq_broker::startup::running: shutting down the broker took_ms=12
+//! {"timestamp":"...","level":"INFO","message":"shutting down the broker","took_ms":12,"target":"laminarmq_broker::startup::running"}
 //! ```
 //!
 //! With JSON every line on stderr is an object, including panics and the final error.

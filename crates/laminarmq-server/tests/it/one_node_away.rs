@@ -32,6 +32,7 @@ fn all<const N: usize>(dir: &Path, demo: &Demo, commands: [(usize, &[&str]); N])
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn commands_show_available_data_and_name_missing_nodes() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let dir = dir.path();

@@ -109,6 +109,7 @@ impl ExpectedState {
         Ok(expected)
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn add(
         &mut self,
         request: &Request,

@@ -65,6 +65,7 @@ impl<F: LogFile> SegmentProbe<F> {
 
 /// Opens the files of one segment and reads their headers and footer. `previous` and `next` are the base indices of
 /// the adjacent segments.
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(crate) async fn find<E: SegmentEnv>(
     env: &mut E,
     base: u64,

@@ -395,6 +395,7 @@ fn proven_from(number: usize, walks: &[Option<Walked>], mark: u64) -> u64 {
 
 /// Checks that the segments follow each other, and classifies the deviations. Records below `mark` were durable,
 /// according to footers, file headers and the start file.
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn judge(report: &mut Report, skipped: usize, walks: &[Option<Walked>], mark: u64) {
     let live = &report.segments[skipped..];
     let mut findings = Vec::new();

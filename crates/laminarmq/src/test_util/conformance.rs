@@ -37,6 +37,7 @@ pub type Check<F> = fn(&mut F);
 
 /// All checks with their names, for callers that run them separately.
 #[must_use]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub fn checks<E: LogEnv<File: Send> + Send, F: FnMut() -> E>() -> Vec<(&'static str, Check<F>)> {
     vec![
         (

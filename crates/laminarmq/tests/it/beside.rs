@@ -109,6 +109,7 @@ fn sync_on_another_thread_does_not_block_appends() {
 /// A reader on another thread sees exactly the appended records, while the writer repeatedly appends, rolls
 /// and truncates both ends.
 #[test]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn concurrent_readers_see_exactly_the_appended_records() {
     let dir = tempfile::tempdir().unwrap();
     let options = LogOptions {

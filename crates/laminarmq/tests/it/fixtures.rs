@@ -95,7 +95,14 @@ fn stored_files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
 
 fn copy_of(name: &str) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
-    laminarmq_testkit::unpack_data_v1(name, dir.path());
+    let all = tempfile::tempdir().unwrap();
+    let archive = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../tests/fixtures/data-v1.tar.gz"
+    );
+    let archive = flate2::read::GzDecoder::new(std::fs::File::open(archive).unwrap());
+    tar::Archive::new(archive).unpack(all.path()).unwrap();
+    std::fs::rename(all.path().join("data-v1").join(name), dir.path()).unwrap();
     dir
 }
 

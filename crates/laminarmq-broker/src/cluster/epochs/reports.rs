@@ -1,16 +1,16 @@
 //! Sends the epochs of this data directory to the other nodes.
 
 use super::{decode, encode, warn_unsaved};
+use crate::base::env::pause;
+use crate::base::failure::FailStop;
+use crate::base::supervisor::blocking;
+use crate::cluster::reports::{Next, Recipient, Report, Scope, to_each_node};
 use crate::cluster::{Cluster, Rpc};
-use crate::failure::FailStop;
 use crate::limits::{EPOCH_LENGTH, EPOCH_REPORT_RETRY};
 use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{DirectoryEpoch, EpochReply};
 use std::sync::Arc;
-use tokio::sync::watch;
-use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 /// Error of a running node that has an older copy of its data directory.
 const OLDER: &str = "this data directory is an older copy: it was used on this node after the copy was taken; restart the node: \
@@ -35,7 +35,7 @@ async fn send(cluster: &Cluster, node: NodeId, epoch: DirectoryEpoch) -> Option<
 
 /// Reports the current epoch to a node, unless the node has received a later one than this directory has reported. Returns
 /// false in that case.
-async fn report(cluster: &Cluster, node: NodeId) -> bool {
+async fn send_current(cluster: &Cluster, node: NodeId) -> bool {
     let reports = &cluster.epochs;
     if !reports.is_confirmed(node) {
         match query(cluster, node).await {
@@ -45,13 +45,13 @@ async fn report(cluster: &Cluster, node: NodeId) -> bool {
         }
     }
     let epochs = Arc::clone(&reports.epochs);
-    let epoch = match spawn_blocking(move || epochs.report_to(node)).await {
-        Ok(Ok(epoch)) => epoch,
-        Ok(Err(error)) => {
+    let epoch = match blocking(move || epochs.report_to(node)).await {
+        Some(Ok(epoch)) => epoch,
+        Some(Err(error)) => {
             warn_unsaved(&error);
             reports.epochs.reported_to(node)
         }
-        Err(_) => return true,
+        None => return true,
     };
     if send(cluster, node, epoch).await.is_some() {
         reports.confirm(node);
@@ -59,44 +59,40 @@ async fn report(cluster: &Cluster, node: NodeId) -> bool {
     true
 }
 
-/// Reports the epochs of this node's directory until the broker stops. A node that has an older copy stops.
-pub(crate) async fn run(cluster: Cluster, failure: FailStop, mut stopping: watch::Receiver<bool>) {
-    let each = stopping.clone();
+/// Begins new epochs, and reports them to the other nodes. A node that has an older copy stops.
+pub(crate) async fn report(cluster: Cluster, failure: FailStop) {
     let advancing = async {
-        while timeout(EPOCH_LENGTH, stopping.wait_for(|stop| *stop))
-            .await
-            .is_err()
-        {
+        loop {
+            pause(EPOCH_LENGTH).await;
             cluster.epochs.advance().await;
         }
     };
-    tokio::select! {
-        () = advancing => {}
-        () = cluster.for_each_node(|cluster, node| report_until_stopped(cluster, node, failure.clone(), each.clone())) => {}
-    }
+    let report = |to| Epoch {
+        to,
+        failure: failure.clone(),
+    };
+    tokio::join!(advancing, to_each_node(&cluster, report));
 }
 
-async fn report_until_stopped(
-    cluster: Cluster,
-    node: NodeId,
+struct Epoch {
+    to: Recipient,
     failure: FailStop,
-    mut stopping: watch::Receiver<bool>,
-) {
-    loop {
-        if !report(&cluster, node).await {
+}
+
+impl Report for Epoch {
+    async fn send(&mut self, _: Scope) -> Next {
+        let Recipient { cluster, node } = &self.to;
+        if !send_current(cluster, *node).await {
             // Saved, because the node may not be reachable after the restart.
             if let Err(error) = cluster.epochs.epochs.set_older_copy() {
                 warn_unsaved(&error);
             }
-            failure.set(OLDER);
-            return;
+            self.failure.set(OLDER);
+            return Next::AtChange;
         }
-        let wait = match cluster.epochs.is_confirmed(node) {
+        Next::Within(match cluster.epochs.is_confirmed(*node) {
             true => EPOCH_LENGTH,
             false => EPOCH_REPORT_RETRY,
-        };
-        if timeout(wait, stopping.wait_for(|stop| *stop)).await.is_ok() {
-            return;
-        }
+        })
     }
 }

@@ -1,6 +1,6 @@
 use super::*;
-use crate::env::Env;
-use crate::routing::ShardInput;
+use crate::base::env::Env;
+use crate::base::routing::ShardInput;
 use laminarmq_core::envelope::Lane;
 use laminarmq_core::metadata::replace_node;
 use laminarmq_replica::{

@@ -32,6 +32,7 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Proposes a batch, or queues it for later. Returns the batch if pending entries must be appended to
     /// the log first.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     pub(super) fn propose(
         &mut self,
         append: Append<O>,

@@ -11,11 +11,11 @@ use super::json;
 use super::stop::StopSignal;
 use crate::cli::topic_config::TopicConfig;
 use crate::cli::{BrokerArgs, JsonArgs};
-use crate::client::{Assignment, Client, Consumer, Delivery, Missing, Topic};
-use crate::clock;
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::{self, Out, human};
+use laminarmq_client::clock;
+use laminarmq_client::{Assignment, Client, Consumer, Delivery, Missing, Topic};
 
 pub(in crate::cli) const EXAMPLES: &str = "\
 Examples:
@@ -67,6 +67,7 @@ struct Export {
     bytes: u64,
 }
 
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(in crate::cli) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     let start = clock::now();
     let mut stop = StopSignal::listen()?;

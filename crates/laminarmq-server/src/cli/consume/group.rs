@@ -16,12 +16,12 @@ use super::render::{Filled, Renderer};
 use super::stop::StopSignal;
 use crate::cli::gaps::Gaps;
 use crate::cli::offset_position::{self, Known, OffsetPosition};
-use crate::client::{
-    Assignment, Client, ClientError, Consumer, Delivery, Heartbeats, Member, Missing, Topic,
-};
-use crate::clock;
 use crate::failure::Failure;
 use crate::output::{self, Out, human};
+use laminarmq_client::clock;
+use laminarmq_client::{
+    Assignment, Client, ClientError, Consumer, Delivery, Heartbeats, Member, Missing, Topic,
+};
 
 /// Interval of offset commits while records arrive.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
@@ -125,6 +125,7 @@ impl Reader<'_> {
     }
 
     /// Determines the start offsets of the partitions, and starts reading.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     async fn begin(&self, member: &Member, partitions: &[i32]) -> Result<Turn, Failure> {
         let committed = member.committed(partitions).await?;
         let topic = &self.topic.name;

@@ -20,11 +20,11 @@ use self::render::{Filled, Renderer};
 use self::stop::StopSignal;
 use super::gaps::Gaps;
 use super::{BrokerArgs, JsonArgs, names, offset_position, partitions};
-use crate::client::{Assignment, Client, Consumer, Delivery, Missing, Topic};
-use crate::clock;
 use crate::config::quantity;
 use crate::failure::Failure;
 use crate::output::{self, Out};
+use laminarmq_client::clock;
+use laminarmq_client::{Assignment, Client, Consumer, Delivery, Missing, Topic};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BinaryHeap};
 use super::ConsumeArgs;
 use super::render::Renderer;
 use crate::cli::offset_position::OffsetPosition;
-use crate::client::{Assignment, Consumer};
 use crate::failure::Failure;
 use crate::output::Out;
+use laminarmq_client::{Assignment, Consumer};
 
 /// Limit of the printed size of the selected records.
 const KEPT_BYTES_MAX: usize = 512 << 20;

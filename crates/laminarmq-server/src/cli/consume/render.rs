@@ -5,7 +5,7 @@ use laminarmq_kafka::batch::Record;
 use super::ConsumeArgs;
 use super::format::{Fields, Format, Printable};
 use super::json;
-use crate::client::ClientError;
+use laminarmq_client::ClientError;
 
 /// Size at which the output buffer is written.
 const OUTPUT_BYTES: usize = 64 * 1024;

@@ -10,14 +10,14 @@ use super::events::{event, number_of};
 use super::nodes::Node;
 use super::{JOINER, Place};
 use crate::cli::moves;
-use crate::client::{
-    Acks, Assignment, Client, ClientOptions, Consumer, Missing, NewTopic, Producer,
-    ProducerOptions, Topic,
-};
-use crate::clock;
 use crate::config::address::{self, Brokers};
 use crate::failure::Failure;
 use crate::output::{Out, bold, human, styled};
+use laminarmq_client::clock;
+use laminarmq_client::{
+    Acks, Assignment, Client, ClientOptions, Consumer, Missing, NewTopic, Producer,
+    ProducerOptions, Topic,
+};
 
 pub(super) const TOPIC: &str = "orders";
 const PARTITIONS: i32 = 4;

@@ -10,14 +10,14 @@ use laminarmq_kafka::batch::Record;
 use serde_json::json;
 
 use crate::cli::{BrokerArgs, JsonArgs};
-use crate::client::{
-    AnnotatedOffsets, Assignment, Client, ClientError, ClientOptions, Committer, Consumer,
-    Coordinator, Missing,
-};
 use crate::config::address::{self, Brokers};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{self, Out};
+use laminarmq_client::{
+    AnnotatedOffsets, Assignment, Client, ClientError, ClientOptions, Committer, Consumer,
+    Coordinator, Missing,
+};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -4,9 +4,9 @@ use clap::Args;
 use serde_json::json;
 
 use crate::cli::{BrokerArgs, JsonArgs, names};
-use crate::client::{Client, Coordinator};
 use crate::failure::Failure;
 use crate::output::{Out, human};
+use laminarmq_client::{Client, Coordinator};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 
 use crate::cli::gaps::Gaps;
 use crate::cli::{BrokerArgs, JsonArgs, names};
-use crate::client::{
-    Client, ClientError, Coordinator, DescribedGroup, DescribedMember, Missing, Node, TopicOffsets,
-};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{Out, human};
+use laminarmq_client::{
+    Client, ClientError, Coordinator, DescribedGroup, DescribedMember, Missing, Node, TopicOffsets,
+};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

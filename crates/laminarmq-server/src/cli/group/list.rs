@@ -9,10 +9,10 @@ use tokio::time::timeout;
 
 use crate::cli::gaps::Gaps;
 use crate::cli::{BrokerArgs, JsonArgs};
-use crate::client::{Client, ClientError, Coordinator, ListedGroup};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{self, Out};
+use laminarmq_client::{Client, ClientError, Coordinator, ListedGroup};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -8,10 +8,10 @@ use serde_json::json;
 use crate::cli::gaps::Gaps;
 use crate::cli::offset_position::{self, OffsetPosition};
 use crate::cli::{BrokerArgs, JsonArgs, names, partitions};
-use crate::client::{Client, ClientError, Committer, Coordinator, Missing, TopicOffsets};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{self, Out};
+use laminarmq_client::{Client, ClientError, Committer, Coordinator, Missing, TopicOffsets};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -15,11 +15,11 @@ use crate::cli::interrupt::Interrupt;
 use crate::cli::topic_config::TopicConfig;
 use crate::cli::transfer::{Route, Transfer};
 use crate::cli::{BrokerArgs, JsonArgs};
-use crate::client::{Client, ClientError, Missing, Stopped, Summary, Topic, partition_of_key};
-use crate::clock;
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::{self, Out, human};
+use laminarmq_client::clock;
+use laminarmq_client::{Client, ClientError, Missing, Stopped, Summary, Topic, partition_of_key};
 
 pub(in crate::cli) const EXAMPLES: &str = "\
 Examples:
@@ -60,6 +60,7 @@ enum End {
     Unreadable(Failure),
 }
 
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(in crate::cli) async fn run(args: &ImportArgs) -> Result<(), Failure> {
     let mut interrupt = Interrupt::listen()?;
     let file = args.file.as_deref().filter(|file| *file != Path::new("-"));

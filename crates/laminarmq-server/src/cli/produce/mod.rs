@@ -21,13 +21,13 @@ use self::writer::Writer;
 use super::consume::format::parse_delimiter;
 use super::interrupt::Interrupt;
 use super::{BrokerArgs, JsonArgs, names};
-use crate::client::{Acks, ClientError, Missing, Producer, ProducerOptions, Topic};
-use crate::clock;
 use crate::config::quantity;
 use crate::encoding::Encoding;
 use crate::failure::Failure;
 use crate::output;
 use crate::output::progress::{Progress, Unit};
+use laminarmq_client::clock;
+use laminarmq_client::{Acks, ClientError, Missing, Producer, ProducerOptions, Topic};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -280,6 +280,7 @@ impl ProduceArgs {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     // Before anything is read: all records that were read are sent, also after Ctrl-C.
     let mut interrupt = Interrupt::listen()?;

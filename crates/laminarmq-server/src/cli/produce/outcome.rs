@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::{OnError, ProduceArgs};
-use crate::client::{Acks, Refused, Summary};
 use crate::failure::Failure;
 use crate::output::{Out, human};
+use laminarmq_client::{Acks, Refused, Summary};
 
 /// Maximum number of rejected lines in the error message; `--json` has more of them.
 const NAMED_MAX: usize = 5;

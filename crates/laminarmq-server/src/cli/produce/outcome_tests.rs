@@ -2,7 +2,7 @@ use clap::{Args as _, FromArgMatches as _};
 use laminarmq_kafka::ErrorCode;
 
 use super::*;
-use crate::client::{ClientError, Unwritten, Written};
+use laminarmq_client::{ClientError, Unwritten, Written};
 
 fn args(typed: &[&str]) -> ProduceArgs {
     let command = ProduceArgs::augment_args(clap::Command::new("produce"));

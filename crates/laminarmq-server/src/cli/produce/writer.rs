@@ -10,8 +10,8 @@ use super::outcome::End;
 use super::record::{Parsed, Parser};
 use super::splitter::{Line, RECORD_BYTES_MAX};
 use super::{OnError, ProduceArgs};
-use crate::client::{ClientError, Producer, Stopped};
-use crate::clock;
+use laminarmq_client::clock;
+use laminarmq_client::{ClientError, Producer, Stopped};
 
 /// State of an import, from the input lines to the producer.
 pub(super) struct Writer<'a> {

@@ -16,6 +16,7 @@ fn check(cases: &[(&str, &str)]) {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn flags_of_other_tools() {
     check(&[
         ("topic produce t -k a", "produce t -k a"),

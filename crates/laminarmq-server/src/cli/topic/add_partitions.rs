@@ -5,9 +5,9 @@ use serde_json::json;
 
 use super::PARTITIONS_MAX;
 use crate::cli::{BrokerArgs, JsonArgs, names};
-use crate::client::{Client, Missing};
 use crate::failure::Failure;
 use crate::output::{Out, human};
+use laminarmq_client::{Client, Missing};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use super::describe::value_text;
 use super::typed_setting;
 use crate::cli::{BrokerArgs, JsonArgs, names};
-use crate::client::{Client, Setting, SettingChange};
 use crate::failure::Failure;
 use crate::output::Out;
 use crate::output::table::{Align, Table};
+use laminarmq_client::{Client, Setting, SettingChange};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

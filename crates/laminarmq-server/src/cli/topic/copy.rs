@@ -8,14 +8,14 @@ use crate::cli::interrupt::Interrupt;
 use crate::cli::topic_config::TopicConfig;
 use crate::cli::transfer::{Route, Transfer};
 use crate::cli::{BrokerArgs, JsonArgs};
-use crate::client::{
-    Assignment, Client, ClientError, ClientOptions, Consumer, Missing, Stopped, Summary, copied,
-};
-use crate::clock;
 use crate::config::address::{self, Brokers};
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::{Out, human};
+use laminarmq_client::clock;
+use laminarmq_client::{
+    Assignment, Client, ClientError, ClientOptions, Consumer, Missing, Stopped, Summary, copied,
+};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -51,6 +51,7 @@ pub(in crate::cli) struct CopyArgs {
     pub(in crate::cli) json: JsonArgs,
 }
 
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     let mut interrupt = Interrupt::listen()?;
     let source = args.brokers.connect().await?;

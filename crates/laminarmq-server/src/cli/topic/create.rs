@@ -5,9 +5,9 @@ use serde_json::json;
 
 use super::{PARTITIONS_MAX, typed_setting};
 use crate::cli::{BrokerArgs, JsonArgs, names};
-use crate::client::NewTopic;
 use crate::failure::Failure;
 use crate::output::{Out, human};
+use laminarmq_client::NewTopic;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -4,9 +4,9 @@ use clap::Args;
 use serde_json::json;
 
 use crate::cli::{BrokerArgs, JsonArgs, names};
-use crate::client::ClientError;
 use crate::failure::Failure;
 use crate::output::Out;
+use laminarmq_client::ClientError;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::replicas;
 use crate::cli::gaps::Gaps;
 use crate::cli::{BrokerArgs, JsonArgs, names};
-use crate::client::{Client, ClientError, Missing, Setting, Topic};
 use crate::failure::Failure;
 use crate::output::Out;
 use crate::output::table::{Align, Table};
+use laminarmq_client::{Client, ClientError, Missing, Setting, Topic};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

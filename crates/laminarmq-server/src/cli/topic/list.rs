@@ -6,11 +6,11 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use crate::cli::{BrokerArgs, JsonArgs, names};
-use crate::client::{Client, ClientError, Topic};
-use crate::clock;
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{self, Out, human};
+use laminarmq_client::clock;
+use laminarmq_client::{Client, ClientError, Topic};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -41,6 +41,7 @@ pub(in crate::cli) struct ListArgs {
     pub(in crate::cli) json: JsonArgs,
 }
 
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let mut topics = client.topics().await?;

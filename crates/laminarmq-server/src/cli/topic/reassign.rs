@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::cli::moves::{self, Control, MoveArgs};
 use crate::cli::{names, partitions};
-use crate::client::{Client, Missing};
 use crate::failure::Failure;
 use crate::output::human;
+use laminarmq_client::{Client, Missing};
 
 pub(super) const MOVE_EXAMPLES: &str = "\
 Examples:

@@ -8,10 +8,10 @@ use serde_json::json;
 use crate::cli::gaps::Gaps;
 use crate::cli::offset_position::{self, Bounds, OffsetPosition};
 use crate::cli::{BrokerArgs, JsonArgs, partitions};
-use crate::client::Missing;
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{Out, human};
+use laminarmq_client::Missing;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

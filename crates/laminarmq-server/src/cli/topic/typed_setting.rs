@@ -2,9 +2,9 @@
 //!
 //! Brokers expect milliseconds and bytes under exact names. Unknown names are sent unchanged: the broker may be newer.
 
-use crate::client::{ClientError, SettingChange};
 use crate::config::{quantity, suggest, typed};
 use crate::failure::Failure;
+use laminarmq_client::{ClientError, SettingChange};
 
 /// Topic configs, except those of tiered storage and those without an effect.
 const NAMES: [&str; 18] = [

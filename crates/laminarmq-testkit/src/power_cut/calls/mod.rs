@@ -142,6 +142,7 @@ impl Machine {
         self.calls_before + number as u64
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn enter(&mut self, number: usize, call: &Call) -> Done<Mark> {
         if call.result.is_some_and(|result| result < 0) {
             return match call.name.as_str() {

@@ -252,6 +252,7 @@ impl<E: LogEnv> Driver<E> {
     }
 
     /// Runs the operation. After an error that did not stop the log, it must be unchanged.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     pub(crate) fn apply(&mut self, op: &Op) -> Result<(), Failed> {
         match *op {
             Op::Append {

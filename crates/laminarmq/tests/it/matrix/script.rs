@@ -47,6 +47,7 @@ fn truncate_prefix(permille: u64) -> Step {
 
 /// Appends, syncs, and truncations of both ends above and below the durable index, within and across
 /// segments.
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn script() -> Vec<Step> {
     let (sync, roll) = (Step::Do(Op::Sync), Step::Do(Op::Roll));
     let rewrite = |permille| Step::Do(Op::Rewrite { permille });

@@ -52,6 +52,7 @@ fn config<Idx: FromPrimitive, Size: FromPrimitive>(cached: Option<usize>) -> Con
 
 /// Tests all operations of a log. `metadata` creates the metadata of a record; the provider must have
 /// nothing stored.
+#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(crate) async fn holds<S, M, H, Idx, SERP, SSP, C>(
     provider: SSP,
     cached: Option<usize>,

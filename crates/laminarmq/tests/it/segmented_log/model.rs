@@ -217,6 +217,7 @@ impl Run {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn act(&mut self, act: &Act) {
         let failed = self.failed();
         let end = self.expect.end();

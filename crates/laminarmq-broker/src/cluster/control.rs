@@ -1,0 +1,171 @@
+//! Requests about the membership of a cluster, for which Kafka's protocol has none. Nodes accept them on the ports for clients
+//! and for nodes. This module is for the `laminarmq` command, and no part of the stable interface.
+//!
+//! ```text
+//! request   u32 length (big-endian), "LMQC", JSON
+//! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
+//! ```
+
+use crate::config::HostPort;
+use crate::limits::{CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX};
+use crate::net::resolve;
+use bytes::Bytes;
+use laminarmq_core::features::Feature;
+pub use laminarmq_core::ids::NodeId;
+pub use laminarmq_core::metadata::{NodeState, Registry};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::fmt::Display;
+use std::io;
+use std::net::IpAddr;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// The first feature level whose nodes know these requests.
+pub const LEVEL: i16 = Feature::Membership.level().0.cast_signed();
+
+/// In the place of Kafka's API key and version.
+pub(crate) const MAGIC: &[u8; 4] = b"LMQC";
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Request {
+    /// Returns a [`Description`].
+    Describe,
+    /// Returns the id of the node and the [`Registry`]. A node with a known id or address gets the same id again.
+    Join {
+        node: Option<NodeId>,
+        address: String,
+        directory: String,
+    },
+    /// Returns nothing.
+    SetState { node: NodeId, state: NodeState },
+    /// Returns what is [`Remaining`].
+    Progress(Subject),
+    /// Starts the moves that can start now. Returns all [`PartitionMove`]s of the plan.
+    Rebalance {
+        dry_run: bool,
+        includes_pinned: bool,
+    },
+    /// Returns the [`PartitionMove`]s.
+    AlterReplication {
+        topic: String,
+        replicas: u16,
+        dry_run: bool,
+    },
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Subject {
+    /// All moves in progress.
+    Cluster,
+    Topic(String),
+    /// All partitions that the node still has.
+    Node(NodeId),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Description {
+    pub cluster_id: String,
+    /// The node that responds.
+    pub node: NodeId,
+    pub registry: Registry,
+    /// The in-sync voters of the metadata group.
+    pub voters_in_sync: Vec<NodeId>,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Remaining {
+    pub partitions: u64,
+    /// The bytes that have to be copied.
+    pub bytes: u64,
+    /// The partitions among them that wait for a node that is down or full.
+    pub blocked: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PartitionMove {
+    pub topic: String,
+    pub partition: u32,
+    pub from: Vec<u32>,
+    pub to: Vec<u32>,
+    /// The bytes that have to be copied.
+    pub bytes: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, thiserror::Error)]
+pub enum ControlError {
+    /// The same request may succeed later, or on another node.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl ControlError {
+    pub(crate) fn unavailable(reason: impl Display) -> Self {
+        Self::Unavailable(reason.to_string())
+    }
+
+    pub(crate) fn refused(reason: impl Display) -> Self {
+        Self::Refused(reason.to_string())
+    }
+}
+
+/// Encodes a message with its length.
+pub(crate) fn frame(prefix: &[u8], message: &impl Serialize) -> Bytes {
+    let json = serde_json::to_vec(message).expect("plain fields always serialise");
+    let length =
+        u32::try_from(prefix.len() + json.len()).expect("the number of partitions is limited");
+    [&length.to_be_bytes(), prefix, &json].concat().into()
+}
+
+/// Reads a message of at most `max` bytes.
+pub(crate) async fn read_frame(stream: &mut TcpStream, max: u32) -> io::Result<Vec<u8>> {
+    let length = stream.read_u32().await?;
+    let mut bytes = Vec::new();
+    if length > max || stream.take(length.into()).read_to_end(&mut bytes).await? != length as usize
+    {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    Ok(bytes)
+}
+
+async fn connect(address: &HostPort) -> io::Result<TcpStream> {
+    let mut result = Err(io::Error::other("the name has no address"));
+    for address in resolve(address.host.clone(), address.port).await? {
+        let connected = timeout(PEER_CONNECT_WAIT_MAX, TcpStream::connect(address)).await;
+        result = connected.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}
+
+/// Sends a request on a new connection. Also returns the local address of that.
+pub async fn call<T: DeserializeOwned>(
+    address: &HostPort,
+    request: &Request,
+) -> Result<(T, IpAddr), ControlError> {
+    let exchange = async {
+        let mut stream = connect(address).await?;
+        let local = stream.local_addr()?.ip().to_canonical();
+        stream.write_all(&frame(MAGIC, request)).await?;
+        let response = read_frame(&mut stream, CONTROL_RESPONSE_BYTES_MAX)
+            .await
+            .ok();
+        let response = response
+            .and_then(|bytes| serde_json::from_slice::<Result<T, ControlError>>(&bytes).ok());
+        let invalid = || {
+            io::Error::other(
+                "no valid response; check that it is a port of laminarmq for clients or nodes, in this version",
+            )
+        };
+        io::Result::Ok(response.ok_or_else(invalid)?.map(|value| (value, local)))
+    };
+    let exchanged = timeout(CONTROL_WAIT_MAX, exchange)
+        .await
+        .unwrap_or_else(|elapsed| Err(elapsed.into()));
+    exchanged.map_err(|error| ControlError::unavailable(format_args!("{address}: {error}")))?
+}

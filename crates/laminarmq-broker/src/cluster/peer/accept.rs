@@ -1,0 +1,204 @@
+//! Accepts connections from other nodes and performs the handshake.
+//!
+//! - There is one connection per node and lane (see `sessions`).
+//! - Connections that have not completed the handshake do not block others: if there are too many, the oldest is
+//!   closed.
+
+use super::frame::{Frame, FrameKind, FrameReader, seal};
+use super::handshake::{HandshakeError, Hello, Reason};
+use super::incoming::Incoming;
+use super::outgoing::write;
+use super::sessions::{Caller, Session, Sessions};
+use super::shared::Shared;
+use crate::cluster::control;
+use crate::limits::{
+    CONTROL_REQUEST_BYTES_MAX, CONTROL_WAIT_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX,
+    PEER_HELLO_WAIT_MAX,
+};
+use crate::net::Sockets;
+use laminarmq_replica::codec::GatherWriter;
+use std::collections::VecDeque;
+use std::future::pending;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::timeout;
+
+/// Pause after a failed accept, usually because the system has no more file descriptors.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// Accepts connections until the node stops.
+pub(super) async fn run(sockets: Sockets, shared: Arc<Shared>) {
+    let sessions = Arc::new(Sessions::default());
+    let mut stopping = shared.stopping();
+    let mut links = JoinSet::new();
+    let mut strangers: VecDeque<(Arc<AtomicBool>, AbortHandle)> = VecDeque::new();
+    loop {
+        let accepted = tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stop| *stop) => return,
+            Some(ended) = links.join_next() => {
+                if let Err(error) = ended
+                    && error.is_panic()
+                {
+                    tracing::error!("the task of a connection from a node panicked; other connections are not affected");
+                }
+                continue;
+            }
+            accepted = sockets.accept() => accepted,
+        };
+        match accepted {
+            Ok((stream, address)) => {
+                strangers
+                    .retain(|(known, task)| !known.load(Ordering::Relaxed) && !task.is_finished());
+                if strangers.len() >= shared.limits.handshakes
+                    && let Some((_, oldest)) = strangers.pop_front()
+                {
+                    oldest.abort();
+                }
+                let known = Arc::new(AtomicBool::new(false));
+                let task = links.spawn(serve(
+                    stream,
+                    address,
+                    Arc::clone(&known),
+                    Arc::clone(&sessions),
+                    Arc::clone(&shared),
+                ));
+                strangers.push_back((known, task));
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a connection from a node, retrying; check the limit of open files (ulimit -n)");
+                let _ = timeout(ACCEPT_RETRY, pending::<()>()).await;
+            }
+        }
+    }
+}
+
+async fn serve(
+    stream: TcpStream,
+    address: SocketAddr,
+    known: Arc<AtomicBool>,
+    sessions: Arc<Sessions>,
+    shared: Arc<Shared>,
+) {
+    if let Err(error) = stream.set_nodelay(true) {
+        tracing::debug!(%address, %error, "cannot use the socket");
+        return;
+    }
+    let mut start = [0; 8];
+    match timeout(PEER_HELLO_WAIT_MAX, stream.peek(&mut start)).await {
+        // A request is sent with one write. If its start is split nevertheless, it is rejected below, and sent again.
+        Ok(Ok(_)) if start.ends_with(control::MAGIC) => {
+            return drop(timeout(CONTROL_WAIT_MAX, serve_control(stream, address, &shared)).await);
+        }
+        Ok(Ok(_)) => {}
+        Ok(Err(_)) | Err(_) => return,
+    }
+    let (read, mut socket) = stream.into_split();
+    let mut reader = FrameReader::new(read, PEER_HELLO_BYTES_MAX);
+    let greeted = timeout(
+        PEER_HELLO_WAIT_MAX,
+        handshake(&mut reader, &mut socket, address, &sessions, &shared),
+    );
+    let Ok(Some(mut session)) = greeted.await else {
+        return;
+    };
+    known.store(true, Ordering::Relaxed);
+    reader.set_max(PEER_FRAME_BYTES_MAX);
+    let (from, lane) = session.place;
+    let counters = shared.counters(from);
+    counters.links_accepted.add(1);
+    tracing::debug!(node = %from, ?lane, %address, "accepted a connection from the node");
+    let link = Incoming {
+        from,
+        lane,
+        inbox: Arc::clone(&shared.inbox),
+        limits: shared.limits.clone(),
+        counters,
+        new_records: Arc::clone(&shared.new_records),
+        env: shared.env.clone(),
+        last_frame: session.last_frame.clone(),
+    };
+    let end = tokio::select! {
+        end = link.run(reader, socket) => end,
+        _ = &mut session.replaced => {
+            tracing::debug!(node = %from, ?lane, "another connection from the node replaces this one");
+            return;
+        }
+    };
+    if let Err(reason) = end {
+        tracing::warn!(node = %from, ?lane, %address, %reason, "closed a connection from the node");
+    }
+}
+
+async fn serve_control(
+    mut stream: TcpStream,
+    remote: SocketAddr,
+    shared: &Shared,
+) -> std::io::Result<()> {
+    let request = control::read_frame(&mut stream, CONTROL_REQUEST_BYTES_MAX).await?;
+    stream
+        .write_all(&shared.inbox.control(remote, request.into()).await)
+        .await
+}
+
+/// Performs the handshake. `None`: the connection was rejected, and the other end was notified.
+async fn handshake(
+    reader: &mut FrameReader<OwnedReadHalf>,
+    socket: &mut OwnedWriteHalf,
+    address: SocketAddr,
+    sessions: &Arc<Sessions>,
+    shared: &Shared,
+) -> Option<Session> {
+    let us = &shared.us;
+    let hello = match reader.next(PEER_HELLO_WAIT_MAX).await {
+        Ok(Some(Frame {
+            kind: FrameKind::Hello,
+            body,
+        })) => Hello::decode(body),
+        Ok(None) => return None,
+        Ok(Some(_)) | Err(_) => None,
+    };
+    let session = match &hello {
+        None => Err(HandshakeError::no_hello()),
+        Some(hello) => hello.check(us).and_then(|_| {
+            let caller = Caller {
+                process: hello.process.clone(),
+                address,
+            };
+            let (now, timeout) = (shared.env.monotonic(), shared.limits.session);
+            let is_registered = |id: &str| shared.inbox.is_registered(hello.node, id);
+            let place = (hello.node, hello.lane);
+            Sessions::enter(sessions, place, caller, now, timeout, is_registered)
+        }),
+    };
+    let (mut body, mut out) = (GatherWriter::new(), GatherWriter::new());
+    match (session, hello) {
+        (Ok(session), Some(hello)) => {
+            Hello::new(us, hello.node, hello.lane).encode(&mut body);
+            seal(FrameKind::Hello, &mut body, &mut out);
+            let written = write(socket, &mut out, PEER_HELLO_WAIT_MAX).await;
+            written.is_ok().then_some(session)
+        }
+        (Err(error), hello) => {
+            if let Some(hello) = hello.filter(|_| error.reason == Reason::Cluster) {
+                let _ = shared.other_cluster.set((hello.node, address.ip()));
+            }
+            if sessions.is_new_complaint(&error) {
+                tracing::warn!(%address, %error, "rejected a connection from another node");
+            }
+            error.encode(&mut body);
+            seal(FrameKind::Refusal, &mut body, &mut out);
+            // The other end may have closed the connection, or may not be a node.
+            let _ = write(socket, &mut out, PEER_HELLO_WAIT_MAX).await;
+            let _ = socket.shutdown().await;
+            None
+        }
+        (Ok(_), None) => unreachable!("a session needs a hello"),
+    }
+}

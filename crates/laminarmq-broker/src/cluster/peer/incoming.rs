@@ -1,0 +1,244 @@
+//! Handles a connection from another node: delivers messages to the inbox, executes calls, and responds to pings.
+//!
+//! - One frame at a time is in memory, plus the calls in progress, whose bytes are bounded.
+//! - If the mailbox is full, the connection is not read for a limited time; then the messages are dropped. One slow
+//!   shard cannot block the others permanently.
+
+use super::calls::{Answer, Call, Status};
+use super::counters::Counters;
+use super::frame::{FrameError, FrameKind, FrameReader, seal};
+use super::messages::Envelopes;
+use super::outgoing::{LinkError, write};
+use super::sessions::LastFrame;
+use super::shared::PeerLimits;
+use super::throttle::Meter;
+use super::{Inbox, NodeId};
+use crate::base::env::Env;
+use crate::limits::{PEER_CALL_BYTES_MAX, PEER_CALLS_BYTES_MAX, PEER_DELIVER_LEN};
+use bytes::Bytes;
+use laminarmq_core::envelope::{Envelope, Lane};
+use laminarmq_replica::codec::{CodecError, GatherWriter};
+use std::collections::VecDeque;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+/// Why a connection from another node was closed, unless that node closed it.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum IncomingError {
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("invalid message: {0}")]
+    Message(#[from] CodecError),
+    #[error("invalid call")]
+    Call,
+    #[error("unexpected frame: {0:?}")]
+    Unexpected(FrameKind),
+    #[error(transparent)]
+    Answering(LinkError),
+}
+
+/// State of a connection from another node.
+pub(super) struct Incoming {
+    pub(super) from: NodeId,
+    pub(super) lane: Lane,
+    pub(super) inbox: Arc<dyn Inbox>,
+    pub(super) limits: PeerLimits,
+    pub(super) counters: Arc<Counters>,
+    pub(super) new_records: Arc<Meter>,
+    pub(super) env: Env,
+    pub(super) last_frame: LastFrame,
+}
+
+/// A message to write back.
+enum Back {
+    Pong,
+    Answer(Answer),
+}
+
+impl Incoming {
+    /// Runs until the other node closes the connection or sends invalid data.
+    pub(super) async fn run(
+        self,
+        reader: FrameReader<OwnedReadHalf>,
+        socket: OwnedWriteHalf,
+    ) -> Result<(), IncomingError> {
+        // Capacity for the response to each call, and for some pongs.
+        let (back, queue) = mpsc::channel(self.limits.calls + 4);
+        tokio::select! {
+            end = self.read_all(reader, back) => end,
+            end = write_back(socket, queue, self.limits.stall) => end.map_err(IncomingError::Answering),
+        }
+    }
+
+    async fn read_all(
+        &self,
+        mut reader: FrameReader<OwnedReadHalf>,
+        back: mpsc::Sender<Back>,
+    ) -> Result<(), IncomingError> {
+        let mut executor = CallExecutor::new(self, back.clone());
+        while let Some(frame) = reader.next(self.limits.idle).await? {
+            self.last_frame.set(self.env.monotonic());
+            self.counters.frames_received.add(1);
+            self.counters.bytes_received.add(frame.wire_bytes());
+            match frame.kind {
+                FrameKind::Messages => {
+                    self.deliver(Envelopes::of_messages(frame.body, self.lane))
+                        .await?;
+                }
+                FrameKind::Heartbeats => {
+                    self.deliver(Envelopes::of_heartbeats(frame.body, self.lane))
+                        .await?;
+                }
+                FrameKind::Call if self.lane == Lane::Live => {
+                    executor.take(Call::decode(frame.body).ok_or(IncomingError::Call)?);
+                }
+                FrameKind::Alive if self.lane == Lane::Live && frame.body.is_empty() => {
+                    self.inbox.on_heartbeat(self.from);
+                }
+                // If the queue is full, the pong is dropped: the node does not read its responses.
+                FrameKind::Ping if frame.body.is_empty() => drop(back.try_send(Back::Pong)),
+                other => return Err(IncomingError::Unexpected(other)),
+            }
+        }
+        Ok(())
+    }
+
+    async fn deliver(&self, mut frame: Envelopes) -> Result<(), CodecError> {
+        let mut waited = Duration::ZERO;
+        let mut envelopes = VecDeque::new();
+        loop {
+            let mut bad = None;
+            let mut ended = false;
+            while envelopes.len() < PEER_DELIVER_LEN && !ended {
+                match frame.next() {
+                    Ok(Some(envelope)) => {
+                        if self.lane == Lane::Live {
+                            self.new_records.add(envelope.message.payload_bytes());
+                        }
+                        envelopes.push_back(envelope);
+                    }
+                    Ok(None) => ended = true,
+                    Err(error) => {
+                        bad = Some(error);
+                        ended = true;
+                    }
+                }
+            }
+            self.hand_over(&mut envelopes, &mut waited).await;
+            if let Some(error) = bad {
+                return Err(error);
+            }
+            if ended {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns once all messages are delivered or dropped.
+    async fn hand_over(&self, envelopes: &mut VecDeque<Envelope>, waited: &mut Duration) {
+        let mut pause = Duration::from_millis(1);
+        loop {
+            let before = envelopes.len();
+            self.inbox.deliver_all(self.from, envelopes);
+            let taken = before - envelopes.len();
+            self.counters.messages_received.add(taken as u64);
+            if envelopes.is_empty() {
+                return;
+            }
+            if *waited < self.limits.deliver_wait {
+                let _ = timeout(pause, pending::<()>()).await;
+                *waited += pause;
+                pause *= 2;
+            } else {
+                envelopes.pop_front();
+                self.counters.messages_refused.add(1);
+            }
+        }
+    }
+}
+
+/// Executes the calls of one connection. They are cancelled when it is closed.
+struct CallExecutor {
+    from: NodeId,
+    inbox: Arc<dyn Inbox>,
+    counters: Arc<Counters>,
+    places: Arc<Semaphore>,
+    bytes: Arc<Semaphore>,
+    back: mpsc::Sender<Back>,
+    working: JoinSet<()>,
+}
+
+impl CallExecutor {
+    fn new(link: &Incoming, back: mpsc::Sender<Back>) -> Self {
+        Self {
+            from: link.from,
+            inbox: Arc::clone(&link.inbox),
+            counters: Arc::clone(&link.counters),
+            places: Arc::new(Semaphore::new(link.limits.calls)),
+            bytes: Arc::new(Semaphore::new(PEER_CALLS_BYTES_MAX)),
+            back,
+            working: JoinSet::new(),
+        }
+    }
+
+    fn take(&mut self, call: Call) {
+        while self.working.try_join_next().is_some() {}
+        self.counters.calls_received.add(1);
+        let id = call.id;
+        let refuse = |status| {
+            let bytes = Bytes::new();
+            // If the queue is full, the response is dropped: the node has that many others to read.
+            let _ = self
+                .back
+                .try_send(Back::Answer(Answer { id, status, bytes }));
+        };
+        if call.bytes.len() > PEER_CALL_BYTES_MAX {
+            return refuse(Status::TooLarge);
+        }
+        let size = u32::try_from(call.bytes.len()).expect("PEER_CALL_BYTES_MAX fits");
+        let place = Arc::clone(&self.places).try_acquire_owned();
+        let share = Arc::clone(&self.bytes).try_acquire_many_owned(size);
+        let (Ok(place), Ok(share)) = (place, share) else {
+            return refuse(Status::Busy);
+        };
+        let wait = Duration::from_millis(call.wait_ms.into());
+        let wait = wait.min(crate::limits::PEER_CALL_WAIT_MAX);
+        let answer = self.inbox.request(self.from, call.kind, call.bytes);
+        let back = self.back.clone();
+        self.working.spawn(async move {
+            let (status, bytes) = match timeout(wait, answer).await {
+                Ok(bytes) if bytes.len() > PEER_CALL_BYTES_MAX => (Status::TooLarge, Bytes::new()),
+                Ok(bytes) => (Status::Answered, bytes),
+                Err(_) => (Status::TimedOut, Bytes::new()),
+            };
+            // The connection may be closed.
+            let _ = back.send(Back::Answer(Answer { id, status, bytes })).await;
+            drop((place, share));
+        });
+    }
+}
+
+async fn write_back(
+    mut socket: OwnedWriteHalf,
+    mut queue: mpsc::Receiver<Back>,
+    stall: Duration,
+) -> Result<(), LinkError> {
+    let (mut body, mut out) = (GatherWriter::new(), GatherWriter::new());
+    while let Some(back) = queue.recv().await {
+        let kind = match back {
+            Back::Pong => FrameKind::Pong,
+            Back::Answer(answer) => {
+                answer.encode(&mut body);
+                FrameKind::Answer
+            }
+        };
+        seal(kind, &mut body, &mut out);
+        write(&mut socket, &mut out, stall).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,286 @@
+//! Recovery of a cluster from the data directories that are left, after the loss of a majority of its nodes or from backups.
+//!
+//! - The old directories are locked and never changed.
+//! - Of each partition one log is continued, see [`candidate`]. It has every entry that any directory knows as committed.
+//! - The result is a new cluster with its own id, of one or several nodes. All replicas of a partition start with the same log,
+//!   as after a clean shutdown, so they need no special treatment when they start.
+//! - Nodes and directories of the old cluster are rejected by the new one, because its id differs. So a lost majority that
+//!   returns cannot replace newer entries.
+//! - Terms and producer ids start far above all known ones: those of the lost nodes do not occur again.
+//!
+//! [`RecoveryPlan::prepare`] reads, [`RecoveryPlan::write`] writes the new directories.
+
+mod candidate;
+mod copy;
+mod error;
+mod paths;
+mod progress;
+mod sources;
+mod write;
+
+pub use error::RecoverError;
+use paths::{absolute, running};
+use progress::Meter;
+pub use progress::{OnProgress, RecoveryProgress};
+
+use crate::base::env::Env;
+use crate::base::node_id::NodeId;
+use crate::base::parallel::in_parallel;
+use crate::disk::data_dir::{StoppedDir, UnfinishedDir, recovered_cluster_id};
+use crate::limits::RECOVERED_TERMS;
+use candidate::{Candidate, Choice, choose};
+use copy::Ownership;
+use laminarmq_core::ids::{self, METADATA_GROUP};
+use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
+use laminarmq_replica::{EntryKind, GroupId, LogIndex, Term};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// The new directories.
+#[derive(Debug, Clone)]
+pub struct RecoveryTarget {
+    /// The new data directory. For a cluster, it gets one subdirectory per node.
+    pub directory: PathBuf,
+    /// The nodes of the new cluster. Empty: a single node without a cluster.
+    pub nodes: Vec<NodeId>,
+}
+
+/// A partition of the recovered cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecoveredPartition {
+    /// Name of the topic.
+    pub topic: String,
+    /// Number of the partition.
+    pub partition: u32,
+    /// The nodes that get a replica.
+    pub nodes: Vec<i32>,
+    /// The data directory that has the log; `None`: no directory has it, so the partition is empty.
+    pub source: Option<PathBuf>,
+    /// First offset.
+    pub start_offset: u64,
+    /// One past the last offset.
+    pub end_offset: u64,
+    /// Remarks for the operator: corrupt, diverged or missing copies.
+    pub notes: Vec<String>,
+}
+
+/// The planned recovery. The old directories stay locked while it exists.
+#[derive(Debug)]
+pub struct RecoveryPlan {
+    target: RecoveryTarget,
+    env: Env,
+    cluster_id: String,
+    /// Keeps them locked.
+    _dirs: Vec<StoppedDir>,
+    metadata: NewMetadata,
+    partitions: Vec<RecoveredPartition>,
+    /// The chosen logs, in the order of `partitions`.
+    logs: Vec<Option<Candidate>>,
+    notes: Vec<String>,
+    term: Term,
+    owner: Ownership,
+}
+
+impl RecoveryPlan {
+    /// Reads the old directories and chooses the log of each partition. Changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// See [`RecoverError`]. A partition that cannot be read is no error, but has a note.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    pub fn prepare(
+        directories: &[PathBuf],
+        target: RecoveryTarget,
+        env: Env,
+        progress: OnProgress<'_>,
+    ) -> Result<Self, RecoverError> {
+        let dirs = sources::open(directories, &target.directory)?;
+        UnfinishedDir::check_no_data(&target.directory)?;
+        for (_, directory) in target.directories() {
+            UnfinishedDir::check(&directory)?;
+        }
+        let owner = Ownership::for_new(&target.directory, &dirs[0].root)?;
+        let unreadable = dirs.iter().filter_map(|dir| {
+            let error = dir.states_error.as_ref()?;
+            Some(format!(
+                "{}: {error}; its logs are used without it",
+                dir.root.display()
+            ))
+        });
+        let mut notes: Vec<_> = unreadable.collect();
+        let (metadata, remarks) = read_metadata(&dirs)?;
+        notes.extend(remarks);
+        notes.extend(unknown_partitions(&dirs, &metadata));
+
+        let old: Vec<_> = metadata.topics().cloned().collect();
+        let jobs: Vec<(&Topic, u32)> = old
+            .iter()
+            .flat_map(|topic| (0..).zip(&topic.partitions).map(|(n, _)| (&**topic, n)))
+            .collect();
+        let found = in_parallel(&jobs, |(topic, partition)| {
+            let group = topic.partitions[*partition as usize].group;
+            sources::candidates(&dirs, topic.id.0, group)
+        });
+        let sizes = found.iter().map(|found| found.largest());
+        let meter = Meter::new(sizes.sum(), progress);
+        let chosen = in_parallel(&found, |found| {
+            let choice = choose(found.logs.clone(), &meter);
+            let end = choice.as_ref().map(|choice| choice.log.end_offset());
+            (choice, end)
+        });
+
+        let nodes = target.node_ids();
+        let mut metadata = metadata.renew(&nodes);
+        let term = dirs.iter().flat_map(|dir| dir.states.values());
+        let mut term = term.map(|state| state.term).max().unwrap_or_default();
+        let (mut partitions, mut logs) = (Vec::new(), Vec::new());
+        for (((topic, partition), found), (choice, end)) in jobs.iter().zip(found).zip(chosen) {
+            let placed = metadata.topic(&topic.name).expect("it was created again");
+            let placed = &placed.partitions[*partition as usize];
+            let mut planned = RecoveredPartition {
+                topic: topic.name.clone(),
+                partition: *partition,
+                nodes: placed
+                    .nodes
+                    .iter()
+                    .filter_map(|node| i32::try_from(*node).ok())
+                    .collect(),
+                source: None,
+                start_offset: 0,
+                end_offset: 0,
+                notes: found.notes,
+            };
+            match (choice, end) {
+                (Some(Choice { log, notes }), Some(end)) => {
+                    planned.notes.extend(notes);
+                    let end = end.map_err(|error| RecoverError::Read {
+                        path: log.path.clone(),
+                        reason: error.to_string(),
+                    })?;
+                    let source = dirs.iter().find(|dir| log.path.starts_with(&dir.root));
+                    planned.source = source.map(|dir| dir.root.clone());
+                    (planned.start_offset, planned.end_offset) = (log.start.offset.0, end.0);
+                    term = term.max(log.last_term());
+                    logs.push(Some(log));
+                }
+                _ => {
+                    let note = "none of the directories has its records: it starts empty";
+                    planned.notes.push(note.to_owned());
+                    logs.push(None);
+                }
+            }
+            partitions.push(planned);
+        }
+        metadata.set_last_indexes(
+            logs.iter()
+                .map(|log| log.as_ref().map_or(0, |log| log.end - 1)),
+        );
+        let margin = RECOVERED_TERMS.min((Term::MAX.get() - term.get()) / 2);
+        Ok(Self {
+            cluster_id: recovered_cluster_id(&dirs[0].meta.cluster_id, &env),
+            target,
+            env,
+            _dirs: dirs,
+            metadata,
+            partitions,
+            logs,
+            notes,
+            term: Term(term.get() + margin),
+            owner,
+        })
+    }
+
+    /// The partitions, ordered by topic.
+    #[must_use]
+    pub fn partitions(&self) -> &[RecoveredPartition] {
+        &self.partitions
+    }
+
+    /// Remarks for the operator that concern no single partition.
+    #[must_use]
+    pub fn notes(&self) -> &[String] {
+        &self.notes
+    }
+
+    /// Id of the new cluster. Its nodes must be configured with it.
+    #[must_use]
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+}
+
+impl RecoveryTarget {
+    fn node_ids(&self) -> Vec<ids::NodeId> {
+        if self.nodes.is_empty() {
+            vec![ids::NodeId::ALONE]
+        } else {
+            self.nodes.iter().map(|node| node.0).collect()
+        }
+    }
+
+    /// The data directory of each node.
+    #[must_use]
+    pub fn directories(&self) -> Vec<(NodeId, PathBuf)> {
+        if self.nodes.is_empty() {
+            return vec![(NodeId::ALONE, self.directory.clone())];
+        }
+        let directory = |node: &NodeId| (*node, self.directory.join(format!("node-{node}")));
+        self.nodes.iter().map(directory).collect()
+    }
+}
+
+/// Reads the cluster metadata from the best copy of its log.
+fn read_metadata(dirs: &[StoppedDir]) -> Result<(RecoveredMetadata, Vec<String>), RecoverError> {
+    let found = sources::candidates(dirs, [0; 16], METADATA_GROUP);
+    let mut notes = found.notes;
+    let Some(Choice { log, notes: more }) = choose(found.logs, &Meter::new(0, &|_| {})) else {
+        return Err(RecoverError::NoMetadata { notes });
+    };
+    notes.extend(more);
+    let unreadable = |reason: String| RecoverError::Read {
+        path: log.path.clone(),
+        reason,
+    };
+    let mut metadata = RecoveredMetadata::new(log.start.index);
+    let records = log.log.records(log.start.index.get());
+    for record in records.map_err(|error| unreadable(error.to_string()))? {
+        let record = match record {
+            Ok(record) if record.index < log.end => record,
+            // A partial write after the end.
+            _ => break,
+        };
+        if EntryKind::from_u8(record.kind) != Some(EntryKind::Command) {
+            continue;
+        }
+        metadata
+            .apply(LogIndex(record.index), &record.value)
+            .map_err(|reason| RecoverError::Metadata {
+                path: log.path.clone(),
+                index: record.index,
+                reason,
+            })?;
+    }
+    if !metadata.is_complete() {
+        return Err(unreadable("its first commands were deleted, and it has no complete checkpoint: add the directory of another node".to_owned()));
+    }
+    Ok((metadata, notes))
+}
+
+/// Names the partition directories that belong to no topic, although no topic of theirs was deleted.
+fn unknown_partitions(dirs: &[StoppedDir], metadata: &RecoveredMetadata) -> Vec<String> {
+    let topics = metadata.topics().flat_map(|topic| &topic.partitions);
+    let known: BTreeSet<GroupId> = topics.map(|partition| partition.group).collect();
+    let all = dirs.iter().flat_map(|dir| &dir.partitions);
+    let unknown = all.filter(|(group, _)| {
+        **group != METADATA_GROUP && !known.contains(group) && !metadata.was_deleted(**group)
+    });
+    unknown
+        .flat_map(|(_, stored)| stored)
+        .map(|stored| {
+            format!(
+                "{} is not recovered: the cluster metadata has no such partition",
+                stored.path.display()
+            )
+        })
+        .collect()
+}

@@ -1,0 +1,147 @@
+use super::*;
+use tempfile::TempDir;
+
+const MB: u64 = 1 << 20;
+const RESERVE: u64 = RESERVE_BYTES_MIN;
+
+/// A simulated disk of 16 MB with a configurable amount of free space, which the reserve reduces.
+struct Bench {
+    root: TempDir,
+    free: Arc<AtomicU64>,
+    space: Arc<Space>,
+}
+
+impl Bench {
+    fn new(free: u64) -> Self {
+        Self::on(tempfile::tempdir().unwrap(), free)
+    }
+
+    fn on(root: TempDir, free: u64) -> Self {
+        let free = Arc::new(AtomicU64::new(free));
+        let left = Arc::clone(&free);
+        let probe = Probe(Box::new(move || {
+            Ok(Measure {
+                free: left.load(Ordering::Relaxed),
+                total: 16 * MB,
+            })
+        }));
+        let space = Space::open_with(root.path(), probe).unwrap();
+        Self { root, free, space }
+    }
+
+    fn free(&self, bytes: u64) {
+        self.free.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Runs a check with this amount of free space.
+    fn check_free_space(&self, bytes: u64) -> Level {
+        self.free(bytes);
+        self.space.check_free_space();
+        self.space.level()
+    }
+
+    fn reserve(&self) -> u64 {
+        let metadata = std::fs::metadata(self.root.path().join("reserve")).unwrap();
+        assert_eq!(metadata.len(), self.space.numbers().reserve);
+        assert!(metadata.blocks() * 512 >= metadata.len(), "it is allocated");
+        metadata.len()
+    }
+}
+
+use std::os::unix::fs::MetadataExt;
+
+#[test]
+fn batches_are_rejected_below_margin_until_space_is_free() {
+    let bench = Bench::new(10 * MB);
+    assert_eq!(bench.reserve(), RESERVE);
+    let space = &bench.space;
+    assert!(space.admits(5 << 20) && space.admits(4 << 20));
+    assert!(!space.admits(1 << 20), "it would reach into the margin");
+    assert!(space.admits(100), "a smaller one has room");
+    assert_eq!(
+        bench.check_free_space(MB),
+        Level::Stopped,
+        "what was rejected counts"
+    );
+    assert!(!space.admits(1));
+    // The threshold for accepting requests again is higher than the one for rejecting them.
+    assert_eq!(bench.check_free_space(MB + RESERVE), Level::Stopped);
+    assert_eq!(bench.check_free_space(2 * MB), Level::Open);
+    assert!(space.admits(1 << 20));
+}
+
+#[test]
+fn accepted_data_and_deletions_each_use_half_of_reserve() {
+    let bench = Bench::new(10 * MB);
+    let space = &bench.space;
+    bench.free(0);
+    for _ in 0..3 {
+        space.is_short(Need::Data);
+        assert!(space.check_free_space(), "it is tried again");
+        assert_eq!(
+            (bench.reserve(), space.level()),
+            (RESERVE / 2, Level::Stopped)
+        );
+    }
+    space.is_short(Need::Upkeep);
+    assert!(space.check_free_space());
+    assert!(bench.reserve() < RESERVE / 2);
+    assert_eq!(space.level(), Level::Exhausted);
+    for _ in 0..8 {
+        space.is_short(Need::Upkeep);
+        assert!(space.check_free_space());
+    }
+    assert_eq!(bench.reserve(), 0);
+    // The reserve is refilled before any batch is accepted.
+    assert_eq!(bench.check_free_space(RESERVE), Level::Stopped);
+    assert_eq!(bench.reserve(), RESERVE / 2);
+    assert!(!space.admits(1));
+    assert_eq!(bench.check_free_space(4 * RESERVE), Level::Open);
+    assert_eq!(bench.reserve(), RESERVE);
+}
+
+#[test]
+fn start_with_full_disk_uses_reserve() {
+    let before = Bench::new(10 * MB);
+    assert_eq!(before.reserve(), RESERVE);
+    let again = Bench::on(before.root, 0);
+    assert_eq!(again.reserve(), RESERVE / 2);
+    assert_eq!(again.space.level(), Level::Stopped);
+    assert!(!again.space.admits(1));
+}
+
+#[test]
+fn start_without_reserve_deletes_largest_indexes() {
+    let root = tempfile::tempdir().unwrap();
+    let folder = |name| root.path().join("topics").join(name);
+    for (name, bytes) in [("a-0", 300_000), ("b-0", 5_000), ("c-0", 90_000)] {
+        std::fs::create_dir_all(folder(name)).unwrap();
+        std::fs::write(folder(name).join("0.index"), vec![1; bytes]).unwrap();
+        std::fs::write(folder(name).join("0.log"), vec![1; bytes * 2]).unwrap();
+    }
+    let bench = Bench::on(root, 0);
+    let topics = bench.root.path().join("topics");
+    let is_there = |file: &str| topics.join(file).exists();
+    assert!(!is_there("a-0/0.index"));
+    for kept in [
+        "b-0/0.index",
+        "c-0/0.index",
+        "a-0/0.log",
+        "b-0/0.log",
+        "c-0/0.log",
+    ] {
+        assert!(is_there(kept), "{kept}");
+    }
+}
+
+#[test]
+fn full_disk_is_detected_in_error_sources() {
+    let full = io::Error::from(io::ErrorKind::StorageFull);
+    let path = Path::new("x");
+    let error = crate::disk::data_dir::DataDirError::io("write", path, full);
+    assert!(was_out_of_room(&error));
+    let other = io::Error::from(io::ErrorKind::PermissionDenied);
+    assert!(!was_out_of_room(&crate::disk::data_dir::DataDirError::io(
+        "write", path, other
+    )));
+}

@@ -1,0 +1,344 @@
+//! Opens the replicas of this node's partitions: directory, log, and persisted Raft state.
+
+use crate::base::env::Env;
+use crate::disk::data_dir::{DataDir, DataDirError, PartitionMeta, PartitionName};
+use crate::limits::PARTITION_TAIL_BYTES_MAX;
+use laminarmq::{FileEnv, Log, OpenFiles, Recovery, poll_ready};
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{LocalReplicas, StoredReplica, Topic, TopicPartition};
+use laminarmq_core::time::millis;
+use laminarmq_core::topics::TopicSettings;
+use laminarmq_replica::{Flush, GroupId, GroupState, Replica, ReplicaConfig, ReplicaId};
+use std::collections::{BTreeMap, HashMap};
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// Why a partition cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// Its directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// Its files cannot be opened.
+    #[error("cannot open the log in {}: {source}", path.display())]
+    Files {
+        /// The directory.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// Its log cannot be opened.
+    #[error("cannot open the log in {}: {source}", path.display())]
+    Log {
+        /// The directory.
+        path: PathBuf,
+        /// The error.
+        source: laminarmq::OpenError,
+    },
+    /// The directory existed earlier and is missing, and other nodes rely on the entries that it held.
+    #[error(
+        "partition directory {} is missing: move it back, or start the node with an empty data directory to copy the data \
+         from the other nodes (partitions with fewer than three replicas are then offline)", path.display()
+    )]
+    Emptied {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// Its replica cannot be opened.
+    #[error("cannot open the partition in {}: {source}", path.display())]
+    Replica {
+        /// The directory.
+        path: PathBuf,
+        /// The error.
+        source: laminarmq_replica::OpenError,
+    },
+}
+
+/// See the module's documentation. Shared by the threads that open partitions in parallel.
+#[derive(Debug)]
+pub(crate) struct Opener {
+    dir: Arc<DataDir>,
+    env: Env,
+    replicas: LocalReplicas,
+    /// The nodes that have founded the cluster.
+    nodes: Vec<NodeId>,
+    /// Open files of all partitions; their number is limited.
+    files: OpenFiles,
+    /// The Raft state that was persisted when the broker started. Each entry is removed when its group is
+    /// opened.
+    saved: Mutex<HashMap<GroupId, GroupState>>,
+    tails: Mutex<TailBudget>,
+}
+
+impl Opener {
+    pub(crate) fn new(
+        dir: Arc<DataDir>,
+        env: Env,
+        node: NodeId,
+        nodes: &[NodeId],
+        saved: Vec<GroupState>,
+        tail_cache_bytes: u64,
+        files: OpenFiles,
+    ) -> Self {
+        let saved = saved
+            .into_iter()
+            .map(|state| (state.group, state))
+            .collect();
+        let replicas = LocalReplicas::new(node, dir.meta().incarnation);
+        let tails = TailBudget {
+            free: tail_cache_bytes,
+            shares: BTreeMap::new(),
+        };
+        Self {
+            dir,
+            env,
+            replicas,
+            nodes: nodes.to_vec(),
+            files,
+            saved: Mutex::new(saved),
+            tails: Mutex::new(tails),
+        }
+    }
+
+    pub(crate) fn dir(&self) -> &DataDir {
+        &self.dir
+    }
+
+    /// Opens the replica of the metadata group.
+    pub(crate) fn open_metadata(&self) -> Result<Replica<FileEnv>, OpenError> {
+        let config = self.replicas.metadata_config(&self.nodes);
+        let meta = PartitionMeta::metadata(config.replica.get());
+        self.open(&PartitionName::metadata(), &meta, config, None)
+    }
+
+    /// Opens the replica of a partition. `None`: it stays offline, because its data is in another data directory of this node.
+    pub(crate) fn open_partition(
+        &self,
+        topic: &Topic,
+        partition: u32,
+        settings: &TopicSettings,
+    ) -> Result<Option<Replica<FileEnv>>, OpenError> {
+        let placed = &topic.partitions[partition as usize];
+        let mut config = self.replicas.partition_config(topic, placed, settings);
+        let name = PartitionName::new(&topic.name, partition);
+        let meta = PartitionMeta::new(topic.id.0, placed.group.0, config.replica.get());
+        let stored = || {
+            self.dir
+                .replica_in(&name, &meta)
+                .map(|id| id.map(ReplicaId))
+        };
+        if self.replicas.is_offline(placed, stored)? {
+            return Ok(None);
+        }
+        if placed.revision > 0 && stored()?.is_some_and(|id| self.replicas.is_obsolete(placed, id))
+        {
+            self.dir
+                .remove_partitions(&[(name.clone(), placed.group)])?;
+        }
+        // A state machine keeps the result of its commands in memory.
+        if !config.state_machine {
+            let mut tails = self.tails.lock().expect("no holder panics");
+            config.tail_cache_bytes = tails.take(placed.group);
+        }
+        self.open(&name, &meta, config, Some((placed, settings)))
+            .map(Some)
+    }
+
+    /// Removes and returns the groups with persisted Raft state that were not opened.
+    pub(crate) fn unclaimed(&self) -> Vec<GroupId> {
+        self.saved
+            .lock()
+            .expect("no holder panics")
+            .drain()
+            .map(|(group, _)| group)
+            .collect()
+    }
+
+    /// Keeps the persisted Raft state of a topic whose partitions could not be opened: without it a replica
+    /// could vote twice in a term.
+    pub(crate) fn keep_saved(&self, topic: &Topic) {
+        let mut saved = self.saved.lock().expect("no holder panics");
+        for partition in &topic.partitions {
+            saved.remove(&partition.group);
+        }
+    }
+
+    /// Releases the tail cache of a removed partition.
+    pub(crate) fn forget(&self, group: GroupId) {
+        self.tails
+            .lock()
+            .expect("no holder panics")
+            .give_back(group);
+    }
+
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    fn open(
+        &self,
+        name: &PartitionName,
+        meta: &PartitionMeta,
+        mut config: ReplicaConfig,
+        partition: Option<(&TopicPartition, &TopicSettings)>,
+    ) -> Result<Replica<FileEnv>, OpenError> {
+        let (placed, settings) = partition.unzip();
+        let folder = self.dir.open_partition(name, meta)?;
+        let path = folder.path;
+        let state = self
+            .saved
+            .lock()
+            .expect("no holder panics")
+            .remove(&config.group);
+        let is_alone = placed.is_some_and(TopicPartition::is_alone);
+        let committed = state
+            .as_ref()
+            .filter(|_| is_alone)
+            .map(|state| state.commit);
+        let stored = StoredReplica {
+            state,
+            has_directory: !folder.created,
+            is_compacted: settings.is_some_and(|it| it.cleanup.compacts()),
+        };
+        let Ok(saved) = self.replicas.saved_state(placed, &mut config, stored) else {
+            return Err(OpenError::Emptied { path });
+        };
+        if let (Some(committed), None) = (committed, &saved) {
+            // There is no other copy. The data loss must at least be logged.
+            tracing::error!(
+                partition = %name,
+                group = %config.group,
+                committed_index = %committed,
+                "partition directory is missing and there is no other replica: all its records are lost; created an empty log"
+            );
+        }
+        let env = FileEnv::sharing(&path, &self.files).map_err(|source| OpenError::Files {
+            path: path.clone(),
+            source,
+        })?;
+        let options = LocalReplicas::log_options();
+        let began = self.env.monotonic();
+        let log = poll_ready(Log::open_with(env, options)).map_err(|source| OpenError::Log {
+            path: path.clone(),
+            source,
+        })?;
+        log_recovery(name, log.recovery(), self.env.monotonic() - began);
+        if saved.is_some() {
+            let shutdown = self.dir.shutdown_state();
+            if LocalReplicas::shows_unclean_shutdown(&config, log.recovery()) {
+                shutdown.mark_unclean()?;
+            }
+            let (was_unclean, older_copy_of) =
+                (shutdown.was_unclean(), self.dir.epochs().older_copy_of());
+            config.possible_data_loss = self.replicas.possible_data_loss(
+                placed,
+                &config,
+                log.recovery(),
+                was_unclean,
+                older_copy_of,
+            );
+            if was_unclean && config.flush == Flush::Os {
+                tracing::warn!(
+                    partition = %name,
+                    "unclean shutdown or corrupt files: with flush=os this replica may be missing its latest records; it copies them \
+                     from the other replicas, if there are any"
+                );
+            }
+            if older_copy_of.is_some() && config.members.is_sole_voter(config.replica) {
+                tracing::warn!(
+                    partition = %name,
+                    end_index = log.end_index(),
+                    "the partition has no other replica and continues with the records in this data directory; if the directory is an \
+                     older copy, later records are lost"
+                );
+            }
+        }
+        let env = self.env.clone();
+        Replica::open(config, log, saved, Box::new(move || env.next_u64()))
+            .map_err(|source| OpenError::Replica { path, source })
+    }
+}
+
+/// Logs the recovery of a log, unless the log had been closed cleanly.
+fn log_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
+    if recovery.is_clean() {
+        return;
+    }
+    let Recovery {
+        bytes_cut,
+        zeros_cut,
+        segments_dropped,
+        indexes_rebuilt,
+        bytes_scanned,
+    } = *recovery;
+    let took_ms = millis(took);
+    // A scan after a crash is normal. Truncation deserves a warning: the truncated bytes were not
+    // acknowledged, unless another program has written to the files.
+    if bytes_cut > 0 || segments_dropped > 0 {
+        tracing::warn!(
+            partition = %name,
+            bytes_cut,
+            segments_dropped,
+            zeros_cut,
+            indexes_rebuilt,
+            bytes_scanned,
+            took_ms,
+            "log recovered: truncated a partial write at the end"
+        );
+    } else {
+        tracing::info!(
+            partition = %name,
+            zeros_cut,
+            indexes_rebuilt,
+            bytes_scanned,
+            took_ms,
+            "log recovered: no data was lost"
+        );
+    }
+}
+
+/// Distributes the memory for tail caches. Each partition gets a share of the memory that is still free, so
+/// the first ones get the most, and the total never exceeds the limit.
+#[derive(Debug)]
+struct TailBudget {
+    free: u64,
+    shares: BTreeMap<GroupId, u64>,
+}
+
+impl TailBudget {
+    fn take(&mut self, group: GroupId) -> u64 {
+        let share = (self.free / 32).min(PARTITION_TAIL_BYTES_MAX);
+        self.free -= share;
+        if let Some(before) = self.shares.insert(group, share) {
+            self.free += before;
+        }
+        share
+    }
+
+    fn give_back(&mut self, group: GroupId) {
+        self.free += self.shares.remove(&group).unwrap_or(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tail_cache_shares_stay_within_the_budget() {
+        let total = 256 << 20;
+        let mut budget = TailBudget {
+            free: total,
+            shares: BTreeMap::new(),
+        };
+        assert_eq!(budget.take(GroupId(0)), PARTITION_TAIL_BYTES_MAX);
+        for group in 1..5000 {
+            budget.take(GroupId(group));
+        }
+        assert!(budget.shares.values().sum::<u64>() <= total);
+        for group in 0..5000 {
+            budget.give_back(GroupId(group));
+            budget.give_back(GroupId(group));
+        }
+        assert_eq!(budget.free, total);
+    }
+}

@@ -1,0 +1,205 @@
+//! The thread of one shard: receives inputs from the mailbox, steps the shard, and executes its outputs.
+//!
+//! It blocks only on its mailbox, and while the controller or the group coordinators have no room for further commands.
+//! The flusher's queue always has room, because each partition has at most one job in flight.
+
+use super::Removals;
+use crate::base::failure::FailStop;
+use crate::base::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
+use crate::base::supervisor::spawn_blocking_thread;
+use crate::cluster::{Cluster, Isr, PartitionLeader};
+use crate::disk::space::Space;
+use crate::engine::flusher::{FlushJob, Flusher};
+use crate::limits::SHARD_BATCH_LEN;
+use laminarmq_core::host::LogEvent;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::shard::{Output, Shard};
+use std::io;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use tokio::sync::mpsc;
+
+/// Dependencies of a shard's thread.
+pub(crate) struct ShardWiring {
+    /// Index of the shard in the router's table.
+    pub(crate) number: usize,
+    pub(crate) mailbox: mpsc::Receiver<ShardInput>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) flusher: Flusher,
+    pub(crate) removals: Arc<Removals>,
+    /// Events of the metadata group.
+    pub(crate) applied: mpsc::Sender<LogEvent>,
+    /// Events of the partitions of `__consumer_offsets`.
+    pub(crate) groups: mpsc::Sender<LogEvent>,
+    pub(crate) failure: FailStop,
+    /// The other nodes; `None` for a single-node broker.
+    pub(crate) cluster: Option<Cluster>,
+    /// Free disk space.
+    pub(crate) space: Arc<Space>,
+}
+
+/// Handle of a running shard thread.
+#[derive(Debug)]
+pub(crate) struct ShardThread(JoinHandle<()>);
+
+impl ShardThread {
+    pub(crate) fn spawn(wiring: ShardWiring) -> io::Result<Self> {
+        let name = format!("shard-{}", wiring.number);
+        let failure = wiring.failure.clone();
+        let thread = spawn_blocking_thread(name, &failure, move || Runner::new(wiring).run())?;
+        Ok(Self(thread))
+    }
+
+    /// Waits until the thread exits, which it does once its shard is closed.
+    pub(crate) fn join(self) {
+        // A panic has already been reported.
+        let _ = self.0.join();
+    }
+}
+
+struct Runner {
+    wiring: ShardWiring,
+    shard: Shard<BrokerTypeConfig>,
+    inputs: Vec<ShardInput>,
+    outputs: Vec<Output<BrokerTypeConfig>>,
+}
+
+impl Runner {
+    fn new(wiring: ShardWiring) -> Self {
+        Self {
+            shard: Shard::on(wiring.space.clone()),
+            wiring,
+            inputs: Vec::with_capacity(SHARD_BATCH_LEN),
+            outputs: Vec::new(),
+        }
+    }
+
+    fn run(mut self) {
+        while !self.shard.is_closed() {
+            let mailbox = &mut self.wiring.mailbox;
+            if mailbox.blocking_recv_many(&mut self.inputs, SHARD_BATCH_LEN) == 0 {
+                break;
+            }
+            if self.wiring.failure.is_set() {
+                self.shard.fail(&mut self.outputs);
+            }
+            self.shard.step(self.inputs.drain(..), &mut self.outputs);
+            let mut outputs = std::mem::take(&mut self.outputs);
+            for output in outputs.drain(..) {
+                self.perform(output);
+            }
+            self.outputs = outputs;
+        }
+    }
+
+    /// The state machines stop before the shards only when the broker shuts down. This cannot deadlock: they receive
+    /// events first, also while they wait for capacity in this shard's mailbox.
+    fn notify(&self, event: LogEvent) {
+        let ShardWiring {
+            applied, groups, ..
+        } = &self.wiring;
+        let events = if event.group() == METADATA_GROUP {
+            applied
+        } else {
+            groups
+        };
+        let _ = events.blocking_send(event);
+    }
+
+    /// Executes an output. If the requester no longer waits for a response, the response is dropped.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    fn perform(&mut self, output: Output<BrokerTypeConfig>) {
+        match output {
+            Output::Persist {
+                group,
+                job,
+                entries,
+            } => {
+                let shard = self.wiring.number;
+                self.wiring.flusher.submit(FlushJob {
+                    group,
+                    job,
+                    entries,
+                    shard,
+                });
+            }
+            Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
+            Output::Appended { reply, result } => drop(reply.send(result)),
+            Output::Read { reply, results } => drop(reply.send(results)),
+            Output::Lookup { reply, result } => drop(reply.send(result)),
+            Output::Measured { reply, results } => drop(reply.send(results)),
+            Output::Described { reply, result } => reply(result),
+            Output::Compactable { reply, result } => reply(result),
+            Output::Scrub { reply, result } => reply(*result),
+            Output::Installed { reply, result } => reply(result),
+            Output::Proposed { reply, result } => match reply {
+                CommandReply::Once(reply) => drop(reply.send(result)),
+                CommandReply::Host { group, token } => {
+                    self.notify(LogEvent::Proposed {
+                        group,
+                        token,
+                        result,
+                    });
+                }
+            },
+            Output::Trimmed { reply, result } => drop(reply.send(result)),
+            Output::Changed { reply, result } => drop(reply.send(result)),
+            Output::Command {
+                group,
+                index,
+                command,
+            } => self.notify(LogEvent::Applied {
+                group,
+                index,
+                command,
+            }),
+            Output::Reset { group } => self.notify(LogEvent::Reset { group }),
+            Output::LeadershipChanged { group, leads } => {
+                self.notify(LogEvent::LeadershipChanged { group, leads });
+            }
+            Output::Status { group, status } => {
+                if let Some(cluster) = &self.wiring.cluster {
+                    let (term, node) = (status.epoch, status.leader.and_then(NodeId::of));
+                    cluster.leaders.learn(group, PartitionLeader { term, node });
+                }
+                if let Some(route) = self.wiring.router.route(group) {
+                    route.watch.update(status);
+                }
+            }
+            Output::InSync {
+                group,
+                term,
+                replicas,
+            } => {
+                if let Some(cluster) = &self.wiring.cluster {
+                    let nodes = replicas.into_iter().filter_map(NodeId::of).collect();
+                    let leaders = &cluster.leaders;
+                    leaders.learn_isr(group, Isr { term, nodes }, cluster.me);
+                }
+            }
+            Output::Send(envelope) => {
+                // The message is lost if the node is not connected. Raft tolerates that.
+                if let (Some(cluster), Some(node)) = (&self.wiring.cluster, NodeId::of(envelope.to))
+                {
+                    cluster.peers.send(node, envelope);
+                }
+            }
+            Output::Misbehaved { group, from, what } => {
+                tracing::warn!(%group, replica = from.get(), what, "rejected an invalid message from another node");
+            }
+            Output::Move(report) => {
+                if let Some(cluster) = &self.wiring.cluster {
+                    // The partition repeats a report that does not fit.
+                    let _ = cluster.move_reports.try_send(*report);
+                }
+            }
+            Output::Ticked => {
+                if let Some(cluster) = &self.wiring.cluster {
+                    cluster.liveness.record_tick(self.wiring.number);
+                }
+            }
+            Output::Final { state } => self.wiring.flusher.save_last(state),
+            Output::Failed { reason } => self.wiring.failure.set(&reason),
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! A client connection. One task reads, decodes and starts the requests in order; another one writes the responses in
+//! the same order.
+//!
+//! - At most `requests_in_flight` requests are pending. At the limit, no more are read.
+//! - The bytes of a request count as in flight until its response is written.
+//! - An invalid request closes its connection, after the responses to earlier requests were written.
+
+use super::frame::{FrameError, FrameReader};
+use super::outgoing::Received;
+use super::writer::{self, Queued, Work, WriteError};
+use crate::base::supervisor::propagate;
+use crate::cluster::control;
+use crate::kafka::handlers::{self, Answer, HeaderCheck, Peer, Started, produce_single};
+use crate::net::Activity;
+use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
+use bytes::Bytes;
+use laminarmq_kafka::single_produce::SingleProduce;
+use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Reader, RequestHeader};
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedReadHalf;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinError;
+
+/// Why the broker closed a connection.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CloseReason {
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("invalid request: {0}")]
+    Request(#[from] DecodeError),
+    #[error("unsupported version {version} of {api}")]
+    Version { api: ApiKey, version: i16 },
+    #[error("cannot use the socket: {0}")]
+    Socket(#[from] io::Error),
+    #[error(transparent)]
+    Answer(#[from] WriteError),
+}
+
+impl CloseReason {
+    /// The `reason` label of `laminarmq_connections_closed_total`.
+    pub(super) fn word(&self) -> &'static str {
+        match self {
+            Self::Frame(error) => error.word(),
+            Self::Request(_) => "bad_request",
+            Self::Version { .. } => "unsupported_version",
+            Self::Socket(_) => "socket",
+            Self::Answer(error) => error.word(),
+        }
+    }
+}
+
+pub(super) async fn serve(
+    stream: TcpStream,
+    context: Arc<NodeContext>,
+    activity: Arc<Activity>,
+) -> Result<(), CloseReason> {
+    stream.set_nodelay(true)?;
+    let (remote, local) = (stream.peer_addr()?, stream.local_addr()?);
+    let (read, write) = stream.into_split();
+    let (queue, queued) = mpsc::channel(context.config.limits.requests_in_flight);
+    let (hangup, gone) = watch::channel(false);
+    let (request_pending, is_pending) = watch::channel(false);
+    let peer = Peer {
+        caller: Caller::anonymous(Origin::Listener { remote, local }),
+        gone,
+        request_pending: is_pending,
+        activity,
+    };
+    let writer = tokio::spawn(writer::run(
+        write,
+        queued,
+        Arc::clone(&context),
+        peer.clone(),
+        request_pending,
+    ));
+    let reading = read_requests(read, queue, &context, &peer).await;
+    // Cancels fetches that wait for data on behalf of this client.
+    let _ = hangup.send(true);
+    let writing = outcome(writer.await);
+    reading?;
+    writing?;
+    Ok(())
+}
+
+/// Returns the result of the writer task, which a runtime that shuts down may have cancelled. Its panic is propagated.
+fn outcome(joined: Result<Result<(), WriteError>, JoinError>) -> Result<(), WriteError> {
+    propagate(joined).unwrap_or(Ok(()))
+}
+
+/// Reads requests until the client disconnects or sends invalid data, or the broker stops.
+async fn read_requests(
+    socket: OwnedReadHalf,
+    queue: mpsc::Sender<Queued>,
+    context: &Arc<NodeContext>,
+    peer: &Peer,
+) -> Result<(), CloseReason> {
+    let limits = &context.config.limits;
+    let in_flight = Arc::clone(&context.frame_bytes);
+    let frames = FrameReader::new(socket, limits.frame_bytes, limits.idle, in_flight);
+    let mut frames = frames.counting(Arc::clone(&peer.activity));
+    let mut stopping = context.stopping.clone();
+    let mut end = pin!(async {
+        tokio::select! {
+            _ = stopping.wait_for(|stop| *stop) => {}
+            () = queue.closed() => {}
+        }
+    });
+    // Checks for shutdown and reads the clock once per read from the socket, not once per frame.
+    loop {
+        let mut next = tokio::select! {
+            biased;
+            () = &mut end => None,
+            frame = frames.next() => frame?,
+        };
+        if next.is_none() {
+            return Ok(());
+        }
+        let arrived = context.metrics.now();
+        while let Some(frame) = next {
+            let (api, work) = start(context, peer, frame.bytes).await?;
+            let request = Received {
+                api,
+                arrived,
+                share: frame.share,
+            };
+            let place = match queue.try_reserve() {
+                Ok(place) => Ok(place),
+                Err(_) => queue.reserve().await,
+            };
+            let Ok(place) = place else { return Ok(()) };
+            place.send(Queued { work, request });
+            next = frames.ready();
+        }
+    }
+}
+
+/// Decodes a request and starts it, which fixes its position in the order of execution.
+async fn start(
+    context: &NodeContext,
+    peer: &Peer,
+    frame: Bytes,
+) -> Result<(ApiKey, Work), CloseReason> {
+    let frame_length = frame.len();
+    if let Some(request) = SingleProduce::parse(&frame) {
+        context.metrics.requests.received(ApiKey::Produce);
+        let context = RequestContext::new(context, &peer.caller)
+            .with_client_id(SingleProduce::client_id(&frame));
+        let started = produce_single::start(context, request, frame_length).await;
+        return Ok((ApiKey::Produce, Work::SingleProduce(started)));
+    }
+    // Boxed, because each small produce request would otherwise copy the state of the largest handler.
+    Box::pin(start_other(context, peer, frame)).await
+}
+
+async fn start_other(
+    context: &NodeContext,
+    peer: &Peer,
+    frame: Bytes,
+) -> Result<(ApiKey, Work), CloseReason> {
+    if frame.starts_with(control::MAGIC) {
+        let context = RequestContext::new(context, &peer.caller);
+        let answer = Answer::from(vec![membership::respond(context, &frame).await]);
+        // Not one of the APIs that the metrics count.
+        return Ok((ApiKey::Envelope, Work::Other(Box::new(answer.into()))));
+    }
+    let frame_length = frame.len();
+    let mut reader = Reader::new(frame);
+    let header = RequestHeader::decode(&mut reader)?;
+    let api = header.api_key;
+    context.metrics.requests.received(api);
+    let started = match handlers::check_header(&header, &reader) {
+        HeaderCheck::Served => {
+            let request = AnyRequest::decode(&header, &mut reader)?;
+            handlers::start(context, peer, header, request, frame_length).await
+        }
+        HeaderCheck::Answer(answer) => Started::from(answer),
+        HeaderCheck::Close => return Err(not_served(&header)),
+    };
+    Ok((api, Work::Other(Box::new(started))))
+}
+
+fn not_served(header: &RequestHeader) -> CloseReason {
+    CloseReason::Version {
+        api: header.api_key,
+        version: header.api_version,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn cancelled_writer_is_no_error() {
+        let writer = tokio::spawn(std::future::pending());
+        writer.abort();
+        let joined = writer.await;
+        assert!(joined.is_err());
+        assert!(outcome(joined).is_ok());
+        let failed = outcome(Ok(Err(WriteError::Stalled)));
+        assert!(matches!(failed, Err(WriteError::Stalled)));
+    }
+
+    #[tokio::test]
+    #[should_panic(expected = "as it was")]
+    async fn writer_panic_is_propagated() {
+        let _ = outcome(tokio::spawn(async { panic!("as it was") }).await);
+    }
+}

@@ -1,0 +1,114 @@
+//! Accepts client connections, up to the connection limit.
+
+use super::connection;
+use crate::net::{Admission, Place, Sockets};
+use crate::services::NodeContext;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+/// Pause after a failed accept, usually because the system has no more file descriptors.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub(crate) struct Listener {
+    sockets: Sockets,
+    context: Arc<NodeContext>,
+    admission: Arc<Admission>,
+}
+
+impl Listener {
+    pub(crate) fn new(
+        sockets: Sockets,
+        context: Arc<NodeContext>,
+        admission: Arc<Admission>,
+    ) -> Self {
+        Self {
+            sockets,
+            context,
+            admission,
+        }
+    }
+
+    /// Accepts connections until the broker stops, then waits up to `drain` for the open ones to finish.
+    pub(crate) async fn run(self, drain: Duration) {
+        let mut connections = JoinSet::new();
+        let mut stopping = self.context.stopping.clone();
+        let mut is_failing = false;
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                _ = stopping.wait_for(|stop| *stop) => break,
+                Some(_) = connections.join_next() => continue,
+                accepted = self.sockets.accept() => accepted,
+            };
+            let (stream, peer) = match accepted {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    self.pause(&error, is_failing).await;
+                    is_failing = true;
+                    continue;
+                }
+            };
+            is_failing = false;
+            // At the connection limit, one client waits here and the others wait in the listen backlog.
+            let place = tokio::select! {
+                biased;
+                _ = stopping.wait_for(|stop| *stop) => break,
+                place = self.admission.enter() => place,
+            };
+            connections.spawn(serve(stream, peer, Arc::clone(&self.context), place));
+        }
+        drop(self.sockets);
+        let all = async { while connections.join_next().await.is_some() {} };
+        if timeout(drain, all).await.is_err() {
+            tracing::warn!(
+                "shutdown timeout: closing connections that still have requests in progress"
+            );
+        }
+    }
+
+    /// A connection that could not be accepted stays in the backlog, so retrying without a pause would spin.
+    async fn pause(&self, error: &io::Error, is_known: bool) {
+        if !is_known {
+            tracing::warn!(
+                %error,
+                "cannot accept connections, retrying; if there are too many open files, raise the limit \
+                 (ulimit -n, LimitNOFILE=, fs.file-max)"
+            );
+        }
+        // The process or the system may be out of file descriptors.
+        self.admission.make_room();
+        let mut stopping = self.context.stopping.clone();
+        let _ = timeout(ACCEPT_RETRY, stopping.wait_for(|stop| *stop)).await;
+    }
+}
+
+async fn serve(stream: TcpStream, peer: SocketAddr, context: Arc<NodeContext>, place: Place) {
+    tracing::debug!(%peer, "connected");
+    let metrics = Arc::clone(&context.metrics);
+    let _open = metrics.connections.opened();
+    let activity = Arc::clone(&place.activity);
+    let served = tokio::select! {
+        served = connection::serve(stream, context, activity) => served,
+        () = place.activity.must_leave() => {
+            metrics.connections.closed("no_room");
+            tracing::debug!(%peer, "closed an idle connection to accept another client");
+            return;
+        }
+    };
+    match served {
+        Ok(()) => {
+            metrics.connections.closed("done");
+            tracing::debug!(%peer, "disconnected");
+        }
+        Err(reason) => {
+            metrics.connections.closed(reason.word());
+            tracing::info!(%peer, %reason, "closed the connection");
+        }
+    }
+}

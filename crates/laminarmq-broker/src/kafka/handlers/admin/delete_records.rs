@@ -1,0 +1,58 @@
+//! DeleteRecords: moves the log start offset of partitions forward. Responds once this is committed: from
+//! then on, earlier records are not readable and do not come back. Their files are deleted later, whole
+//! segments at a time.
+
+use crate::kafka::handlers::change_wait_of;
+use crate::kafka::handlers::error_codes::shard_error_code;
+use crate::limits::CHANGE_WAIT_MAX;
+use crate::services::RequestContext;
+use crate::services::partitions::PartitionService;
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::delete_records::{
+    DeleteRecordsPartitionResult, DeleteRecordsTopic, DeleteRecordsTopicResult,
+};
+use laminarmq_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use laminarmq_replica::{Offset, TrimTo};
+use tokio::time::{Instant, timeout_at};
+
+/// Stands for the high watermark.
+const EVERYTHING: i64 = -1;
+
+pub(in crate::kafka) async fn handle(
+    context: RequestContext<'_>,
+    request: DeleteRecordsRequest,
+) -> DeleteRecordsResponse {
+    let until = Instant::now() + change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
+    let image = context.node.image();
+    let service = PartitionService::new(context, &image);
+    let mut topics = Vec::with_capacity(request.topics.len());
+    for DeleteRecordsTopic { name, partitions } in request.topics {
+        // Sends all requests before waiting for the first result.
+        let mut asked = Vec::with_capacity(partitions.len());
+        for wanted in &partitions {
+            let to = match wanted.offset {
+                EVERYTHING => Some(TrimTo::HighWatermark),
+                offset => u64::try_from(offset).ok().map(Offset).map(TrimTo::Offset),
+            };
+            let answer = service.trim(&name, wanted.partition_index, to).await;
+            asked.push((wanted.partition_index, answer));
+        }
+        let mut partitions = Vec::with_capacity(asked.len());
+        for (partition_index, asked) in asked {
+            let start = match timeout_at(until, asked.result()).await {
+                Ok(result) => result.map_err(|error| shard_error_code(&error)),
+                Err(_) => Err(ErrorCode::REQUEST_TIMED_OUT),
+            };
+            partitions.push(DeleteRecordsPartitionResult {
+                partition_index,
+                low_watermark: start.map_or(-1, |start| start.0.cast_signed()),
+                error_code: start.err().unwrap_or(ErrorCode::NONE),
+            });
+        }
+        topics.push(DeleteRecordsTopicResult { name, partitions });
+    }
+    DeleteRecordsResponse {
+        topics,
+        ..DeleteRecordsResponse::default()
+    }
+}

@@ -1,0 +1,45 @@
+//! ApiVersions: returns the supported versions of each API, and the feature levels. A request with an unsupported version gets a
+//! version 0 response, which every client can read.
+
+use super::response::{Answer, Respond, Response};
+use crate::services::RequestContext;
+use bytes::Bytes;
+use laminarmq_core::features::{self, FeatureLevel};
+use laminarmq_kafka::api::api_versions_answer;
+use laminarmq_kafka::frame::encode_response_as;
+use laminarmq_kafka::messages::api_versions::{FinalizedFeatureKey, SupportedFeatureKey};
+use laminarmq_kafka::{EncodeError, RequestHeader};
+
+/// The response has a version of its own, so it is encoded here.
+pub(super) struct Versions(FeatureLevel);
+
+pub(super) fn handle(context: RequestContext<'_>) -> Versions {
+    Versions(context.node.image().level())
+}
+
+impl Respond for Versions {
+    fn respond(self, _: RequestContext<'_>, header: &RequestHeader) -> Response {
+        Response::Ready(answer(header, self.0).map(Answer::from))
+    }
+}
+
+pub(super) fn answer(
+    header: &RequestHeader,
+    finalized: FeatureLevel,
+) -> Result<Vec<Bytes>, EncodeError> {
+    let (mut response, version) = api_versions_answer(header.api_version);
+    let number = |level: FeatureLevel| i16::try_from(level.0).unwrap_or(i16::MAX);
+    response.supported_features = vec![SupportedFeatureKey {
+        name: features::NAME.to_owned(),
+        min_version: number(FeatureLevel::FIRST),
+        max_version: number(FeatureLevel::SUPPORTED),
+    }];
+    response.finalized_features = vec![FinalizedFeatureKey {
+        name: features::NAME.to_owned(),
+        min_version_level: number(FeatureLevel::FIRST),
+        max_version_level: number(finalized),
+    }];
+    // Levels are never lowered, so the level is also its epoch.
+    response.finalized_features_epoch = finalized.0.into();
+    encode_response_as(header.correlation_id, version, &response)
+}

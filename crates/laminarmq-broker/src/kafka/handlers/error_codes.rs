@@ -1,0 +1,194 @@
+//! Maps errors to Kafka error codes, with one match per operation. No other module does this. The code
+//! determines whether a client retries ([`ErrorCode::retriable`]).
+
+use crate::services::ChangeError;
+use crate::services::configs::ConfigChangeError;
+use crate::services::groups::OffsetError;
+use crate::services::partitions::ProduceError;
+use laminarmq_core::groups::GroupError;
+use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError, MoveError};
+use laminarmq_core::shard::ShardError;
+use laminarmq_core::topics::{SettingError, check_name};
+use laminarmq_kafka::ErrorCode;
+
+pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
+    match error {
+        ShardError::InternalTopic => ErrorCode::INVALID_TOPIC_EXCEPTION,
+        ShardError::NoPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        // The client refreshes its metadata and finds the new leader.
+        ShardError::NotLeader | ShardError::Closing => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ShardError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
+        ShardError::NotEnoughReplicas { .. } | ShardError::TooManyDelayed => {
+            ErrorCode::NOT_ENOUGH_REPLICAS
+        }
+        ShardError::NotEnoughReplicasAfterAppend { .. } => {
+            ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        }
+        ShardError::FencedEpoch { .. } => ErrorCode::FENCED_LEADER_EPOCH,
+        ShardError::UnknownEpoch { .. } => ErrorCode::UNKNOWN_LEADER_EPOCH,
+        ShardError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
+        ShardError::NotAvailable => ErrorCode::OFFSET_NOT_AVAILABLE,
+        ShardError::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
+        ShardError::Unsuitable(_) => ErrorCode::INVALID_CONFIG,
+        ShardError::SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ShardError::OldProducerEpoch { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
+        // Producers refresh their metadata and retry, here or on a leader that has disk space.
+        ShardError::NoRoom | ShardError::Unreadable(_) | ShardError::Failed => {
+            ErrorCode::KAFKA_STORAGE_ERROR
+        }
+    }
+}
+
+pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
+    match error {
+        ProduceError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ProduceError::RequiredAcks(_) => ErrorCode::INVALID_REQUIRED_ACKS,
+        // Fatal for every client, which is correct: transactions are not supported.
+        ProduceError::Transactional => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ProduceError::NoRecords | ProduceError::Keys(_) => ErrorCode::INVALID_RECORD,
+        ProduceError::Batch(error) => error.error_code(),
+        ProduceError::Timestamps(_) => ErrorCode::INVALID_TIMESTAMP,
+        ProduceError::TimedOut => ErrorCode::REQUEST_TIMED_OUT,
+        ProduceError::Refused(ShardError::NoPartition) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        // The code for fetches is unknown to producers.
+        ProduceError::Refused(ShardError::NotAvailable) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ProduceError::Refused(error) => shard_error_code(error),
+    }
+}
+
+pub(super) fn create_code(error: &CreateError) -> ErrorCode {
+    match error {
+        CreateError::Name(_) | CreateError::Lookalike(_) | CreateError::SameButForCase { .. } => {
+            ErrorCode::INVALID_TOPIC_EXCEPTION
+        }
+        CreateError::Exists => ErrorCode::TOPIC_ALREADY_EXISTS,
+        CreateError::Twice => ErrorCode::INVALID_REQUEST,
+        CreateError::Partitions(_) => ErrorCode::INVALID_PARTITIONS,
+        CreateError::TooManyPartitions { .. } | CreateError::TooLarge => {
+            ErrorCode::POLICY_VIOLATION
+        }
+        CreateError::ReplicationFactor { .. } => ErrorCode::INVALID_REPLICATION_FACTOR,
+        CreateError::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+        CreateError::Setting(_) => ErrorCode::INVALID_CONFIG,
+        CreateError::Open(_) => ErrorCode::KAFKA_STORAGE_ERROR,
+        CreateError::Refused(error) => change_code(error),
+    }
+}
+
+pub(super) fn delete_code(error: &DeleteError) -> ErrorCode {
+    match error {
+        DeleteError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        DeleteError::UnknownId => ErrorCode::UNKNOWN_TOPIC_ID,
+        DeleteError::Internal => ErrorCode::INVALID_REQUEST,
+        DeleteError::Refused(error) => change_code(error),
+    }
+}
+
+fn alter_code(error: &AlterError) -> ErrorCode {
+    match error {
+        AlterError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        AlterError::Setting(
+            SettingError::Unknown(_)
+            | SettingError::NotListed { .. }
+            | SettingError::Invalid { .. }
+            | SettingError::TooLong { .. }
+            | SettingError::Level { .. }
+            | SettingError::NotAList { .. },
+        ) => ErrorCode::INVALID_CONFIG,
+        AlterError::Internal | AlterError::Twice | AlterError::Setting(_) => {
+            ErrorCode::INVALID_REQUEST
+        }
+        AlterError::Refused(error) => change_code(error),
+    }
+}
+
+pub(super) fn grow_code(error: &GrowError) -> ErrorCode {
+    match error {
+        GrowError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        GrowError::Internal | GrowError::Twice => ErrorCode::INVALID_REQUEST,
+        GrowError::NotMore { .. } | GrowError::TooMany(_) => ErrorCode::INVALID_PARTITIONS,
+        GrowError::TooManyOnNode { .. } => ErrorCode::POLICY_VIOLATION,
+        GrowError::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+        GrowError::Open(_) => ErrorCode::KAFKA_STORAGE_ERROR,
+        GrowError::Refused(error) => change_code(error),
+    }
+}
+
+pub(super) fn move_code(error: &MoveError) -> ErrorCode {
+    match error {
+        MoveError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        MoveError::NotMoving => ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
+        MoveError::Count | MoveError::Node(_) | MoveError::NoRegistry => {
+            ErrorCode::INVALID_REPLICA_ASSIGNMENT
+        }
+        MoveError::ReplicationFactor => ErrorCode::INVALID_REPLICATION_FACTOR,
+        MoveError::Conflict => ErrorCode::REASSIGNMENT_IN_PROGRESS,
+        MoveError::Refused(error) => change_code(error),
+    }
+}
+
+pub(super) fn group_code(error: &GroupError) -> ErrorCode {
+    match error {
+        GroupError::NotCoordinator => ErrorCode::NOT_COORDINATOR,
+        GroupError::Loading => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+        GroupError::GroupId => ErrorCode::INVALID_GROUP_ID,
+        GroupError::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,
+        GroupError::FencedInstance => ErrorCode::FENCED_INSTANCE_ID,
+        GroupError::IllegalGeneration => ErrorCode::ILLEGAL_GENERATION,
+        GroupError::Rebalancing => ErrorCode::REBALANCE_IN_PROGRESS,
+        GroupError::InconsistentProtocol => ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
+        GroupError::SessionTimeout => ErrorCode::INVALID_SESSION_TIMEOUT,
+        GroupError::MemberIdRequired => ErrorCode::MEMBER_ID_REQUIRED,
+        GroupError::Full => ErrorCode::GROUP_MAX_SIZE_REACHED,
+        GroupError::NoRoomForOffsets => ErrorCode::INVALID_COMMIT_OFFSET_SIZE,
+        // The group leader treats this error as fatal and reports it to the user.
+        GroupError::AssignmentTooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
+        GroupError::Invalid => ErrorCode::INVALID_REQUEST,
+        GroupError::NotEmpty => ErrorCode::NON_EMPTY_GROUP,
+        GroupError::NotFound => ErrorCode::GROUP_ID_NOT_FOUND,
+        GroupError::Subscribed => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
+    }
+}
+
+/// The error code for a rejected metadata change.
+pub(super) fn change_code(error: &ShardError) -> ErrorCode {
+    match error {
+        ShardError::NoRoom | ShardError::Failed => ErrorCode::KAFKA_STORAGE_ERROR,
+        ShardError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
+        ShardError::TooLarge { .. } => ErrorCode::POLICY_VIOLATION,
+        _ => ErrorCode::NOT_CONTROLLER,
+    }
+}
+
+/// The error code and message for all parts of a change that has failed as a whole.
+pub(super) fn change_error(error: &ChangeError) -> (ErrorCode, String) {
+    let code = match error {
+        ChangeError::TooMany { .. } => ErrorCode::POLICY_VIOLATION,
+        ChangeError::TimedOut(_) => ErrorCode::REQUEST_TIMED_OUT,
+        ChangeError::Refused(error) => change_code(error),
+    };
+    (code, error.to_string())
+}
+
+pub(super) fn config_error(error: &ConfigChangeError) -> (ErrorCode, String) {
+    match error {
+        ConfigChangeError::Change(error) => change_error(error),
+        ConfigChangeError::Alter(error) => (alter_code(error), error.to_string()),
+    }
+}
+
+pub(super) fn offset_code(error: &OffsetError) -> ErrorCode {
+    match error {
+        OffsetError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        OffsetError::MetadataTooLarge => ErrorCode::OFFSET_METADATA_TOO_LARGE,
+        OffsetError::Group(error) => group_code(error),
+    }
+}
+
+/// The error for a topic that does not exist.
+pub(super) fn missing_code(name: &str) -> ErrorCode {
+    match check_name(name) {
+        Ok(()) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        Err(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
+    }
+}

@@ -1,0 +1,134 @@
+//! FindCoordinator: returns the coordinator of a consumer group. The first request creates the topic
+//! `__consumer_offsets`.
+//!
+//! Transactions are not supported. Every node is the coordinator of all transactional ids: it reports that there are no
+//! transactions, and rejects producers that want to begin one ([`super::init_producer_id`]).
+
+use crate::services::RequestContext;
+use crate::services::groups;
+use crate::services::metadata::{Broker, brokers};
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::find_coordinator::{
+    Coordinator, KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION,
+};
+use laminarmq_kafka::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
+
+/// First version with several keys per request.
+const MANY_KEYS_FROM: i16 = 4;
+
+/// Error code and message.
+type Refused = (ErrorCode, String);
+
+pub(super) async fn handle(
+    context: RequestContext<'_>,
+    request: FindCoordinatorRequest,
+    version: i16,
+) -> FindCoordinatorResponse {
+    let is_there = match request.key_type {
+        KEY_TYPE_GROUP => groups::create_topic(context)
+            .await
+            .map_err(|why| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why)),
+        KEY_TYPE_TRANSACTION => Ok(()),
+        other => Err((
+            ErrorCode::INVALID_REQUEST,
+            format!("unknown coordinator type {other}"),
+        )),
+    };
+    let brokers = brokers(context);
+    let find = |key: &str| {
+        is_there.clone()?;
+        if request.key_type == KEY_TYPE_TRANSACTION {
+            return this_node(context, &brokers);
+        }
+        let node = groups::coordinator(context, key);
+        let found = brokers.iter().find(|broker| Some(broker.id) == node);
+        found.cloned().ok_or_else(|| {
+            let why = "the leader of the partition that stores this group is unknown; retry";
+            (ErrorCode::COORDINATOR_NOT_AVAILABLE, why.to_owned())
+        })
+    };
+    if version < MANY_KEYS_FROM {
+        return of_one(find(&request.key));
+    }
+    let keys = request.coordinator_keys.into_iter();
+    let coordinators = keys.map(|key| with_key(find(&key), key));
+    FindCoordinatorResponse {
+        coordinators: coordinators.collect(),
+        ..FindCoordinatorResponse::default()
+    }
+}
+
+fn this_node(context: RequestContext<'_>, brokers: &[Broker]) -> Result<Broker, Refused> {
+    let found = brokers
+        .iter()
+        .find(|broker| broker.id == context.node.node_id);
+    found.cloned().ok_or_else(|| {
+        let why = "this node is not part of the cluster yet; retry";
+        (ErrorCode::COORDINATOR_NOT_AVAILABLE, why.to_owned())
+    })
+}
+
+/// The response in versions with a single key.
+fn of_one(found: Result<Broker, Refused>) -> FindCoordinatorResponse {
+    let found = with_key(found, String::new());
+    FindCoordinatorResponse {
+        error_code: found.error_code,
+        error_message: found.error_message,
+        node_id: found.node_id,
+        host: found.host,
+        port: found.port,
+        ..FindCoordinatorResponse::default()
+    }
+}
+
+fn with_key(found: Result<Broker, Refused>, key: String) -> Coordinator {
+    match found {
+        Ok(Broker { id, address, .. }) => Coordinator {
+            key,
+            node_id: id,
+            host: address.host,
+            port: address.port.into(),
+            error_message: None,
+            ..Coordinator::default()
+        },
+        Err((error_code, why)) => Coordinator {
+            key,
+            node_id: -1,
+            port: -1,
+            error_code,
+            error_message: Some(why),
+            ..Coordinator::default()
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::HostPort;
+
+    #[test]
+    fn both_response_forms_are_equivalent() {
+        let here = Broker {
+            rack: None,
+            id: 1,
+            address: HostPort {
+                host: "h".to_owned(),
+                port: 9092,
+            },
+        };
+        let code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
+        let refused = Err((code, "why".to_owned()));
+        for (found, node, error) in [(Ok(here), 1, ErrorCode::NONE), (refused, -1, code)] {
+            let response = of_one(found.clone());
+            assert_eq!((response.node_id, response.error_code), (node, error));
+            assert!(response.coordinators.is_empty());
+            let one = with_key(found, "a".to_owned());
+            assert_eq!(
+                (one.key.as_str(), one.node_id, one.error_code),
+                ("a", node, error)
+            );
+            assert_eq!((one.host, one.port), (response.host, response.port));
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! DeleteGroups: deletes groups without members.
+
+use super::code;
+use crate::services::{RequestContext, groups};
+use laminarmq_kafka::messages::delete_groups::{
+    DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
+};
+
+pub(in crate::kafka) async fn handle(
+    context: RequestContext<'_>,
+    request: DeleteGroupsRequest,
+) -> DeleteGroupsResponse {
+    let mut results = Vec::with_capacity(request.groups_names.len());
+    for group_id in request.groups_names {
+        let error_code = code(&groups::delete(context, group_id.clone()).await);
+        results.push(DeletableGroupResult {
+            group_id,
+            error_code,
+        });
+    }
+    DeleteGroupsResponse {
+        results,
+        ..DeleteGroupsResponse::default()
+    }
+}

@@ -1,0 +1,69 @@
+//! DescribeGroups.
+
+use super::group_code;
+use crate::kafka::handlers::operations::{GROUP_OPERATIONS, operations};
+use crate::services::{RequestContext, groups};
+use laminarmq_core::groups::{Description, GroupStateName, MemberDescription};
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::describe_groups::{
+    DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
+};
+
+/// First version with an error for unknown groups. Earlier ones describe them as dead.
+const NOT_FOUND_FROM: i16 = 6;
+
+pub(in crate::kafka) async fn handle(
+    context: RequestContext<'_>,
+    request: DescribeGroupsRequest,
+    version: i16,
+) -> DescribeGroupsResponse {
+    let mut groups = Vec::with_capacity(request.groups.len());
+    for group in request.groups {
+        let mut described = match groups::describe(context, group.clone()).await {
+            Ok(description)
+                if description.state == GroupStateName::Dead && version >= NOT_FOUND_FROM =>
+            {
+                not_found(description)
+            }
+            Ok(description) => describe(description),
+            Err(error) => DescribedGroup {
+                error_code: group_code(&error),
+                ..DescribedGroup::default()
+            },
+        };
+        described.group_id = group;
+        let asked = request.include_authorized_operations;
+        described.authorized_operations = operations(asked, GROUP_OPERATIONS);
+        groups.push(described);
+    }
+    DescribeGroupsResponse {
+        groups,
+        ..DescribeGroupsResponse::default()
+    }
+}
+
+fn not_found(description: Description) -> DescribedGroup {
+    DescribedGroup {
+        error_code: ErrorCode::GROUP_ID_NOT_FOUND,
+        error_message: Some("there is no such group".to_owned()),
+        ..describe(description)
+    }
+}
+
+fn describe(description: Description) -> DescribedGroup {
+    let member = |one: MemberDescription| DescribedGroupMember {
+        member_id: one.member.id,
+        group_instance_id: one.member.instance,
+        client_id: one.client_id,
+        client_host: one.client_host,
+        member_metadata: one.metadata,
+        member_assignment: one.assignment,
+    };
+    DescribedGroup {
+        group_state: description.state.as_str().to_owned(),
+        protocol_type: description.protocol_type,
+        protocol_data: description.protocol,
+        members: description.members.into_iter().map(member).collect(),
+        ..DescribedGroup::default()
+    }
+}

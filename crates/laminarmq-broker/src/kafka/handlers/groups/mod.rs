@@ -1,0 +1,49 @@
+//! Consumer groups and their offsets, one file per API.
+
+pub(super) mod delete_groups;
+pub(super) mod describe_groups;
+pub(super) mod heartbeat;
+pub(super) mod join_group;
+pub(super) mod leave_group;
+pub(super) mod list_groups;
+pub(super) mod offset_commit;
+pub(super) mod offset_delete;
+pub(super) mod offset_fetch;
+pub(super) mod sync_group;
+
+use super::Peer;
+use super::error_codes::{group_code, offset_code};
+use crate::services::RequestContext;
+use crate::services::groups::{self, OffsetError, mismatch};
+use laminarmq_core::groups::{Answer, GroupError, MemberRef, Request};
+use laminarmq_kafka::ErrorCode;
+
+/// Sends a request that depends on other members and may take long. Ends early if the client disconnects or
+/// the broker shuts down.
+async fn ask_patiently(
+    context: RequestContext<'_>,
+    peer: &Peer,
+    group: String,
+    request: Request,
+) -> Answer {
+    let gone = request.refuse(GroupError::NotCoordinator);
+    let (mut left, mut stopping) = (peer.gone.clone(), context.node.stopping.clone());
+    tokio::select! {
+        biased;
+        answer = groups::ask(context, group, request) => answer,
+        _ = left.wait_for(|left| *left) => gone,
+        _ = stopping.wait_for(|stop| *stop) => gone,
+    }
+}
+
+fn code<T>(result: &Result<T, GroupError>) -> ErrorCode {
+    result.as_ref().err().map_or(ErrorCode::NONE, group_code)
+}
+
+fn offset_result(result: &Result<(), OffsetError>) -> ErrorCode {
+    result.as_ref().err().map_or(ErrorCode::NONE, offset_code)
+}
+
+fn member(id: String, instance: Option<String>) -> MemberRef {
+    MemberRef { id, instance }
+}

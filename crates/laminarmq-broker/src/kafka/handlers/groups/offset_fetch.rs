@@ -1,0 +1,145 @@
+//! OffsetFetch: returns the committed offsets of groups. Without a committed offset, the response has the
+//! offset -1 and no error, also for missing topics and groups. The metadata is never null, as in Kafka:
+//! clients rely on it.
+
+use super::group_code;
+use crate::services::RequestContext;
+use crate::services::groups::{Partitions, TopicOffsets, fetch_offsets};
+use laminarmq_core::groups::CommittedOffset;
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
+    OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
+    OffsetFetchResponseTopics,
+};
+
+/// First version with an error code per group in the response.
+const GROUP_ERROR_FROM: i16 = 2;
+/// First version with several groups per request.
+const SEVERAL_FROM: i16 = 8;
+
+/// Topics with partition numbers. `None` requests all.
+type Wanted = Option<Partitions>;
+
+pub(in crate::kafka) async fn handle(
+    context: RequestContext<'_>,
+    request: OffsetFetchRequest,
+    version: i16,
+) -> OffsetFetchResponse {
+    if version < SEVERAL_FROM {
+        let topics = request.topics.map(|topics| {
+            let topics = topics.into_iter();
+            topics
+                .map(|topic| (topic.name, topic.partition_indexes))
+                .collect()
+        });
+        return one(context, request.group_id, topics, version).await;
+    }
+    let mut groups = Vec::with_capacity(request.groups.len());
+    for group in request.groups {
+        let wanted = group.topics.map(|topics| {
+            let topics = topics.into_iter();
+            topics
+                .map(|topic| (topic.name, topic.partition_indexes))
+                .collect()
+        });
+        groups.push(of_several(context, group.group_id, wanted).await);
+    }
+    OffsetFetchResponse {
+        groups,
+        ..OffsetFetchResponse::default()
+    }
+}
+
+/// The response in versions with a single group.
+async fn one(
+    context: RequestContext<'_>,
+    group: String,
+    wanted: Wanted,
+    version: i16,
+) -> OffsetFetchResponse {
+    let (error_code, found) = match fetch_offsets(context, group, wanted.clone())
+        .await
+        .map_err(|it| group_code(&it))
+    {
+        Ok(found) => (ErrorCode::NONE, found),
+        // Earlier versions return the error with each partition.
+        Err(code) if version < GROUP_ERROR_FROM => (code, missing(wanted.unwrap_or_default())),
+        Err(code) => (code, Vec::new()),
+    };
+    let partition = |(partition_index, found): (i32, Option<CommittedOffset>)| {
+        let found = found.unwrap_or(NEVER_COMMITTED);
+        OffsetFetchResponsePartition {
+            partition_index,
+            committed_offset: found.offset,
+            committed_leader_epoch: found.leader_epoch,
+            metadata: Some(found.metadata.unwrap_or_default()),
+            error_code: if version < GROUP_ERROR_FROM {
+                error_code
+            } else {
+                ErrorCode::NONE
+            },
+        }
+    };
+    let topic = |(name, partitions): (String, Vec<_>)| OffsetFetchResponseTopic {
+        name,
+        partitions: partitions.into_iter().map(partition).collect(),
+    };
+    OffsetFetchResponse {
+        topics: found.into_iter().map(topic).collect(),
+        error_code,
+        ..OffsetFetchResponse::default()
+    }
+}
+
+async fn of_several(
+    context: RequestContext<'_>,
+    group: String,
+    wanted: Wanted,
+) -> OffsetFetchResponseGroup {
+    let (error_code, found) = match fetch_offsets(context, group.clone(), wanted)
+        .await
+        .map_err(|it| group_code(&it))
+    {
+        Ok(found) => (ErrorCode::NONE, found),
+        Err(code) => (code, Vec::new()),
+    };
+    let partition = |(partition_index, found): (i32, Option<CommittedOffset>)| {
+        let found = found.unwrap_or(NEVER_COMMITTED);
+        OffsetFetchResponsePartitions {
+            partition_index,
+            committed_offset: found.offset,
+            committed_leader_epoch: found.leader_epoch,
+            metadata: Some(found.metadata.unwrap_or_default()),
+            error_code: ErrorCode::NONE,
+        }
+    };
+    let topic = |(name, partitions): (String, Vec<_>)| OffsetFetchResponseTopics {
+        name,
+        partitions: partitions.into_iter().map(partition).collect(),
+    };
+    OffsetFetchResponseGroup {
+        group_id: group,
+        topics: found.into_iter().map(topic).collect(),
+        error_code,
+    }
+}
+
+const NEVER_COMMITTED: CommittedOffset = CommittedOffset {
+    offset: -1,
+    leader_epoch: -1,
+    metadata: Some(String::new()),
+    committed_ms: 0,
+    retention_ms: None,
+};
+
+fn missing(wanted: Partitions) -> TopicOffsets {
+    let of_topic = |(name, partitions): (String, Vec<i32>)| {
+        let partitions = partitions.into_iter();
+        (
+            name,
+            partitions.map(|partition| (partition, None)).collect(),
+        )
+    };
+    wanted.into_iter().map(of_topic).collect()
+}

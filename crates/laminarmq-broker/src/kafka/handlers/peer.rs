@@ -1,0 +1,18 @@
+//! What handlers know about a connection.
+
+use crate::net::Activity;
+use crate::services::Caller;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The client of a connection.
+#[derive(Debug, Clone)]
+pub(crate) struct Peer {
+    pub(crate) caller: Caller,
+    /// Becomes true when the client sends no more requests.
+    pub(crate) gone: watch::Receiver<bool>,
+    /// Whether a request other than a fetch is queued after the current fetch.
+    pub(crate) request_pending: watch::Receiver<bool>,
+    /// Tracks whether the connection is idle.
+    pub(crate) activity: Arc<Activity>,
+}

@@ -1,0 +1,111 @@
+//! Fast path for Produce requests with a single batch, the most common case: like [`super::produce`],
+//! without the nested lists of topics and partitions.
+
+use super::produce::{StartedPartition, failed_silently, wait_max};
+use super::{encode, unwritable};
+use crate::net::Timer;
+use crate::services::partitions::Wait;
+use crate::services::{NodeContext, RequestContext};
+use laminarmq_kafka::messages::ProduceResponse;
+use laminarmq_kafka::messages::produce::{
+    PartitionProduceData, PartitionProduceResponse, TopicProduceResponse,
+};
+use laminarmq_kafka::single_produce::{ResponseTo, SingleProduce};
+use std::time::Duration;
+
+/// A request whose batch was handed to its partition.
+#[derive(Debug)]
+pub(crate) struct Started {
+    to: ResponseTo,
+    wants_answer: bool,
+    wait: Duration,
+    partition: StartedPartition,
+}
+
+/// The result of a request with one batch.
+#[derive(Debug)]
+pub(crate) struct Finished {
+    to: ResponseTo,
+    response: PartitionProduceResponse,
+}
+
+pub(crate) async fn start(
+    context: RequestContext<'_>,
+    request: SingleProduce,
+    frame_length: usize,
+) -> Started {
+    let SingleProduce {
+        to,
+        acks,
+        timeout_ms,
+        records,
+    } = request;
+    let image = context.node.image();
+    let data = PartitionProduceData {
+        index: to.partition(),
+        records: Some(records),
+    };
+    let wait = Wait::of(acks);
+    let topic = to.topic();
+    let partition = StartedPartition::start(context, &image, topic, data, wait, frame_length).await;
+    Started {
+        wants_answer: acks != 0,
+        wait: wait_max(acks, timeout_ms),
+        partition,
+        to,
+    }
+}
+
+impl Started {
+    /// Whether the result of the batch is known.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.partition.is_ready()
+    }
+
+    /// Waits for the batch, at most for the client's timeout.
+    pub(crate) async fn ready(&mut self, timer: &mut Timer) {
+        let _ = timer.limit(self.wait, self.partition.ready()).await;
+    }
+
+    /// Returns the result, which is a timeout if the batch is not ready. Returns `None` if the client expects no response. An
+    /// error closes the connection.
+    pub(crate) fn finish(mut self, node: &NodeContext) -> Result<Option<Finished>, String> {
+        let result = self.partition.take();
+        self.partition.count(&node.metrics, &result);
+        match result {
+            Err(error) if !self.wants_answer => Err(failed_silently(&error)),
+            result => Ok(self.wants_answer.then(|| Finished {
+                response: self.partition.answer(result),
+                to: self.to,
+            })),
+        }
+    }
+}
+
+impl Finished {
+    /// Appends the response to `out`. An error closes the connection.
+    pub(crate) fn put(self, node: &NodeContext, out: &mut Vec<u8>) -> Result<(), String> {
+        let Self { to, response } = self;
+        if response.error_code.is_none() {
+            to.put_appended(
+                out,
+                response.base_offset,
+                response.log_append_time_ms,
+                response.log_start_offset,
+            );
+            return Ok(());
+        }
+        let response = ProduceResponse {
+            responses: vec![TopicProduceResponse {
+                name: to.topic().to_owned(),
+                partition_responses: vec![response],
+            }],
+            ..ProduceResponse::default()
+        };
+        let pieces = encode(node, &to.header(), &response).map_err(|error| unwritable(&error))?;
+        for piece in &pieces {
+            out.extend_from_slice(piece);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,95 @@
+//! DescribeProducers: the idempotent producers of partitions that this node leads.
+
+use crate::kafka::handlers::error_codes::shard_error_code;
+use crate::limits::DESCRIBED_PRODUCERS_MAX;
+use crate::services::RequestContext;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::shard::ShardError;
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::describe_producers::{
+    PartitionResponse, ProducerState, TopicRequest, TopicResponse,
+};
+use laminarmq_kafka::messages::{DescribeProducersRequest, DescribeProducersResponse};
+use laminarmq_replica::ProducerDescription;
+
+type Refused = (ErrorCode, String);
+
+pub(in crate::kafka) async fn describe(
+    context: RequestContext<'_>,
+    request: DescribeProducersRequest,
+) -> DescribeProducersResponse {
+    let image = context.node.image();
+    let mut left = DESCRIBED_PRODUCERS_MAX;
+    let mut topics = Vec::with_capacity(request.topics.len());
+    for TopicRequest {
+        name,
+        partition_indexes,
+    } in request.topics
+    {
+        let mut partitions = Vec::with_capacity(partition_indexes.len());
+        for partition_index in partition_indexes {
+            let found = find(context, &image, &name, partition_index, left).await;
+            let partition = match found {
+                Ok(active_producers) => {
+                    left -= active_producers.len();
+                    PartitionResponse {
+                        partition_index,
+                        active_producers,
+                        ..PartitionResponse::default()
+                    }
+                }
+                Err((error_code, why)) => PartitionResponse {
+                    partition_index,
+                    error_code,
+                    error_message: Some(why),
+                    ..PartitionResponse::default()
+                },
+            };
+            partitions.push(partition);
+        }
+        topics.push(TopicResponse { name, partitions });
+    }
+    DescribeProducersResponse {
+        topics,
+        ..DescribeProducersResponse::default()
+    }
+}
+
+/// The producers of a partition, at most `max`.
+async fn find(
+    context: RequestContext<'_>,
+    image: &Image,
+    topic: &str,
+    partition: i32,
+    max: usize,
+) -> Result<Vec<ProducerState>, Refused> {
+    let refused = |refusal: ShardError| (shard_error_code(&refusal), refusal.to_string());
+    let partition = image.partition(topic, partition);
+    let group = partition
+        .ok_or_else(|| refused(ShardError::NoPartition))?
+        .group;
+    let found = context
+        .node
+        .describe_replica(group)
+        .await
+        .map_err(refused)?;
+    if !found.is_leader {
+        return Err(refused(ShardError::NotLeader));
+    }
+    if found.producers.len() > max {
+        let why = format!(
+            "more than {DESCRIBED_PRODUCERS_MAX} producers in one response; request fewer partitions"
+        );
+        return Err((ErrorCode::POLICY_VIOLATION, why));
+    }
+    let state = |producer: ProducerDescription| ProducerState {
+        producer_id: producer.id,
+        producer_epoch: producer.epoch.into(),
+        last_sequence: producer.last_sequence,
+        last_timestamp: producer.last_timestamp,
+        // Transactions are not supported.
+        coordinator_epoch: -1,
+        current_txn_start_offset: -1,
+    };
+    Ok(found.producers.into_iter().map(state).collect())
+}

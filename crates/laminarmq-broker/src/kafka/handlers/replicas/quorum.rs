@@ -1,0 +1,76 @@
+//! DescribeQuorum: the Raft group of the cluster metadata. Only its leader knows how far the other voters are.
+
+use crate::kafka::handlers::error_codes::shard_error_code;
+use crate::services::RequestContext;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::describe_quorum::{
+    PartitionData, QuorumPartition, QuorumTopic, ReplicaState, TopicData,
+};
+use laminarmq_kafka::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
+use laminarmq_replica::{LogIndex, ReplicaDescription, ReplicaId};
+
+/// Kafka's name for the log of the cluster metadata; its only partition is 0.
+const TOPIC: &str = "__cluster_metadata";
+
+pub(in crate::kafka) async fn describe(
+    context: RequestContext<'_>,
+    request: DescribeQuorumRequest,
+) -> DescribeQuorumResponse {
+    let found = context.node.describe_replica(METADATA_GROUP).await;
+    let partition = |topic: &str, partition_index| {
+        let found = match &found {
+            _ if (topic, partition_index) != (TOPIC, 0) => {
+                Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+            }
+            Ok(found) => Ok(to_response(found)),
+            Err(refusal) => Err(shard_error_code(refusal)),
+        };
+        let partition = found.unwrap_or_else(|error_code| QuorumPartition {
+            error_code,
+            leader_id: -1,
+            ..QuorumPartition::default()
+        });
+        QuorumPartition {
+            partition_index,
+            error_message: None,
+            ..partition
+        }
+    };
+    let topic = |TopicData {
+                     topic_name,
+                     partitions,
+                 }| {
+        let partitions = partitions.into_iter();
+        let partition = |wanted: PartitionData| partition(&topic_name, wanted.partition_index);
+        QuorumTopic {
+            partitions: partitions.map(partition).collect(),
+            topic_name,
+        }
+    };
+    DescribeQuorumResponse {
+        error_message: None,
+        topics: request.topics.into_iter().map(topic).collect(),
+        ..DescribeQuorumResponse::default()
+    }
+}
+
+fn to_response(found: &ReplicaDescription) -> QuorumPartition {
+    // Kafka's offsets are exclusive.
+    let end = |last: LogIndex| i64::try_from(last.get() + 1).unwrap_or(i64::MAX);
+    let state = |(replica, last): &(ReplicaId, Option<LogIndex>)| {
+        Some(ReplicaState {
+            replica_id: NodeId::of(*replica)?.get(),
+            log_end_offset: last.map_or(-1, end),
+            ..ReplicaState::default()
+        })
+    };
+    QuorumPartition {
+        leader_id: found.leader.and_then(NodeId::of).map_or(-1, NodeId::get),
+        leader_epoch: found.term.leader_epoch(),
+        high_watermark: end(found.commit),
+        current_voters: found.voters.iter().filter_map(state).collect(),
+        observers: found.learners.iter().filter_map(state).collect(),
+        ..QuorumPartition::default()
+    }
+}

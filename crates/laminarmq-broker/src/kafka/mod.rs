@@ -1,0 +1,4 @@
+//! Kafka's protocol: the connections of clients, and the handlers of their requests.
+
+pub(crate) mod connections;
+mod handlers;

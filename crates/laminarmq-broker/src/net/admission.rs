@@ -1,0 +1,168 @@
+//! Connection limit: never more clients than there are file descriptors for.
+//!
+//! At the limit, the connection that has been idle longest is closed; those that never sent a request are closed first.
+//! A connection that has a request in progress, or was used within the last two seconds, is not closed: the new client
+//! waits.
+
+use crate::base::env::pause;
+use crate::limits::{ADMISSION_ROUND, IDLE_ROUNDS_MIN};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+/// Request activity of a connection, from which its idle time is derived. Updated by the connection's own tasks.
+#[derive(Debug, Default)]
+pub(crate) struct Activity {
+    /// Requests of which at least the first byte was received.
+    begun: AtomicU64,
+    /// Requests that are complete: their response was written, or they have none.
+    ended: AtomicU64,
+    /// `begun` at the last check.
+    seen: AtomicU64,
+    idle_rounds: AtomicU32,
+    /// Whether the connection has been asked to close.
+    leaving: AtomicBool,
+    leave: Notify,
+}
+
+impl Activity {
+    /// Records the start of a request.
+    pub(crate) fn begin(&self) {
+        self.begun.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Records the end of a request.
+    pub(crate) fn end(&self) {
+        self.ended.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Waits until this connection must close to make room for another.
+    pub(crate) async fn must_leave(&self) {
+        self.leave.notified().await;
+    }
+
+    fn is_busy(&self) -> bool {
+        self.begun.load(Ordering::Relaxed) != self.ended.load(Ordering::Relaxed)
+    }
+
+    fn look(&self) {
+        let begun = self.begun.load(Ordering::Relaxed);
+        let seen = self.seen.swap(begun, Ordering::Relaxed);
+        if begun != seen || self.is_busy() {
+            self.idle_rounds.store(0, Ordering::Relaxed);
+        } else {
+            self.idle_rounds.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Sort key for closing idle connections: the highest is closed first. `None` if the connection must not be closed.
+    fn idleness(&self) -> Option<(bool, u32)> {
+        let begun = self.begun.load(Ordering::Relaxed);
+        let rounds = self.idle_rounds.load(Ordering::Relaxed);
+        let was_used = begun != self.seen.load(Ordering::Relaxed) || self.is_busy();
+        let stays = was_used || rounds < IDLE_ROUNDS_MIN || self.leaving.load(Ordering::Relaxed);
+        (!stays).then_some((begun == 0, rounds))
+    }
+}
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub(crate) struct Admission {
+    places: Arc<Semaphore>,
+    served: Mutex<Served>,
+}
+
+#[derive(Debug, Default)]
+struct Served {
+    last: u64,
+    /// Ordered by age, oldest first.
+    connections: BTreeMap<u64, Arc<Activity>>,
+}
+
+/// A connection's share of the limit. Dropping it frees the slot for another connection.
+#[derive(Debug)]
+pub(crate) struct Place {
+    pub(crate) activity: Arc<Activity>,
+    number: u64,
+    admission: Arc<Admission>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Admission {
+    pub(crate) fn new(connections: usize) -> Arc<Self> {
+        Arc::new(Self {
+            places: Arc::new(Semaphore::new(connections)),
+            served: Mutex::default(),
+        })
+    }
+
+    /// Looks for idle connections periodically.
+    pub(crate) async fn watch(self: Arc<Self>) {
+        loop {
+            pause(ADMISSION_ROUND).await;
+            self.look();
+        }
+    }
+
+    fn look(&self) {
+        for activity in self.served().connections.values() {
+            activity.look();
+        }
+    }
+
+    /// Waits until the limit admits another connection.
+    pub(crate) async fn enter(self: &Arc<Self>) -> Place {
+        let permit = loop {
+            let places = Arc::clone(&self.places);
+            if let Ok(permit) = Arc::clone(&places).try_acquire_owned() {
+                break permit;
+            }
+            self.make_room();
+            // If no connection has been idle long enough, check again after a round.
+            if let Ok(permit) = timeout(ADMISSION_ROUND, places.acquire_owned()).await {
+                break permit.expect("the semaphore is never closed");
+            }
+        };
+        let activity = Arc::new(Activity::default());
+        let mut served = self.served();
+        served.last += 1;
+        let number = served.last;
+        served.connections.insert(number, Arc::clone(&activity));
+        drop(served);
+        Place {
+            activity,
+            number,
+            admission: Arc::clone(self),
+            _permit: permit,
+        }
+    }
+
+    /// Closes the connection that has been idle longest. Returns whether there was one.
+    pub(crate) fn make_room(&self) -> bool {
+        let served = self.served();
+        let idle = served.connections.values();
+        // If several are equally idle, the oldest is closed.
+        let idle = idle.rev().filter_map(|it| Some((it.idleness()?, it)));
+        let Some((_, idle)) = idle.max_by_key(|(idleness, _)| *idleness) else {
+            return false;
+        };
+        idle.leaving.store(true, Ordering::Relaxed);
+        idle.leave.notify_one();
+        true
+    }
+
+    fn served(&self) -> MutexGuard<'_, Served> {
+        self.served.lock().expect("no holder panics")
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.admission.served().connections.remove(&self.number);
+    }
+}
+
+#[cfg(test)]
+mod tests;

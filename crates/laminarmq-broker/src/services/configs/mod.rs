@@ -1,0 +1,132 @@
+//! Describes and changes the configs of topics, brokers, loggers and groups.
+
+mod node_settings;
+
+use super::change::within;
+use super::{ChangeError, RequestContext};
+use crate::base::log_levels;
+use crate::limits::CHANGE_WAIT_MAX;
+use laminarmq_core::metadata::{
+    AlterError, Alteration, Image, ResourceAlteration, SettingsChange, TopicImage,
+};
+use laminarmq_core::topics::{Described, Resource, describe_group, describe_loggers};
+
+/// Something that has configs.
+#[derive(Debug)]
+pub(crate) enum ConfigResource {
+    Topic(String),
+    /// A broker or its loggers are those of this node.
+    Other(Resource),
+}
+
+/// Why the configs of a resource were not changed.
+#[derive(Debug, Clone)]
+pub(crate) enum ConfigChangeError {
+    Change(ChangeError),
+    Alter(AlterError),
+}
+
+type Altered = Result<(), ConfigChangeError>;
+
+const ONGOING: &str = "the configs are still being changed";
+
+/// All configs of a resource, with their sources. `None`: there is no such topic.
+pub(crate) fn describe(
+    context: RequestContext<'_>,
+    image: &Image,
+    resource: &ConfigResource,
+) -> Option<Vec<Described>> {
+    Some(match resource {
+        ConfigResource::Topic(name) => of_topic(context, image, image.topic(name)?),
+        ConfigResource::Other(Resource::Broker(None)) => {
+            image.dynamic_configs().describe_all_nodes()
+        }
+        ConfigResource::Other(Resource::Broker(Some(_))) => node_settings::describe(context),
+        ConfigResource::Other(group @ Resource::Group(_)) => {
+            describe_group(&image.configs_of(group))
+        }
+        ConfigResource::Other(Resource::Loggers(node)) => {
+            let at_start = &context.node.config.log_levels;
+            describe_loggers(&log_levels::in_effect(at_start, image, *node))
+        }
+    })
+}
+
+/// All configs of a topic, which need not exist yet.
+pub(crate) fn of_topic(
+    context: RequestContext<'_>,
+    image: &Image,
+    topic: &TopicImage,
+) -> Vec<Described> {
+    image.describe_configs(topic, context.node.config.topic_defaults())
+}
+
+/// Returns one result per change, in order, once the configs are persisted and in effect. The topics are changed by one command,
+/// after the other resources.
+pub(crate) async fn alter(
+    context: RequestContext<'_>,
+    changes: Vec<(ConfigResource, SettingsChange)>,
+    validate_only: bool,
+) -> Vec<Altered> {
+    if let Err(error) = ChangeError::check_count(changes.len(), "resources") {
+        return vec![Err(ConfigChangeError::Change(error)); changes.len()];
+    }
+    let (mut results, mut topics) = (Vec::new(), Vec::new());
+    for (resource, change) in changes {
+        results.push(match resource {
+            ConfigResource::Topic(topic) => {
+                topics.push(Alteration { topic, change });
+                None
+            }
+            ConfigResource::Other(resource) => {
+                let alteration = ResourceAlteration { resource, change };
+                Some(alter_resource(context, alteration, validate_only).await)
+            }
+        });
+    }
+    let mut of_topics = alter_topics(context, topics, validate_only)
+        .await
+        .into_iter();
+    let complete = |result: Option<_>| result.or_else(|| of_topics.next()).expect("one per topic");
+    results.into_iter().map(complete).collect()
+}
+
+async fn alter_resource(
+    context: RequestContext<'_>,
+    alteration: ResourceAlteration,
+    validate_only: bool,
+) -> Altered {
+    let altering = context
+        .node
+        .controller
+        .alter_resource(alteration, validate_only);
+    let altered = within(CHANGE_WAIT_MAX, ONGOING, altering).await;
+    altered
+        .map_err(ConfigChangeError::Change)?
+        .map_err(ConfigChangeError::Alter)
+}
+
+async fn alter_topics(
+    context: RequestContext<'_>,
+    alterations: Vec<Alteration>,
+    validate_only: bool,
+) -> Vec<Altered> {
+    let count = alterations.len();
+    if count == 0 {
+        return Vec::new();
+    }
+    let altering = context
+        .node
+        .controller
+        .alter_topics(alterations, validate_only);
+    match within(CHANGE_WAIT_MAX, ONGOING, altering)
+        .await
+        .and_then(|it| Ok(it?))
+    {
+        Ok(results) => results
+            .into_iter()
+            .map(|it| it.map(drop).map_err(ConfigChangeError::Alter))
+            .collect(),
+        Err(error) => vec![Err(ConfigChangeError::Change(error)); count],
+    }
+}

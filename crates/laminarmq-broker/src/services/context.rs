@@ -1,0 +1,186 @@
+//! What a service knows about its node, and about the request that it serves.
+
+use crate::base::env::Env;
+use crate::base::failure::FailStop;
+use crate::base::routing::{Router, ShardInput};
+use crate::cluster::Cluster;
+use crate::config::BrokerConfig;
+use crate::config::Memory;
+use crate::disk::timekeeping::Timekeeper;
+use crate::engine::controller::{ControllerHandle, ProducerIds};
+use crate::engine::groups::GroupsHandle;
+use crate::metrics::Metrics;
+use crate::net::listeners::{Listener, Listeners};
+use laminarmq_core::metadata::Image;
+use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_replica::{GroupId, ReplicaDescription};
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::sync::{Semaphore, oneshot, watch};
+
+/// State that all connections, services and tasks of a node share.
+#[derive(Debug)]
+pub(crate) struct NodeContext {
+    pub(crate) config: BrokerConfig,
+    pub(crate) env: Env,
+    pub(crate) time: Arc<Timekeeper>,
+    pub(crate) cluster_id: String,
+    pub(crate) node_id: i32,
+    /// The latest metadata.
+    pub(crate) image: watch::Receiver<Arc<Image>>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) controller: ControllerHandle,
+    pub(crate) groups: GroupsHandle,
+    pub(crate) producer_ids: ProducerIds,
+    /// The connections to the other nodes. `None` for a single-node broker.
+    pub(crate) cluster: Option<Cluster>,
+    pub(crate) listeners: Listeners,
+    /// The unused part of `limits.bytes_in_flight`.
+    pub(crate) frame_bytes: Arc<Semaphore>,
+    /// The unused part of `limits.fetch_bytes_in_flight`.
+    pub(crate) fetch_bytes: Arc<Semaphore>,
+    /// Permits for jobs that decompress a batch: searches by timestamp, and conversions to another codec.
+    pub(crate) batch_jobs: Arc<Semaphore>,
+    pub(crate) memory: Memory,
+    /// Becomes true when the broker shuts down.
+    pub(crate) stopping: watch::Receiver<bool>,
+    pub(crate) failure: FailStop,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+impl NodeContext {
+    /// The error for a partition that is in the metadata but not open on this node.
+    pub(crate) fn elsewhere(&self) -> ShardError {
+        match self.cluster {
+            Some(_) => ShardError::NotLeader,
+            // The partition is being deleted.
+            None => ShardError::NoPartition,
+        }
+    }
+
+    /// Describes the local replica of a group.
+    pub(crate) async fn describe_replica(
+        &self,
+        group: GroupId,
+    ) -> Result<ReplicaDescription, ShardError> {
+        self.ask_shard(group, |reply| Input::Describe { group, reply })
+            .await
+    }
+
+    /// Sends an input to the shard of a local partition, and waits for the reply.
+    pub(crate) async fn ask_shard<T: Send + 'static>(
+        &self,
+        group: GroupId,
+        input: impl FnOnce(Box<dyn FnOnce(Result<T, ShardError>) + Send>) -> ShardInput,
+    ) -> Result<T, ShardError> {
+        let route = self.router.route(group).ok_or_else(|| self.elsewhere())?;
+        let (reply, answer) = oneshot::channel();
+        let reply = Box::new(|result| drop(reply.send(result)));
+        self.router.send(route.shard, input(reply)).await?;
+        answer.await.unwrap_or(Err(ShardError::Closing))
+    }
+
+    /// The latest metadata.
+    pub(crate) fn image(&self) -> Arc<Image> {
+        Arc::clone(&self.image.borrow())
+    }
+}
+
+/// On whose behalf a request is made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Principal {
+    /// A client that has not authenticated. It may read all topics, and change those that do not belong to the broker.
+    Anonymous,
+    /// A task of the broker.
+    Broker,
+}
+
+/// Where a request comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A listener for Kafka clients. `local` is the address that the client connected to.
+    Listener {
+        remote: SocketAddr,
+        local: SocketAddr,
+    },
+    /// The port for other nodes.
+    NodePort { remote: SocketAddr },
+    /// This process.
+    Internal,
+}
+
+/// What all requests of a connection have in common.
+#[derive(Debug, Clone)]
+pub(crate) struct Caller {
+    pub(crate) principal: Principal,
+    pub(crate) origin: Origin,
+}
+
+impl Caller {
+    /// The broker itself.
+    pub(crate) const BROKER: Self = Self {
+        principal: Principal::Broker,
+        origin: Origin::Internal,
+    };
+
+    pub(crate) fn anonymous(origin: Origin) -> Self {
+        let principal = Principal::Anonymous;
+        Self { principal, origin }
+    }
+
+    /// The address of the client, unless it is this process.
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        match self.origin {
+            Origin::Listener { remote, .. } | Origin::NodePort { remote } => Some(remote),
+            Origin::Internal => None,
+        }
+    }
+}
+
+impl fmt::Display for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.principal)?;
+        self.address()
+            .map_or(Ok(()), |address| write!(f, " at {address}"))
+    }
+}
+
+/// The context of one request, which every handler and service takes. It only borrows, so it costs a request nothing.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RequestContext<'a> {
+    pub(crate) node: &'a NodeContext,
+    pub(crate) caller: &'a Caller,
+    /// The name that the client gives itself; empty if it has none. It is not verified.
+    pub(crate) client_id: &'a str,
+}
+
+impl<'a> RequestContext<'a> {
+    /// The context of a request without a client id.
+    pub(crate) fn new(node: &'a NodeContext, caller: &'a Caller) -> Self {
+        let client_id = "";
+        Self {
+            node,
+            caller,
+            client_id,
+        }
+    }
+
+    /// The context of what a task of the broker does.
+    pub(crate) fn internal(node: &'a NodeContext) -> Self {
+        Self::new(node, &Caller::BROKER)
+    }
+
+    pub(crate) fn with_client_id(self, client_id: Option<&'a str>) -> Self {
+        let client_id = client_id.unwrap_or_default();
+        Self { client_id, ..self }
+    }
+
+    /// The listener whose addresses the caller gets: the one that it connected to, or else the first.
+    pub(crate) fn listener(self) -> &'a Listener {
+        match self.caller.origin {
+            Origin::Listener { local, .. } => self.node.listeners.of(local),
+            Origin::NodePort { .. } | Origin::Internal => &self.node.listeners.all()[0],
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Consumer groups and their offsets. Requests about a group succeed only on its [`coordinator`].
+
+mod offsets;
+
+use super::RequestContext;
+use super::metadata::leader;
+use crate::limits::GROUP_SEGMENT_BYTES;
+use laminarmq_core::groups::{
+    Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
+    partition_for,
+};
+use laminarmq_core::metadata::{CreateError, NewTopic};
+use laminarmq_core::topics::GROUPS_TOPIC;
+pub(crate) use offsets::{
+    OffsetCommit, OffsetError, PartitionCommit, Partitions, TopicOffsets, commit_offsets,
+    delete_offsets, fetch_offsets,
+};
+
+/// The node that leads the partition that stores the group, if it is known.
+pub(crate) fn coordinator(context: RequestContext<'_>, group: &str) -> Option<i32> {
+    let image = context.node.image();
+    let partitions = &image.topic(GROUPS_TOPIC)?.topic.partitions;
+    let partition = &partitions[partition_for(group, partitions.len())];
+    leader(context, partition.group).map(|(node, _)| node)
+}
+
+/// Creates the topic `__consumer_offsets` if it does not exist. It always uses `flush=sync` and has no
+/// retention limits, regardless of the defaults of the broker: the group coordinator truncates its log.
+pub(crate) async fn create_topic(context: RequestContext<'_>) -> Result<(), String> {
+    if context.node.image().topic(GROUPS_TOPIC).is_some() {
+        return Ok(());
+    }
+    let settings = [
+        ("flush", "sync".to_owned()),
+        ("segment.bytes", GROUP_SEGMENT_BYTES.to_string()),
+        ("retention.ms", "-1".to_owned()),
+        ("retention.bytes", "-1".to_owned()),
+    ];
+    let requested = NewTopic {
+        name: GROUPS_TOPIC.to_owned(),
+        partitions: Some(GROUPS_PARTITIONS.cast_signed()),
+        settings: settings
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), Some(value)))
+            .collect(),
+        internal: true,
+        ..NewTopic::default()
+    };
+    let made = context
+        .node
+        .controller
+        .create_topics(vec![requested], false)
+        .await;
+    let why = match made.map(|mut results| results.remove(0)) {
+        // Another request created it concurrently.
+        Ok(Ok(_) | Err(CreateError::Exists)) => return Ok(()),
+        Ok(Err(error)) => error.to_string(),
+        Err(error) => error.to_string(),
+    };
+    tracing::error!(
+        why,
+        "cannot create the topic __consumer_offsets: consumer groups are unavailable"
+    );
+    Err(why)
+}
+
+/// Sends a request to the coordinator of a group. The response has the same kind as the request.
+pub(crate) async fn ask(context: RequestContext<'_>, group: String, request: Request) -> Answer {
+    context.node.groups.ask(group, request).await
+}
+
+/// A response of the wrong kind is a bug of the coordinator.
+pub(crate) fn mismatch(answer: &Answer) -> ! {
+    unreachable!("the response does not match the request: {answer:?}")
+}
+
+/// The groups that this node coordinates.
+pub(crate) async fn list(context: RequestContext<'_>) -> Result<Vec<GroupSummary>, GroupError> {
+    context.node.groups.list().await
+}
+
+/// A group that does not exist is described as dead.
+pub(crate) async fn describe(
+    context: RequestContext<'_>,
+    group: String,
+) -> Result<Description, GroupError> {
+    match ask(context, group, Request::Describe).await {
+        Answer::Describe(result) => result,
+        other => mismatch(&other),
+    }
+}
+
+/// Deletes a group without members.
+pub(crate) async fn delete(context: RequestContext<'_>, group: String) -> Result<(), GroupError> {
+    match ask(context, group, Request::Delete).await {
+        Answer::Delete(result) => result,
+        other => mismatch(&other),
+    }
+}
+
+/// The lag of the groups that this node coordinates. It is known for the partitions that this node leads.
+pub(crate) async fn lag(context: RequestContext<'_>) -> Result<Vec<GroupLag>, GroupError> {
+    let groups = context.node.groups.overview().await?;
+    let image = context.node.image();
+    let high_watermark = |partition| {
+        let status = context.node.router.route(partition)?.watch.status();
+        status.high_watermark.filter(|_| status.leads)
+    };
+    let lag = |group| GroupLag::of(group, &image, high_watermark);
+    Ok(groups.into_iter().map(lag).collect())
+}

@@ -1,0 +1,17 @@
+//! What a request can do, for any protocol.
+//!
+//! A service takes the [`RequestContext`] of its caller, decides, and returns errors of the domain. The handlers of a protocol
+//! only translate.
+
+mod change;
+pub(crate) mod configs;
+mod context;
+pub(crate) mod groups;
+pub(crate) mod leaders;
+pub(crate) mod membership;
+pub(crate) mod metadata;
+pub(crate) mod partitions;
+pub(crate) mod topics;
+
+pub(crate) use change::ChangeError;
+pub(crate) use context::{Caller, NodeContext, Origin, Principal, RequestContext};

@@ -1,0 +1,230 @@
+//! Fetches batches from several partitions, and waits for new ones if there are not enough.
+//!
+//! - The shards plan the reads. The reads run here, off the shard threads, and the bytes are sent without
+//!   copying.
+//! - Only whole batches are returned. The first non-empty partition returns at least one batch of any size.
+//!   Further partitions return batches only up to the size limit.
+
+use super::PartitionService;
+use super::read::{Batches, Plan, read};
+use crate::base::routing::{Route, Waiter};
+use crate::limits::READS_PER_INPUT;
+use crate::services::NodeContext;
+use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
+use laminarmq_replica::{FetchQuery, GroupId};
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+/// A requested partition.
+pub(crate) struct Target {
+    /// The group and its route, or the error if the partition is not on this node.
+    place: Result<(GroupId, Arc<Route>), ShardError>,
+    /// `None`: the offset is invalid in any log.
+    query: Option<FetchQuery>,
+    epoch: Option<i32>,
+    from: ReadFrom,
+}
+
+/// Size limits of the whole response.
+#[derive(Clone, Copy)]
+pub(crate) struct Bounds {
+    /// Minimum size in bytes: the fetch waits until it is available.
+    min_bytes: u64,
+    /// Maximum size in bytes. Only the first batch may exceed it.
+    pub(crate) max_bytes: u64,
+}
+
+impl PartitionService<'_> {
+    /// Returns the requested limits of a response, within those of this node.
+    pub(crate) fn bounds(self, min_bytes: u64, max_bytes: u64) -> Bounds {
+        let max_bytes = max_bytes.min(self.context.memory.fetch_bytes.into());
+        Bounds {
+            min_bytes: min_bytes.min(max_bytes),
+            max_bytes,
+        }
+    }
+
+    /// Looks up a partition for [`Self::fetch`]. `topic` is a name or an id. A negative `epoch` matches every leader.
+    pub(crate) fn target(
+        self,
+        topic: &str,
+        partition: i32,
+        query: Option<FetchQuery>,
+        epoch: i32,
+        from: ReadFrom,
+    ) -> Target {
+        let found = self
+            .image
+            .topic_by_name_or_id(topic)
+            .and_then(|it| it.topic.partition(partition));
+        let group = found.map(|it| it.group).ok_or(ShardError::NoPartition);
+        Target {
+            place: group.and_then(|group| Ok((group, self.route(group)?))),
+            query,
+            epoch: (epoch >= 0).then_some(epoch),
+            from,
+        }
+    }
+
+    /// Returns one result per target, and the share of memory that they hold. Waits for the minimum size until `give_up` completes.
+    pub(crate) async fn fetch(
+        self,
+        targets: &[Target],
+        bounds: Bounds,
+        give_up: impl Future<Output = ()>,
+    ) -> (
+        Vec<Result<Batches, ShardError>>,
+        Option<OwnedSemaphorePermit>,
+    ) {
+        let context = self.context;
+        let mut give_up = pin!(give_up);
+        let plans = loop {
+            let versions = versions(targets);
+            let plans = plan(context, targets).await;
+            if enough(&plans, bounds) {
+                break plans;
+            }
+            tokio::select! {
+                () = wait_for_change(targets, &versions) => {}
+                () = &mut give_up => break plans,
+            }
+        };
+        let (plans, share) = with_share(context, targets, plans, bounds).await;
+        let results = read(context, plans).await;
+        for batches in results.iter().flatten() {
+            context.metrics.data.fetched(&batches.records);
+        }
+        (results, share)
+    }
+}
+
+/// Waits until the status of a partition differs from its version.
+async fn wait_for_change(targets: &[Target], versions: &[u64]) {
+    let mut waiter = Waiter::new();
+    for (target, version) in targets.iter().zip(versions) {
+        if let Ok((_, route)) = &target.place {
+            waiter.watch(Arc::clone(route), *version);
+        }
+    }
+    waiter.changed().await;
+}
+
+/// The status versions of the partitions. Must be read before the reads are planned, so that no change is
+/// missed.
+fn versions(targets: &[Target]) -> Vec<u64> {
+    let version = |target: &Target| {
+        target
+            .place
+            .as_ref()
+            .map_or(0, |(_, route)| route.watch.version())
+    };
+    targets.iter().map(version).collect()
+}
+
+/// Plans the reads. Each shard gets one request for all of its partitions, or a few if there are very many.
+async fn plan(context: &NodeContext, targets: &[Target]) -> Vec<Plan> {
+    let mut plans: Vec<Plan> = Vec::with_capacity(targets.len());
+    let mut asked: Vec<(usize, Vec<(usize, Read)>)> = Vec::new();
+    for (number, target) in targets.iter().enumerate() {
+        let (group, route) = match &target.place {
+            Ok(place) => place,
+            Err(error) => {
+                plans.push(Err(error.clone()));
+                continue;
+            }
+        };
+        let Some(query) = target.query else {
+            plans.push(Err(ShardError::NEGATIVE_OFFSET));
+            continue;
+        };
+        // Replaced below, unless the shard has stopped.
+        plans.push(Err(ShardError::Closing));
+        let read = Read {
+            group: *group,
+            query,
+            epoch: target.epoch,
+            from: target.from,
+        };
+        match asked
+            .iter_mut()
+            .rev()
+            .find(|(shard, reads)| *shard == route.shard && reads.len() < READS_PER_INPUT)
+        {
+            Some((_, reads)) => reads.push((number, read)),
+            None => asked.push((route.shard, vec![(number, read)])),
+        }
+    }
+    let mut answers = Vec::with_capacity(asked.len());
+    for (shard, reads) in asked {
+        let (numbers, reads): (Vec<_>, Vec<_>) = reads.into_iter().unzip();
+        let (reply, answer) = oneshot::channel();
+        if context
+            .router
+            .send(shard, Input::Read { reads, reply })
+            .await
+            .is_ok()
+        {
+            answers.push((numbers, answer));
+        }
+    }
+    for (numbers, answer) in answers {
+        for (number, result) in numbers.into_iter().zip(answer.await.unwrap_or_default()) {
+            plans[number] = result;
+        }
+    }
+    plans
+}
+
+/// Whether to respond immediately: there are enough bytes, an error, or no partitions to wait for. The Java
+/// client sends a fetch without partitions when it stops fetching.
+fn enough(plans: &[Plan], bounds: Bounds) -> bool {
+    let bytes: u64 = plans.iter().flatten().map(|plan| plan.bytes).sum();
+    plans.is_empty() || bytes >= bounds.min_bytes || plans.iter().any(Result::is_err)
+}
+
+/// Clears the plans that exceed the size limit of the response.
+fn drop_what_does_not_fit(plans: &mut [Plan], bounds: Bounds) {
+    let mut bytes = 0;
+    for plan in plans.iter_mut().flatten().filter(|plan| !plan.is_empty()) {
+        if bytes > 0 && bytes + plan.bytes > bounds.max_bytes {
+            plan.pieces.clear();
+            plan.bytes = 0;
+        }
+        bytes += plan.bytes;
+    }
+}
+
+/// Waits until the response fits into the limit of fetch response bytes in flight. Drops the plans while it
+/// waits, because a plan keeps recent batches in memory.
+async fn with_share(
+    context: &NodeContext,
+    targets: &[Target],
+    mut plans: Vec<Plan>,
+    bounds: Bounds,
+) -> (Vec<Plan>, Option<OwnedSemaphorePermit>) {
+    let most = context.config.limits.fetch_bytes_in_flight;
+    let size = |plans: &[Plan]| {
+        let bytes: u64 = plans.iter().flatten().map(|plan| plan.bytes).sum();
+        u32::try_from(bytes).unwrap_or(most).min(most)
+    };
+    drop_what_does_not_fit(&mut plans, bounds);
+    let bytes = size(&plans);
+    if bytes == 0 {
+        return (plans, None);
+    }
+    let fetch_bytes = Arc::clone(&context.fetch_bytes);
+    if let Ok(share) = Arc::clone(&fetch_bytes).try_acquire_many_owned(bytes) {
+        return (plans, Some(share));
+    }
+    drop(plans);
+    // The first batch may be larger than the requested maximum.
+    let bytes = bytes.max(u32::try_from(bounds.max_bytes).unwrap_or(most).min(most));
+    let share = fetch_bytes.acquire_many_owned(bytes).await;
+    let mut share = share.expect("the semaphore is never closed");
+    let mut plans = plan(context, targets).await;
+    drop_what_does_not_fit(&mut plans, bounds);
+    let unused = bytes.saturating_sub(size(&plans));
+    drop(share.split(unused as usize));
+    (plans, Some(share))
+}

@@ -1,0 +1,20 @@
+//! The partition service: produce, fetch, offset lookups and trims, independent of the protocol of the caller.
+//!
+//! It looks up the partition, checks that the principal may use it, applies the limits of the topic and of the node, and
+//! hands the request to the shard.
+
+mod compression;
+mod error;
+mod fetch;
+mod keys;
+mod lookup;
+mod produce;
+mod read;
+mod service;
+mod timestamps;
+
+pub(crate) use error::ProduceError;
+pub(crate) use fetch::{Bounds, Target};
+pub(crate) use produce::{Appending, Wait};
+pub(crate) use read::Batches;
+pub(crate) use service::{PartitionService, Pending};

@@ -1,0 +1,145 @@
+//! Validates a batch against the configs of its topic, and hands it to its partition.
+
+use super::compression::convert_and_append;
+use super::keys::MissingKeys;
+use super::timestamps::InvalidTimestamps;
+use super::{PartitionService, ProduceError};
+use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
+use crate::metrics::Amount;
+use crate::services::NodeContext;
+use bytes::Bytes;
+use laminarmq_core::shard::{Ack, Append, Appended, Input, ShardError};
+use laminarmq_core::topics::{TimestampType, TopicSettings};
+use laminarmq_kafka::batch::{BatchLimits, CheckedBatch, validate};
+use tokio::sync::oneshot;
+
+/// The acknowledgement that the client requested.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Wait {
+    Leader,
+    Quorum,
+}
+
+impl Wait {
+    pub(crate) fn of(acks: i16) -> Result<Self, ProduceError> {
+        match acks {
+            0 | 1 => Ok(Self::Leader),
+            -1 => Ok(Self::Quorum),
+            other => Err(ProduceError::RequiredAcks(other)),
+        }
+    }
+}
+
+fn limits(settings: &TopicSettings) -> BatchLimits {
+    let max = u64::from(settings.max_message_bytes);
+    BatchLimits {
+        batch_bytes_max: settings.max_message_bytes as usize,
+        decompressed_bytes_max: (max * BATCH_INFLATION_MAX).max(BATCH_INFLATION_MIN_BYTES),
+    }
+}
+
+/// A batch that its partition has received.
+#[derive(Debug)]
+pub(crate) struct Appending {
+    /// `None` if the topic uses the timestamps of the producer.
+    pub(crate) append_time_ms: Option<i64>,
+    pub(crate) amount: Amount,
+    pub(crate) result: oneshot::Receiver<Result<Appended, ShardError>>,
+}
+
+impl PartitionService<'_> {
+    /// Returns once the shard has the batch, so consecutive calls keep their order.
+    #[inline]
+    pub(crate) async fn produce(
+        self,
+        topic: &str,
+        partition: i32,
+        records: Bytes,
+        wait: Wait,
+    ) -> Result<Appending, ProduceError> {
+        let context = self.context;
+        if context.failure.is_set() {
+            return Err(ShardError::Failed.into());
+        }
+        self.authorize_change(topic)?;
+        let topic = self
+            .image
+            .topic(topic)
+            .ok_or(ProduceError::UnknownPartition)?;
+        let partition = topic
+            .topic
+            .partition(partition)
+            .ok_or(ProduceError::UnknownPartition)?;
+        let (group, settings) = (partition.group, &topic.settings);
+        let batch = check(context, settings, records)?;
+        let shard = self.shard_of(group)?;
+        let (reply, result) = oneshot::channel();
+        let appending = Appending {
+            append_time_ms: batch
+                .attributes()
+                .is_log_append_time()
+                .then(|| batch.max_timestamp()),
+            amount: Amount {
+                bytes: batch.size() as u64,
+                batches: 1,
+                records: batch.record_count().into(),
+            },
+            result,
+        };
+        let ack = match wait {
+            Wait::Leader => Ack::Leader,
+            Wait::Quorum => Ack::Quorum {
+                min_in_sync: settings.min_in_sync(partition.replication()),
+            },
+        };
+        let append = Append {
+            group,
+            batch,
+            ack,
+            reply,
+        };
+        if let Some(target) = settings.compression.target(append.batch.codec()) {
+            // Boxed, so that the future of all other requests stays small.
+            Box::pin(convert_and_append(
+                context,
+                shard,
+                append,
+                target,
+                limits(settings),
+            ))
+            .await?;
+            return Ok(appending);
+        }
+        let place = match context.router.try_reserve(shard) {
+            Ok(place) => place,
+            Err(_) => context.router.reserve(shard).await?,
+        };
+        place.send(Input::Append(append));
+        Ok(appending)
+    }
+}
+
+fn check(
+    context: &NodeContext,
+    settings: &TopicSettings,
+    records: Bytes,
+) -> Result<CheckedBatch, ProduceError> {
+    if records.is_empty() {
+        return Err(ProduceError::NoRecords);
+    }
+    let mut batch = validate(records, &limits(settings))?;
+    if settings.cleanup.compacts() {
+        MissingKeys::check(&batch)?;
+    }
+    if settings.timestamp_type == TimestampType::LogAppend {
+        batch.set_log_append_time(context.time.now().latest_ms);
+    } else {
+        if let Some(ahead_max_ms) = settings.timestamp_after_max_ms {
+            InvalidTimestamps::check_future(&batch, context, ahead_max_ms)?;
+        }
+        if let Some(behind_max_ms) = settings.timestamp_before_max_ms {
+            InvalidTimestamps::check_past(&batch, context, behind_max_ms)?;
+        }
+    }
+    Ok(batch)
+}

@@ -1,0 +1,152 @@
+//! Finds partitions for a principal, and sends requests to their shards.
+
+use crate::base::routing::{Route, ShardInput};
+use crate::limits::READS_PER_INPUT;
+use crate::services::{Caller, NodeContext, Principal, RequestContext};
+use laminarmq_core::metadata::Image;
+use laminarmq_core::shard::{Input, Retention, ShardError};
+use laminarmq_core::topics::is_internal;
+use laminarmq_replica::{GroupId, Offset, TrimTo};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// The partitions of one snapshot of the metadata, for one caller.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PartitionService<'a> {
+    pub(super) context: &'a NodeContext,
+    pub(super) image: &'a Image,
+    caller: &'a Caller,
+}
+
+/// A request that a shard has received, or that was rejected before. Callers send all of their requests before they wait for
+/// the first result.
+#[derive(Debug)]
+pub(crate) struct Pending<T>(Result<oneshot::Receiver<Result<T, ShardError>>, ShardError>);
+
+impl<T> Pending<T> {
+    pub(crate) async fn result(self) -> Result<T, ShardError> {
+        self.0?.await.unwrap_or(Err(ShardError::Closing))
+    }
+}
+
+impl<'a> PartitionService<'a> {
+    pub(crate) fn new(request: RequestContext<'a>, image: &'a Image) -> Self {
+        Self {
+            context: request.node,
+            image,
+            caller: request.caller,
+        }
+    }
+
+    pub(super) fn authorize_change(self, topic: &str) -> Result<(), ShardError> {
+        match self.caller.principal {
+            Principal::Anonymous if is_internal(topic) => Err(ShardError::InternalTopic),
+            Principal::Anonymous | Principal::Broker => Ok(()),
+        }
+    }
+
+    pub(super) fn group(self, topic: &str, partition: i32) -> Result<GroupId, ShardError> {
+        let found = self.image.partition(topic, partition);
+        Ok(found.ok_or(ShardError::NoPartition)?.group)
+    }
+
+    pub(super) fn route(self, group: GroupId) -> Result<Arc<Route>, ShardError> {
+        let route = self.context.router.route(group);
+        route.ok_or_else(|| self.context.elsewhere())
+    }
+
+    pub(super) fn shard_of(self, group: GroupId) -> Result<usize, ShardError> {
+        let shard = self.context.router.shard_of(group);
+        shard.ok_or_else(|| self.context.elsewhere())
+    }
+
+    pub(super) async fn send<T>(
+        self,
+        group: Result<GroupId, ShardError>,
+        input: impl FnOnce(GroupId, oneshot::Sender<Result<T, ShardError>>) -> ShardInput,
+    ) -> Pending<T> {
+        let sending = async {
+            let group = group?;
+            let shard = self.shard_of(group)?;
+            let (reply, result) = oneshot::channel();
+            self.context.router.send(shard, input(group, reply)).await?;
+            Ok(result)
+        };
+        Pending(sending.await)
+    }
+
+    /// Deletes the records before an offset; `None` is invalid in any log. The result is the new log start offset.
+    pub(crate) async fn trim(
+        self,
+        topic: &str,
+        partition: i32,
+        to: Option<TrimTo>,
+    ) -> Pending<Offset> {
+        let group = self
+            .authorize_change(topic)
+            .and(self.group(topic, partition));
+        match to {
+            Some(to) => {
+                self.send(group, |group, reply| Input::Trim { group, to, reply })
+                    .await
+            }
+            None => Pending(group.and(Err(ShardError::NEGATIVE_OFFSET))),
+        }
+    }
+
+    /// Deletes expired records. Returns the log start offset if it has moved.
+    pub(crate) async fn retain(
+        self,
+        topic: &str,
+        group: GroupId,
+        retention: Retention,
+    ) -> Result<Option<Offset>, ShardError> {
+        self.authorize_change(topic)?;
+        let Ok(route) = self.route(group) else {
+            return Ok(None);
+        };
+        let before = route.watch.status().start_offset;
+        let now = self.context.time.now();
+        let input = |group, reply| Input::Retain {
+            group,
+            retention,
+            now_ms: now.earliest_ms,
+            latest_ms: now.latest_ms,
+            steady: self.context.env.monotonic(),
+            reply,
+        };
+        let start = self.send(Ok(group), input).await.result().await?;
+        Ok((start > before).then_some(start))
+    }
+
+    /// Requests the sizes of these partitions from the shards. Deleted partitions are left out.
+    pub(crate) async fn measure(self, groups: Vec<GroupId>) -> BTreeMap<GroupId, u64> {
+        let mut by_shard = BTreeMap::<usize, Vec<GroupId>>::new();
+        for group in groups {
+            if let Some(route) = self.context.router.route(group) {
+                by_shard.entry(route.shard).or_default().push(group);
+            }
+        }
+        let mut asked = Vec::new();
+        for (shard, groups) in by_shard {
+            for groups in groups.chunks(READS_PER_INPUT) {
+                let (reply, answer) = oneshot::channel();
+                let input = Input::Measure {
+                    groups: groups.to_vec(),
+                    reply,
+                };
+                if self.context.router.send(shard, input).await.is_ok() {
+                    asked.push((groups.to_vec(), answer));
+                }
+            }
+        }
+        let mut bytes = BTreeMap::new();
+        for (groups, answer) in asked {
+            let results: Vec<Result<u64, ShardError>> = answer.await.unwrap_or_default();
+            let known = groups.into_iter().zip(results);
+            bytes.extend(known.filter_map(|(group, result)| Some((group, result.ok()?))));
+        }
+        bytes
+    }
+}

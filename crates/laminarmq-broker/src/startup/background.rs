@@ -1,0 +1,117 @@
+//! The list of the background tasks of a node. The [`Supervisor`] watches and stops them.
+
+use crate::base::failure::FailStop;
+use crate::base::routing::Router;
+use crate::base::supervisor::Supervisor;
+use crate::cluster::{self, Cluster, ClusterHandle};
+use crate::disk::data_dir::DataDir;
+use crate::kafka::connections::Listener;
+use crate::limits::DRAIN_WAIT_MAX;
+use crate::net::{Admission, Sockets};
+use crate::services::{NodeContext, membership};
+use crate::tasks::{
+    balancer, clock_checks, compaction, features, free_space, preferred_leaders, retention, scrub,
+};
+use std::io;
+use std::sync::Arc;
+
+/// Starts what the replicas need to take part in their groups.
+pub(super) fn start_cluster(
+    tasks: &mut Supervisor,
+    cluster: &Cluster,
+    router: &Arc<Router>,
+    failure: &FailStop,
+) {
+    let (it, router) = (|| cluster.clone(), || Arc::clone(router));
+    tasks.spawn("ticks", cluster::send_ticks(it(), router()));
+    tasks.spawn("leader reports", cluster::report_leaders(it(), router()));
+    tasks.spawn("ISR reports", cluster::report_in_sync_replicas(it()));
+    tasks.spawn("disk reports", cluster::report_full_disk(it()));
+    tasks.spawn("offline reports", cluster::report_offline_replicas(it()));
+    tasks.spawn("address reports", cluster::report_client_addresses(it()));
+    tasks.spawn(
+        "epoch reports",
+        cluster::report_epochs(it(), failure.clone()),
+    );
+    tasks.spawn(
+        "leader discovery",
+        cluster::discover_leaders(it(), router()),
+    );
+    tasks.spawn(
+        "rejections",
+        cluster::watch_rejections(it(), failure.clone()),
+    );
+}
+
+/// Starts the checks of the free disk space. Opening the partitions may already need the reserve.
+pub(super) fn start_free_space(
+    tasks: &mut Supervisor,
+    dir: &DataDir,
+    router: Arc<Router>,
+    cluster: Option<Cluster>,
+) {
+    let space = Arc::clone(dir.space());
+    tasks.spawn("free space", free_space::run(space, router, cluster));
+}
+
+/// Starts the periodic work, once the partitions are open.
+pub(super) fn start_periodic(
+    tasks: &mut Supervisor,
+    node: &Arc<NodeContext>,
+    dir: &Arc<DataDir>,
+) -> io::Result<()> {
+    let (it, its_dir) = (|| Arc::clone(node), || Arc::clone(dir));
+    tasks.spawn_thread("compaction", compaction::run(it(), its_dir()))?;
+    tasks.spawn("retention", retention::run(it()));
+    tasks.spawn("scrub", scrub::run(it()));
+    tasks.spawn("preferred leaders", preferred_leaders::run(it()));
+    tasks.spawn("feature levels", features::run(it()));
+    tasks.spawn("clock checks", clock_checks::run(it(), its_dir()));
+    if dir.shutdown_state().was_unclean() {
+        tasks.spawn(
+            "recovery mark",
+            mark_recovered(its_dir(), node.failure.clone()),
+        );
+    }
+    Ok(())
+}
+
+/// Starts the balancer, and serves control requests on the port for nodes.
+pub(super) async fn start_membership(
+    tasks: &mut Supervisor,
+    node: &Arc<NodeContext>,
+    handle: &mut ClusterHandle,
+    dir: &DataDir,
+) {
+    let (cluster, space) = (handle.cluster.clone(), Arc::clone(dir.space()));
+    if let Some(command) = balancer::describe(node, &cluster, &space) {
+        // A node that has joined takes partitions once it is ready. After a failure, the balancer retries.
+        let _ = node.controller.propose(command).await;
+    }
+    let reports = handle.serve(membership::responder(node));
+    tasks.spawn(
+        "move reports",
+        balancer::forward_reports(Arc::clone(node), reports),
+    );
+    tasks.spawn("balancer", balancer::run(Arc::clone(node), cluster, space));
+}
+
+/// Starts to accept at most this many Kafka clients.
+pub(super) fn start_listener(
+    tasks: &mut Supervisor,
+    node: &Arc<NodeContext>,
+    sockets: Sockets,
+    connections: usize,
+) {
+    let admission = Admission::new(connections);
+    tasks.spawn("idle connections", Arc::clone(&admission).watch());
+    let listener = Listener::new(sockets, Arc::clone(node), admission);
+    tasks.spawn_graceful("Kafka port", listener.run(DRAIN_WAIT_MAX));
+}
+
+/// After a host crash: records when all entries that may have been lost are recovered.
+async fn mark_recovered(dir: Arc<DataDir>, failure: FailStop) {
+    if let Err(error) = dir.mark_recovered().await {
+        failure.set(&error.to_string());
+    }
+}

@@ -1,0 +1,311 @@
+//! The steps of a start.
+
+use super::discovery::Discovery;
+use super::ports::Ports;
+use super::running::{Running, Workers};
+use super::threads::{Engine, Joined, Started};
+use super::{StartError, background};
+use crate::base::budget::{Descriptors, byte_budget};
+use crate::base::env::Env;
+use crate::base::failure::{BrokerFailure, FailStop};
+use crate::base::log_levels::LogLevels;
+use crate::base::supervisor::{self, Supervisor};
+use crate::cluster::peer::PeerLimits;
+use crate::cluster::{self, Cluster, ClusterHandle};
+use crate::config::{BrokerConfig, Memory};
+use crate::disk::data_dir::{DataDir, Owner};
+use crate::engine::controller::ProducerIds;
+use crate::http::{AppState, Health, HttpServer, Phase, Serving};
+use crate::metrics::Metrics;
+use crate::net::listeners::Listeners;
+use crate::net::{ListenError, Port, Sockets};
+use crate::services::NodeContext;
+use laminarmq::OpenFiles;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::time::millis;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, watch};
+
+/// Maximum number of connections that the kernel queues until they are accepted.
+const LISTEN_BACKLOG: u32 = 1024;
+
+/// Starts brokers.
+#[derive(Debug)]
+pub struct Broker;
+
+impl Broker {
+    /// Opens the data directory, recovers every partition and starts serving. Must be called on a tokio
+    /// runtime with the I/O and time drivers enabled.
+    pub async fn start(config: BrokerConfig) -> Result<Running, StartError> {
+        Self::start_with(config, Env::system()).await
+    }
+
+    /// Like [`Broker::start`], with the given sources of time and randomness.
+    pub async fn start_with(mut config: BrokerConfig, env: Env) -> Result<Running, StartError> {
+        config.validate()?;
+        let mut discovery = Discovery::begin(&mut config, &env).await?;
+        let mut start = Start::new(config, env, discovery.as_ref())?;
+        let Ports { kafka, http, peers } =
+            Ports::reserve(&start.config, &start.http, start.descriptors.http).await?;
+        if let (Some(discovery), Some(cluster), Some(port)) =
+            (&mut discovery, &mut start.config.cluster, &peers)
+        {
+            discovery.join(cluster, port.addresses()[0].port()).await?;
+        }
+        let listeners = Listeners::new(&start.config, &kafka);
+        let (dir, cluster) = start
+            .open_directory(discovery.zip(peers), &listeners)
+            .await?;
+        let mut workers = Workers {
+            tasks: Supervisor::new(start.failure.clone()),
+            engine: None,
+            cluster,
+        };
+        match start.serve(&mut workers, &dir, listeners, kafka).await {
+            Ok((node, kafka_addrs)) => Ok(start.finish(&node, workers, dir, kafka_addrs, http)),
+            Err(error) => {
+                workers.stop().await;
+                Err(match error {
+                    // Prefers the failure that happened first.
+                    StartError::Controller(_) | StartError::Failed(_) => {
+                        start.failure.get().map_or(error, StartError::from)
+                    }
+                    error => error,
+                })
+            }
+        }
+    }
+}
+
+/// What exists from the beginning of a start.
+#[derive(Clone)]
+struct Start {
+    config: BrokerConfig,
+    env: Env,
+    /// By the monotonic clock.
+    began: Duration,
+    descriptors: Descriptors,
+    memory: Memory,
+    failure: FailStop,
+    health: Health,
+    metrics: Arc<Metrics>,
+    http: Arc<AppState>,
+}
+
+impl Start {
+    /// Divides the memory and the file descriptors.
+    fn new(
+        mut config: BrokerConfig,
+        env: Env,
+        discovery: Option<&Discovery>,
+    ) -> Result<Self, StartError> {
+        let nodes = config
+            .expected_nodes()
+            .max(discovery.map_or(1, Discovery::nodes));
+        let memory = Memory::share_out(&mut config, nodes);
+        let descriptors = config.share_descriptors(nodes)?;
+        tracing::info!(
+            memory = config.limits.memory,
+            connections = descriptors.connections,
+            log_files = descriptors.log_files,
+            partitions = config.limits.partitions,
+            "resource limits of the process; see --memory and the limit of open files"
+        );
+        tracing::info!(
+            version = config.build.version,
+            commit = config.build.commit,
+            data_dir = %config.data_dir.display(),
+            "starting the broker"
+        );
+        let failure = FailStop::new();
+        let health = Health::new(failure.clone());
+        let metrics = Arc::new(Metrics::new(&env, config.build.clone()));
+        Ok(Self {
+            http: Arc::new(AppState::new(health.clone(), Arc::clone(&metrics))),
+            began: env.monotonic(),
+            config,
+            env,
+            descriptors,
+            memory,
+            failure,
+            health,
+            metrics,
+        })
+    }
+
+    /// Opens the data directory and, in a cluster, connects to the other nodes.
+    async fn open_directory(
+        &self,
+        peers: Option<(Discovery, Port)>,
+        listeners: &Listeners,
+    ) -> Result<(Arc<DataDir>, Option<ClusterHandle>), StartError> {
+        let (root, env) = (self.config.data_dir.clone(), self.env.clone());
+        let (Some(cluster), Some((discovery, peers))) = (&self.config.cluster, peers) else {
+            let dir = blocking(move || Ok(DataDir::open(&root, &env, &Owner::alone())?)).await?;
+            return Ok((Arc::new(dir), None));
+        };
+        let settings = cluster.clone();
+        let (mut dir, book) = blocking(move || Ok(discovery.open(&root, &settings, &env)?)).await?;
+        let sockets = peers.open(LISTEN_BACKLOG).map_err(StartError::peers)?;
+        let limits = PeerLimits {
+            handshakes: self.descriptors.handshakes,
+            queue_bytes: self.memory.peer_queue_bytes,
+            ..PeerLimits::default()
+        };
+        let (clients, port) = (listeners.by_name(), (sockets, limits));
+        let handle = cluster::join(
+            cluster,
+            book,
+            clients,
+            port,
+            &self.env,
+            &self.failure,
+            &mut dir,
+        )
+        .await?;
+        Ok((Arc::new(dir), Some(handle)))
+    }
+
+    /// Opens the partitions and starts to serve. Returns the addresses for Kafka clients. After an error, the caller stops
+    /// `workers`.
+    async fn serve(
+        &self,
+        workers: &mut Workers,
+        dir: &Arc<DataDir>,
+        listeners: Listeners,
+        kafka: Vec<Port>,
+    ) -> Result<(Arc<NodeContext>, Vec<SocketAddr>), StartError> {
+        let cluster = workers.cluster.as_ref().map(|it| it.cluster.clone());
+        let (engine, started) = self.start_engine(dir, cluster.clone(), &listeners).await?;
+        let (engine, tasks) = (workers.engine.insert(engine), &mut workers.tasks);
+        if let Some(handle) = &workers.cluster {
+            handle.begin(engine.router());
+            background::start_cluster(tasks, &handle.cluster, &engine.router(), &self.failure);
+        }
+        background::start_free_space(tasks, dir, engine.router(), cluster.clone());
+        let image = started.await.map_err(|_| BrokerFailure {
+            reason: "the controller stopped".to_owned(),
+        })??;
+        let sockets = Sockets::open(kafka, LISTEN_BACKLOG)
+            .map_err(|ListenError { address, source }| StartError::Listen { address, source })?;
+        let node = self.context(dir, engine, image, cluster, listeners, tasks);
+        self.http.serve(Serving {
+            context: Arc::clone(&node),
+            flusher: engine.flusher(),
+            files: engine.files(),
+            descriptors: self.descriptors,
+            space: Arc::clone(dir.space()),
+        });
+        background::start_periodic(tasks, &node, dir).map_err(StartError::Thread)?;
+        if let Some(handle) = &mut workers.cluster {
+            background::start_membership(tasks, &node, handle, dir).await;
+        }
+        let addresses = sockets.addresses().to_vec();
+        background::start_listener(tasks, &node, sockets, self.descriptors.connections);
+        Ok((node, addresses))
+    }
+
+    async fn start_engine(
+        &self,
+        dir: &Arc<DataDir>,
+        cluster: Option<Cluster>,
+        listeners: &Listeners,
+    ) -> Result<(Engine, Started), StartError> {
+        let clients = listeners.all()[0].for_other_nodes.clone();
+        let joined = cluster.map(|cluster| Joined { cluster, clients });
+        let (it, dir) = (self.clone(), Arc::clone(dir));
+        self.health.enter(Phase::Recovering);
+        blocking(move || {
+            let files = OpenFiles::within(it.descriptors.log_files);
+            Engine::start(
+                &it.config,
+                &it.env,
+                &dir,
+                &it.failure,
+                &it.metrics,
+                files,
+                joined,
+            )
+        })
+        .await
+    }
+
+    fn context(
+        &self,
+        dir: &DataDir,
+        engine: &Engine,
+        image: watch::Receiver<Arc<Image>>,
+        cluster: Option<Cluster>,
+        listeners: Listeners,
+        tasks: &Supervisor,
+    ) -> Arc<NodeContext> {
+        Arc::new(NodeContext {
+            frame_bytes: byte_budget(self.config.limits.bytes_in_flight),
+            fetch_bytes: byte_budget(self.config.limits.fetch_bytes_in_flight),
+            batch_jobs: Arc::new(Semaphore::new(self.memory.searches)),
+            memory: self.memory,
+            config: self.config.clone(),
+            env: self.env.clone(),
+            time: dir.time(),
+            cluster_id: dir.meta().cluster_id.clone(),
+            node_id: dir.meta().node_id,
+            image,
+            router: engine.router(),
+            controller: engine.controller(),
+            groups: engine.groups(),
+            producer_ids: ProducerIds::default(),
+            cluster,
+            listeners,
+            stopping: tasks.stopping(),
+            failure: self.failure.clone(),
+            metrics: Arc::clone(&self.metrics),
+        })
+    }
+
+    /// Reports the node as ready.
+    fn finish(
+        self,
+        node: &NodeContext,
+        workers: Workers,
+        dir: Arc<DataDir>,
+        kafka_addrs: Vec<SocketAddr>,
+        http: Option<HttpServer>,
+    ) -> Running {
+        let image = node.image();
+        self.health.enter(Phase::Serving);
+        tracing::info!(
+            address = %kafka_addrs[0],
+            http = http.as_ref().map(|http| http.addresses()[0].to_string()),
+            cluster_id = node.cluster_id,
+            topics = image.topics().count(),
+            partitions = image.topics().map(|t| t.topic.partitions.len()).sum::<usize>(),
+            took_ms = millis(self.env.monotonic() - self.began),
+            "the broker is ready to accept connections"
+        );
+        Running {
+            log_levels: LogLevels::new(
+                &node.config.log_levels,
+                node.node_id.unsigned_abs(),
+                node.image.clone(),
+            ),
+            kafka_addrs,
+            health: self.health,
+            http,
+            dir,
+            failure: self.failure,
+            workers,
+        }
+    }
+}
+
+/// Runs blocking disk I/O outside of the async tasks.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
+) -> Result<T, StartError> {
+    supervisor::blocking(work).await.unwrap_or_else(|| {
+        let reason = "the runtime ended".to_owned();
+        Err(BrokerFailure { reason }.into())
+    })
+}

@@ -1,0 +1,176 @@
+//! Finds out to which cluster a starting node belongs, under which id and address, and opens its data directory accordingly.
+//!
+//! A directory that was used knows all of that. With a new one, the node asks its contacts. If none of the nodes in `--cluster`
+//! has a cluster yet, they found one together.
+
+mod address;
+mod contacts;
+
+use crate::base::env::Env;
+use crate::base::node_id;
+use crate::cluster::{BootstrapError, cluster_id};
+use crate::config::{BrokerConfig, ClusterConfig, Member};
+use crate::disk::data_dir::{
+    DataDir, DataDirError, Owner, StoredCluster, cluster_id_of, is_recovered, save_nodes,
+};
+use crate::startup::error::StartError;
+use contacts::Contact;
+use laminarmq_core::cluster::AddressBook;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::limits::REPLICATION_DEFAULT;
+use std::path::Path;
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub(crate) struct Discovery {
+    stored: StoredCluster,
+    /// The node through which a new data directory joins.
+    contact: Option<Contact>,
+    /// `None`: the cluster assigns it.
+    node: Option<NodeId>,
+    directory: String,
+}
+
+impl Discovery {
+    /// The step before the ports are bound. Sets `config.cluster` if the node has no list of nodes. `None`: a single node.
+    pub(crate) async fn begin(
+        config: &mut BrokerConfig,
+        env: &Env,
+    ) -> Result<Option<Self>, StartError> {
+        let (given, wanted, contacts): (_, _, Vec<_>) = match (&config.cluster, &config.join) {
+            (Some(it), _) => {
+                let others = it.members.iter().filter(|member| member.node != it.node);
+                (
+                    Some(it.node),
+                    it.cluster_id.clone(),
+                    others.map(|it| it.peer.clone()).collect(),
+                )
+            }
+            (None, Some(it)) => (it.node, it.cluster_id.clone(), it.contacts.clone()),
+            (None, None) => return Ok(None),
+        };
+        let stored = StoredCluster::read(&config.data_dir)?;
+        let meta = stored.meta.as_ref();
+        if meta.is_some_and(|it| it.directory_id.is_none()) && !contacts.is_empty() {
+            return Err(DataDirError::Alone {
+                path: config.data_dir.clone(),
+            }
+            .into());
+        }
+        // The files of a cluster that was recovered are moved away when the directory is opened.
+        let is_outdated = meta
+            .zip(wanted.as_ref())
+            .is_some_and(|(it, id)| it.cluster_id != *id && is_recovered(id));
+        let contact = match config.join {
+            _ if (stored.is_used && !is_outdated) || contacts.is_empty() => None,
+            Some(_) => Some(Contact::wait_for(&contacts, wanted.as_deref()).await?),
+            None => Contact::find(&contacts, wanted.as_deref()).await.ok(),
+        };
+        let discovery = Self {
+            node: given
+                .map(|it| it.0)
+                .or(meta.and_then(|it| NodeId::new(it.node_id))),
+            directory: meta
+                .and_then(|it| it.directory_id.clone())
+                .unwrap_or_else(|| cluster_id_of(env.next_bytes16())),
+            stored,
+            contact,
+        };
+        if let Some(join) = config.join.clone() {
+            let book = discovery.stored.book.as_ref().zip(discovery.node);
+            let (listen, peer) = address::choose(&join, discovery.contact.as_ref(), book).await;
+            address::adapt_listeners(config, &join, &listen, &peer);
+            let node = node_id::NodeId(discovery.node.unwrap_or(NodeId::ALONE));
+            config.cluster = Some(ClusterConfig {
+                node,
+                members: vec![Member { node, peer }],
+                listen: Some(listen),
+                default_replication: join
+                    .default_replication
+                    .unwrap_or(u16::try_from(REPLICATION_DEFAULT).expect("a few")),
+                cluster_id: wanted,
+            });
+        }
+        Ok(Some(discovery))
+    }
+
+    /// The number of nodes that are known so far.
+    pub(crate) fn nodes(&self) -> usize {
+        let joined = self
+            .contact
+            .as_ref()
+            .map(|it| it.cluster.registry.nodes.len() + 1);
+        joined
+            .or(self.stored.book.as_ref().map(|it| it.registry.nodes.len()))
+            .unwrap_or(1)
+    }
+
+    /// The step after the port for other nodes was bound: joins, and sets the id and the port of this node in `config`.
+    pub(crate) async fn join(
+        &mut self,
+        config: &mut ClusterConfig,
+        port: u16,
+    ) -> Result<(), BootstrapError> {
+        let own = config
+            .members
+            .iter_mut()
+            .find(|it| it.node == config.node)
+            .expect("the settings were checked");
+        if own.peer.port == 0 {
+            own.peer.port = port;
+        }
+        if let Some(contact) = &mut self.contact {
+            own.node = node_id::NodeId(contact.join(self.node, &own.peer, &self.directory).await?);
+            config.node = own.node;
+        }
+        Ok(())
+    }
+
+    /// Opens the data directory, and returns it with the known nodes. Blocks.
+    pub(crate) fn open(
+        self,
+        root: &Path,
+        config: &ClusterConfig,
+        env: &Env,
+    ) -> Result<(DataDir, AddressBook), DataDirError> {
+        let (node, meta) = (config.node.0, self.stored.meta.as_ref());
+        let id = match (&config.cluster_id, &self.contact, meta) {
+            (Some(id), ..) => id.clone(),
+            (None, Some(contact), _) => contact.cluster.cluster_id.clone(),
+            (None, None, Some(meta)) if self.stored.is_used => meta.cluster_id.clone(),
+            _ if config.members.len() > 1 => cluster_id(config),
+            _ => cluster_id_of(env.next_bytes16()),
+        };
+        let is_member = self.stored.is_used && meta.is_some_and(|it| it.directory_id.is_some());
+        let cluster_id = match meta.filter(|_| !is_member) {
+            Some(meta) => meta.directory_id.as_ref().map(|_| meta.cluster_id.clone()),
+            None => Some(id.clone()),
+        };
+        let mut dir = DataDir::open(root, env, &Owner { node, cluster_id })?;
+        // Read again under the lock. Opening also moves the files of a cluster that was recovered.
+        let stored = StoredCluster::read(root)?;
+        if !is_member && stored.is_used == self.stored.is_used {
+            dir.record_cluster(id, self.directory)?;
+        }
+        let mut book = stored.book.unwrap_or_else(|| match stored.is_used {
+            true => AddressBook::of_founders(
+                dir.meta()
+                    .directories
+                    .keys()
+                    .copied()
+                    .filter_map(NodeId::new)
+                    .chain([node]),
+            ),
+            false => AddressBook::of_founders(config.members.iter().map(|it| it.node.0)),
+        });
+        config
+            .members
+            .iter()
+            .for_each(|it| book.list(it.node.0, it.peer.to_string()));
+        if let Some(contact) = self.contact {
+            book.learn(&contact.cluster.registry);
+            save_nodes(root, &book)?;
+        }
+        Ok((dir, book))
+    }
+}

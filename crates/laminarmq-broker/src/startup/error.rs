@@ -1,0 +1,59 @@
+//! Why a broker cannot start.
+
+use crate::base::failure::BrokerFailure;
+use crate::cluster::BootstrapError;
+use crate::config::ConfigError;
+use crate::disk::data_dir::DataDirError;
+use crate::engine::controller::ControllerError;
+use laminarmq_replica::StateError;
+use std::io;
+
+/// Errors of [`Broker::start`](crate::Broker::start).
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// A setting is out of range.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The `raft-state` file in the data directory cannot be used.
+    #[error("the data directory cannot be used: {0}")]
+    RaftState(#[from] StateError),
+    /// The metadata or a partition cannot be opened.
+    #[error(transparent)]
+    Controller(#[from] ControllerError),
+    /// The address for Kafka clients cannot be bound.
+    #[error("cannot listen on {address}: {source}")]
+    Listen {
+        /// The configured address.
+        address: String,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// The HTTP address cannot be bound.
+    #[error("cannot listen on {address} for HTTP: {source}")]
+    Http {
+        /// The configured address.
+        address: String,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// The address for other nodes cannot be bound.
+    #[error("cannot listen on {address} for other nodes: {source}")]
+    Peers {
+        /// The configured address.
+        address: String,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// The node cannot join the cluster.
+    #[error(transparent)]
+    Bootstrap(#[from] BootstrapError),
+    /// A thread could not be started.
+    #[error("cannot start a thread: {0}")]
+    Thread(io::Error),
+    /// The data directory failed during startup.
+    #[error(transparent)]
+    Failed(#[from] BrokerFailure),
+}

@@ -1,0 +1,137 @@
+//! A node that serves, and its shutdown.
+
+use super::StartError;
+use super::threads::Engine;
+use crate::base::failure::{BrokerFailure, FailStop};
+use crate::base::log_levels::LogLevels;
+use crate::base::supervisor::{Supervisor, blocking};
+use crate::cluster::ClusterHandle;
+use crate::disk::data_dir::DataDir;
+use crate::http::{Health, HttpServer, Phase};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+/// A running broker. Dropping it without [`Running::shutdown`] stops the broker shortly afterwards without
+/// waiting for pending requests. Acknowledged records are kept.
+#[derive(Debug)]
+pub struct Running {
+    pub(super) kafka_addrs: Vec<SocketAddr>,
+    pub(super) log_levels: LogLevels,
+    pub(super) health: Health,
+    pub(super) http: Option<HttpServer>,
+    pub(super) dir: Arc<DataDir>,
+    pub(super) failure: FailStop,
+    pub(super) workers: Workers,
+}
+
+/// What runs in a node, in the order in which it stops.
+#[derive(Debug)]
+pub(super) struct Workers {
+    pub(super) tasks: Supervisor,
+    /// `None` before its start and after its stop.
+    pub(super) engine: Option<Engine>,
+    pub(super) cluster: Option<ClusterHandle>,
+}
+
+impl Workers {
+    pub(super) async fn stop(&mut self) {
+        self.tasks.stop().await;
+        if let Some(engine) = self.engine.take() {
+            engine.stop().await;
+        }
+        if let Some(cluster) = self.cluster.take() {
+            cluster.stop().await;
+        }
+    }
+}
+
+impl Drop for Workers {
+    fn drop(&mut self) {
+        if let Some(engine) = self.engine.take() {
+            engine.stop_in_background();
+        }
+    }
+}
+
+impl Running {
+    /// The first of [`Running::kafka_addrs`]: an IPv4 address, if there is one.
+    #[must_use]
+    pub fn kafka_addr(&self) -> SocketAddr {
+        self.kafka_addrs[0]
+    }
+
+    /// All addresses that accept Kafka clients: for each listener, one for each address of its host name, IPv4
+    /// first.
+    #[must_use]
+    pub fn kafka_addrs(&self) -> &[SocketAddr] {
+        &self.kafka_addrs
+    }
+
+    /// The first of [`Running::http_addrs`], if there is an HTTP port.
+    #[must_use]
+    pub fn http_addr(&self) -> Option<SocketAddr> {
+        self.http_addrs().first().copied()
+    }
+
+    /// All addresses of the HTTP port, IPv4 first. Empty if HTTP is disabled.
+    #[must_use]
+    pub fn http_addrs(&self) -> &[SocketAddr] {
+        self.http.as_ref().map_or(&[], HttpServer::addresses)
+    }
+
+    /// The cluster id. For a single-node broker: 22 random characters.
+    #[must_use]
+    pub fn cluster_id(&self) -> &str {
+        &self.dir.meta().cluster_id
+    }
+
+    /// Id of this node in the cluster.
+    #[must_use]
+    pub fn node_id(&self) -> i32 {
+        self.dir.meta().node_id
+    }
+
+    /// The data directory.
+    #[must_use]
+    pub fn data_dir(&self) -> &Path {
+        self.dir.root()
+    }
+
+    /// The log levels of this node, which clients can change.
+    #[must_use]
+    pub fn log_levels(&self) -> LogLevels {
+        self.log_levels.clone()
+    }
+
+    /// Waits until the broker fails. It acknowledges nothing from then on.
+    pub async fn failed(&self) -> BrokerFailure {
+        self.failure.wait().await
+    }
+
+    /// Shuts the broker down: stops accepting requests, completes those that were read, syncs all data and
+    /// unlocks the data directory. An error means that data could not be synced, now or earlier.
+    pub async fn shutdown(mut self) -> Result<(), BrokerFailure> {
+        tracing::info!("shutting down the broker");
+        self.health.enter(Phase::Stopping);
+        self.workers.stop().await;
+        if let Some(http) = self.http.take() {
+            http.close().await;
+        }
+        if let Some(failure) = self.failure.get() {
+            return Err(failure);
+        }
+        let dir = Arc::clone(&self.dir);
+        let closed = blocking(move || {
+            if let Err(error) = dir.save_time() {
+                tracing::debug!(%error, "cannot save the time");
+            }
+            dir.close()
+                .map_err(|error| StartError::from(error).to_string())
+        });
+        let closed = closed
+            .await
+            .unwrap_or_else(|| Err("the runtime ended".to_owned()));
+        closed.map_err(|reason| BrokerFailure { reason })
+    }
+}

@@ -1,0 +1,326 @@
+//! The threads of a broker below the network layer: shards, flusher, controller and group coordinator.
+
+use crate::base::env::Env;
+use crate::base::failure::FailStop;
+use crate::base::routing::Router;
+use crate::base::supervisor::spawn_thread;
+use crate::cluster::Cluster;
+use crate::config::{BrokerConfig, HostPort};
+use crate::disk::data_dir::DataDir;
+use crate::engine::controller::{
+    Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
+    Opener, Request,
+};
+use crate::engine::flusher::{FlushThreads, Flusher};
+use crate::engine::groups::{GroupService, GroupsHandle, GroupsWiring, ServiceRequest};
+use crate::engine::shards::{Removals, ShardThread, ShardWiring};
+use crate::limits::{
+    APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
+};
+use crate::metrics::Metrics;
+use crate::startup::error::StartError;
+use laminarmq::OpenFiles;
+use laminarmq_core::host::LogEvent;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{CreatePolicy, Image};
+use laminarmq_core::shard::Input;
+use laminarmq_replica::{RaftStateFile, StateDir};
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::timeout;
+
+/// Receives the metadata once the controller has started, or the error of its start.
+pub(crate) type Started = oneshot::Receiver<Result<watch::Receiver<Arc<Image>>, ControllerError>>;
+
+/// The identity of a node in its cluster.
+pub(crate) struct Joined {
+    pub(crate) cluster: Cluster,
+    /// The address for clients of this node.
+    pub(crate) clients: HostPort,
+}
+
+/// The running threads. Must be stopped, not dropped.
+#[derive(Debug)]
+pub(crate) struct Engine {
+    controller: ControllerHandle,
+    controller_thread: JoinHandle<()>,
+    groups: GroupsHandle,
+    groups_thread: JoinHandle<()>,
+    storage: Storage,
+    /// Keeps the data directory locked until all threads have stopped.
+    _dir: Arc<DataDir>,
+}
+
+impl Engine {
+    /// Starts all threads. The controller opens the metadata and the partitions; the receiver reports when
+    /// it is done.
+    pub(crate) fn start(
+        config: &BrokerConfig,
+        env: &Env,
+        dir: &Arc<DataDir>,
+        failure: &FailStop,
+        metrics: &Arc<Metrics>,
+        files: OpenFiles,
+        joined: Option<Joined>,
+    ) -> Result<(Self, Started), StartError> {
+        let journal = RaftStateFile::open(StateDir::new(dir.root()))?;
+        let cluster = joined.as_ref().map(|joined| joined.cluster.clone());
+        let policy = policy(config, dir, cluster.as_ref());
+        let saved = journal.groups().cloned().collect();
+        let cache_bytes = config.limits.tail_cache_bytes;
+        let opener = Opener::new(
+            Arc::clone(dir),
+            env.clone(),
+            policy.node,
+            &policy.nodes,
+            saved,
+            cache_bytes,
+            files.clone(),
+        );
+        // An error below means that the process cannot start threads. Those already started stop with it.
+        let storage = Storage::start(
+            config,
+            dir,
+            journal,
+            failure,
+            metrics,
+            files,
+            cluster.as_ref(),
+        );
+        let (storage, applied, events) = storage.map_err(StartError::Thread)?;
+        let (image_sender, image) = watch::channel(Arc::new(Image::default()));
+        // Started before the controller, because it receives the committed commands while the partitions
+        // are opened.
+        let wiring = GroupsWiring {
+            config: config.groups.clone(),
+            env: env.clone(),
+            time: dir.time(),
+            router: Arc::clone(&storage.router),
+            image,
+            events,
+            failure: failure.clone(),
+        };
+        let (groups, requests) = GroupService::channel();
+        let service = Box::pin(GroupService::new(wiring, requests).run());
+        let groups_thread = spawn_thread("groups", failure, service).map_err(StartError::Thread)?;
+        let wiring = ControllerWiring {
+            local: LocalPartitions {
+                opener,
+                router: Arc::clone(&storage.router),
+                flusher: storage.flusher.clone(),
+                node: policy.node,
+                replicas: Mutex::default(),
+                leaders: cluster.map(|cluster| cluster.leaders),
+            },
+            policy,
+            env: env.clone(),
+            events: applied,
+            image: image_sender,
+            failure: failure.clone(),
+            cluster: joined.map(|Joined { cluster, clients }| (cluster, clients)),
+        };
+        let (controller, requests) = Controller::channel();
+        let (started_sender, started) = oneshot::channel();
+        let run = Box::pin(run_controller(wiring, requests, started_sender));
+        let engine = Self {
+            controller,
+            controller_thread: spawn_thread("controller", failure, run)
+                .map_err(StartError::Thread)?,
+            groups,
+            groups_thread,
+            storage,
+            _dir: Arc::clone(dir),
+        };
+        Ok((engine, started))
+    }
+
+    pub(crate) fn router(&self) -> Arc<Router> {
+        Arc::clone(&self.storage.router)
+    }
+
+    pub(crate) fn controller(&self) -> ControllerHandle {
+        self.controller.clone()
+    }
+
+    pub(crate) fn groups(&self) -> GroupsHandle {
+        self.groups.clone()
+    }
+
+    pub(crate) fn flusher(&self) -> Flusher {
+        self.storage.flusher.clone()
+    }
+
+    pub(crate) fn files(&self) -> OpenFiles {
+        self.storage.files.clone()
+    }
+
+    /// Completes pending work of the controller, closes all logs and joins all threads.
+    pub(crate) async fn stop(self) {
+        // Joining threads blocks, so it runs on the pool for blocking work.
+        let _ = tokio::task::spawn_blocking(|| self.stop_now()).await;
+    }
+
+    /// Like [`Engine::stop`], but does not wait for it.
+    pub(crate) fn stop_in_background(self) {
+        // If no thread can be created, the process is about to exit anyway.
+        let _ = std::thread::Builder::new()
+            .name("stop".to_owned())
+            .spawn(|| self.stop_now());
+    }
+
+    fn stop_now(self) {
+        // An error of a send below means that the receiver has already stopped.
+        let _ = self.groups.0.blocking_send(ServiceRequest::Stop);
+        let _ = self.groups_thread.join();
+        let _ = self.controller.0.blocking_send(Request::Stop);
+        let _ = self.controller_thread.join();
+        self.storage.stop();
+    }
+}
+
+/// The threads that own the logs and their files.
+#[derive(Debug)]
+struct Storage {
+    router: Arc<Router>,
+    shards: Vec<ShardThread>,
+    flush: FlushThreads,
+    flusher: Flusher,
+    /// The files of all partitions.
+    files: OpenFiles,
+    files_thread: JoinHandle<()>,
+    removals_thread: JoinHandle<()>,
+    /// Stops these two threads.
+    stop_files: watch::Sender<bool>,
+}
+
+impl Storage {
+    /// Also returns what the shards send to the controller and to the group coordinators.
+    fn start(
+        config: &BrokerConfig,
+        dir: &DataDir,
+        journal: RaftStateFile<StateDir>,
+        failure: &FailStop,
+        metrics: &Arc<Metrics>,
+        files: OpenFiles,
+        cluster: Option<&Cluster>,
+    ) -> io::Result<(Self, Events, mpsc::Receiver<LogEvent>)> {
+        let (mailboxes, receivers): (Vec<_>, Vec<_>) = (0..shard_count(config))
+            .map(|_| mpsc::channel(MAILBOX_LEN))
+            .unzip();
+        let router = Arc::new(Router::new(mailboxes));
+        let flusher = Flusher::new(Arc::clone(metrics));
+        let flush = flusher.start(config.flush_threads, journal, &router, failure)?;
+        let (applied_sender, applied) = mpsc::channel(APPLIED_QUEUE_LEN);
+        let (events_sender, events) = mpsc::channel(GROUP_EVENTS_LEN);
+        let removals = Arc::new(Removals::default());
+        let shard = |(number, mailbox)| {
+            ShardThread::spawn(ShardWiring {
+                number,
+                mailbox,
+                router: Arc::clone(&router),
+                flusher: flusher.clone(),
+                removals: Arc::clone(&removals),
+                applied: applied_sender.clone(),
+                groups: events_sender.clone(),
+                failure: failure.clone(),
+                cluster: cluster.cloned(),
+                space: Arc::clone(dir.space()),
+            })
+        };
+        let shards = receivers
+            .into_iter()
+            .enumerate()
+            .map(shard)
+            .collect::<io::Result<_>>()?;
+        let (stop_files, stopping) = watch::channel(false);
+        let removing = Box::pin(removals.run(failure.clone(), stopping.clone()));
+        let tending = Box::pin(tend_files(files.clone(), failure.clone(), stopping));
+        let storage = Self {
+            router,
+            shards,
+            flush,
+            flusher,
+            files,
+            files_thread: spawn_thread("files", failure, tending)?,
+            removals_thread: spawn_thread("removals", failure, removing)?,
+            stop_files,
+        };
+        Ok((storage, Events::new(applied), events))
+    }
+
+    fn stop(self) {
+        let mut closing = Vec::with_capacity(self.shards.len());
+        for shard in 0..self.shards.len() {
+            let (reply, closed) = oneshot::channel();
+            let _ = self.router.send_blocking(shard, Input::Close { reply });
+            closing.push(closed);
+        }
+        for closed in closing {
+            // The shard has already reported a failure.
+            let _ = closed.blocking_recv();
+        }
+        for shard in self.shards {
+            shard.join();
+        }
+        self.flush.finish();
+        let _ = self.stop_files.send(true);
+        let _ = self.files_thread.join();
+        let _ = self.removals_thread.join();
+    }
+}
+
+/// Periodically syncs and closes idle files. Full segments are synced first.
+async fn tend_files(files: OpenFiles, failure: FailStop, mut stopping: watch::Receiver<bool>) {
+    while timeout(FILES_TEND_EVERY, stopping.wait_for(|stop| *stop))
+        .await
+        .is_err()
+    {
+        if let Err(error) = files.tend() {
+            return failure.set(&error.to_string());
+        }
+    }
+}
+
+async fn run_controller(
+    wiring: ControllerWiring,
+    requests: mpsc::Receiver<Request>,
+    started: oneshot::Sender<Result<watch::Receiver<Arc<Image>>, ControllerError>>,
+) {
+    match Controller::open(wiring).await {
+        Ok(controller) => {
+            if started.send(Ok(controller.image())).is_ok() {
+                controller.run(requests).await;
+            }
+        }
+        // The receiver is dropped only if the start was aborted.
+        Err(error) => drop(started.send(Err(error))),
+    }
+}
+
+fn shard_count(config: &BrokerConfig) -> usize {
+    match config.shards {
+        0 => std::thread::available_parallelism()
+            .map_or(1, usize::from)
+            .min(SHARDS_MAX),
+        count => count,
+    }
+}
+
+fn policy(config: &BrokerConfig, dir: &DataDir, joined: Option<&Cluster>) -> CreatePolicy {
+    let node = NodeId::new(dir.meta().node_id).expect("the directory is this node's");
+    let cluster = config.cluster.as_ref();
+    CreatePolicy {
+        node,
+        nodes: joined.map_or(vec![node], |it| {
+            it.nodes.with(|registry| registry.founders.clone())
+        }),
+        registry: Default::default(),
+        without_directory: Vec::new(),
+        default_replication: cluster.map_or(1, |cluster| cluster.default_replication.into()),
+        default_partitions: config.default_partitions,
+        defaults: config.topic_defaults(),
+        partitions_max: config.limits.partitions,
+    }
+}

@@ -1,0 +1,153 @@
+//! One pass over a partition: reads the keys, then rewrites the segments one by one.
+
+use super::{Compactor, Due, Pace, policy};
+use crate::limits::{BATCH_BYTES_MAX, LOOKUP_INFLATION_BYTES_MAX};
+use laminarmq::{RewriteError, RewrittenSegment};
+use laminarmq_core::features::Feature;
+use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_core::time::millis;
+use laminarmq_kafka::batch::BatchLimits;
+use laminarmq_replica::GroupId;
+use laminarmq_replica::compaction::{
+    Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
+};
+
+/// Why a partition was not compacted, or only in part. The next check continues.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CompactError {
+    #[error(transparent)]
+    Pass(#[from] PassError),
+    #[error("not enough free disk space for a copy of a segment of {0} bytes")]
+    NoRoom(u64),
+    /// The segment was deleted, or the disk had no space for its names.
+    #[error("a segment could not be replaced")]
+    NotInstalled,
+    /// The partition was deleted, or the broker stops.
+    #[error(transparent)]
+    Shard(#[from] ShardError),
+}
+
+impl Compactor {
+    /// Compacts the partition once. Returns where to continue, if there were too many keys.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    pub(super) async fn pass(
+        &mut self,
+        due: &Due,
+        resume: Option<ResumePoint>,
+        pace: &mut Pace,
+    ) -> Result<Option<ResumePoint>, CompactError> {
+        let context = &self.context;
+        let image = context.image();
+        // The topic may have been deleted or changed since the check.
+        let topic = image.topic(&due.topic).ok_or(ShardError::NoPartition)?;
+        let settings = &topic.settings;
+        let now_ms = context.time.now().earliest_ms;
+        let began = context.env.monotonic();
+        let compactable = self.segments(due.group).await?;
+        let segments = compactable.segments;
+        let infos = segments.iter().map(|segment| segment.info());
+        let backlog = Backlog::of(infos, &policy(settings), now_ms);
+        if !settings.cleanup.compacts() || backlog.compacted + backlog.uncompacted == 0 {
+            return Ok(None);
+        }
+        let rules = PassRules {
+            now_ms,
+            delete_retention_ms: settings.compaction.delete_retention_ms,
+            compacted_by_all: compactable.compacted_by_all,
+            empty_batches: if image.level().has(Feature::SparseSegments) {
+                EmptyBatches::Merge {
+                    checkpoint: compactable.checkpoint,
+                }
+            } else {
+                EmptyBatches::Keep
+            },
+            limits: BatchLimits {
+                batch_bytes_max: BATCH_BYTES_MAX as usize,
+                decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,
+            },
+            memory: context.memory.compaction_bytes,
+            secret: [context.env.next_u64(), context.env.next_u64()],
+        };
+        let mut step = |bytes| pace.step(bytes);
+        let mut pass = Pass::begin(&segments, &backlog, resume, rules, &mut step)?;
+        let (mut before, mut after, mut removed) = (0, 0, 0);
+        for segment in segments.into_iter().take(pass.segments()) {
+            let old_bytes = segment.info().store_bytes;
+            before += old_bytes;
+            if !self.dir.space().has_room_for_copy(old_bytes) {
+                return Err(CompactError::NoRoom(old_bytes));
+            }
+            let _old_store = segment.hold_old_store();
+            let Some(rewritten) = pass.rewrite(segment, &mut step)? else {
+                after += old_bytes;
+                continue;
+            };
+            let new_bytes = rewritten.segment.store_bytes();
+            // Before the next segment is rewritten, so that they become durable in this order.
+            if !self.install(due.group, rewritten.segment).await? {
+                return Err(CompactError::NotInstalled);
+            }
+            after += new_bytes;
+            removed += rewritten.removed;
+            let freed = old_bytes.saturating_sub(new_bytes);
+            context.metrics.compaction.rewrote(freed, rewritten.removed);
+        }
+        let took = context.env.monotonic().saturating_sub(began);
+        tracing::info!(
+            topic = due.topic,
+            partition = due.partition,
+            keys = pass.keys(),
+            removed,
+            before_bytes = before,
+            after_bytes = after,
+            took_ms = millis(took),
+            "compacted the full segments of a partition"
+        );
+        if let Some(offset) = pass.undecodable() {
+            tracing::warn!(
+                topic = due.topic,
+                partition = due.partition,
+                offset = offset.get(),
+                "cannot decode the batch at this offset: it stays as it is, and so do all tombstones; check the partition with \
+                 `laminarmq log verify`"
+            );
+        }
+        self.tombstones.insert(due.group, pass.tombstones());
+        Ok(pass.resume_point())
+    }
+
+    /// Puts a rewritten segment in place. Returns whether the log uses it.
+    async fn install(&self, group: GroupId, segment: RewrittenSegment) -> Result<bool, ShardError> {
+        let input = |reply| Input::InstallCompacted {
+            group,
+            segment: Box::new(segment),
+            reply,
+        };
+        self.context.ask_shard(group, input).await
+    }
+
+    /// Reports an error. After a failed sync, the broker stops.
+    pub(super) fn report(&mut self, due: &Due, error: &CompactError) {
+        let (topic, partition) = (&due.topic, due.partition);
+        let is_gone = self.context.router.route(due.group).is_none();
+        match error {
+            CompactError::Pass(PassError::Rewrite(RewriteError::Sync { .. })) => {
+                self.context.failure.set(&error.to_string());
+            }
+            _ if is_gone => {}
+            CompactError::Pass(
+                PassError::Stopped | PassError::Rewrite(RewriteError::Outdated { .. }),
+            )
+            | CompactError::NotInstalled
+            | CompactError::Shard(_) => {
+                tracing::debug!(topic, partition, %error, "the compaction ended early, continuing at the next check");
+            }
+            _ => {
+                self.context.metrics.compaction.failed();
+                if self.failing.insert(due.group) {
+                    tracing::warn!(topic, partition, %error, "cannot compact the partition, retrying at each check; until then its log grows");
+                }
+            }
+        }
+    }
+}

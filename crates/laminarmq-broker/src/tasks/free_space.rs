@@ -1,0 +1,52 @@
+//! Checks the free disk space periodically, whenever a write finds no space, and when another node reports its disk.
+
+use crate::base::routing::Router;
+use crate::base::supervisor::blocking;
+use crate::cluster::Cluster;
+use crate::disk::space::Space;
+use crate::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
+use laminarmq_core::shard::Input;
+use laminarmq_core::space::{DiskSpace, Level};
+use std::future::pending;
+use std::sync::Arc;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+/// Runs until the broker stops.
+pub(crate) async fn run(space: Arc<Space>, router: Arc<Router>, cluster: Option<Cluster>) {
+    // Minimum time between two checks, regardless of the number of requests for one.
+    let mut pace = interval(SPACE_RETRY_EVERY);
+    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        pace.tick().await;
+        let reported = async {
+            match &cluster {
+                Some(cluster) => cluster.rooms.reported.notified().await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            _ = timeout(SPACE_CHECK_INTERVAL, space.wake.notified()) => {}
+            () = reported => {}
+        }
+        if let Some(cluster) = &cluster {
+            space.set_full_nodes(cluster.rooms.full(cluster.liveness.ticks()));
+        }
+        let looking = Arc::clone(&space);
+        // Runs on the pool for blocking work, because it may write the reserve.
+        let Some(retry) = blocking(move || looking.check_free_space()).await else {
+            return;
+        };
+        let is_full = space.level() != Level::Open;
+        if let Some(cluster) = &cluster {
+            cluster.rooms.set_own(is_full);
+        }
+        if !retry && !is_full {
+            continue;
+        }
+        for shard in 0..router.shard_count() {
+            if router.send(shard, Input::Room).await.is_err() {
+                return;
+            }
+        }
+    }
+}

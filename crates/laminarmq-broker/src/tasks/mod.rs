@@ -1,0 +1,10 @@
+//! Periodic work. The [supervisor](crate::base::supervisor) cancels a task when the node stops.
+
+pub(crate) mod balancer;
+pub(crate) mod clock_checks;
+pub(crate) mod compaction;
+pub(crate) mod features;
+pub(crate) mod free_space;
+pub(crate) mod preferred_leaders;
+pub(crate) mod retention;
+pub(crate) mod scrub;

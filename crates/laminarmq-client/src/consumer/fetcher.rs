@@ -1,0 +1,312 @@
+//! Fetches from all leaders concurrently. Each leader has at most one request in flight, for all of its partitions
+//! that are not finished.
+//!
+//! A partition is in at most one request at a time, and its position advances before the next request, so that records
+//! are delivered in order and once. An error does not advance the position. A partition that is temporarily
+//! unavailable does not block others: it is retried after a pause.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
+use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::Assignment;
+use super::delivery::{Delivery, next_offset};
+use super::trouble::Trouble;
+use crate::clock;
+use crate::{Client, ClientError};
+
+/// Maximum time that a broker waits for new records before it responds without any.
+const WAIT: Duration = Duration::from_millis(500);
+/// Maximum size of a fetch response. A first batch that is larger is still returned.
+const ANSWER_BYTES_MAX: i32 = 16 << 20;
+/// Maximum size per partition in a fetch response.
+const PARTITION_BYTES_MAX: i32 = 4 << 20;
+/// Timeout if all partitions fail. It is longer than for a request, since a reader that follows the log waits anyway.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// The same timeout for a reader that stops at an end offset.
+const END_PATIENCE: Duration = Duration::from_secs(15);
+
+type Out = mpsc::Sender<Result<Delivery, ClientError>>;
+
+#[derive(Debug)]
+struct Slot {
+    position: i64,
+    to: Option<i64>,
+    in_flight: bool,
+    /// Set while the partition is temporarily unavailable.
+    trouble: Option<Trouble>,
+}
+
+impl Slot {
+    fn is_done(&self) -> bool {
+        self.to.is_some_and(|to| self.position >= to)
+    }
+}
+
+/// A fetch response or its error, with the requested partitions.
+struct Answer {
+    node: i32,
+    partitions: Vec<i32>,
+    result: Result<FetchResponse, ClientError>,
+}
+
+/// The positions of all partitions, and the requests in flight.
+#[derive(Debug)]
+pub(super) struct Fetcher {
+    client: Client,
+    topic: String,
+    /// Partitions that are not finished.
+    slots: BTreeMap<i32, Slot>,
+    /// The same partitions in the order of requests. One that returned records moves to the end, so that it does not
+    /// starve the others.
+    order: VecDeque<i32>,
+    /// Leaders with a request in flight.
+    busy: BTreeSet<i32>,
+}
+
+impl Fetcher {
+    pub(super) fn new(client: Client, topic: String, assignments: &[Assignment]) -> Self {
+        let slots: BTreeMap<i32, Slot> = assignments
+            .iter()
+            .map(|assignment| {
+                let slot = Slot {
+                    position: assignment.from,
+                    to: assignment.to,
+                    in_flight: false,
+                    trouble: None,
+                };
+                (assignment.partition, slot)
+            })
+            .filter(|(_, slot)| !slot.is_done())
+            .collect();
+        Self {
+            client,
+            topic,
+            order: slots.keys().copied().collect(),
+            slots,
+            busy: BTreeSet::new(),
+        }
+    }
+
+    /// Runs until every partition is finished, an error is permanent, or the receiver is dropped.
+    pub(super) async fn run(mut self, out: Out) {
+        if let Err(error) = self.fetch_all(&out).await {
+            let _ = out.send(Err(error)).await;
+        }
+    }
+
+    async fn fetch_all(&mut self, out: &Out) -> Result<(), ClientError> {
+        let mut requests = JoinSet::new();
+        while !self.slots.is_empty() {
+            self.ask_idle_leaders(&mut requests).await?;
+            let idle = self.slots.values().filter(|slot| !slot.in_flight);
+            let again = idle
+                .filter_map(|slot| Some(slot.trouble.as_ref()?.again_at))
+                .min();
+            let pause = again.map_or(WAIT, |at| at.saturating_duration_since(clock::now()));
+            let answer = tokio::select! {
+                answer = requests.join_next(), if !requests.is_empty() => answer,
+                () = clock::pause(pause), if again.is_some() => continue,
+                else => unreachable!("a partition is asked for, or waits after some trouble"),
+            };
+            let answer = answer.expect("there are requests");
+            let answer = answer.expect("a request neither panics nor is aborted");
+            if self.take(answer, out).await? == Progress::NobodyListens {
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a request to each leader that has none in flight and has partitions to fetch.
+    async fn ask_idle_leaders(
+        &mut self,
+        requests: &mut JoinSet<Answer>,
+    ) -> Result<(), ClientError> {
+        let now = clock::now();
+        let may_ask = |slot: &Slot| {
+            let rests = slot.trouble.as_ref().is_some_and(|t| now < t.again_at);
+            !slot.in_flight && !rests
+        };
+        let idle = self.order.iter().copied();
+        let idle: Vec<i32> = idle.filter(|p| may_ask(&self.slots[p])).collect();
+        let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
+        for partition in idle {
+            match self.client.leader_node(&self.topic, partition).await {
+                Ok(leader) => by_leader.entry(leader).or_default().push(partition),
+                Err(error) => self.trouble(&[partition], &error)?,
+            }
+        }
+        for (node, partitions) in by_leader {
+            if self.busy.contains(&node) {
+                continue;
+            }
+            let request = self.request(&partitions);
+            self.busy.insert(node);
+            for partition in &partitions {
+                self.slot(*partition).in_flight = true;
+            }
+            let (client, topic) = (self.client.clone(), self.topic.clone());
+            requests.spawn(async move {
+                let asked = client.call_leader(node, &topic, partitions[0], &request);
+                Answer {
+                    node,
+                    result: asked.await,
+                    partitions,
+                }
+            });
+        }
+        Ok(())
+    }
+
+    /// Schedules a retry of these partitions. Returns the error if it is permanent, or if all partitions have failed
+    /// for longer than the timeout.
+    fn trouble(&mut self, partitions: &[i32], error: &ClientError) -> Result<(), ClientError> {
+        if !error.retriable() {
+            return Err(error.clone());
+        }
+        self.client.forget(&self.topic);
+        let now = clock::now();
+        for partition in partitions {
+            // A response may contain a partition twice; the second time it may be finished.
+            if let Some(slot) = self.slots.get_mut(partition) {
+                let trouble = slot.trouble.get_or_insert_with(|| Trouble::new(now));
+                trouble.after(error, now);
+            }
+        }
+        let ends = self.slots.values().all(|slot| slot.to.is_some());
+        let patience = if ends { END_PATIENCE } else { PATIENCE };
+        let lasting = |slot: &Slot| {
+            slot.trouble
+                .as_ref()
+                .is_some_and(|t| now > t.since + patience)
+        };
+        if self.slots.values().all(lasting) {
+            return Err(error.clone());
+        }
+        Ok(())
+    }
+
+    fn request(&self, partitions: &[i32]) -> FetchRequest {
+        let wanted = partitions.iter().map(|partition| FetchPartition {
+            partition: *partition,
+            fetch_offset: self.slots[partition].position,
+            partition_max_bytes: PARTITION_BYTES_MAX,
+            ..FetchPartition::default()
+        });
+        FetchRequest {
+            max_wait_ms: i32::try_from(WAIT.as_millis()).expect("a short wait"),
+            min_bytes: 1,
+            max_bytes: ANSWER_BYTES_MAX,
+            topics: vec![FetchTopic {
+                topic: self.topic.clone(),
+                partitions: wanted.collect(),
+            }],
+            ..FetchRequest::default()
+        }
+    }
+
+    /// Advances the positions and passes the records on.
+    async fn take(&mut self, answer: Answer, out: &Out) -> Result<Progress, ClientError> {
+        self.busy.remove(&answer.node);
+        for partition in &answer.partitions {
+            self.slot(*partition).in_flight = false;
+        }
+        let response = answer.result.and_then(|response| {
+            let code = response.error_code;
+            if code.is_none() {
+                return Ok(response);
+            }
+            let what = format!("cannot read `{}`", self.topic);
+            Err(ClientError::refused(what, code, None))
+        });
+        let response = match response {
+            Ok(response) => response,
+            Err(error) => {
+                self.trouble(&answer.partitions, &error)?;
+                return Ok(Progress::None);
+            }
+        };
+        let mut progress = Progress::None;
+        let mut failures = Vec::new();
+        let reported = response
+            .responses
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
+        for reported in
+            reported.filter(|reported| answer.partitions.contains(&reported.partition_index))
+        {
+            let partition = reported.partition_index;
+            match self.accept(reported) {
+                Ok(delivery) => {
+                    if let Some(slot) = self.slots.get_mut(&partition) {
+                        slot.trouble = None;
+                    }
+                    let Some(delivery) = delivery else { continue };
+                    if out.send(Ok(delivery)).await.is_err() {
+                        return Ok(Progress::NobodyListens);
+                    }
+                    progress = Progress::Made;
+                }
+                Err(error) => failures.push((partition, error)),
+            }
+        }
+        // Errors are handled after all records were passed on, since a permanent one ends the reading.
+        for (partition, error) in failures {
+            self.trouble(&[partition], &error)?;
+        }
+        Ok(progress)
+    }
+
+    /// Processes the data of one partition in a response.
+    fn accept(&mut self, reported: PartitionData) -> Result<Option<Delivery>, ClientError> {
+        let partition = reported.partition_index;
+        if !reported.error_code.is_none() {
+            let what = format!("cannot read partition {partition} of `{}`", self.topic);
+            return Err(ClientError::refused(what, reported.error_code, None));
+        }
+        let data = reported.records.into_bytes();
+        let next = next_offset(&data).map_err(|source| ClientError::Batch { partition, source })?;
+        // A response may contain a partition twice; the second time it may be finished.
+        let Some(slot) = self.slots.get_mut(&partition) else {
+            return Ok(None);
+        };
+        let Some(next) = next.filter(|next| *next > slot.position) else {
+            return Ok(None);
+        };
+        let delivery = Delivery {
+            partition,
+            data,
+            from: slot.position,
+            to: slot.to,
+            next: slot.to.map_or(next, |to| next.min(to)),
+        };
+        slot.position = next;
+        let done = slot.is_done();
+        self.order.retain(|other| *other != partition);
+        if done {
+            self.slots.remove(&partition);
+        } else {
+            self.order.push_back(partition);
+        }
+        Ok(Some(delivery))
+    }
+
+    fn slot(&mut self, partition: i32) -> &mut Slot {
+        self.slots
+            .get_mut(&partition)
+            .expect("a partition has a slot while it is asked for")
+    }
+}
+
+/// Result of processing a response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Made,
+    None,
+    NobodyListens,
+}

@@ -1,0 +1,57 @@
+//! Reads records: a fetcher prefetches a few responses, which the caller consumes one by one.
+
+mod delivery;
+mod fetcher;
+mod trouble;
+
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+pub use self::delivery::Delivery;
+use self::fetcher::Fetcher;
+use super::{Client, ClientError};
+
+/// Number of prefetched responses.
+const AHEAD: usize = 2;
+
+/// A partition to read, and the range of offsets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Assignment {
+    pub partition: i32,
+    pub from: i64,
+    /// Exclusive; `None`: no end offset, keep following.
+    pub to: Option<i64>,
+}
+
+/// Reads partitions of one topic. Dropping it stops the fetcher.
+#[derive(Debug)]
+pub struct Consumer {
+    deliveries: mpsc::Receiver<Result<Delivery, ClientError>>,
+    fetcher: JoinHandle<()>,
+}
+
+impl Consumer {
+    pub fn open(client: &Client, topic: &str, assignments: &[Assignment]) -> Self {
+        let (out, deliveries) = mpsc::channel(AHEAD);
+        let fetcher = Fetcher::new(client.clone(), topic.to_owned(), assignments);
+        Self {
+            deliveries,
+            fetcher: tokio::spawn(fetcher.run(out)),
+        }
+    }
+
+    /// Returns the next records of any partition. Those of one partition are in order. `None`:
+    /// every partition was read to its end. Nothing is returned after an error.
+    pub async fn next(&mut self) -> Option<Result<Delivery, ClientError>> {
+        self.deliveries.recv().await
+    }
+}
+
+impl Drop for Consumer {
+    fn drop(&mut self) {
+        self.fetcher.abort();
+    }
+}
+
+#[cfg(test)]
+mod tests;

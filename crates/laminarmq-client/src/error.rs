@@ -1,0 +1,241 @@
+//! Errors of the client: whether a retry may help, and what to do next.
+
+use std::time::Duration;
+
+use crate::BrokerAddress;
+use laminarmq_kafka::batch::BatchError;
+use laminarmq_kafka::{ApiKey, DecodeError, EncodeError, ErrorCode};
+
+use super::frames::HTTP;
+
+/// The reason why a request or an operation failed.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum ClientError {
+    /// Cannot connect: connection refused, no route, unknown host name, or timeout.
+    #[error("cannot reach {broker}")]
+    Unreachable {
+        broker: BrokerAddress,
+        /// The system's error message.
+        reason: String,
+    },
+    /// The connection was closed, or the broker violated the protocol.
+    #[error("lost the connection to {broker} ({reason})")]
+    Lost {
+        broker: BrokerAddress,
+        reason: String,
+    },
+    /// Request timeout.
+    #[error("{broker} did not respond to {} within {} s", .api.name(), .after.as_secs())]
+    Timeout {
+        broker: BrokerAddress,
+        api: ApiKey,
+        after: Duration,
+    },
+    /// The broker supports no version of this API that the client supports.
+    #[error("{broker} supports no version of {} that this client supports", .api.name())]
+    Unsupported { broker: BrokerAddress, api: ApiKey },
+    /// The request cannot be encoded in this version: a bug in the client.
+    #[error("cannot encode the request: {0}")]
+    Encode(#[from] EncodeError),
+    /// The response cannot be decoded.
+    #[error("{broker} sent a response that cannot be decoded: {source}")]
+    Decode {
+        broker: BrokerAddress,
+        source: DecodeError,
+    },
+    /// A corrupt or too large batch.
+    #[error("partition {partition} holds a batch that cannot be read: {source}")]
+    Batch { partition: i32, source: BatchError },
+    /// The topic does not exist.
+    #[error("there is no topic `{0}`")]
+    NoSuchTopic(String),
+    /// The topic exists, but not the partition.
+    #[error("topic `{topic}` has no partition {partition} (it has {})", partitions(*.count))]
+    NoSuchPartition {
+        topic: String,
+        partition: i32,
+        count: usize,
+    },
+    /// The group does not exist.
+    #[error("there is no group `{0}`")]
+    NoSuchGroup(String),
+    /// Offsets can only be changed from outside while the group has no members.
+    #[error("group `{0}` has members")]
+    GroupInUse(String),
+    /// The partition has no leader.
+    #[error("partition {partition} of topic `{topic}` has no leader")]
+    NoLeader { topic: String, partition: i32 },
+    /// The broker returned an error.
+    #[error("{what}: {}", refusal(*.code, .message.as_deref()))]
+    Refused {
+        what: String,
+        code: ErrorCode,
+        message: Option<String>,
+    },
+    /// The input is not a valid record, with the reason.
+    #[error("{0}")]
+    NoRecord(String),
+    /// The record is larger than the maximum batch size.
+    #[error("a record of {bytes} bytes exceeds the maximum batch size")]
+    RecordTooLarge { bytes: usize },
+}
+
+impl ClientError {
+    pub fn refused(what: impl Into<String>, code: ErrorCode, message: Option<String>) -> Self {
+        Self::Refused {
+            what: what.into(),
+            code,
+            message,
+        }
+    }
+
+    /// Whether a retry may succeed, possibly with another broker.
+    pub fn retriable(&self) -> bool {
+        match self {
+            Self::Unreachable { .. }
+            | Self::Lost { .. }
+            | Self::Timeout { .. }
+            | Self::NoLeader { .. } => true,
+            Self::Refused { code, .. } => code.retriable(),
+            Self::Unsupported { .. }
+            | Self::Encode(_)
+            | Self::Decode { .. }
+            | Self::Batch { .. }
+            | Self::NoSuchTopic(_)
+            | Self::NoSuchPartition { .. }
+            | Self::NoSuchGroup(_)
+            | Self::GroupInUse(_)
+            | Self::NoRecord(_)
+            | Self::RecordTooLarge { .. } => false,
+        }
+    }
+
+    /// Whether a batch was rejected because of its records, so that other records may be accepted.
+    pub fn blames_records(&self) -> bool {
+        matches!(
+            self.code(),
+            Some(
+                ErrorCode::MESSAGE_TOO_LARGE
+                    | ErrorCode::RECORD_LIST_TOO_LARGE
+                    | ErrorCode::INVALID_TIMESTAMP
+                    | ErrorCode::INVALID_RECORD
+            )
+        )
+    }
+
+    /// The error code of the broker, if it returned one.
+    pub fn code(&self) -> Option<ErrorCode> {
+        match self {
+            Self::Refused { code, .. } => Some(*code),
+            _ => None,
+        }
+    }
+
+    /// Whether the topic already exists.
+    pub fn is_already_there(&self) -> bool {
+        let there = ErrorCode::TOPIC_ALREADY_EXISTS;
+        matches!(self, Self::Refused { code, .. } if *code == there)
+    }
+
+    /// The hint: what to do next.
+    pub fn hint(&self) -> Option<String> {
+        Some(match self {
+            Self::Unreachable { broker, reason } => {
+                let started = "is the broker running? start one with `laminarmq serve`";
+                if broker.host == "127.0.0.1" || broker.host == "localhost" {
+                    String::from(started)
+                } else {
+                    format!("{reason}; {started}, or name another with -b HOST:PORT")
+                }
+            }
+            Self::Lost { reason, .. } if reason == HTTP => {
+                String::from("-b needs the port for Kafka clients, usually 9092")
+            }
+            Self::Lost { .. } => String::from("check the log of the broker, then try again"),
+            Self::Timeout { .. } => String::from("is the broker overloaded? try again later"),
+            Self::Unsupported { .. } => String::from("use the same version on both sides"),
+            Self::NoSuchTopic(topic) => {
+                format!(
+                    "`laminarmq topic list` lists all topics, `laminarmq topic create {topic}` \
+                     creates it"
+                )
+            }
+            Self::NoSuchPartition { topic, .. } => {
+                format!("`laminarmq topic describe {topic}` lists them")
+            }
+            Self::NoSuchGroup(_) => String::from("`laminarmq group list` lists all groups"),
+            Self::GroupInUse(group) => {
+                format!("stop them first; `laminarmq group describe {group}` lists them")
+            }
+            Self::NoLeader { .. } => String::from("wait for an election, then try again"),
+            Self::RecordTooLarge { .. } => String::from("see --batch-bytes"),
+            Self::Refused { code, .. } => return refusal_hint(*code).map(String::from),
+            Self::Encode(_) | Self::Decode { .. } | Self::Batch { .. } | Self::NoRecord(_) => {
+                return None;
+            }
+        })
+    }
+}
+
+/// The message for an error response: the broker's own, if it has one.
+fn refusal(code: ErrorCode, message: Option<&str>) -> String {
+    let words = match code {
+        ErrorCode::TOPIC_ALREADY_EXISTS => "it already exists",
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => "there is no such topic or partition",
+        ErrorCode::INVALID_TOPIC_EXCEPTION => {
+            "invalid topic name (want 1 to 249 of a-z A-Z 0-9 . _ -)"
+        }
+        ErrorCode::MESSAGE_TOO_LARGE => "larger than the topic's max.message.bytes",
+        ErrorCode::OFFSET_OUT_OF_RANGE => "the offset is out of range",
+        ErrorCode::REQUEST_TIMED_OUT => "the request timed out on the broker",
+        ErrorCode::KAFKA_STORAGE_ERROR => "the broker has a disk error",
+        ErrorCode::COORDINATOR_NOT_AVAILABLE => "its coordinator is not available",
+        ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => "its coordinator is still loading",
+        ErrorCode::NOT_COORDINATOR => "another broker is its coordinator now",
+        ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::ILLEGAL_GENERATION => {
+            "the group has removed this member or started a new generation"
+        }
+        ErrorCode::REBALANCE_IN_PROGRESS => "the group is rebalancing",
+        ErrorCode::INVALID_GROUP_ID => "invalid group name",
+        ErrorCode::INCONSISTENT_GROUP_PROTOCOL => {
+            "its members support neither of the assignors range and roundrobin"
+        }
+        ErrorCode::GROUP_MAX_SIZE_REACHED => "it has reached the maximum number of members",
+        ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "members of the group subscribe to it",
+        _ => "",
+    };
+    match (message.filter(|message| !message.is_empty()), words) {
+        (Some(message), _) => format!("{message} ({code})"),
+        (None, "") => code.to_string(),
+        (None, words) => format!("{words} ({code})"),
+    }
+}
+
+fn refusal_hint(code: ErrorCode) -> Option<&'static str> {
+    Some(match code {
+        ErrorCode::TOPIC_ALREADY_EXISTS => "`laminarmq topic describe NAME` shows it",
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => "`laminarmq topic list` lists all topics",
+        ErrorCode::MESSAGE_TOO_LARGE => {
+            "send smaller records, or create the topic with -c max.message.bytes=BYTES"
+        }
+        ErrorCode::KAFKA_STORAGE_ERROR => "check the log of the broker",
+        ErrorCode::COORDINATOR_NOT_AVAILABLE
+        | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+        | ErrorCode::NOT_COORDINATOR => {
+            "`laminarmq cluster health` shows what is missing; try again when it is back"
+        }
+        ErrorCode::INCONSISTENT_GROUP_PROTOCOL => {
+            "read with another group, or let its members use range or roundrobin"
+        }
+        ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "stop them first",
+        ErrorCode::INVALID_REPLICATION_FACTOR => "a single broker holds one replica: -r 1",
+        _ => return None,
+    })
+}
+
+fn partitions(count: usize) -> String {
+    match count {
+        1 => String::from("only partition 0"),
+        count => format!("partitions 0 to {}", count.saturating_sub(1)),
+    }
+}

@@ -1,0 +1,319 @@
+//! Lists, describes and deletes groups.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::describe_groups::{
+    DescribedGroup as ReportedGroup, DescribedGroupMember as ReportedMember,
+};
+use laminarmq_kafka::messages::list_groups::ListedGroup as ReportedListing;
+use laminarmq_kafka::messages::{DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest};
+
+use tokio::task::JoinSet;
+
+use super::coordinator::Coordinator;
+use super::protocol::{TopicPartitions, decode_assignment};
+use crate::cluster::Purpose;
+use crate::retry::Attempts;
+use crate::{Client, ClientError, Missing, Node};
+
+/// The protocol type of consumer groups.
+pub(super) const CONSUMER: &str = "consumer";
+
+/// The state of a group, as returned by its coordinator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GroupState {
+    /// The group has offsets, but no members.
+    Empty,
+    /// Members are joining.
+    PreparingRebalance,
+    /// The leader is computing the assignment.
+    CompletingRebalance,
+    /// All members have their assignment.
+    Stable,
+    /// The group does not exist (any more).
+    Dead,
+    /// Unknown state; empty if the broker is too old to return it.
+    Other(String),
+}
+
+impl GroupState {
+    fn of(word: &str) -> Self {
+        match word {
+            "Empty" => Self::Empty,
+            "PreparingRebalance" => Self::PreparingRebalance,
+            "CompletingRebalance" => Self::CompletingRebalance,
+            "Stable" => Self::Stable,
+            "Dead" => Self::Dead,
+            other => Self::Other(other.to_owned()),
+        }
+    }
+}
+
+/// The state as named by the coordinator; `-` if it returned none.
+impl Display for GroupState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Empty => "Empty",
+            Self::PreparingRebalance => "PreparingRebalance",
+            Self::CompletingRebalance => "CompletingRebalance",
+            Self::Stable => "Stable",
+            Self::Dead => "Dead",
+            Self::Other(word) if word.is_empty() => "-",
+            Self::Other(word) => word,
+        })
+    }
+}
+
+/// A group in the list of groups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListedGroup {
+    pub name: String,
+    pub state: GroupState,
+    /// "consumer" for consumer groups; empty for a group that only stores offsets.
+    pub protocol_type: String,
+    /// The node that coordinates the group.
+    pub coordinator: i32,
+}
+
+/// A group and its members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DescribedGroup {
+    pub name: String,
+    pub state: GroupState,
+    pub protocol_type: String,
+    /// The name of the assignor, while the group has members.
+    pub assignor: Option<String>,
+    pub members: Vec<DescribedMember>,
+}
+
+/// A member of a [`DescribedGroup`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DescribedMember {
+    pub id: String,
+    pub instance: Option<String>,
+    pub client: String,
+    pub host: String,
+    /// The assigned partitions; empty if this is not a consumer group.
+    pub assignment: TopicPartitions,
+}
+
+/// The groups of a cluster, from all nodes that responded.
+#[derive(Debug, Clone, Default)]
+pub struct ListedGroups {
+    /// By name.
+    pub groups: Vec<ListedGroup>,
+    /// Nodes that did not respond, with the error.
+    pub silent: BTreeMap<i32, ClientError>,
+    /// Number of partitions of the offsets topic that are led by none of the nodes that responded. The
+    /// groups of these partitions are missing.
+    pub uncoordinated: usize,
+}
+
+/// The leader of a partition of this topic coordinates the groups that are stored in it.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+impl Client {
+    /// Lists the groups of all nodes.
+    pub async fn groups(&self) -> Result<ListedGroups, ClientError> {
+        let mut attempts = Attempts::quietly_within(self.options().election_timeout);
+        loop {
+            let listed = self.list_groups().await?;
+            let no_leader = ClientError::NoLeader {
+                topic: String::from(OFFSETS_TOPIC),
+                partition: 0,
+            };
+            // Retried, since a coordinator may still be loading its groups, and another node takes over for
+            // a failed one.
+            let mut errors = listed.silent.values();
+            let loading = errors.any(|error| error.code().is_some_and(ErrorCode::retriable));
+            let whole = listed.uncoordinated == 0 && !loading;
+            if whole || attempts.again(no_leader).await.is_err() {
+                return Ok(listed);
+            }
+        }
+    }
+
+    /// Queries all nodes, and determines whether the groups of those that do not respond are missing.
+    async fn list_groups(&self) -> Result<ListedGroups, ClientError> {
+        let mut nodes = self.cluster().await?.nodes;
+        let first = self.groups_of_all(&nodes).await;
+        if first.silent.is_empty() {
+            return Ok(first);
+        }
+        // A node may have become a coordinator after it responded. So the nodes are queried again, between two lookups.
+        nodes.retain(|node| !first.silent.contains_key(&node.id));
+        let before = self.coordinators().await?;
+        let mut listed = self.groups_of_all(&nodes).await;
+        let after = self.coordinators().await?;
+        listed.silent.extend(first.silent);
+        let has_responded = |id| !listed.silent.contains_key(&id);
+        listed.uncoordinated = uncoordinated(&before, &after, has_responded);
+        Ok(listed)
+    }
+
+    /// The leader of each partition of the offsets topic.
+    async fn coordinators(&self) -> Result<Vec<Option<i32>>, ClientError> {
+        match self.topic(OFFSETS_TOPIC, Missing::Refuse).await {
+            Ok(topic) => Ok(topic.partitions.iter().map(|it| it.leader).collect()),
+            // There are no groups before this topic exists.
+            Err(ClientError::NoSuchTopic(_)) => Ok(Vec::new()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Queries these nodes once, concurrently.
+    async fn groups_of_all(&self, nodes: &[Node]) -> ListedGroups {
+        let mut asking = JoinSet::new();
+        for node in nodes {
+            let (client, node) = (self.clone(), node.clone());
+            asking.spawn(async move { (node.id, client.groups_of(&node).await) });
+        }
+        let mut listed = ListedGroups::default();
+        for (coordinator, reported) in asking.join_all().await {
+            match reported {
+                Ok(reported) => {
+                    listed
+                        .groups
+                        .extend(reported.into_iter().map(|reported| ListedGroup {
+                            name: reported.group_id,
+                            state: GroupState::of(&reported.group_state),
+                            protocol_type: reported.protocol_type,
+                            coordinator,
+                        }));
+                }
+                Err(error) => {
+                    listed.silent.insert(coordinator, error);
+                }
+            }
+        }
+        listed.groups.sort_by(|a, b| a.name.cmp(&b.name));
+        listed
+    }
+
+    /// Lists the groups that a node coordinates.
+    async fn groups_of(&self, node: &Node) -> Result<Vec<ReportedListing>, ClientError> {
+        let connection = self.to(&node.address, Purpose::Queries).await?;
+        let response = connection.call(&ListGroupsRequest::default()).await?;
+        if response.error_code.is_none() {
+            return Ok(response.groups);
+        }
+        let what = format!("node {} does not list its groups", node.id);
+        Err(ClientError::refused(what, response.error_code, None))
+    }
+}
+
+/// Counts the partitions that did not have the same leader before and after a query, or whose leader did not respond to it.
+fn uncoordinated(
+    before: &[Option<i32>],
+    after: &[Option<i32>],
+    has_responded: impl Fn(i32) -> bool,
+) -> usize {
+    let is_listed = |(partition, leader): &(usize, &Option<i32>)| {
+        before.get(*partition) == Some(leader) && leader.is_some_and(&has_responded)
+    };
+    after.len() - after.iter().enumerate().filter(is_listed).count()
+}
+
+impl Coordinator {
+    /// Fetches the group and its members.
+    pub async fn describe(&self) -> Result<DescribedGroup, ClientError> {
+        let request = |_| DescribeGroupsRequest {
+            groups: vec![self.group().to_owned()],
+            ..DescribeGroupsRequest::default()
+        };
+        self.ask(request, |response| {
+            let group = response.groups.into_iter().next();
+            let group = group.ok_or_else(|| self.refused(ErrorCode::UNKNOWN_SERVER_ERROR))?;
+            match (group.error_code, GroupState::of(&group.group_state)) {
+                (ErrorCode::GROUP_ID_NOT_FOUND, _) | (ErrorCode::NONE, GroupState::Dead) => {
+                    Err(ClientError::NoSuchGroup(self.group().to_owned()))
+                }
+                (ErrorCode::NONE, state) => Ok(described(group, state)),
+                (code, _) => Err(self.refused(code)),
+            }
+        })
+        .await
+    }
+
+    fn refused(&self, code: ErrorCode) -> ClientError {
+        let what = format!("cannot describe group `{}`", self.group());
+        ClientError::refused(what, code, None)
+    }
+
+    /// Deletes the group and its offsets. The coordinator rejects this while the group has members.
+    pub async fn delete(&self) -> Result<(), ClientError> {
+        let request = |_| DeleteGroupsRequest {
+            groups_names: vec![self.group().to_owned()],
+        };
+        self.ask(request, |response| {
+            let result = response.results.into_iter().next();
+            let code = result.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |r| r.error_code);
+            let group = self.group().to_owned();
+            match code {
+                ErrorCode::NONE => Ok(()),
+                ErrorCode::GROUP_ID_NOT_FOUND => Err(ClientError::NoSuchGroup(group)),
+                ErrorCode::NON_EMPTY_GROUP => Err(ClientError::GroupInUse(group)),
+                code => {
+                    let what = format!("cannot delete group `{group}`");
+                    Err(ClientError::refused(what, code, None))
+                }
+            }
+        })
+        .await
+    }
+}
+
+fn described(group: ReportedGroup, state: GroupState) -> DescribedGroup {
+    let consumers = group.protocol_type == CONSUMER;
+    let mut members: Vec<_> = group
+        .members
+        .into_iter()
+        .map(|member| described_member(member, consumers))
+        .collect();
+    members.sort_by(|a, b| a.id.cmp(&b.id));
+    DescribedGroup {
+        name: group.group_id,
+        state,
+        protocol_type: group.protocol_type,
+        assignor: Some(group.protocol_data).filter(|name| !name.is_empty()),
+        members,
+    }
+}
+
+fn described_member(member: ReportedMember, consumers: bool) -> DescribedMember {
+    let assignment = if consumers {
+        decode_assignment(&member.member_assignment).unwrap_or_else(|error| {
+            let id = &member.member_id;
+            tracing::warn!("the assignment of member {id} is invalid: {error}");
+            TopicPartitions::new()
+        })
+    } else {
+        TopicPartitions::new()
+    };
+    DescribedMember {
+        id: member.member_id,
+        instance: member.group_instance_id,
+        client: member.client_id,
+        host: member.client_host.trim_start_matches('/').to_owned(),
+        assignment,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_coordinator_that_takes_over_during_the_query_does_not_count() {
+        let count =
+            |before, after| uncoordinated(&[Some(1), before], &[Some(1), after], |id| id != 2);
+        assert_eq!(count(Some(3), Some(3)), 0);
+        assert_eq!(count(Some(2), Some(3)), 1);
+        assert_eq!(count(None, Some(3)), 1);
+        assert_eq!(count(Some(2), Some(2)), 1);
+        assert_eq!(count(None, None), 1);
+        assert_eq!(uncoordinated(&[], &[Some(1)], |_| true), 1);
+    }
+}

@@ -1,0 +1,166 @@
+//! Finds the coordinator of a group and sends requests to it.
+//!
+//! The address of the coordinator is cached. An error response or a lost connection invalidates it, and
+//! the next attempt looks it up again.
+
+use std::sync::Arc;
+
+use crate::BrokerAddress;
+use laminarmq_kafka::messages::find_coordinator::{Coordinator as Told, KEY_TYPE_GROUP};
+use laminarmq_kafka::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
+use laminarmq_kafka::{ErrorCode, Request};
+
+use crate::connection::Connection;
+use crate::retry::Attempts;
+use crate::{Client, ClientError, ClientOptions, Node};
+
+/// The coordinator of one group, with a separate connection.
+#[derive(Debug)]
+pub struct Coordinator {
+    client: Client,
+    group: String,
+    options: ClientOptions,
+    /// Not shared, because a fetch that waits for records would delay heartbeats. Locked while
+    /// connecting, so that concurrent callers share one connection.
+    connection: tokio::sync::Mutex<Option<Arc<Connection>>>,
+}
+
+impl Coordinator {
+    /// Does not connect yet.
+    pub fn new(client: &Client, group: &str, options: ClientOptions) -> Self {
+        Self {
+            client: client.clone(),
+            group: group.to_owned(),
+            options,
+            connection: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Uses the timeouts of the client.
+    pub fn of(client: &Client, group: &str) -> Self {
+        Self::new(client, group, client.options().clone())
+    }
+
+    pub fn group(&self) -> &str {
+        &self.group
+    }
+
+    /// Looks up the node of the coordinator, and retries while that may help.
+    pub async fn node(&self) -> Result<Node, ClientError> {
+        let mut attempts = Attempts::within(self.options.delivery_timeout);
+        loop {
+            match self.find().await {
+                Ok(node) => return Ok(node),
+                Err(error) => attempts.after(error).await?,
+            }
+        }
+    }
+
+    /// Sends a request until `read` accepts the response, or a retry would not help. `request` creates
+    /// the request for a version.
+    pub(super) async fn ask<R: Request, T>(
+        &self,
+        request: impl Fn(i16) -> R,
+        read: impl Fn(R::Response) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        let mut attempts = Attempts::within(self.options.delivery_timeout);
+        loop {
+            match self.call(&request).await.and_then(&read) {
+                Ok(found) => return Ok(found),
+                Err(error) => {
+                    if error.retriable() {
+                        self.forget().await;
+                    }
+                    attempts.after(error).await?;
+                }
+            }
+        }
+    }
+
+    /// Sends a request once.
+    pub(super) async fn call<R: Request>(
+        &self,
+        request: impl Fn(i16) -> R,
+    ) -> Result<R::Response, ClientError> {
+        let connection = self.connection().await?;
+        let version = connection.versions().pick::<R>(connection.broker())?;
+        connection.call(&request(version)).await
+    }
+
+    /// Invalidates the cached address.
+    pub(super) async fn forget(&self) {
+        *self.connection.lock().await = None;
+    }
+
+    async fn connection(&self) -> Result<Arc<Connection>, ClientError> {
+        let mut known = self.connection.lock().await;
+        if let Some(connection) = known.as_ref().filter(|known| known.is_alive()) {
+            return Ok(Arc::clone(connection));
+        }
+        let node = self.find().await?;
+        let connection = Arc::new(Connection::open(&node.address, &self.options).await?);
+        *known = Some(Arc::clone(&connection));
+        Ok(connection)
+    }
+
+    async fn find(&self) -> Result<Node, ClientError> {
+        let connection = self.client.any().await?;
+        let version = connection
+            .versions()
+            .pick::<FindCoordinatorRequest>(connection.broker())?;
+        let response = connection.call(&find_request(&self.group, version)).await?;
+        let what = || format!("cannot find the coordinator of group `{}`", self.group);
+        let reported = find_answer(response, version).ok_or_else(|| {
+            let message = String::from("the response of the broker does not contain it");
+            ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, Some(message))
+        })?;
+        if !reported.error_code.is_none() {
+            return Err(ClientError::refused(
+                what(),
+                reported.error_code,
+                reported.error_message,
+            ));
+        }
+        let Ok(port) = u16::try_from(reported.port) else {
+            let message = format!("{} is not a valid port", reported.port);
+            let code = ErrorCode::UNKNOWN_SERVER_ERROR;
+            return Err(ClientError::refused(what(), code, Some(message)));
+        };
+        Ok(Node {
+            id: reported.node_id,
+            address: BrokerAddress {
+                host: reported.host,
+                port,
+            },
+            rack: None,
+        })
+    }
+}
+
+fn find_request(group: &str, version: i16) -> FindCoordinatorRequest {
+    let (key, coordinator_keys) = if version >= 4 {
+        (String::new(), vec![group.to_owned()])
+    } else {
+        (group.to_owned(), Vec::new())
+    };
+    FindCoordinatorRequest {
+        key,
+        key_type: KEY_TYPE_GROUP,
+        coordinator_keys,
+    }
+}
+
+/// The result for the requested group.
+fn find_answer(response: FindCoordinatorResponse, version: i16) -> Option<Told> {
+    if version >= 4 {
+        return response.coordinators.into_iter().next();
+    }
+    Some(Told {
+        key: String::new(),
+        node_id: response.node_id,
+        host: response.host,
+        port: response.port,
+        error_code: response.error_code,
+        error_message: response.error_message,
+    })
+}
