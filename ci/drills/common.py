@@ -17,10 +17,29 @@ BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/release
 # Seconds that anything may take; all of it takes far less.
 WAIT = 120
 PORT_NUMBERS = itertools.count()
+BLOCK_PORTS = 200
+# By process id: the first port of its block, and the UDP socket on that port which reserves the block until the process exits.
+BLOCKS = {}
 
 
 class Failed(Exception):
     """A drill found something wrong."""
+
+
+def own_block() -> int:
+    """The first port of a block that no other process has."""
+    for first in range(10_000, 18_000, BLOCK_PORTS):
+        if os.getpid() in BLOCKS:
+            break
+        lock = socket.socket(type=socket.SOCK_DGRAM)
+        try:
+            lock.bind(("127.0.0.1", first))
+            BLOCKS[os.getpid()] = (first, lock)
+        except OSError:
+            lock.close()
+    if os.getpid() not in BLOCKS:
+        raise Failed("all blocks of ports are in use; end other drills first")
+    return BLOCKS[os.getpid()][0]
 
 
 def free_ports(count):
@@ -28,7 +47,7 @@ def free_ports(count):
     ports = []
     while len(ports) < count:
         # Below the ports of outgoing connections, which could take one while its node is down. Each drill has a block of its own.
-        port = 10_000 + os.getpid() % 40 * 200 + next(PORT_NUMBERS) % 200
+        port = own_block() + next(PORT_NUMBERS) % BLOCK_PORTS
         with socket.socket() as probe, contextlib.suppress(OSError):
             probe.bind(("127.0.0.1", port))
             ports.append(port)

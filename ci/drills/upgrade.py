@@ -1,8 +1,9 @@
 """Upgrades a cluster of three nodes one by one under load, as in the section "Upgrades" of docs/operations.md. Everything
 that was there before, and everything that is acknowledged meanwhile, must be there afterwards, once and in order.
 
-The data was written by the first released version (see crates/laminarmq-e2e/tests/released_data.rs). With OLD_BIN, a
-binary of an earlier version, the nodes run it before the upgrade, return to it, and are upgraded again and finalized."""
+The data was written by the first released version (see crates/laminarmq-e2e/tests/it/released_data.rs). With OLD_BIN, a
+binary of an earlier version, the nodes run it before the upgrade, return to it, and are upgraded again and finalized. With
+FINALIZE_OLD, they first finalize the feature level of that version, so that both versions use all that it has."""
 import json
 import os
 import shutil
@@ -15,7 +16,7 @@ from common import BINARY, Failed, ROOT
 from load import Load, Reader
 
 OLD = os.environ.get("OLD_BIN")
-FIXTURE = f"{ROOT}/tests/fixtures/data-v1/cluster"
+FIXTURE = f"{ROOT}/tests/fixtures/data-v1.tar.gz"
 TOPICS = ["orders", "trimmed", "settings", "again", "single"]
 
 
@@ -77,10 +78,13 @@ def compress_and_kill(nodes, load):
 
 def main(directory):
     nodes = common.cluster(directory, binary=OLD or BINARY, arguments=["--cluster-id", "fixture"])
+    shutil.unpack_archive(FIXTURE, f"{directory}/fixture")
     for number, node in enumerate(nodes, 1):
-        shutil.copytree(f"{FIXTURE}/node-{number}", node.data)
+        shutil.copytree(f"{directory}/fixture/data-v1/cluster/node-{number}", node.data)
     brokers = common.addresses(nodes)
     common.start_all(nodes)
+    if os.environ.get("FINALIZE_OLD"):
+        common.eventually("the finalized level", lambda: common.succeeds(brokers, "cluster", "finalize-upgrade"))
     before = content(brokers)
     counts = {topic: len(records) for topic, records in before[0].items()}
     if counts != {"orders": 910, "trimmed": 145, "settings": 1, "again": 1, "single": 150}:

@@ -1,0 +1,112 @@
+"""The checks of the project. Each script runs in the root of the clone, with $CARGO_TARGET_DIR and $LAMINARMQ_BIN set."""
+
+from .scheduler import Lane, Step
+
+# Two computing steps overlap, because parts of each use only one core.
+CAPACITY = {Lane.COMPUTES: 2, Lane.WAITS: 3}
+ALONE = CAPACITY[Lane.WAITS]
+
+STRUCTURE = """
+cargo fmt --all --check
+cargo fmt --manifest-path fuzz/Cargo.toml --check
+ci/words --self-test
+ci/words
+ci/check-deps-direction --self-test
+ci/check-deps-direction
+ci/check-layers --self-test
+ci/check-layers
+ci/check-import-cycles
+if ci/check-import-cycles 1 >/dev/null; then echo "ci/check-import-cycles finds no cycle of two"; exit 1; fi
+ci/mutants/run --check
+ci/lint-python
+"""
+
+# The binary and the library have the same name, so there are two calls, with the library last.
+RUSTDOC = """
+export RUSTDOCFLAGS="-D warnings"
+cargo doc --workspace --bin laminarmq --no-deps --locked
+cargo doc --workspace --lib --no-deps --locked
+"""
+
+# The same inputs each time, so that only a change of the code can make it fail. They are few, so a fast build matters more
+# than fast code.
+FUZZ = """
+export FUZZ_TARGET_DIR="$CARGO_TARGET_DIR/fuzz" CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_DEBUG=0
+fuzz/run --same 60000
+"""
+
+# The tests that have a long form.
+LONG_TESTS = """
+LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 \\
+    small_limits:: group_stress:: idempotent:: hostile_bytes:: cluster_chaos:: real_text_roundtrip:: kill_under_load:: power_cut::
+"""
+
+
+def simulator(first_seed: int, seeds: int, nodes: int) -> str:
+    """Other seeds than those of the tests."""
+    run = '"$CARGO_TARGET_DIR/e2e/laminarmq-sim"'
+    return f"""
+{run} --scenario single --seed {first_seed} --seeds {seeds // 20}
+{run} --scenario trio --seed {first_seed} --seeds {seeds} --require-all
+{run} --scenario trio --seed {first_seed} --seeds {seeds // 6} --compaction
+{run} --scenario nodes --seed {first_seed} --seeds {seeds} --require-all
+{run} --scenario membership --seed {first_seed} --seeds {seeds} --require-all
+{run} --scale {nodes}
+"""
+
+
+def computes(name: str, script: str, *needs: str) -> Step:
+    return Step(name, script, Lane.COMPUTES, needs=needs)
+
+
+def waits(name: str, script: str, *needs: str, weight: int = 1) -> Step:
+    return Step(name, script, Lane.WAITS, weight, ("binary", *needs))
+
+
+# What detects a mistake in an ordinary change.
+SHORT = [
+    Step("tools", "ci/deps javac mvn npm; ci/clients/run --python; ci/ecosystem/run --classpath", Lane.WAITS),
+    Step("structure", STRUCTURE, Lane.WAITS),
+    # These are the builds of ci/test. As steps of their own, they let other steps start earlier.
+    computes("binary", "cargo build --locked --profile e2e -p laminarmq-server -p laminarmq-sim --bins"),
+    computes("test-programs", "cargo test --locked --workspace --no-run"),
+    waits("drills", "ci/drills/run", "tools", weight=2),
+    waits("clients", "ci/clients/run", "tools"),
+    waits("tasks", "ci/tasks/run", "tools"),
+    waits("docs", "ci/docs/check.py", "tools"),
+    waits("test", "ci/test", "tools", "test-programs", weight=ALONE),
+    # Each kind of fault once.
+    waits("chaos", "ci/chaos/run 13", "tools", "test-programs"),
+    computes("simulator", simulator(first_seed=1000, seeds=60, nodes=20), "binary"),
+    computes("clippy", "cargo clippy --workspace --all-targets --locked -- -D warnings", "test-programs"),
+    computes("rustdoc", RUSTDOC, "clippy"),
+]
+
+LONG = [
+    computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
+    computes("release-bab95ba", "ci/drills/build-release bab95ba"),
+    waits("ecosystem", "ci/ecosystem/run", "tools"),
+    waits("test-long", LONG_TESTS, "tools", "test-programs"),
+    waits("packages", "packaging/check", "tools"),
+    # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
+    waits(
+        "bench-scripts",
+        "bench/peers --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync",
+    ),
+    waits(
+        "upgrade-090c0b5",
+        "old=$(ci/drills/build-release 090c0b5); OLD_BIN=$old ci/drills/run upgrade",
+        "tools",
+        "release-090c0b5",
+    ),
+    waits(
+        "upgrade-bab95ba",
+        "old=$(ci/drills/build-release bab95ba); OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade",
+        "tools",
+        "release-bab95ba",
+    ),
+    # Their tests have deadlines, and must run with the binaries of the mutants.
+    waits("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", "tools", "test-programs", weight=2),
+    computes("fuzz", FUZZ),
+    computes("simulator-long", simulator(first_seed=2000, seeds=300, nodes=100), "binary"),
+]

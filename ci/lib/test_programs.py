@@ -1,0 +1,54 @@
+"""Runs the test programs of the workspace, several at a time, which cargo cannot. Most of their time is spent waiting."""
+
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+from . import ROOT, scheduler
+from .scheduler import Lane, Step
+
+CORES = os.cpu_count() or 1
+PROGRAMS_AT_ONCE = 2
+THREADS = max(3, CORES)
+SUMMARY = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
+
+
+def programs() -> list[Step]:
+    """Builds the programs. Those with integration tests come first, because they take longest."""
+    command = ["cargo", "test", "--locked", "--workspace", "--no-run", "--message-format=json-render-diagnostics"]
+    build = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True)
+    if build.returncode != 0:
+        sys.exit("ci/test: the tests do not compile, see above")
+    steps = []
+    for message in map(json.loads, build.stdout.splitlines()):
+        if message.get("executable") and message["profile"]["test"]:
+            package, target = Path(message["manifest_path"]).parent, message["target"]
+            name = f"{package.name} {target['kind'][0]} {target['name']}"
+            script = f"CARGO_MANIFEST_DIR=$PWD exec {shlex.quote(message['executable'])}"
+            steps.append(Step(name, script, Lane.WAITS, directory=package))
+    return sorted(steps, key=lambda step: (not step.name.endswith(" it"), step.name))
+
+
+def main() -> int:
+    os.environ.setdefault("RUST_TEST_THREADS", str(THREADS))
+    steps = [*programs(), Step("documentation", "cargo test --locked --workspace --doc --no-fail-fast", Lane.WAITS)]
+    results = scheduler.run(steps, {Lane.WAITS: PROGRAMS_AT_ONCE})
+    scheduler.print_times(results)
+    output = "".join(result.output for result in results)
+    passed, failed, ignored = (sum(int(counts[column]) for counts in SUMMARY.findall(output)) for column in range(3))
+    print("", *re.findall(r"^test .* \.\.\. FAILED$", output, re.MULTILINE), sep="\n")
+    has_failed = any(result.error for result in results)
+    if passed == 0:
+        print("ci/test: no test ran", file=sys.stderr)
+    elif has_failed and failed == 0:
+        print("ci/test: failed outside of the tests, see above", file=sys.stderr)
+    print(f"{passed} passed, {failed} failed, {ignored} skipped")
+    return 1 if has_failed or passed == 0 else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
