@@ -4,7 +4,6 @@ from .scheduler import Lane, Step
 
 # Two computing steps overlap, because parts of each use only one core.
 CAPACITY = {Lane.COMPUTES: 2, Lane.WAITS: 3}
-ALONE = CAPACITY[Lane.WAITS]
 
 STRUCTURE = """
 cargo fmt --all --check
@@ -67,19 +66,20 @@ def waits(name: str, script: str, *needs: str, weight: int = 1) -> Step:
 SHORT = [
     Step("tools", "ci/deps javac mvn npm; ci/clients/run --python; ci/ecosystem/run --classpath", Lane.WAITS),
     Step("structure", STRUCTURE, Lane.WAITS),
-    # These are the builds of ci/test. As steps of their own, they let other steps start earlier.
+    # "binary" and "test-programs" are the builds of ci/test. As steps of their own, they let other steps start earlier.
     computes("binary", "cargo build --locked --profile e2e -p laminarmq-server -p laminarmq-sim --bins"),
+    computes("clippy", "cargo clippy --workspace --all-targets --locked -- -D warnings"),
+    computes("rustdoc", RUSTDOC),
     computes("test-programs", "cargo test --locked --workspace --no-run"),
     waits("drills", "ci/drills/run", "tools", weight=2),
     waits("clients", "ci/clients/run", "tools"),
     waits("tasks", "ci/tasks/run", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
-    waits("test", "ci/test", "tools", "test-programs", weight=ALONE),
+    waits("test", "ci/test", "tools", "test-programs", weight=2),
     # Each kind of fault once.
     waits("chaos", "ci/chaos/run 13", "tools", "test-programs"),
-    computes("simulator", simulator(first_seed=1000, seeds=60, nodes=20), "binary"),
-    computes("clippy", "cargo clippy --workspace --all-targets --locked -- -D warnings", "test-programs"),
-    computes("rustdoc", RUSTDOC, "clippy"),
+    # Starts last, to use the processor time that the tests leave.
+    computes("simulator", simulator(first_seed=1000, seeds=60, nodes=20), "binary", "test-programs"),
 ]
 
 LONG = [

@@ -30,7 +30,7 @@ def programs() -> list[Step]:
             name = f"{package.name} {target['kind'][0]} {target['name']}"
             script = f"CARGO_MANIFEST_DIR=$PWD exec {shlex.quote(message['executable'])}"
             steps.append(Step(name, script, Lane.WAITS, directory=package))
-    return sorted(steps, key=lambda step: (not step.name.endswith(" it"), step.name))
+    return sorted(steps, key=lambda step: (not step.name.endswith((" it", " simulation")), step.name))
 
 
 def main() -> int:

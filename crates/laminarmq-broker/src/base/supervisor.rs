@@ -194,7 +194,7 @@ mod tests {
             |it| {
                 it.spawn_graceful("job", async {
                     std::panic::panic_any("number 7".to_owned())
-                })
+                });
             },
             |it| {
                 it.spawn_graceful("job", async {

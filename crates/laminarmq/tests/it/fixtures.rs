@@ -100,9 +100,9 @@ fn copy_of(name: &str) -> tempfile::TempDir {
         env!("CARGO_MANIFEST_DIR"),
         "/../../tests/fixtures/data-v1.tar.gz"
     );
-    let archive = flate2::read::GzDecoder::new(std::fs::File::open(archive).unwrap());
+    let archive = flate2::read::GzDecoder::new(fs::File::open(archive).unwrap());
     tar::Archive::new(archive).unpack(all.path()).unwrap();
-    std::fs::rename(all.path().join("data-v1").join(name), dir.path()).unwrap();
+    fs::rename(all.path().join("data-v1").join(name), dir.path()).unwrap();
     dir
 }
 
