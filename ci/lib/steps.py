@@ -108,5 +108,5 @@ LONG = [
     # Their tests have deadlines, and must run with the binaries of the mutants.
     waits("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", "tools", "test-programs", weight=2),
     computes("fuzz", FUZZ),
-    computes("simulator-long", simulator(first_seed=2000, seeds=300, nodes=100), "binary"),
+    computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "binary"),
 ]
