@@ -34,11 +34,8 @@ export FUZZ_TARGET_DIR="$CARGO_TARGET_DIR/fuzz" CARGO_PROFILE_RELEASE_OPT_LEVEL=
 fuzz/run --same 60000
 """
 
-# The tests that have a long form.
-LONG_TESTS = """
-LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 \\
-    small_limits:: group_stress:: idempotent:: hostile_bytes:: cluster_chaos:: real_text_roundtrip:: kill_under_load:: power_cut::
-"""
+# The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
+LONG_TESTS = "LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::"
 
 
 def simulator(first_seed: int, seeds: int, nodes: int) -> str:

@@ -14,6 +14,8 @@ from .scheduler import Lane, Step
 CORES = os.cpu_count() or 1
 PROGRAMS_AT_ONCE = 2
 THREADS = max(3, CORES)
+# Enough for the long forms on two cores.
+LIMIT_SECONDS = 4 * 3600
 SUMMARY = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
 
 
@@ -29,7 +31,7 @@ def programs() -> list[Step]:
             package, target = Path(message["manifest_path"]).parent, message["target"]
             name = f"{package.name} {target['kind'][0]} {target['name']}"
             script = f"CARGO_MANIFEST_DIR=$PWD exec {shlex.quote(message['executable'])}"
-            steps.append(Step(name, script, Lane.WAITS, directory=package))
+            steps.append(Step(name, script, Lane.WAITS, directory=package, limit_seconds=LIMIT_SECONDS))
     return sorted(steps, key=lambda step: (not step.name.endswith((" it", " simulation")), step.name))
 
 
