@@ -10,7 +10,7 @@ from typing import IO
 
 from . import ROOT
 
-# Cargo never deletes what it no longer needs, so a larger cache starts again empty. A full one has about a third of this.
+# Cargo never deletes what it no longer needs, so a larger cache starts again empty. A full one has about a quarter of this.
 KIB_MAX = 30 << 20
 
 

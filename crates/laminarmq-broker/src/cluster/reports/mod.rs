@@ -2,7 +2,7 @@
 //!
 //! - Each [`Report`] has a task for each other node, so a node that does not respond delays no other.
 //! - A report is sent at the start and after each change of its state. Changes during a send are covered by the next one.
-//! - A failed report is repeated. So is one that says so, because a node that restarts loses what it has received.
+//! - A report chooses when it is repeated: after a failure, or periodically, because a node that restarts loses the state.
 
 pub(crate) mod client_addresses;
 pub(crate) mod full_disk;
@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// What one other node must learn, and what it has received so far.
+/// A state that one other node needs, and the part that was already sent.
 pub(super) trait Report: Send + 'static {
     /// Minimum time between the starts of two sends.
     const MIN_INTERVAL: Duration = Duration::ZERO;

@@ -129,7 +129,7 @@ pub(crate) async fn delete_offsets(
     Ok(topics.collect())
 }
 
-/// Returns the offsets of the `wanted` partitions in their order, or all offsets of the group. Missing topics and groups have none.
+/// Returns the offsets of the `wanted` partitions in request order, or all offsets of the group. Missing topics and groups have none.
 pub(crate) async fn fetch_offsets(
     context: RequestContext<'_>,
     group: String,
