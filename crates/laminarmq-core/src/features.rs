@@ -42,6 +42,16 @@ pub enum Feature {
     MetadataCheckpoints,
     /// Nodes that join and leave, and partitions that move.
     Membership,
+    /// Metadata commands whose guards are checked when they are applied.
+    GuardedMembership,
+    /// Replicas of internal topics that do not vote.
+    NonVotingReplicas,
+    /// Entries that evict idempotent producers.
+    ProducerEviction,
+    /// Requests between nodes for the offsets of partitions and the state of the metadata quorum.
+    ClusterQueries,
+    /// Messages between replicas that repair corrupt entries, and reports about corrupt replicas and slow disks.
+    Repair,
 }
 
 impl Feature {
@@ -57,6 +67,11 @@ impl Feature {
                 FeatureLevel(4)
             }
             Self::Membership => FeatureLevel(5),
+            Self::GuardedMembership
+            | Self::NonVotingReplicas
+            | Self::ProducerEviction
+            | Self::ClusterQueries
+            | Self::Repair => FeatureLevel(6),
         }
     }
 }
@@ -65,7 +80,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(5);
+    pub const SUPPORTED: Self = Self(6);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {
