@@ -101,6 +101,26 @@ pub fn retain_records(
     batch.map(Some)
 }
 
+/// Returns the batch with the same records and no delete horizon, or `None` if it has none, or needs it for its timestamps.
+///
+/// `batch` must be exactly one batch; its CRC is not checked (see [`verify`](super::verify)).
+pub fn remove_delete_horizon(
+    batch: &[u8],
+    limits: &BatchLimits,
+) -> Result<Option<Bytes>, BatchError> {
+    let mut header = frame(batch)?;
+    if !header.attributes.has_delete_horizon() {
+        return Ok(None);
+    }
+    let data = records_of(batch, &header, limits)?;
+    let (base_ms, all) = (header.max_timestamp.max(0), 0..data.len());
+    let Some(records) = rebase(&header, base_ms, &data, &[all]) else {
+        return Ok(None);
+    };
+    header.clear_delete_horizon(base_ms);
+    encode(header, &records).map(Some)
+}
+
 /// The uncompressed records of a batch.
 fn records_of<'a>(
     batch: &'a [u8],
@@ -192,17 +212,17 @@ fn encode(mut header: BatchHeader, records: &[u8]) -> Result<Bytes, BatchError> 
     Ok(batch.into())
 }
 
-/// Encodes the retained records with timestamps relative to the delete horizon.
+/// Encodes the retained records with timestamps relative to `base_ms`, usually the delete horizon.
 ///
 /// Returns `None` if a timestamp differs from it by more than the format can represent. Such a batch gets no horizon, and
 /// keeps its tombstones.
 fn rebase(
     header: &BatchHeader,
-    horizon_ms: i64,
+    base_ms: i64,
     data: &[u8],
     retained: &[Range<usize>],
 ) -> Option<Vec<u8>> {
-    let shift = header.base_timestamp.checked_sub(horizon_ms)?;
+    let shift = header.base_timestamp.checked_sub(base_ms)?;
     let mut out = Vec::with_capacity(retained.iter().map(Range::len).sum());
     for part in retained {
         let mut part = &data[part.clone()];

@@ -272,6 +272,12 @@ impl BatchHeader {
         self.base_timestamp = horizon_ms;
     }
 
+    /// Replaces the delete horizon. The timestamp deltas of the records must be relative to the new base timestamp.
+    pub(super) fn clear_delete_horizon(&mut self, base_timestamp: i64) {
+        self.attributes.0 &= !Attributes::DELETE_HORIZON;
+        self.base_timestamp = base_timestamp;
+    }
+
     /// Removes what describes the records: their codec and their base timestamp.
     pub(super) fn clear_for_no_records(&mut self) {
         self.attributes.0 &= !(Attributes::CODEC | Attributes::DELETE_HORIZON);

@@ -3,7 +3,9 @@
 use laminarmq::{
     LogEnv, ReadError, RecordRef, Rewrite, RewriteError, RewrittenSegment, SegmentRewrite,
 };
-use laminarmq_kafka::batch::{BatchHeader, BatchLimits, RecordKey, retain_records, visit_keys};
+use laminarmq_kafka::batch::{
+    BatchHeader, BatchLimits, RecordKey, remove_delete_horizon, retain_records, visit_keys,
+};
 
 use super::gaps::Removable;
 use super::{Backlog, EmptyBatches, KeyMap};
@@ -26,6 +28,28 @@ pub struct PassRules {
     pub memory: u64,
     /// Random numbers for the key map.
     pub secret: [u64; 2],
+}
+
+/// How far a delete horizon may be in the future: 100 years. The timestamps of a batch are relative to its horizon, and sarama
+/// holds the differences as nanoseconds in 64 bits, which is 292 years.
+const HORIZON_AHEAD_MAX_MS: u64 = 100 * 365 * 24 * 3_600_000;
+
+impl PassRules {
+    /// The delete horizon for tombstones that have none. `None`: they are retained for ever.
+    fn horizon_ms(&self) -> Option<i64> {
+        let horizon_ms = self.now_ms.checked_add_unsigned(self.delete_retention_ms);
+        horizon_ms.filter(|_| self.delete_retention_ms <= HORIZON_AHEAD_MAX_MS)
+    }
+
+    /// Returns the batch without its delete horizon, if an earlier version has set one that is too far away.
+    fn without_distant_horizon(&self, batch: &[u8]) -> Option<bytes::Bytes> {
+        let horizon_ms = BatchHeader::parse(batch).ok()?.delete_horizon_ms()?;
+        if horizon_ms <= self.now_ms.saturating_add_unsigned(HORIZON_AHEAD_MAX_MS) {
+            return None;
+        }
+        // The caller decodes the batch too, and reports the error.
+        remove_delete_horizon(batch, &self.limits).ok()?
+    }
 }
 
 /// Where the next pass continues, if the keys of a single segment did not fit into the key map.
@@ -298,19 +322,17 @@ impl Pass {
         removed: &mut u64,
     ) -> Option<bytes::Bytes> {
         let Self { rules, newest, .. } = self;
+        let corrected = rules.without_distant_horizon(record.value);
+        let batch = corrected.as_deref().unwrap_or(record.value);
         let (mut horizon, mut is_expired, mut pending) = (None, false, None);
         // An older record of a deleted key may be in a batch that cannot be decoded.
         if self.undecodable.is_none() {
             let index = LogIndex(record.index);
             let until = |horizon_ms| Tombstones { index, horizon_ms };
-            let set = BatchHeader::parse(record.value).ok();
+            let set = BatchHeader::parse(batch).ok();
             let set = set.and_then(|header| header.delete_horizon_ms()).map(until);
             is_expired = set.is_some_and(|it| it.are_expired(rules.now_ms, rules.compacted_by_all));
-            horizon = is_complete.then(|| {
-                rules
-                    .now_ms
-                    .saturating_add_unsigned(rules.delete_retention_ms)
-            });
+            horizon = rules.horizon_ms().filter(|_| is_complete);
             pending = set.or(horizon.map(until));
         }
         let retains = |record: RecordKey<'_>| {
@@ -325,7 +347,8 @@ impl Pass {
             }
             is_retained
         };
-        match retain_records(record.value, &rules.limits, horizon, retains) {
+        let retained = retain_records(batch, &rules.limits, horizon, retains);
+        match retained.map(|retained| retained.or(corrected)) {
             Ok(Some(batch)) if batch.len() <= rules.limits.batch_bytes_max => Some(batch),
             Ok(None) => None,
             Ok(Some(_)) | Err(_) => {

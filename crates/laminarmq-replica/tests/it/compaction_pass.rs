@@ -3,8 +3,8 @@
 use bytes::{Bytes, BytesMut};
 use laminarmq::{Append, Installed, Log, LogOptions, MemEnv, SegmentRewrite, poll_ready};
 use laminarmq_kafka::batch::{
-    BatchBuilder, BatchLimits, Compression, HEAD_BYTES, NewRecord, records,
-    set_base_offset_and_epoch,
+    BatchBuilder, BatchHeader, BatchLimits, Compression, HEAD_BYTES, NewRecord, records,
+    retain_records, set_base_offset_and_epoch,
 };
 use laminarmq_replica::compaction::{
     Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
@@ -276,4 +276,51 @@ fn stopped_pass_changes_nothing() {
         assert!(matches!(stopped, Err(PassError::Stopped)));
     }
     assert_eq!(partition.read(), before);
+}
+
+fn first_header(partition: &Partition) -> BatchHeader {
+    let entry = poll_ready(partition.log.read(partition.log.start_index())).unwrap();
+    BatchHeader::parse(&entry.value).unwrap()
+}
+
+#[test]
+fn tombstones_that_are_retained_for_centuries_get_no_horizon() {
+    for delete_retention_ms in [i64::MAX.unsigned_abs(), 1 << 62, 10_000_000_000_000] {
+        let mut partition = Partition::new();
+        partition.batch(Compression::None, &[("a", Some("1")), ("b", None)]);
+        partition.seal();
+        partition.compact(PassRules {
+            delete_retention_ms,
+            ..RULES
+        });
+        assert_eq!(first_header(&partition).delete_horizon_ms(), None);
+        assert_eq!(partition.offsets(), [0, 1]);
+        partition.compact(RULES);
+        assert_eq!(first_header(&partition).delete_horizon_ms(), Some(1_500));
+    }
+}
+
+#[test]
+fn distant_horizon_of_an_earlier_version_is_removed() {
+    for codec in Compression::ALL {
+        let mut written = Partition::new();
+        written.batch(codec, &[("a", Some("1")), ("b", None)]);
+        let batch = poll_ready(written.log.read(written.log.start_index())).unwrap();
+        let distant = retain_records(&batch.value, &RULES.limits, Some(i64::MAX), |_| true);
+        let mut partition = Partition::new();
+        partition.append(EntryKind::Data, &distant.unwrap().unwrap());
+        partition.seal();
+        let for_ever = PassRules {
+            delete_retention_ms: i64::MAX.unsigned_abs(),
+            ..RULES
+        };
+        assert_eq!(partition.compact(for_ever), 1);
+        let header = first_header(&partition);
+        assert_eq!(
+            (header.delete_horizon_ms(), header.base_timestamp),
+            (None, 10)
+        );
+        assert_eq!(partition.read(), written.read());
+        assert_eq!(partition.compact(for_ever), 0);
+    }
 }

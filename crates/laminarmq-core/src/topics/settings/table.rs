@@ -83,7 +83,7 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         node_name: "log.cleaner.delete.retention.ms",
         value_type: ValueType::Long,
         documentation: "Minimum time for which compaction retains tombstones (records without a value), in \
-                        milliseconds.",
+                        milliseconds. More than 100 years means for ever.",
         rule: Rule::Field {
             get: |s| s.compaction.delete_retention_ms.to_string(),
             set: |s, value| {
