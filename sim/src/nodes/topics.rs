@@ -208,6 +208,7 @@ impl World {
             group,
             batch,
             ack,
+            roll_before_ms: None,
             reply,
         }));
     }

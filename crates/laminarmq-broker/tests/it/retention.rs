@@ -171,6 +171,24 @@ async fn next_record_rolls_expired_segment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn segment_is_rolled_without_a_periodic_check() {
+    let mut fixture =
+        fixture_with(|config| config.retention_check = Duration::from_secs(3_600)).await;
+    let (client, dir) = (&mut fixture.client, fixture.dir.path());
+    client.create("t", 1, &[("segment.ms", "1")]).await;
+    let longest = i64::MAX.to_string();
+    client.create("u", 1, &[("segment.ms", &longest)]).await;
+    until(true, async || {
+        for topic in ["t", "u"] {
+            client.produce(topic, 0, batch(&["a"])).await;
+        }
+        segment_files(dir, "t-0").len() >= 4
+    })
+    .await;
+    assert_eq!(segment_files(dir, "u-0").len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn fully_expired_segment_frees_its_space() {
     let (mut fixture, _) = looking(10_000).await;
     let client = &mut fixture.client;

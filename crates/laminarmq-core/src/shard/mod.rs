@@ -310,6 +310,8 @@ pub struct Append<O: ShardTypeConfig> {
     pub batch: CheckedBatch,
     /// When to acknowledge it.
     pub ack: Ack,
+    /// The batch starts a new segment if the write segment was created before this time, in milliseconds since the Unix epoch.
+    pub roll_before_ms: Option<i64>,
     /// Reply handle.
     pub reply: O::AppendReply,
 }

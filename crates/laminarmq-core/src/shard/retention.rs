@@ -23,6 +23,13 @@ pub struct Retention {
     pub segment_age_ms: Option<u64>,
 }
 
+impl Retention {
+    /// The value of [`Append::roll_before_ms`](super::Append::roll_before_ms) at this time.
+    pub fn roll_before_ms(&self, now_ms: i64) -> Option<i64> {
+        now_ms.checked_sub_unsigned(self.segment_age_ms?)
+    }
+}
+
 /// The current time, as in [`Input::Retain`](super::Input::Retain).
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RetentionTime {
@@ -54,6 +61,8 @@ pub(super) struct Observed {
     created: Duration,
     end_index: u64,
     appended: Duration,
+    /// The stored creation time of the segment that was seen last.
+    stored_created_ms: Option<i64>,
 }
 
 /// Time since the observed events, in milliseconds. The events may have happened earlier.
@@ -66,11 +75,28 @@ pub(super) struct Since {
 }
 
 impl Observed {
+    /// Whether the write segment was created before this time. Every append asks, so the segments are read only if the one that
+    /// was seen last is that old.
+    pub(super) fn is_due_to_roll(
+        &mut self,
+        segments: impl Iterator<Item = SegmentInfo>,
+        before_ms: Option<i64>,
+    ) -> bool {
+        let Some(before_ms) = before_ms else {
+            return false;
+        };
+        if self.stored_created_ms.is_none_or(|ms| ms < before_ms) {
+            self.stored_created_ms = segments.last().map(|write| write.created_ms);
+        }
+        self.stored_created_ms.is_some_and(|ms| ms < before_ms)
+    }
+
     /// Observes the write segment at the monotonic time `steady`.
     pub(super) fn update(&mut self, segments: &[SegmentInfo], steady: Duration) -> Since {
         let Some(write) = segments.last() else {
             return Since::default();
         };
+        self.stored_created_ms = Some(write.created_ms);
         if write.base_index != self.base_index {
             (self.base_index, self.created) = (write.base_index, steady);
         }
@@ -253,6 +279,25 @@ mod tests {
         assert!(roll(&made_at_500, 601));
         made_at_500[1].end_index = made_at_500[1].base_index;
         assert!(!roll(&made_at_500, 601));
+    }
+
+    #[test]
+    fn append_rolls_a_segment_that_is_older_than_the_limit() {
+        let is_due = |observed: &mut Observed, created_ms, age_ms, now_ms| {
+            let rules = Retention {
+                segment_age_ms: Some(age_ms),
+                ..Retention::default()
+            };
+            let segments = segments(&[(0, None), (created_ms, None)]);
+            observed.is_due_to_roll(segments.into_iter(), rules.roll_before_ms(now_ms))
+        };
+        let observed = &mut Observed::default();
+        assert!(!is_due(observed, 500, 100, 600));
+        assert!(is_due(observed, 500, 100, 601));
+        assert!(!is_due(observed, 601, 100, 602), "the next segment");
+        for now_ms in [-5, 0, 1_000, i64::MAX] {
+            assert!(!is_due(observed, 601, i64::MAX.unsigned_abs(), now_ms));
+        }
     }
 
     #[test]

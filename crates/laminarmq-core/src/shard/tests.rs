@@ -72,6 +72,7 @@ pub(super) fn produce(id: i64, epoch: i16, number: i32, ack: Ack, reply: u32) ->
     Input::Append(Append {
         group: ONE,
         batch,
+        roll_before_ms: None,
         ack,
         reply,
     })
@@ -215,6 +216,7 @@ fn append(group: GroupId, values: &[&str], ack: Ack, reply: u32) -> Input<Test> 
         group,
         batch: batch(values),
         ack,
+        roll_before_ms: None,
         reply,
     })
 }

@@ -96,6 +96,10 @@ impl PartitionService<'_> {
             group,
             batch,
             ack,
+            // A wrong clock only starts a segment early or late, so it need not be confirmed.
+            roll_before_ms: settings
+                .retention_in_effect()
+                .roll_before_ms(context.env.now_ms()),
             reply,
         };
         if let Some(target) = settings.compression.target(append.batch.codec()) {

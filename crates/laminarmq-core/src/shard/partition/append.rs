@@ -56,6 +56,12 @@ impl<O: ShardTypeConfig> Partition<O> {
             });
             return None;
         }
+        if self
+            .observed
+            .is_due_to_roll(self.replica.log().segments(), append.roll_before_ms)
+        {
+            self.replica.roll_next();
+        }
         let this = next(token);
         // The batch is reference-counted, so this clone is cheap.
         match self.replica.propose_batch(append.batch.clone(), this) {
