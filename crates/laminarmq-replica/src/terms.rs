@@ -49,6 +49,14 @@ impl TermRuns {
         (found, self.runs.get(run).map(|&(first, _)| first))
     }
 
+    /// Whether nothing was trimmed, and each entry up to this one is the first of its term.
+    pub(crate) fn has_only_first_entries(&self, last: LogIndex) -> bool {
+        let run = usize::try_from(last.get())
+            .ok()
+            .and_then(|at| self.runs.get(at));
+        run.is_some_and(|&(first, _)| first == last)
+    }
+
     /// Adds the next entry. Returns false if its term is below the last one, which is invalid.
     #[must_use]
     pub(crate) fn push(&mut self, term: Term) -> bool {

@@ -4,6 +4,8 @@
 //!   the same on every replica.
 //! - A checkpoint repeats the newest record of each key, with its original timestamp.
 //! - Records about deleted topics are left out, because their names are unknown.
+//! - Batches always end with a record, if necessary a [placeholder](PLACEHOLDER_GROUP). Monitors wait for the record before the end
+//!   offset, and librdkafka takes a response without records for a sign that its fetch size is too small.
 //!
 //! The formats are in `docs/formats/group-commands.md`.
 
@@ -13,8 +15,7 @@ use crate::metadata::Image;
 use bytes::{BufMut, Bytes, BytesMut};
 use laminarmq::Record;
 use laminarmq_kafka::batch::{
-    BatchBuilder, BatchLimits, Compression, NO_TIMESTAMP, NewRecord, retain_records,
-    set_base_offset_and_epoch,
+    BatchBuilder, Compression, NO_TIMESTAMP, NewRecord, set_base_offset_and_epoch,
 };
 use laminarmq_replica::{EntryKind, LogIndex, Offset, Term, command_offsets};
 
@@ -22,6 +23,9 @@ const OFFSET_KEY_VERSION: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
 /// The last version without tagged fields, which all readers know.
 const VALUE_VERSION: i16 = 3;
+
+/// A tombstone of this group stands for entries without records. Every reader understands it, and it changes nothing.
+const PLACEHOLDER_GROUP: &str = "__laminarmq_placeholder";
 
 /// The content of a record; without a value it is a tombstone.
 enum Item<'a> {
@@ -111,7 +115,7 @@ pub fn to_batches(entries: &[Record], from: Offset, max_bytes: u64, image: &Imag
         let last_end = command_offsets(LogIndex(last.index)).end.get();
         batches.extend(
             (end < last_end)
-                .then(|| empty_batch(last_end, last))
+                .then(|| placeholder(last_end, last, image))
                 .flatten(),
         );
     }
@@ -133,12 +137,17 @@ fn finish(builder: &mut BatchBuilder, end: u64, entry: &Record) -> Option<Bytes>
     Some(batch.freeze())
 }
 
-/// A batch without records, which moves a consumer to offset `end`.
-fn empty_batch(end: u64, entry: &Record) -> Option<Bytes> {
+/// A batch that only moves a consumer to offset `end`.
+fn placeholder(end: u64, entry: &Record, image: &Image) -> Option<Bytes> {
+    let key = Item::Group(PLACEHOLDER_GROUP, None).key(image)?;
+    let record = NewRecord {
+        timestamp: NO_TIMESTAMP,
+        key: Some(&key),
+        ..NewRecord::default()
+    };
     let mut builder = BatchBuilder::new(Compression::None);
-    builder.push(&NewRecord::default()).ok()?;
-    let batch = finish(&mut builder, end, entry)?;
-    retain_records(&batch, &BatchLimits::default(), None, |_| false).ok()?
+    builder.push(&record).ok()?;
+    finish(&mut builder, end, entry)
 }
 
 impl Item<'_> {

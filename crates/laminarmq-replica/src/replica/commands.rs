@@ -22,11 +22,21 @@ impl<E: LogEnv> Replica<E> {
     /// The offsets that consumers may request. A log of commands always starts at 0: as in a compacted topic, a checkpoint
     /// supersedes the entries before it.
     pub fn readable_offsets(&self) -> Range<Offset> {
-        if self.config.state_machine {
-            Offset(0)..command_offsets(self.visible).end
-        } else {
+        if !self.config.state_machine {
             self.start_offset()..self.high_watermark()
+        } else if self.is_unused() {
+            Offset(0)..Offset(0)
+        } else {
+            Offset(0)..command_offsets(self.visible).end
         }
+    }
+
+    /// Whether the log has only the no-ops with which leaders start their terms. Consumers see it as empty.
+    fn is_unused(&self) -> bool {
+        self.consensus
+            .store()
+            .terms()
+            .has_only_first_entries(self.visible)
     }
 
     /// The offset of the first record that consumers get after the entry at `index`.
@@ -44,12 +54,13 @@ impl<E: LogEnv> Replica<E> {
         query: &FetchQuery,
     ) -> Result<Option<ReadPlan<E>>, FetchError> {
         let (offset, Range { start, end }) = (query.offset, self.readable_offsets());
-        if offset > end {
+        // In earlier versions an unused log had offsets, and consumers may have stored them.
+        if offset > command_offsets(self.visible).end {
             return Err(FetchError::OutOfRange { offset, start, end });
         }
         let first = (offset.get() / OFFSETS_PER_COMMAND + 1).max(self.start.index.get());
         let entries = first..self.visible.get() + 1;
-        if entries.is_empty() {
+        if entries.is_empty() || offset >= end {
             return Ok(None);
         }
         Ok(Some(poll_ready(self.log().plan(entries, query.max_bytes))?))

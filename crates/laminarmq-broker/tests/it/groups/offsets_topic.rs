@@ -29,7 +29,7 @@ impl Monitor {
             while *position < client.offset(OFFSETS, number, -1).await.1 {
                 let data = client.fetch(OFFSETS, number, *position).await;
                 assert_eq!(data.error_code, NONE);
-                let before = *position;
+                let (before, mut after_records) = (*position, 0);
                 for batch in batches(data.records.into_bytes()).map(Result::unwrap) {
                     batch.verify().unwrap();
                     *position = batch.header().next_offset();
@@ -39,6 +39,7 @@ impl Monitor {
                         .map(Result::unwrap)
                     {
                         assert!(record.offset >= before);
+                        after_records = record.offset + 1;
                         if let Some(mut rest) =
                             record.key.unwrap().strip_prefix(b"\0\x01\0\x01g\0\x01t")
                         {
@@ -53,6 +54,7 @@ impl Monitor {
                     }
                 }
                 assert!(*position > before, "a fetch makes progress");
+                assert_eq!(after_records, *position, "a response ends with a record");
             }
         }
         found
@@ -93,6 +95,27 @@ async fn commits_are_records_at_stable_offsets() {
     let mut monitor = Monitor::default();
     monitor.positions[usize::try_from(number).unwrap()] = first + 1;
     assert_eq!(monitor.poll(&mut fixture.client).await, found[1..]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_partition_is_empty_or_ends_with_a_record() {
+    let mut fixture = group_fixture().await;
+    let client = &mut fixture.client;
+    client.create("t", 1, &[]).await;
+    commit(client, "g", (-1, ""), &[("t", 0, 5, None)]).await;
+    // A restart adds an entry without records to each partition.
+    fixture = again(fixture).await;
+    let client = &mut fixture.client;
+    let mut monitor = Monitor::default();
+    assert_eq!(monitor.poll(client).await.len(), 1);
+    assert_eq!(monitor.positions.iter().filter(|it| **it > 0).count(), 1);
+    let delete = DeleteTopicsRequest {
+        topic_names: vec!["t".to_owned()],
+        timeout_ms: 30_000,
+        ..DeleteTopicsRequest::default()
+    };
+    assert_eq!(client.ask(5, &delete).await.responses[0].error_code, NONE);
+    assert_eq!(Monitor::default().poll(client).await, []);
 }
 
 #[tokio::test(flavor = "multi_thread")]
