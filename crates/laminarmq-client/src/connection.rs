@@ -111,11 +111,13 @@ impl Connection {
             client_software_version: String::from(env!("CARGO_PKG_VERSION")),
         };
         let newest = <ApiVersionsRequest as laminarmq_kafka::Message>::VERSIONS.max;
-        let frame = self.exchange(&request, newest).await?;
+        let frame = self.exchange(CLIENT_ID, &request, newest).await?;
         // The response header of this API is the same in all versions, and so is the error code that follows it.
         let code = frame.get(4..6).map_or(0, |mut code| code.get_i16());
         let response = if ErrorCode(code) == ErrorCode::UNSUPPORTED_VERSION {
-            let frame = self.exchange(&ApiVersionsRequest::default(), 0).await?;
+            let frame = self
+                .exchange(CLIENT_ID, &ApiVersionsRequest::default(), 0)
+                .await?;
             self.decode::<ApiVersionsRequest>(frame, 0)?
         } else {
             self.decode::<ApiVersionsRequest>(frame, newest)?
@@ -145,8 +147,17 @@ impl Connection {
 
     /// Sends a request and waits for its response.
     pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+        self.call_as(CLIENT_ID, request).await
+    }
+
+    /// As [`Self::call`], with another client id.
+    pub(super) async fn call_as<R: Request>(
+        &self,
+        client_id: &str,
+        request: &R,
+    ) -> Result<R::Response, ClientError> {
         let version = self.versions.pick::<R>(&self.broker)?;
-        let frame = self.exchange(request, version).await?;
+        let frame = self.exchange(client_id, request, version).await?;
         self.decode::<R>(frame, version)
     }
 
@@ -162,9 +173,14 @@ impl Connection {
         self.outgoing.send(outgoing).await.map_err(|_| self.loss())
     }
 
-    async fn exchange<R: Request>(&self, request: &R, version: i16) -> Result<Bytes, ClientError> {
+    async fn exchange<R: Request>(
+        &self,
+        client_id: &str,
+        request: &R,
+        version: i16,
+    ) -> Result<Bytes, ClientError> {
         let correlation_id = self.correlation_id();
-        let pieces = encode_request(version, correlation_id, Some(CLIENT_ID), request)?;
+        let pieces = encode_request(version, correlation_id, Some(client_id), request)?;
         let (answer, answered) = oneshot::channel();
         let outgoing = Outgoing {
             pieces,

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use laminarmq_kafka::messages::DeleteRecordsRequest;
-use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
+use laminarmq_kafka::messages::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsTopic, TRIM_CLIENT_ID,
+};
 
 use super::admin::millis;
 use super::cluster::Purpose;
@@ -13,6 +15,7 @@ use super::{Client, ClientError};
 impl Client {
     /// Deletes all records before the given offset of each partition. Returns the new log start offsets of the
     /// partitions whose leaders respond. The request is idempotent, so it is retried while that may help.
+    /// laminarmq accepts it for compacted topics too.
     pub async fn delete_records(&self, topic: &str, below: &BTreeMap<i32, i64>) -> Partial<i64> {
         let ask = |client: Self, leader, partitions: Vec<i32>| {
             let topic = topic.to_owned();
@@ -49,7 +52,7 @@ impl Client {
             timeout_ms: millis(self.options().request_timeout),
         };
         let connection = self.node(leader, topic, partitions[0], Purpose::Records);
-        let response = connection.await?.call(&request).await?;
+        let response = connection.await?.call_as(TRIM_CLIENT_ID, &request).await?;
         let mut starts = Partial::unanswered(topic, &partitions);
         for reported in response.topics.iter().flat_map(|topic| &topic.partitions) {
             let partition = reported.partition_index;

@@ -105,3 +105,15 @@ pub const HOST_BYTES_MAX: usize = 253;
 /// Maximum size in bytes of a fetch that is read from the page cache on a thread that serves connections. That takes about as long
 /// as validating a produce request of this size.
 pub(crate) const CACHED_READ_BYTES_MAX: u64 = 4 << 20;
+
+/// Size in bytes of the first read of a fetch that looks for the end of a run of empty batches. Most runs are short.
+pub(crate) const EMPTY_RUN_READ_BYTES_MIN: u32 = 4 << 10;
+
+/// Maximum size in bytes of its later reads.
+pub(crate) const EMPTY_RUN_READ_BYTES_MAX: u32 = 1 << 20;
+
+// A read takes its share of `fetch_bytes_in_flight`, which is at least one batch.
+const _: () = assert!(EMPTY_RUN_READ_BYTES_MAX <= super::BATCH_BYTES_MAX);
+
+/// Maximum number of long runs of empty batches that are remembered for a partition.
+pub(crate) const EMPTY_RUNS_MAX: usize = 16;

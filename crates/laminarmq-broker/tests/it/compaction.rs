@@ -4,6 +4,10 @@ use crate::common::*;
 use laminarmq_broker::{Broker, FlushMode, Running};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchBuilder, BatchLimits, Compression, NewRecord, batches};
+use laminarmq_kafka::messages::delete_records::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
+};
+use laminarmq_kafka::messages::fetch::PartitionData;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -182,4 +186,165 @@ async fn compacted_topic_rejects_records_without_key() {
     client.create("u", 1, &[]).await;
     let produced = client.produce("u", 0, batch(&["no key"])).await;
     assert_eq!(produced.error_code, ErrorCode::NONE);
+}
+
+/// The first offset and the number of records of each batch.
+fn shape(data: &PartitionData) -> Vec<(i64, i32)> {
+    assert_eq!(data.error_code, ErrorCode::NONE);
+    let all = batches(data.records.clone().into_bytes()).map(Result::unwrap);
+    all.map(|batch| (batch.header().base_offset, batch.header().record_count))
+        .collect()
+}
+
+/// Starts a broker whose fetches search at most 8 MiB, with a topic in which each batch of [`write`] fills a segment.
+async fn with_small_segments() -> Fixture {
+    let mut fixture = fixture_with(|config| {
+        config.retention_check = Duration::from_millis(2);
+        config.limits.fetch_bytes_in_flight = 64 << 20;
+    })
+    .await;
+    let settings = [
+        ("cleanup.policy", "compact"),
+        ("segment.bytes", "1024"),
+        ("min.cleanable.dirty.ratio", "0"),
+        ("delete.retention.ms", "0"),
+    ];
+    fixture.client.create("t", 2, &settings).await;
+    fixture
+}
+
+/// Writes one batch per character, which is its key. Compaction leaves an empty batch of each that is superseded.
+async fn write(client: &mut Client, partition: i32, keys: &str, value_bytes: usize) {
+    for key in keys.chars() {
+        let pairs = [(key.to_string(), "v".repeat(value_bytes))];
+        let batch = keyed(Compression::None, &pairs);
+        let produced = client.produce("t", partition, batch).await;
+        assert_eq!(produced.error_code, ErrorCode::NONE);
+    }
+}
+
+/// Waits until the batches from an offset on have this shape.
+async fn until_shape(client: &mut Client, partition: i32, offset: i64, want: &[(i64, i32)]) {
+    in_time("the compaction", async {
+        while shape(&client.fetch("t", partition, offset).await) != want {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fetch_of_any_size_skips_empty_batches() {
+    // The second size is sent from files.
+    for value_bytes in [1_100, 70_000] {
+        let mut fixture = with_small_segments().await;
+        let client = &mut fixture.client;
+        let keys = format!("kka{}z", "k".repeat(60));
+        write(client, 0, &keys, value_bytes).await;
+        until_shape(client, 0, 0, &[(2, 1), (62, 1), (63, 1)]).await;
+        for max_bytes in [0, 1, 61, 150, 1_000] {
+            for (offset, want) in [(0, 2), (1, 2), (2, 2), (3, 62), (61, 62)] {
+                let mut request = fetch_request("t", &[(0, offset)]);
+                request.topics[0].partitions[0].partition_max_bytes = max_bytes;
+                let response = client.ask(11, &request).await;
+                let found = shape(&response.responses[0].partitions[0]);
+                assert_eq!(found, [(want, 1)], "{max_bytes} bytes from {offset}");
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn next_fetch_continues_a_search_that_reached_its_limit() {
+    let mut fixture = with_small_segments().await;
+    let client = &mut fixture.client;
+    write(client, 0, "kkz", 1_100).await;
+    write(client, 1, &format!("{}z", "k".repeat(100)), 1_100).await;
+    until_shape(client, 0, 0, &[(1, 1), (2, 1)]).await;
+    until_shape(client, 1, 0, &[(99, 1), (100, 1)]).await;
+    // Many short runs use up the limit, so the long one gets only one small read per fetch.
+    let mut wanted = vec![(0, 0); 2_048];
+    wanted.push((1, 0));
+    let mut request = fetch_request("t", &wanted);
+    for partition in &mut request.topics[0].partitions {
+        partition.partition_max_bytes = 1;
+    }
+    let mut shapes = Vec::new();
+    for _ in 0..4 {
+        let response = client.ask(11, &request).await;
+        shapes.push(shape(response.responses[0].partitions.last().unwrap()));
+    }
+    assert_eq!(shapes[0], []);
+    assert_eq!(shapes[3], [(99, 1)]);
+}
+
+async fn delete_records(client: &mut Client, topic: &str, offset: i64) -> ErrorCode {
+    let partitions = vec![DeleteRecordsPartition {
+        partition_index: 0,
+        offset,
+    }];
+    let name = topic.to_owned();
+    let request = DeleteRecordsRequest {
+        topics: vec![DeleteRecordsTopic { name, partitions }],
+        timeout_ms: 30_000,
+    };
+    client.ask(2, &request).await.topics[0].partitions[0].error_code
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn log_that_ends_with_empty_batches_returns_only_the_last() {
+    let mut fixture = with_small_segments().await;
+    let client = &mut fixture.client;
+    write(client, 0, "xakkk", 1_100).await;
+    let mut builder = BatchBuilder::new(Compression::None);
+    // The second tombstone fills the segment.
+    let key = "k".repeat(1_100);
+    let tombstone = |key| NewRecord {
+        key: Some(key),
+        ..NewRecord::default()
+    };
+    builder.push(&tombstone(b"k")).unwrap();
+    builder.push(&tombstone(key.as_bytes())).unwrap();
+    client.produce("t", 0, builder.build()).await;
+    // The entry of a trim starts a segment without a batch, so that the tombstone is compacted.
+    let policy = Some("compact,delete");
+    client
+        .set_config((2, "t"), "retention.ms", Some("-1"))
+        .await;
+    client.set_config((2, "t"), "cleanup.policy", policy).await;
+    assert_eq!(delete_records(client, "t", 1).await, ErrorCode::NONE);
+    until_shape(client, 0, 1, &[(1, 1), (5, 0)]).await;
+    // It does not displace a batch of another partition that is larger than the response.
+    write(client, 1, "a", 1_100).await;
+    let mut request = fetch_request("t", &[(0, 2), (1, 0)]);
+    request.max_bytes = 1;
+    let response = client.ask(11, &request).await;
+    let shapes: Vec<_> = response.responses[0].partitions.iter().map(shape).collect();
+    assert_eq!(shapes, [[(5, 0)], [(0, 1)]]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_of_a_topic_that_is_only_compacted_are_not_deleted() {
+    let mut fixture = fixture().await;
+    let client = &mut fixture.client;
+    for (topic, policy, want) in [
+        ("a", "compact", (ErrorCode::POLICY_VIOLATION, 0)),
+        ("b", "compact,delete", (ErrorCode::NONE, 1)),
+        ("c", "", (ErrorCode::NONE, 1)),
+    ] {
+        let settings = [("cleanup.policy", policy), ("retention.ms", "-1")];
+        client.create(topic, 1, &settings).await;
+        let pairs = [("k".to_owned(), "v".to_owned())];
+        client
+            .produce(topic, 0, keyed(Compression::None, &pairs))
+            .await;
+        for offset in [1, -1] {
+            let code = delete_records(client, topic, offset).await;
+            assert_eq!(
+                (code, client.offset(topic, 0, -2).await.1),
+                want,
+                "{policy}"
+            );
+        }
+    }
 }

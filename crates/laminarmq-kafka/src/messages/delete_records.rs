@@ -3,6 +3,10 @@
 use crate::ErrorCode;
 use crate::schema::schema;
 
+/// The client id with which `laminarmq topic trim` sends the request. With any other one, laminarmq rejects it for topics with
+/// `cleanup.policy=compact`, as Kafka does. Unlike a new field, it is harmless for every other broker.
+pub const TRIM_CLIENT_ID: &str = "laminarmq-trim-any-cleanup-policy";
+
 schema! {
     /// The new log start offsets.
     DeleteRecordsRequest {

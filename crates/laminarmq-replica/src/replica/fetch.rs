@@ -2,14 +2,17 @@
 //!
 //! A plan starts with the whole batch that contains the requested offset, or with the next one if compaction has removed it, and
 //! ends before the high watermark. Internal entries are skipped.
+//!
+//! Compaction leaves batches without records, and some clients fail at two of them in a row. What is read for sending has at most
+//! one, at its end: if it ends at the high watermark, which consumers must reach, or if the plan has nothing else.
 
 use bytes::Bytes;
 use laminarmq::{EntryInfo, FileSlice, LogEnv, PartialRecord, ReadError, ReadPlan, poll_ready};
-use laminarmq_kafka::batch::HEAD_BYTES;
+use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
 
 use crate::config::SENT_FROM_FILE_MIN;
 use crate::replica::Replica;
-use crate::{EntryKind, FetchError, LogIndex, Offset};
+use crate::{EntryKind, FetchError, LogIndex, Offset, Payload};
 
 /// The isolation level of a consumer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +44,8 @@ pub struct FetchPlan<E: LogEnv> {
     /// Size in bytes of `pieces`. File ranges include the headers of the log, so this is slightly
     /// more than the size of the batches.
     pub bytes: u64,
+    /// Whether the first batch has no records. Then the plan may have none at all, although there are later ones.
+    pub starts_empty: bool,
     /// The high watermark when the plan was created.
     pub high_watermark: Offset,
     /// The last stable offset when the plan was created.
@@ -89,6 +94,15 @@ impl Sendable {
         }
     }
 
+    /// The offset after the batch, if this is a whole one without records. It must begin with a batch.
+    #[must_use]
+    pub fn end_of_empty_batch(&self) -> Option<Offset> {
+        match self {
+            Self::Memory(bytes) => end_of_empty(bytes),
+            Self::File(_) => None,
+        }
+    }
+
     /// Whether there are no bytes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -104,9 +118,9 @@ pub struct FileRange<E: LogEnv> {
 impl<E: LogEnv> FileRange<E> {
     /// Reads the batches, in order, apart from the bytes that can be sent from a file. See [`ReadPlan::read_starts`]; visible
     /// entries are never truncated from the end of the log.
-    pub fn read_for_sending(self) -> Result<Vec<Sendable>, ReadError> {
+    fn read_for_sending(self, high_watermark: Offset) -> Result<Vec<Sendable>, ReadError> {
         let records = self.plan.read_starts(HEAD_BYTES, SENT_FROM_FILE_MIN)?;
-        Ok(sendable(records))
+        Ok(sendable(records, high_watermark))
     }
 
     /// Reads and verifies the batches, in order. They are slices of one buffer.
@@ -124,14 +138,41 @@ impl<E: LogEnv> FileRange<E> {
     }
 }
 
-/// The batches among the entries.
-fn sendable(records: Vec<PartialRecord>) -> Vec<Sendable> {
+/// The offset after a whole batch, if it has no records. A control batch never counts as empty: it ends a transaction.
+fn end_of_empty(batch: &[u8]) -> Option<Offset> {
+    if batch.len() != HEAD_BYTES {
+        return None;
+    }
+    let header = BatchHeader::parse(batch).ok()?;
+    let is_empty = header.record_count == 0 && !header.attributes.is_control();
+    is_empty.then(|| Offset(header.next_offset().unsigned_abs()))
+}
+
+/// As [`end_of_empty`], for a batch of the tail cache.
+fn end_of_cached_empty(batch: &Payload) -> Option<Offset> {
+    if batch.len() != HEAD_BYTES {
+        return None;
+    }
+    end_of_empty(&batch.pieces().concat())
+}
+
+/// The batches among the entries, without needless empty ones.
+fn sendable(records: Vec<PartialRecord>, high_watermark: Offset) -> Vec<Sendable> {
     let data = |found: &PartialRecord| EntryKind::stored_has_offsets(found.record.kind);
     let mut out = Vec::with_capacity(records.len());
+    let mut last_empty = None;
     for found in records.into_iter().filter(data) {
-        out.push(Sendable::Memory(found.record.value));
+        let batch = found.record.value;
+        if let Some(end) = end_of_empty(&batch) {
+            last_empty = Some((end, batch));
+            continue;
+        }
+        last_empty = None;
+        out.push(Sendable::Memory(batch));
         out.extend(found.rest.map(Sendable::File));
     }
+    let needed = last_empty.filter(|(end, _)| out.is_empty() || *end >= high_watermark);
+    out.extend(needed.map(|(_, batch)| Sendable::Memory(batch)));
     out
 }
 
@@ -145,20 +186,20 @@ impl<E: LogEnv> FetchPlan<E> {
                 Piece::Memory(bytes) => out.push(Sendable::Memory(bytes.clone())),
                 Piece::File(FileRange { plan }) => {
                     let records = plan.read_cached_starts(HEAD_BYTES, SENT_FROM_FILE_MIN)?;
-                    out.extend(sendable(records));
+                    out.extend(sendable(records, self.high_watermark));
                 }
             }
         }
         Some(out)
     }
 
-    /// As [`Self::read`], apart from the bytes that can be sent from a file.
+    /// As [`Self::read`], apart from needless empty batches and the bytes that can be sent from a file.
     pub fn read_for_sending(self) -> Result<Vec<Sendable>, ReadError> {
         let mut out = Vec::with_capacity(self.pieces.len());
         for piece in self.pieces {
             match piece {
                 Piece::Memory(bytes) => out.push(Sendable::Memory(bytes)),
-                Piece::File(range) => out.extend(range.read_for_sending()?),
+                Piece::File(range) => out.extend(range.read_for_sending(self.high_watermark)?),
             }
         }
         Ok(out)
@@ -198,6 +239,7 @@ impl<E: LogEnv> Replica<E> {
         let mut plan = FetchPlan {
             pieces: Vec::new(),
             bytes: 0,
+            starts_empty: false,
             high_watermark: readable.end,
             last_stable_offset: self.visible_end(Isolation::ReadCommitted),
             start_offset: readable.start,
@@ -239,21 +281,26 @@ impl<E: LogEnv> Replica<E> {
         let batches = entries
             .filter(|entry| entry.kind.has_offsets())
             .take_while(|entry| entry.base_offset < end);
+        let mut last_empty = None;
         for batch in batches {
             let bytes = batch.payload.len() as u64;
-            let first = plan.pieces.is_empty() && query.at_least_one;
-            if plan.bytes + bytes > query.max_bytes && !first {
+            let first = plan.bytes == 0;
+            if plan.bytes + bytes > query.max_bytes && !(first && query.at_least_one) {
                 break;
             }
             plan.bytes += bytes;
-            let pieces = [&batch.payload.head, &batch.payload.body];
-            plan.pieces.extend(
-                pieces
-                    .into_iter()
-                    .filter(|piece| !piece.is_empty())
-                    .cloned()
-                    .map(Piece::Memory),
-            );
+            // A follower that catches up gets compacted batches.
+            last_empty = end_of_cached_empty(&batch.payload).map(|end| (end, &batch.payload));
+            match last_empty {
+                Some(_) => plan.starts_empty |= first,
+                None => plan.pieces.extend(pieces_of(&batch.payload)),
+            }
+        }
+        if let Some((end, batch)) = last_empty
+            && (plan.pieces.is_empty() || end >= plan.high_watermark)
+        {
+            let whole = batch.pieces().concat();
+            plan.pieces.push(Piece::Memory(whole.into()));
         }
         true
     }
@@ -282,6 +329,7 @@ impl<E: LogEnv> Replica<E> {
             return Ok(());
         }
         plan.bytes = range.byte_len();
+        plan.starts_empty = first.length == HEAD_BYTES as u64;
         plan.pieces.push(Piece::File(FileRange { plan: range }));
         Ok(())
     }
@@ -313,8 +361,64 @@ impl<E: LogEnv> Replica<E> {
     }
 }
 
+fn pieces_of<E: LogEnv>(batch: &Payload) -> impl Iterator<Item = Piece<E>> {
+    let pieces = [&batch.head, &batch.body].into_iter();
+    let filled = pieces.filter(|piece| !piece.is_empty());
+    filled.cloned().map(Piece::Memory)
+}
+
 /// Whether an entry that was found by its key contains records. Among entries with the same key, the data entry is the
 /// last, since only a data entry advances the key.
 fn is_data(entry: &EntryInfo) -> bool {
     EntryKind::stored_has_offsets(entry.kind)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
+
+    /// The header of a batch at this offset.
+    fn head(base_offset: i64, record_count: i32, is_control: bool) -> PartialRecord {
+        let mut builder = BatchBuilder::new(Compression::None);
+        builder.push(&NewRecord::default()).unwrap();
+        let mut header = BatchHeader::parse(&builder.build()).unwrap();
+        (header.base_offset, header.record_count) = (base_offset, record_count);
+        header.attributes.0 |= u16::from(is_control) << 5;
+        assert_eq!(header.attributes.is_control(), is_control);
+        PartialRecord::from(laminarmq::Record {
+            index: 1,
+            term: 1,
+            kind: EntryKind::Data.as_u8(),
+            flags: 0,
+            key: base_offset.unsigned_abs(),
+            timestamp: 0,
+            value: Bytes::copy_from_slice(&header.encode()),
+        })
+    }
+
+    /// The offsets that are sent of `e`mpty batches, those with `r`ecords, and `c`ontrol batches without records.
+    fn sent(kinds: &str, high_watermark: u64) -> Vec<i64> {
+        let batch = |(offset, kind)| head(offset, i32::from(kind == 'r'), kind == 'c');
+        let batches = (0..).zip(kinds.chars()).map(batch).collect();
+        let offset = |part| match part {
+            Sendable::Memory(head) => BatchHeader::parse(&head).unwrap().base_offset,
+            Sendable::File(_) => unreachable!("there is no file"),
+        };
+        let parts = sendable(batches, Offset(high_watermark));
+        parts.into_iter().map(offset).collect()
+    }
+
+    #[test]
+    fn empty_batch_is_sent_only_alone_or_at_the_end_of_the_log() {
+        assert_eq!(sent("eereeree", 100), [2, 5]);
+        assert_eq!(sent("eereeree", 8), [2, 5, 7]);
+        assert_eq!(sent("eer", 3), [2]);
+        assert_eq!(sent("eee", 100), [2]);
+    }
+
+    #[test]
+    fn control_batches_are_never_skipped() {
+        assert_eq!(sent("eccerc", 100), [1, 2, 4, 5]);
+    }
 }

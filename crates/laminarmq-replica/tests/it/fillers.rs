@@ -7,7 +7,7 @@ use laminarmq_kafka::batch::{
 };
 use laminarmq_replica::compaction::{Backlog, CompactionPolicy, EmptyBatches, Pass, PassRules};
 use laminarmq_replica::{
-    LogIndex, Offset, PeerBody, Proposed, ReplicaConfig, ReplicaId, Token, TrimTo,
+    LogIndex, Offset, PeerBody, Piece, Proposed, ReplicaConfig, ReplicaId, Token, TrimTo,
 };
 
 fn node(id: u64, voters: &[u64]) -> Node {
@@ -204,4 +204,34 @@ fn progress_counts_once_every_member_has_compacted_durably() {
         replica.on_sealed_synced(done).unwrap();
     }
     assert_eq!(exchange(&mut group), [LogIndex(11); 3]);
+}
+
+#[test]
+fn follower_skips_the_empty_batches_in_its_tail_cache() {
+    let (mut group, [leader, _, away]) = trio();
+    for number in 0..12 {
+        produce(&mut group, leader, away, number..number + 1, true);
+    }
+    compact(group.node(leader));
+    group
+        .node(leader)
+        .replica
+        .report_unreachable(ReplicaId(away));
+    (0..50).for_each(|_| group.tick());
+    let follower = group.node(away);
+    let fetch = |max_bytes| {
+        let plan = follower
+            .replica
+            .fetch(follower.query(0, max_bytes))
+            .unwrap();
+        assert!(plan.starts_empty);
+        assert!(plan.pieces.iter().all(|it| matches!(it, Piece::Memory(_))));
+        let all = laminarmq_kafka::batch::batches(plan.read().unwrap().concat().into());
+        let headers = all.map(|batch| *batch.unwrap().header());
+        headers
+            .map(|it| (it.base_offset, it.record_count))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(fetch(1 << 20), [(8, 1), (9, 1), (10, 1), (11, 1)]);
+    assert_eq!(fetch(200), [(2, 0)]);
 }

@@ -179,6 +179,23 @@ fn the_oldest_records_are_trimmed() {
 }
 
 #[test]
+fn compacted_topic_is_trimmed() {
+    let (_dir, broker) = broker();
+    broker.ok(&[
+        "topic",
+        "create",
+        "t",
+        "-p",
+        "1",
+        "-c",
+        "cleanup.policy=compact",
+    ]);
+    broker.produce(&["t", "--key", "k"], b"a\nb\n");
+    broker.ok(&["topic", "trim", "t", "--to", "1"]);
+    assert_eq!(broker.all("t", r"%o %s\n"), "1 b\n");
+}
+
+#[test]
 fn the_cluster_is_shown_and_well() {
     let (_dir, broker) = broker();
     broker.ok(&["topic", "create", "t", "-p", "3"]);

@@ -1,5 +1,6 @@
 //! Maps each Raft group to the shard that owns it. Shard numbers are never written to disk.
 
+mod empty_runs;
 mod inputs;
 mod proposals;
 mod watch;
@@ -9,6 +10,7 @@ pub(crate) use proposals::ProposeAnswer;
 pub(crate) use proposals::{confirmed, propose_here};
 pub(crate) use watch::{PartitionWatch, Waiter};
 
+use empty_runs::EmptyRuns;
 use laminarmq_core::shard::{PartitionStatus, ShardError};
 use laminarmq_replica::GroupId;
 use std::collections::HashMap;
@@ -22,6 +24,7 @@ pub(crate) struct Route {
     pub(crate) shard: usize,
     /// Status that the shard publishes.
     pub(crate) watch: PartitionWatch,
+    pub(crate) empty_runs: EmptyRuns,
 }
 
 /// See the module's documentation.
@@ -96,6 +99,7 @@ impl Router {
         let route = Arc::new(Route {
             shard,
             watch: PartitionWatch::default(),
+            empty_runs: EmptyRuns::default(),
         });
         let before = table.routes.insert(group, Arc::clone(&route));
         assert!(before.is_none(), "group {group} was given to a shard twice");

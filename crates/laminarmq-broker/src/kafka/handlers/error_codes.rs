@@ -4,7 +4,7 @@
 use crate::services::ChangeError;
 use crate::services::configs::ConfigChangeError;
 use crate::services::groups::OffsetError;
-use crate::services::partitions::ProduceError;
+use crate::services::partitions::{ProduceError, TrimError};
 use laminarmq_core::groups::GroupError;
 use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError, MoveError};
 use laminarmq_core::shard::ShardError;
@@ -53,6 +53,13 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         // The code for fetches is unknown to producers.
         ProduceError::Refused(ShardError::NotAvailable) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         ProduceError::Refused(error) => shard_error_code(error),
+    }
+}
+
+pub(super) fn trim_code(error: &TrimError) -> ErrorCode {
+    match error {
+        TrimError::OnlyCompacted => ErrorCode::POLICY_VIOLATION,
+        TrimError::Rejected(error) => shard_error_code(error),
     }
 }
 

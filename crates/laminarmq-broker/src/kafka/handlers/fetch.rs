@@ -77,7 +77,7 @@ pub(super) async fn handle(
         )
         .await;
     };
-    let (results, share) = service.fetch(&targets, bounds, give_up).await;
+    let (results, share) = service.fetch(&mut targets, bounds, give_up).await;
     let isolation = isolation(&request);
     let mut results = results.into_iter();
     let mut next = || results.next().expect("one result per partition");

@@ -1,4 +1,4 @@
-//! Errors of produce requests.
+//! Errors of produce requests and trims.
 
 use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
@@ -28,4 +28,15 @@ pub(crate) enum ProduceError {
     TimedOut,
     #[error(transparent)]
     Refused(#[from] ShardError),
+}
+
+/// Why a trim was rejected.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TrimError {
+    #[error(
+        "the topic has cleanup.policy=compact; add `delete` to it, or use `laminarmq topic trim`"
+    )]
+    OnlyCompacted,
+    #[error(transparent)]
+    Rejected(#[from] ShardError),
 }

@@ -4,27 +4,19 @@
 //!   copying.
 //! - Only whole batches are returned. The first non-empty partition returns at least one batch of any size.
 //!   Further partitions return batches only up to the size limit.
+//! - Batches without records are [skipped](empty_batches).
 
 use super::PartitionService;
+use super::empty_batches::{self, Search};
+use super::plan::{Target, plan};
 use super::read::{Batches, Plan, read};
-use crate::base::routing::{Route, Waiter};
-use crate::limits::READS_PER_INPUT;
+use crate::base::routing::Waiter;
 use crate::services::NodeContext;
-use laminarmq_core::shard::{Input, Read, ReadFrom, ShardError};
-use laminarmq_replica::{FetchQuery, GroupId};
+use laminarmq_core::shard::{ReadFrom, ShardError};
+use laminarmq_replica::FetchQuery;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
-
-/// A requested partition.
-pub(crate) struct Target {
-    /// The group and its route, or the error if the partition is not on this node.
-    place: Result<(GroupId, Arc<Route>), ShardError>,
-    /// `None`: the offset is invalid in any log.
-    query: Option<FetchQuery>,
-    epoch: Option<i32>,
-    from: ReadFrom,
-}
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Size limits of the whole response.
 #[derive(Clone, Copy)]
@@ -70,7 +62,7 @@ impl PartitionService<'_> {
     /// Returns one result per target, and the share of memory that they hold. Waits for the minimum size until `give_up` completes.
     pub(crate) async fn fetch(
         self,
-        targets: &[Target],
+        targets: &mut [Target],
         bounds: Bounds,
         give_up: impl Future<Output = ()>,
     ) -> (
@@ -79,10 +71,15 @@ impl PartitionService<'_> {
     ) {
         let context = self.context;
         let mut give_up = pin!(give_up);
+        let mut search = Search::new(context);
         let plans = loop {
             let versions = versions(targets);
-            let plans = plan(context, targets).await;
-            if enough(&plans, bounds) {
+            let mut plans = plan(context, targets).await;
+            if plans.iter().flatten().any(|plan| plan.starts_empty) {
+                // Boxed, so that the future of all other fetches stays small.
+                plans = Box::pin(search.plan_again(targets, plans)).await;
+            }
+            if search.is_unfinished() || enough(&plans, bounds) {
                 break plans;
             }
             tokio::select! {
@@ -91,8 +88,9 @@ impl PartitionService<'_> {
             }
         };
         let (plans, share) = with_share(context, targets, plans, bounds).await;
-        let results = read(context, plans).await;
-        for batches in results.iter().flatten() {
+        let mut results = read(context, plans).await;
+        for batches in results.iter_mut().flatten() {
+            empty_batches::withhold(batches);
             context.metrics.data.fetched(&batches.records);
         }
         (results, share)
@@ -122,72 +120,24 @@ fn versions(targets: &[Target]) -> Vec<u64> {
     targets.iter().map(version).collect()
 }
 
-/// Plans the reads. Each shard gets one request for all of its partitions, or a few if there are very many.
-async fn plan(context: &NodeContext, targets: &[Target]) -> Vec<Plan> {
-    let mut plans: Vec<Plan> = Vec::with_capacity(targets.len());
-    let mut asked: Vec<(usize, Vec<(usize, Read)>)> = Vec::new();
-    for (number, target) in targets.iter().enumerate() {
-        let (group, route) = match &target.place {
-            Ok(place) => place,
-            Err(error) => {
-                plans.push(Err(error.clone()));
-                continue;
-            }
-        };
-        let Some(query) = target.query else {
-            plans.push(Err(ShardError::NEGATIVE_OFFSET));
-            continue;
-        };
-        // Replaced below, unless the shard has stopped.
-        plans.push(Err(ShardError::Closing));
-        let read = Read {
-            group: *group,
-            query,
-            epoch: target.epoch,
-            from: target.from,
-        };
-        match asked
-            .iter_mut()
-            .rev()
-            .find(|(shard, reads)| *shard == route.shard && reads.len() < READS_PER_INPUT)
-        {
-            Some((_, reads)) => reads.push((number, read)),
-            None => asked.push((route.shard, vec![(number, read)])),
-        }
-    }
-    let mut answers = Vec::with_capacity(asked.len());
-    for (shard, reads) in asked {
-        let (numbers, reads): (Vec<_>, Vec<_>) = reads.into_iter().unzip();
-        let (reply, answer) = oneshot::channel();
-        if context
-            .router
-            .send(shard, Input::Read { reads, reply })
-            .await
-            .is_ok()
-        {
-            answers.push((numbers, answer));
-        }
-    }
-    for (numbers, answer) in answers {
-        for (number, result) in numbers.into_iter().zip(answer.await.unwrap_or_default()) {
-            plans[number] = result;
-        }
-    }
-    plans
-}
-
 /// Whether to respond immediately: there are enough bytes, an error, or no partitions to wait for. The Java
 /// client sends a fetch without partitions when it stops fetching.
+///
+/// An empty batch at the end of a log does not count: kafka-go goes back to offset 1 if it gets only that before its wait is over.
 fn enough(plans: &[Plan], bounds: Bounds) -> bool {
-    let bytes: u64 = plans.iter().flatten().map(|plan| plan.bytes).sum();
+    let with_records = plans.iter().flatten().filter(|plan| !plan.starts_empty);
+    let bytes: u64 = with_records.map(|plan| plan.bytes).sum();
     plans.is_empty() || bytes >= bounds.min_bytes || plans.iter().any(Result::is_err)
 }
 
 /// Clears the plans that exceed the size limit of the response.
 fn drop_what_does_not_fit(plans: &mut [Plan], bounds: Bounds) {
-    let mut bytes = 0;
+    let (mut bytes, mut has_records) = (0, false);
     for plan in plans.iter_mut().flatten().filter(|plan| !plan.is_empty()) {
-        if bytes > 0 && bytes + plan.bytes > bounds.max_bytes {
+        // A consumer may stay at an empty batch for ever, so that must not displace the first records.
+        let is_first = bytes == 0 || !(has_records || plan.starts_empty);
+        has_records |= !plan.starts_empty;
+        if !is_first && bytes + plan.bytes > bounds.max_bytes {
             plan.pieces.clear();
             plan.bytes = 0;
         }

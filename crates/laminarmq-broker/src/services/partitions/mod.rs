@@ -4,17 +4,22 @@
 //! hands the request to the shard.
 
 mod compression;
+mod empty_batches;
 mod error;
 mod fetch;
 mod keys;
 mod lookup;
+mod plan;
 mod produce;
 mod read;
 mod service;
 mod timestamps;
+mod trim;
 
-pub(crate) use error::ProduceError;
-pub(crate) use fetch::{Bounds, Target};
+pub(crate) use error::{ProduceError, TrimError};
+pub(crate) use fetch::Bounds;
+pub(crate) use plan::Target;
 pub(crate) use produce::{Appending, Wait};
 pub(crate) use read::Batches;
 pub(crate) use service::{PartitionService, Pending};
+pub(crate) use trim::Compacted;

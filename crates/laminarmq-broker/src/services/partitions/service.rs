@@ -6,7 +6,7 @@ use crate::services::{Caller, NodeContext, Principal, RequestContext};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, Retention, ShardError};
 use laminarmq_core::topics::is_internal;
-use laminarmq_replica::{GroupId, Offset, TrimTo};
+use laminarmq_replica::{GroupId, Offset};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -74,25 +74,6 @@ impl<'a> PartitionService<'a> {
             Ok(result)
         };
         Pending(sending.await)
-    }
-
-    /// Deletes the records before an offset; `None` is invalid in any log. The result is the new log start offset.
-    pub(crate) async fn trim(
-        self,
-        topic: &str,
-        partition: i32,
-        to: Option<TrimTo>,
-    ) -> Pending<Offset> {
-        let group = self
-            .authorize_change(topic)
-            .and(self.group(topic, partition));
-        match to {
-            Some(to) => {
-                self.send(group, |group, reply| Input::Trim { group, to, reply })
-                    .await
-            }
-            None => Pending(group.and(Err(ShardError::NEGATIVE_OFFSET))),
-        }
     }
 
     /// Deletes expired records. Returns the log start offset if it has moved.

@@ -21,7 +21,8 @@ Examples:
   laminarmq topic trim orders --to @2026-11-01          records before that day
   laminarmq topic trim orders --to @-7d --dry-run       what would be deleted
 
-The record at this position and all later ones are kept. Deleted records cannot be recovered.";
+The record at this position and all later ones are kept. Deleted records cannot be recovered.
+In a compacted topic, this also deletes keys whose newest record is before the position.";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct TrimArgs {

@@ -3,13 +3,13 @@
 //! segments at a time.
 
 use crate::kafka::handlers::change_wait_of;
-use crate::kafka::handlers::error_codes::shard_error_code;
+use crate::kafka::handlers::error_codes::{shard_error_code, trim_code};
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::services::RequestContext;
-use crate::services::partitions::PartitionService;
+use crate::services::partitions::{Compacted, PartitionService};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::delete_records::{
-    DeleteRecordsPartitionResult, DeleteRecordsTopic, DeleteRecordsTopicResult,
+    DeleteRecordsPartitionResult, DeleteRecordsTopic, DeleteRecordsTopicResult, TRIM_CLIENT_ID,
 };
 use laminarmq_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use laminarmq_replica::{Offset, TrimTo};
@@ -25,6 +25,10 @@ pub(in crate::kafka) async fn handle(
     let until = Instant::now() + change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     let image = context.node.image();
     let service = PartitionService::new(context, &image);
+    let compacted = match context.client_id {
+        TRIM_CLIENT_ID => Compacted::Trim,
+        _ => Compacted::Reject,
+    };
     let mut topics = Vec::with_capacity(request.topics.len());
     for DeleteRecordsTopic { name, partitions } in request.topics {
         // Sends all requests before waiting for the first result.
@@ -34,15 +38,22 @@ pub(in crate::kafka) async fn handle(
                 EVERYTHING => Some(TrimTo::HighWatermark),
                 offset => u64::try_from(offset).ok().map(Offset).map(TrimTo::Offset),
             };
-            let answer = service.trim(&name, wanted.partition_index, to).await;
+            let answer = service
+                .trim(&name, wanted.partition_index, to, compacted)
+                .await;
             asked.push((wanted.partition_index, answer));
         }
         let mut partitions = Vec::with_capacity(asked.len());
         for (partition_index, asked) in asked {
-            let start = match timeout_at(until, asked.result()).await {
-                Ok(result) => result.map_err(|error| shard_error_code(&error)),
-                Err(_) => Err(ErrorCode::REQUEST_TIMED_OUT),
+            let result = async {
+                let pending = asked.map_err(|error| trim_code(&error))?;
+                pending
+                    .result()
+                    .await
+                    .map_err(|error| shard_error_code(&error))
             };
+            let start = timeout_at(until, result).await;
+            let start = start.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT));
             partitions.push(DeleteRecordsPartitionResult {
                 partition_index,
                 low_watermark: start.map_or(-1, |start| start.0.cast_signed()),

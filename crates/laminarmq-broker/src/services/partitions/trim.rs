@@ -1,0 +1,45 @@
+//! Deletes the oldest records of a partition on request.
+
+use super::{PartitionService, Pending, TrimError};
+use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_replica::{GroupId, Offset, TrimTo};
+
+/// What a trim does to a topic that is only compacted, where old records are the only values of their keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Compacted {
+    Reject,
+    Trim,
+}
+
+impl PartitionService<'_> {
+    /// Deletes the records before an offset; `None` is invalid in any log. The result is the new log start offset.
+    pub(crate) async fn trim(
+        self,
+        topic: &str,
+        partition: i32,
+        to: Option<TrimTo>,
+        compacted: Compacted,
+    ) -> Result<Pending<Offset>, TrimError> {
+        self.authorize_change(topic)?;
+        let group = self.group(topic, partition)?;
+        if compacted == Compacted::Reject {
+            self.check_policy(topic, group)?;
+        }
+        let to = to.ok_or(ShardError::NEGATIVE_OFFSET)?;
+        let input = |group, reply| Input::Trim { group, to, reply };
+        Ok(self.send(Ok(group), input).await)
+    }
+
+    /// As in Kafka, only the leader rejects a trim, and an empty policy allows it.
+    fn check_policy(self, topic: &str, group: GroupId) -> Result<(), TrimError> {
+        let topic = self.image.topic(topic).ok_or(ShardError::NoPartition)?;
+        let policy = topic.settings.cleanup;
+        if policy.deletes() || !policy.compacts() {
+            Ok(())
+        } else if self.route(group)?.watch.status().leads {
+            Err(TrimError::OnlyCompacted)
+        } else {
+            Err(ShardError::NotLeader.into())
+        }
+    }
+}
