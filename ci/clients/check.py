@@ -18,15 +18,21 @@ import sys
 import tempfile
 import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CLIENTS_DIR = os.environ["CLIENTS_DIR"]
 PYTHON = f"{CLIENTS_DIR}/venv/bin/python"
+# The slowest one starts first.
 ADAPTERS = {
+    "kafkajs": ["node", f"{HERE}/adapters/kafkajs.js"],
     "confluent-kafka": [PYTHON, f"{HERE}/adapters/confluent.py"],
     "kafka-python": [PYTHON, f"{HERE}/adapters/kafka_python.py"],
     "aiokafka": [PYTHON, f"{HERE}/adapters/aiokafka_.py"],
-    "kafkajs": ["node", f"{HERE}/adapters/kafkajs.js"],
+    **{client: [f"{CLIENTS_DIR}/go-adapter", client] for client in ("kafka-go", "franz-go", "sarama")},
 }
 # Checks for which a client library has no function, or one with other semantics.
 CANNOT = {
@@ -35,7 +41,12 @@ CANNOT = {
     "aiokafka": {"settings", "delete_records", "admin_of_groups", "cooperative", "add_partitions", "delete_topic",
                  "bounds"},
     "kafkajs": {"zstd", "at_time", "cooperative", "static_member"},
+    "kafka-go": {"idempotent", "cooperative", "static_member", "delete_records"},
+    "franz-go": set(),
+    "sarama": {"cooperative"},
 }
+# The checks mostly wait.
+CLIENTS_AT_ONCE = 3
 RESPONSE_SECONDS = 90
 PARTITIONS = 3
 COUNT = 600
@@ -310,12 +321,55 @@ def delete_topic(bench):
     want_same(fresh.call("read", topic=bench.topic, partitions=1, count=5), sent, partitions=1)
 
 
+COMPACTED = "compacted"
+KEPT = [("kept", "x"), ("deleted", None), ("k", "old")]
+# Each of these batches fills a segment, so compaction leaves a run of batches without records.
+SUPERSEDED = [[("k", "v" * 1100)]] * 20
+# The large record does not fit into a response of the default size together with the empty batches before it.
+COMPACTED_BATCHES = [KEPT, *SUPERSEDED, [("large", "v" * 1_100_000)], *SUPERSEDED, [("last", "x")]]
+
+
+def write_compacted(broker):
+    """Write the topic that all clients read after their other checks, when the broker has compacted it."""
+    config = {"cleanup.policy": "compact", "segment.bytes": "1024", "min.cleanable.dirty.ratio": "0",
+              "max.message.bytes": "2000000", "delete.retention.ms": str(2**63 - 1)}
+    admin = AdminClient({"bootstrap.servers": broker})
+    admin.create_topics([NewTopic(COMPACTED, 1, 1, config=config)])[COMPACTED].result(RESPONSE_SECONDS)
+    producer = Producer({"bootstrap.servers": broker, "enable.idempotence": True, "message.max.bytes": 2_000_000,
+                         "linger.ms": 1000})
+    producer.list_topics(COMPACTED, RESPONSE_SECONDS)
+    for batch in COMPACTED_BATCHES:
+        for key, value in batch:
+            producer.produce(COMPACTED, partition=0, key=key, value=value, timestamp=NOW)
+        want(producer.flush(RESPONSE_SECONDS) == 0, "the compacted topic was not written")
+
+
+def compacted(bench):
+    """The newest record of each key is read once, with its offset and timestamp, and so is a tombstone."""
+    written = enumerate(record for batch in COMPACTED_BATCHES for record in batch)
+    newest = sorted({key: (offset, key, value, NOW) for offset, (key, value) in written}.values())
+    deadline = time.monotonic() + RESPONSE_SECONDS
+    while True:
+        client = bench.adapter()
+        got = client.call("read", topic=COMPACTED, partitions=1, count=len(newest))
+        client.kill()
+        offsets = [r["offset"] for r in got]
+        want(offsets == sorted(set(offsets)), f"read the offsets {offsets}")
+        if len(got) <= len(newest):
+            break
+        want(time.monotonic() < deadline, "the topic was not compacted")
+        time.sleep(2)
+    want([(r["offset"], r["key"], r["value"], r["time"]) for r in got] == newest,
+         f"read {[(r['offset'], r['key'], r['time']) for r in got]}, expected {[r[:2] for r in newest]} at {NOW}")
+
+
 CHECKS = {
     "none": round_trip("none"), "gzip": round_trip("gzip"), "snappy": round_trip("snappy"),
     "lz4": round_trip("lz4"), "zstd": round_trip("zstd"),
     "idempotent": idempotent, "group": group, "cooperative": cooperative, "static_member": static_member,
     "admin_of_groups": admin_of_groups, "at_time": at_time, "settings": settings,
     "delete_records": delete_records, "add_partitions": add_partitions, "delete_topic": delete_topic,
+    "compacted": compacted,
 }
 
 
@@ -332,6 +386,16 @@ def run_check(name, client, broker):
         return "FAIL", time.monotonic() - started, f"{type(error).__name__}: {error}"
     finally:
         bench.kill()
+
+
+def run_checks(client, broker):
+    """The results by check and client."""
+    found = {}
+    for name in CHECKS:
+        found[name, client] = verdict, _, detail = run_check(name, client, broker)
+        if verdict == "FAIL":
+            print(f"{client} {name}: {detail}", file=sys.stderr, flush=True)
+    return found
 
 
 def start_broker(directory):
@@ -353,13 +417,11 @@ def main():
     with tempfile.TemporaryDirectory() as directory:
         broker, address = start_broker(directory)
         try:
+            write_compacted(address)
             found = {}
-            for client in clients:
-                for name in CHECKS:
-                    found[name, client] = run_check(name, client, address)
-                    verdict, seconds, detail = found[name, client]
-                    if verdict == "FAIL":
-                        print(f"{client} {name}: {detail}", file=sys.stderr, flush=True)
+            with ThreadPoolExecutor(CLIENTS_AT_ONCE) as pool:
+                for results in pool.map(lambda client: run_checks(client, address), clients):
+                    found.update(results)
             want_running = broker.poll() is None
         finally:
             broker.terminate()

@@ -61,7 +61,7 @@ def waits(name: str, script: str, *needs: str, weight: int = 1) -> Step:
 
 # What detects a mistake in an ordinary change.
 SHORT = [
-    Step("tools", "ci/deps javac mvn npm; ci/clients/run --python; ci/ecosystem/run --classpath", Lane.WAITS),
+    Step("tools", "ci/deps go javac mvn npm; ci/clients/run --install; ci/ecosystem/run --classpath", Lane.WAITS),
     Step("structure", STRUCTURE, Lane.WAITS),
     # "binary" and "test-programs" are the builds of ci/test. As steps of their own, they let other steps start earlier.
     computes("binary", "cargo build --locked --profile e2e -p laminarmq-server -p laminarmq-sim --bins"),
