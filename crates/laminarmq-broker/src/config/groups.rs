@@ -20,8 +20,8 @@ pub struct GroupConfig {
     /// How long the committed offsets of a group without members are retained. Default
     /// [`limits::OFFSETS_RETENTION_DEFAULT`], at most [`limits::OFFSETS_RETENTION_MAX`].
     pub offsets_retention: Duration,
-    /// Memory limit for the groups of one partition of `__consumer_offsets`, in bytes. Default and maximum
-    /// [`limits::GROUP_STATE_BYTES_MAX`].
+    /// Memory limit for the groups of one partition of `__consumer_offsets`, in bytes. At the limit, new groups
+    /// are rejected; established ones may use a quarter more. Default and maximum [`limits::GROUP_STATE_BYTES_MAX`].
     pub state_bytes: u64,
 }
 

@@ -20,11 +20,24 @@ const TAILS: u64 = 8;
 const SEARCHES: u64 = 8;
 const COMPACTION: u64 = 4;
 const GROUPS: u64 = 8;
+/// See [`CoordinatorConfig::reserve_bytes`](laminarmq_core::groups::CoordinatorConfig::reserve_bytes).
+const GROUPS_RESERVE: u64 = GROUPS / 4;
+const PRODUCERS: u64 = 6;
 const CONNECTIONS: u64 = 8;
 const PARTITIONS: u64 = 8;
 const _: () = assert!(
-    REQUESTS + FETCHES + TAILS + SEARCHES + COMPACTION + GROUPS + CONNECTIONS + PARTITIONS <= 80,
-    "a fifth is left"
+    REQUESTS
+        + FETCHES
+        + TAILS
+        + SEARCHES
+        + COMPACTION
+        + GROUPS
+        + GROUPS_RESERVE
+        + PRODUCERS
+        + CONNECTIONS
+        + PARTITIONS
+        <= 88,
+    "about an eighth is left"
 );
 const _: () = assert!(MEMORY_FIXED_BYTES < MEMORY_MIN);
 
@@ -46,6 +59,8 @@ pub(crate) struct Memory {
     pub(crate) searches: usize,
     /// Size of the key map of the compaction, in bytes.
     pub(crate) compaction_bytes: u64,
+    /// Memory for the state of idempotent producers in all replicas, in bytes.
+    pub(crate) producer_bytes: u64,
     /// Maximum bytes of entries in the send queue of one lane to another node.
     pub(crate) peer_queue_bytes: usize,
 }
@@ -80,6 +95,7 @@ impl Memory {
             fetch_bytes: FETCH_BYTES_MAX.min(limits.fetch_bytes_in_flight / RESPONSES_AT_ONCE),
             searches: count(share(SEARCHES), SEARCH_MEMORY_BYTES).clamp(1, SEARCHES_MAX),
             compaction_bytes: share(COMPACTION).min(COMPACTION_BYTES_MAX),
+            producer_bytes: share(PRODUCERS),
             peer_queue_bytes: peer_queue.clamp(PEER_QUEUE_BYTES_MIN, PEER_QUEUE_BYTES),
         }
     }
@@ -103,14 +119,15 @@ mod tests {
         for mebibytes in [192, 256, 512, 1024, 4096, 1 << 20] {
             let memory = mebibytes << 20;
             let (config, shares) = within(memory);
-            let limits = &config.limits;
+            let (limits, groups) = (&config.limits, config.groups.to_coordinator());
             let sum = MEMORY_FIXED_BYTES
                 + u64::from(limits.bytes_in_flight)
                 + u64::from(limits.fetch_bytes_in_flight)
                 + limits.tail_cache_bytes
                 + shares.searches as u64 * SEARCH_MEMORY_BYTES
                 + shares.compaction_bytes
-                + config.groups.state_bytes * u64::from(GROUPS_PARTITIONS)
+                + shares.producer_bytes
+                + (groups.state_bytes + groups.reserve_bytes()) * u64::from(GROUPS_PARTITIONS)
                 + limits.connections as u64 * CONNECTION_MEMORY_BYTES
                 + limits.partitions as u64 * PARTITION_MEMORY_BYTES;
             assert!(sum <= memory, "{sum} of {memory}");

@@ -13,6 +13,7 @@ use crate::base::routing::{CommandReply, Router, ShardInput, host_input};
 use crate::config::GroupConfig;
 use crate::disk::timekeeping::Timekeeper;
 use crate::limits::{GROUP_OUTBOX_LEN, GROUP_REQUESTS_LEN, SHARD_BATCH_LEN};
+use crate::metrics::Metrics;
 use laminarmq_core::groups::{
     Answer, Coordinator, GroupError, GroupOverview, GroupSummary, Now, Output, Request,
     partition_for,
@@ -97,6 +98,7 @@ pub(crate) struct GroupsWiring {
     pub(crate) image: watch::Receiver<Arc<Image>>,
     pub(crate) events: mpsc::Receiver<LogEvent>,
     pub(crate) failure: FailStop,
+    pub(crate) metrics: Arc<Metrics>,
 }
 
 type Reply = oneshot::Sender<Answer>;
@@ -122,6 +124,8 @@ impl GroupService {
     }
 
     pub(crate) fn new(wiring: GroupsWiring, requests: mpsc::Receiver<ServiceRequest>) -> Self {
+        let limit = wiring.config.state_bytes;
+        wiring.metrics.group_memory.set_limit(limit);
         Self {
             wiring,
             requests,
@@ -247,7 +251,14 @@ impl GroupService {
     ) {
         let now = self.now();
         let mut outputs = std::mem::take(&mut self.outputs);
-        work(self.coordinator(group), now, &mut outputs);
+        let coordinator = self.coordinator(group);
+        let before = coordinator.memory();
+        work(coordinator, now, &mut outputs);
+        let after = coordinator.memory();
+        if let Some(partition) = self.partitions.iter().position(|it| *it == group) {
+            let metrics = &self.wiring.metrics.group_memory;
+            metrics.record(partition, after.bytes, after.rejections - before.rejections);
+        }
         for output in outputs.drain(..) {
             // The client may have disconnected.
             let input = host_input(group, output, |reply, answer| drop(reply.send(answer)));

@@ -21,6 +21,15 @@ pub const CONNECTION_MEMORY_BYTES: u64 = 32 << 10;
 /// Memory of an idle partition.
 pub const PARTITION_MEMORY_BYTES: u64 = 20 << 10;
 
+/// Memory of the state of an idempotent producer in one partition: its last batches, and its entries in two maps.
+pub(crate) const PRODUCER_MEMORY_BYTES: u64 = 320;
+
+/// Interval at which the state of idempotent producers is compared with its share of the memory.
+pub(crate) const PRODUCERS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Minimum time between two log lines about that share.
+pub(crate) const PRODUCERS_LOG_INTERVAL: Duration = Duration::from_secs(60);
+
 /// Memory of a search for a record by timestamp: a batch and its decompressed records.
 pub const SEARCH_MEMORY_BYTES: u64 = BATCH_INFLATION_MIN_BYTES;
 

@@ -14,6 +14,7 @@ mod data;
 pub(crate) mod exposition;
 mod flush;
 pub(crate) mod groups;
+mod memory;
 pub(crate) mod partitions;
 pub(crate) mod peers;
 mod process;
@@ -26,6 +27,7 @@ pub(crate) use connections::ConnectionMetrics;
 pub(crate) use data::Amount;
 pub(crate) use data::DataMetrics;
 pub(crate) use flush::FlushMetrics;
+use memory::{GroupMemoryMetrics, ProducerMemoryMetrics};
 use register::{SECONDS, counter, counters, gauge, histogram, registered, seconds};
 pub(crate) use requests::RequestMetrics;
 pub(crate) use scrub::ScrubMetrics;
@@ -47,6 +49,8 @@ pub(crate) struct Metrics {
     pub(crate) requests: RequestMetrics,
     pub(crate) data: DataMetrics,
     pub(crate) flush: FlushMetrics,
+    pub(crate) group_memory: GroupMemoryMetrics,
+    pub(crate) producer_memory: ProducerMemoryMetrics,
     pub(crate) compaction: CompactionMetrics,
     pub(crate) scrub: ScrubMetrics,
 }
@@ -79,6 +83,8 @@ impl Metrics {
             requests: RequestMetrics::new(&registry),
             data: DataMetrics::new(&registry),
             flush: FlushMetrics::new(&registry),
+            group_memory: GroupMemoryMetrics::new(&registry),
+            producer_memory: ProducerMemoryMetrics::new(&registry),
             compaction: CompactionMetrics::new(&registry),
             scrub: ScrubMetrics::new(&registry),
             registry,

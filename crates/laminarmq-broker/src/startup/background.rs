@@ -10,7 +10,8 @@ use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::{Admission, Sockets};
 use crate::services::{NodeContext, membership};
 use crate::tasks::{
-    balancer, clock_checks, compaction, features, free_space, preferred_leaders, retention, scrub,
+    balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
+    retention, scrub,
 };
 use std::io;
 use std::sync::Arc;
@@ -62,6 +63,7 @@ pub(super) fn start_periodic(
 ) -> io::Result<()> {
     let (it, its_dir) = (|| Arc::clone(node), || Arc::clone(dir));
     tasks.spawn_thread("compaction", compaction::run(it(), its_dir()))?;
+    tasks.spawn("producer state", producers::run(it()));
     tasks.spawn("retention", retention::run(it()));
     tasks.spawn("scrub", scrub::run(it()));
     tasks.spawn("preferred leaders", preferred_leaders::run(it()));

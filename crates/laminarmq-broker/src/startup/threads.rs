@@ -101,6 +101,7 @@ impl Engine {
             image,
             events,
             failure: failure.clone(),
+            metrics: Arc::clone(metrics),
         };
         let (groups, requests) = GroupService::channel();
         let service = Box::pin(GroupService::new(wiring, requests).run());

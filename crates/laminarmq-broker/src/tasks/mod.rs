@@ -6,5 +6,6 @@ pub(crate) mod compaction;
 pub(crate) mod features;
 pub(crate) mod free_space;
 pub(crate) mod preferred_leaders;
+pub(crate) mod producers;
 pub(crate) mod retention;
 pub(crate) mod scrub;

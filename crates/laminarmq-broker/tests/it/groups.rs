@@ -2,8 +2,11 @@
 
 mod offsets_topic;
 
+use crate::common::exposition::Page;
+use crate::common::http::get;
 use crate::common::*;
 use bytes::Bytes;
+use laminarmq_broker::HostPort;
 use laminarmq_kafka::messages::create_topics::CreatableTopicConfig;
 use laminarmq_kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use laminarmq_kafka::messages::join_group::{
@@ -672,4 +675,46 @@ async fn shutdown_fails_pending_joins() {
     stop(fixture.broker).await;
     let (_, answer) = client.receive::<JoinGroupRequest>(3).await;
     assert_eq!(answer.error_code, ErrorCode::NOT_COORDINATOR);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn full_memory_rejects_only_new_offsets_and_is_measured() {
+    const LIMIT: u32 = 512 << 10;
+    let mut fixture = fixture_with(|config| {
+        config.groups.state_bytes = LIMIT.into();
+        config.http = Some(HostPort {
+            host: "127.0.0.1".to_owned(),
+            port: 0,
+        });
+    })
+    .await;
+    let client = &mut fixture.client;
+    find_coordinator(client, "g").await;
+    let long = "x".repeat(4000);
+    let mut rejected = None;
+    for topic in (0..12).map(|number| format!("t{number}")) {
+        client.create(&topic, 64, &[]).await;
+        let offsets: Vec<_> = (0..64).map(|it| (&*topic, it, 1, Some(&*long))).collect();
+        if commit(client, "g", (-1, ""), &offsets).await != [NONE; 64] {
+            rejected = Some(topic);
+            break;
+        }
+    }
+    let topic = rejected.expect("the limit is reached");
+    let mut mixed = vec![("none", 0, 2, None), ("t0", 0, 2, None)];
+    mixed.extend((0..64).map(|it| (&*topic, it, 2, Some(&*long))));
+    let codes = commit(client, "g", (-1, ""), &mixed).await;
+    assert_eq!(codes[..2], [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, NONE]);
+    assert_eq!(codes[2..], [ErrorCode::INVALID_COMMIT_OFFSET_SIZE; 64]);
+    let stored = offsets(client, "g").await;
+    assert!(stored.iter().any(|it| (&*it.0, it.1, it.2) == ("t0", 0, 2)));
+
+    let http = fixture.broker.http_addr().expect("it is on");
+    let page = Page::parse(&get(http, "/metrics").await.body);
+    let of = |name| page.value(name, &[]);
+    assert_eq!(of("laminarmq_group_state_rejections_total"), 2.0);
+    assert_eq!(of("laminarmq_group_state_bytes_max"), f64::from(LIMIT));
+    let name = "laminarmq_group_state_bytes";
+    let bytes = (0..8).map(|it| page.value(name, &[("partition", &it.to_string())]));
+    assert!(bytes.sum::<f64>() > 0.9 * f64::from(LIMIT));
 }

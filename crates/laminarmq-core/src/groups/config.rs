@@ -15,6 +15,13 @@ pub struct CoordinatorConfig {
     pub checkpoint_bytes: u64,
 }
 
+impl CoordinatorConfig {
+    /// Memory above `state_bytes` that only established groups may use.
+    pub fn reserve_bytes(&self) -> u64 {
+        self.state_bytes / 4
+    }
+}
+
 impl Default for CoordinatorConfig {
     fn default() -> Self {
         Self {

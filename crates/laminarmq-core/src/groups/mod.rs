@@ -31,7 +31,7 @@ mod state_machine;
 mod subscription;
 mod timers;
 
-pub use coordinator::Coordinator;
+pub use coordinator::{Coordinator, GroupMemory};
 use hosted::{GroupHost, Outputs};
 pub use hosted::{Now, Output};
 pub use kafka_records::{record_times, to_batches};

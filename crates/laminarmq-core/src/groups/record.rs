@@ -98,7 +98,11 @@ impl CommittedOffset {
 
     /// Approximate size in memory and in a command, key included.
     pub(super) fn size(&self) -> u64 {
-        64 + self.metadata.as_ref().map_or(0, String::len) as u64
+        Self::size_with(self.metadata.as_deref())
+    }
+
+    pub(super) fn size_with(metadata: Option<&str>) -> u64 {
+        64 + metadata.map_or(0, str::len) as u64
     }
 }
 

@@ -134,6 +134,11 @@ pub enum Answer {
     /// One result per member, in the order of the request.
     Leave(Result<Vec<Result<(), GroupError>>, GroupError>),
     Commit(Result<(), GroupError>),
+    /// The offsets were committed, except those of these partitions, for which there is no space.
+    PartialCommit {
+        /// In ascending order.
+        rejected: Vec<OffsetKey>,
+    },
     /// The requested offsets in the order of the request, or all offsets.
     Fetch(Result<Vec<(OffsetKey, Option<CommittedOffset>)>, GroupError>),
     Describe(Result<Description, GroupError>),
@@ -268,7 +273,7 @@ impl Answer {
             Answer::Sync(_) => Answer::Sync(Err(error)),
             Answer::Heartbeat(_) => Answer::Heartbeat(Err(error)),
             Answer::Leave(_) => Answer::Leave(Err(error)),
-            Answer::Commit(_) => Answer::Commit(Err(error)),
+            Answer::Commit(_) | Answer::PartialCommit { .. } => Answer::Commit(Err(error)),
             Answer::Fetch(_) => Answer::Fetch(Err(error)),
             Answer::Describe(_) => Answer::Describe(Err(error)),
             Answer::Delete(_) => Answer::Delete(Err(error)),

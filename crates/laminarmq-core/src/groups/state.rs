@@ -164,7 +164,7 @@ impl State {
 
     /// Changes the stored data of a group. The group is removed once it has none.
     fn stored(&mut self, name: String, change: impl FnOnce(&mut Self, &mut Stored)) {
-        let own = GROUP_BYTES + name.len() as u64;
+        let own = group_size(&name);
         let mut stored = match self.groups.remove(&name) {
             Some(stored) => {
                 self.bytes -= own;
@@ -224,8 +224,10 @@ impl State {
     }
 }
 
-/// Size of a group without its name, record and offsets.
-const GROUP_BYTES: u64 = 64;
+/// Size of a group without its record and offsets.
+pub(super) fn group_size(name: &str) -> u64 {
+    64 + name.len() as u64
+}
 
 fn of_topic(topic: Uuid) -> std::ops::RangeInclusive<OffsetKey> {
     let key = |partition| OffsetKey { topic, partition };

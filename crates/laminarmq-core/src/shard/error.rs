@@ -31,6 +31,11 @@ pub enum ShardError {
     /// Too many appends wait for in-sync replicas that are slow to persist them.
     #[error("too many batches wait for slow in-sync replicas; retry later")]
     TooManyDelayed,
+    /// The batch is of a new idempotent producer, and active ones fill the memory for their state.
+    #[error(
+        "the memory for idempotent producers is full; retry later, and reuse producers or raise --memory"
+    )]
+    TooManyProducers,
     /// The append is in the log, but the number of in-sync replicas has fallen below the number that it
     /// requires: it may or may not be kept.
     #[error(

@@ -15,6 +15,7 @@ mod in_sync;
 mod log_size;
 mod output;
 mod partition;
+mod producer_share;
 mod reconfiguration;
 mod replica_replacement;
 mod retention;
@@ -41,6 +42,7 @@ mod transfer_tests;
 
 pub use error::ShardError;
 pub use output::Output;
+pub use producer_share::{ProducerShare, ProducerUsage};
 pub use replica_replacement::next_step as next_membership_change;
 pub use retention::Retention;
 pub use step::Shard;
@@ -232,6 +234,14 @@ pub enum Input<O: ShardTypeConfig> {
         steady: Duration,
         /// Reply handle.
         reply: O::TrimReply,
+    },
+    /// Charges the idempotent producers of all partitions to the share of the node, and evicts idle ones that exceed it. Send it
+    /// periodically, always with the same share. A partition has no such limit before the first one.
+    LimitProducers {
+        /// The share.
+        share: Arc<ProducerShare>,
+        /// Monotonic time.
+        now: Duration,
     },
     /// A message from another replica of a partition. The connection has already verified the sender. A
     /// message for a partition that this shard does not own is dropped.

@@ -6,10 +6,12 @@ mod compaction;
 mod effects;
 mod members;
 mod nodes;
+mod producer_limit;
 mod room;
 mod sequence_gaps;
 mod status;
 
+use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
 use super::delayed_appends::DelayedAppends;
 use super::in_sync::InSync;
@@ -62,6 +64,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     persisting: bool,
     doubt: Option<OnRecovered>,
     sequence_gaps: SequenceGaps,
+    producer_account: Option<Box<ProducerAccount>>,
     space: Arc<dyn DiskSpace>,
     observed: Observed,
     target: Option<Box<Target>>,
@@ -111,6 +114,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             persisting: false,
             doubt,
             sequence_gaps: SequenceGaps::default(),
+            producer_account: None,
             space,
             observed: Observed::default(),
             target: None,

@@ -1,7 +1,7 @@
 //! Idempotent producers and trims, at the level of a shard.
 
 use super::test_cluster::{LONG, TestCluster};
-use super::tests::{Bench, ONE, QUORUM, Seen, config, produce, read};
+use super::tests::{Bench, ONE, QUORUM, Seen, Test, config, produce, read};
 use super::*;
 use laminarmq::MemEnv;
 use laminarmq_replica::ReplicaConfig;
@@ -272,4 +272,118 @@ fn unknown_producer_starts_with_its_first_batch() {
     let mut want = vec![(4, Err(ShardError::NotLeader)); 5];
     want.push((4, Ok(0)));
     assert_eq!(cluster.appended(), want);
+}
+
+/// A share in which a replica has a part of four producers, and the pool has four more.
+fn small_share() -> Arc<ProducerShare> {
+    let share = ProducerShare::new(8);
+    share.divide_among(1);
+    Arc::new(share)
+}
+
+fn limit(share: &Arc<ProducerShare>, seconds: u64) -> Input<Test> {
+    let (share, now) = (Arc::clone(share), Duration::from_secs(seconds));
+    Input::LimitProducers { share, now }
+}
+
+/// Appends a batch, and returns its offset.
+fn write(bench: &mut Bench, producer: i64, number: i32) -> Result<u64, ShardError> {
+    let at_once = answers(bench.step([produce(producer, 0, number, QUORUM, 1)])).pop();
+    match at_once.or_else(|| answers(bench.persist()).pop()) {
+        Some(Seen::Appended(_, result)) => result,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// A partition whose producers 0 to 7 fill its part and the pool.
+fn full_partition(share: &Arc<ProducerShare>, disk: &MemEnv) -> Bench {
+    let mut bench = Bench::with(config(ONE), disk);
+    bench.step([limit(share, 0)]);
+    for producer in 0..8 {
+        write(&mut bench, producer, 0).unwrap();
+    }
+    bench
+}
+
+#[test]
+fn new_producers_wait_until_others_are_idle() {
+    let share = small_share();
+    let mut bench = full_partition(&share, &MemEnv::new());
+    bench.step([limit(&share, 1), limit(&share, 300)]);
+    assert_eq!(write(&mut bench, 8, 0), Err(ShardError::TooManyProducers));
+    assert_eq!(write(&mut bench, 0, 0), Ok(0), "a duplicate");
+    for producer in 0..5 {
+        write(&mut bench, producer, 1).unwrap();
+    }
+    bench.step([limit(&share, 301)]);
+    bench.persist();
+    let usage = ProducerUsage {
+        producers: 5,
+        evictions: 3,
+        rejections: 1,
+    };
+    assert_eq!(share.take_usage(), usage);
+    assert_eq!(write(&mut bench, 0, 1), Ok(8), "a duplicate");
+    assert_eq!(write(&mut bench, 8, 1), Err(ShardError::NotLeader));
+    assert_eq!(write(&mut bench, 8, 0), Ok(13));
+    assert_eq!(write(&mut bench, 7, 1), Ok(14), "an evicted one continues");
+}
+
+#[test]
+fn partitions_share_the_pool_and_keep_their_parts() {
+    let share = small_share();
+    let mut first = full_partition(&share, &MemEnv::new());
+    let mut second = Bench::with(config(ONE), &MemEnv::new());
+    second.step([limit(&share, 0)]);
+    for producer in 0..4 {
+        write(&mut second, producer, 0).unwrap();
+    }
+    assert_eq!(write(&mut second, 4, 0), Err(ShardError::TooManyProducers));
+    first.step([Input::Remove {
+        group: ONE,
+        reply: 9,
+    }]);
+    assert_eq!(write(&mut second, 4, 0), Ok(4));
+    assert_eq!(share.take_usage().producers, 5);
+}
+
+#[test]
+fn producers_from_before_the_start_do_not_block_new_ones() {
+    let share = small_share();
+    let mut bench = Bench::with(config(ONE), &MemEnv::new());
+    for producer in 0..20 {
+        write(&mut bench, producer, 0).unwrap();
+    }
+    bench.step([limit(&share, 1000)]);
+    assert_eq!(write(&mut bench, 20, 0), Ok(20));
+    assert_eq!(share.take_usage().producers, 21);
+    bench.step([limit(&share, 1300)]);
+    assert_eq!(share.take_usage().producers, 3);
+}
+
+#[test]
+fn leader_evicts_on_all_replicas_and_evicted_producer_continues_in_order() {
+    let mut cluster = TestCluster::new();
+    let shares = [1, 2, 3].map(|node| (node, small_share()));
+    for producer in 0..8 {
+        cluster.input(1, produce(producer, 0, 0, QUORUM, 0));
+    }
+    cluster.ticks(LONG);
+    let producers = || shares.each_ref().map(|it| it.1.take_usage().producers);
+    for (node, share) in &shares {
+        cluster.input(*node, limit(share, 0));
+    }
+    cluster.input(2, limit(&shares[1].1, 300));
+    assert_eq!(producers(), [8, 8, 8]);
+    cluster.input(1, limit(&shares[0].1, 300));
+    assert_eq!(producers(), [3, 3, 3]);
+
+    cluster.appended();
+    for _ in 0..4 {
+        cluster.input(1, produce(0, 0, 1, QUORUM, 1));
+        cluster.input(1, produce(0, 0, 2, QUORUM, 2));
+    }
+    let mut results = cluster.appended();
+    results.retain(|(_, result)| *result != Err(ShardError::NotLeader));
+    assert_eq!(results, [(1, Ok(8)), (2, Ok(9))]);
 }

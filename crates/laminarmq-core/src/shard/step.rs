@@ -237,6 +237,9 @@ impl<O: ShardTypeConfig> Shard<O> {
                     partition.step(*peer, out);
                 }
             }
+            Input::LimitProducers { share, now } => {
+                self.each_partition(|partition| partition.limit_producers(&share, now));
+            }
             Input::Release(share) => drop(share),
             Input::Unreachable { node } => {
                 self.each_partition(|partition| {

@@ -39,12 +39,26 @@ impl From<Short> for CheckpointError {
 }
 
 impl Table {
+    #[cfg(test)]
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(HEADER_BYTES + self.known.len() * PRODUCER_BYTES_MAX);
+        self.encode_newest(self.len())
+    }
+
+    /// Whether a checkpoint that was encoded from this table has all of its producers.
+    pub(crate) fn is_whole_in(&self, checkpoint: &[u8]) -> bool {
+        let mut cursor = Cursor::new(checkpoint);
+        let count = cursor.u8().and_then(|_version| cursor.u32());
+        count.is_ok_and(|count| count as usize == self.len())
+    }
+
+    /// Encodes the `kept` producers that wrote last.
+    pub(crate) fn encode_newest(&self, kept: usize) -> Vec<u8> {
+        assert!(kept <= self.len());
+        let mut out = Vec::with_capacity(HEADER_BYTES + kept * PRODUCER_BYTES_MAX);
         out.push(VERSION);
-        let count = u32::try_from(self.known.len()).expect("bounded by PRODUCERS_MAX");
+        let count = u32::try_from(kept).expect("bounded by PRODUCERS_MAX");
         out.extend_from_slice(&count.to_le_bytes());
-        for id in self.by_age.values() {
+        for id in self.by_age.values().skip(self.len() - kept) {
             let producer = &self.known[id];
             out.extend_from_slice(&id.to_le_bytes());
             out.extend_from_slice(&producer.epoch.to_le_bytes());

@@ -5,8 +5,8 @@
 //!   replicas thus have the same state, a restart rebuilds it, and truncating the log undoes the changes of the
 //!   truncated entries.
 //! - For each producer, the last [`BATCHES_KEPT`] batches are kept, which is the maximum that a client has in flight.
-//!   At most [`PRODUCERS_MAX`] producers are kept; the one with the oldest newest batch is evicted first. An evicted
-//!   producer may continue with any sequence number, as in Kafka.
+//!   At most [`PRODUCERS_MAX`] producers are kept; the one with the oldest newest batch is evicted first. The leader
+//!   evicts more by leaving them out of a checkpoint. An evicted producer may continue with any sequence number, as in Kafka.
 //! - Proposed batches that are not in the log yet are tracked separately. They count as the producer's newest batches
 //!   until the current `Ready` is processed, and are then dropped.
 //!
@@ -236,6 +236,11 @@ impl Table {
     /// Number of producers.
     pub(crate) fn len(&self) -> usize {
         self.by_age.len()
+    }
+
+    /// Number of producers without a batch after this entry.
+    pub(crate) fn count_up_to(&self, index: LogIndex) -> usize {
+        self.by_age.range(..=index).count()
     }
 
     /// The producers with their last batches, ordered by id.

@@ -1,7 +1,8 @@
 //! Proposes batches, and maintains the producer state for idempotent producers.
 //!
 //! The leader regularly writes a checkpoint of its producer state to the log. Opening a replica
-//! then reads only the newest checkpoint and the entries after it, whatever the length of the log.
+//! then reads only the newest checkpoint and the entries after it, whatever the length of the log. A checkpoint
+//! replaces the state on every replica, so the leader evicts producers by leaving them out of one.
 
 use bytes::Bytes;
 use laminarmq::{Log, LogEnv, ReadError, poll_ready};
@@ -48,6 +49,22 @@ pub enum Proposed {
     },
 }
 
+/// The producers that a checkpoint leaves out, least recently used first.
+#[derive(Clone, Copy, Debug)]
+struct Eviction {
+    /// Producers with a batch after this entry stay.
+    idle_up_to: LogIndex,
+    /// At least this many producers stay.
+    keep: usize,
+}
+
+impl Eviction {
+    fn count(self, table: &Table) -> usize {
+        let idle = table.count_up_to(self.idle_up_to);
+        idle.min(table.len().saturating_sub(self.keep))
+    }
+}
+
 /// Entries after the newest checkpoint.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SinceCheckpoint {
@@ -59,6 +76,8 @@ pub(super) struct SinceCheckpoint {
     flagged: u64,
     /// Whether a checkpoint is proposed and not in the log yet.
     queued: bool,
+    /// What that checkpoint evicts.
+    eviction: Option<Eviction>,
     /// Whether one of the entries of the current `Ready` began a segment.
     rolled: bool,
 }
@@ -81,6 +100,7 @@ impl SinceCheckpoint {
     /// The `Ready` is processed: a proposed checkpoint is now in the log, or was dropped.
     pub(super) fn end_ready(&mut self) {
         self.queued = false;
+        self.eviction = None;
     }
 
     /// Entries from `from` on were truncated, possibly with the newest checkpoint.
@@ -141,6 +161,37 @@ impl<E: LogEnv> Replica<E> {
     /// Whether there is any state for an idempotent producer. Any batch of an unknown producer is accepted.
     pub fn knows_producer(&self, id: i64) -> bool {
         self.producers.knows(id)
+    }
+
+    /// The last entry for which [`Replica::is_visible`] is true. No truncation removes it.
+    pub fn visible_index(&self) -> LogIndex {
+        self.visible
+    }
+
+    /// Number of idempotent producers in the state.
+    pub fn producer_count(&self) -> usize {
+        self.producers.table().len()
+    }
+
+    /// Number of idempotent producers without a batch after this entry. Takes time in proportion to the result.
+    pub fn producers_idle_after(&self, index: LogIndex) -> usize {
+        self.producers.table().count_up_to(index)
+    }
+
+    /// As leader: proposes a checkpoint that evicts the least recently used producers until `keep` are left, but none with a batch
+    /// after the entry `idle_up_to`. Returns how many that are now; unless it is 0, [`Replica::advance`] must be called.
+    pub fn evict_producers(&mut self, idle_up_to: LogIndex, keep: usize) -> usize {
+        if self.may_propose(0).is_err() {
+            return 0;
+        }
+        let eviction = Eviction { idle_up_to, keep };
+        let count = eviction.count(self.producers.table());
+        if count == 0 || !self.propose_checkpoint() {
+            return 0;
+        }
+        // The producers are chosen when the entry is appended: batches that were proposed before it may be theirs.
+        self.checkpoint.eviction = Some(eviction);
+        count
     }
 
     /// Whether this replica is the leader and has a batch of this idempotent producer from its current term. If so, it
@@ -204,7 +255,9 @@ impl<E: LogEnv> Replica<E> {
 
     /// The encoded checkpoint for the next entry in the log.
     pub(super) fn checkpoint_payload(&self) -> Payload {
-        Payload::whole(Bytes::from(self.producers.table().encode()))
+        let table = self.producers.table();
+        let evicted = self.checkpoint.eviction.map_or(0, |it| it.count(table));
+        Payload::whole(Bytes::from(table.encode_newest(table.len() - evicted)))
     }
 
     /// Restores the producer state from before entry `from`: the entries from there on were
@@ -243,8 +296,10 @@ impl<E: LogEnv> Replica<E> {
                     self.producers.append(id, epoch, batch);
                 }
             }
-            // The leader's own checkpoint is equal to its producer state, so it need not be decoded.
-            EntryKind::Producers if self.is_leader() => {
+            // The leader's own checkpoint is equal to its producer state unless it evicts, so it need not be decoded.
+            EntryKind::Producers
+                if self.is_leader() && self.producers.table().is_whole_in(&payload.body) =>
+            {
                 self.checkpoint.written(index);
                 return Ok(());
             }

@@ -236,3 +236,57 @@ fn truncated_batches_do_not_displace_producer_state() {
         assert_knows(group.node(old), 3..8);
     }
 }
+
+fn known(node: &Node) -> Vec<i64> {
+    (0..10)
+        .filter(|id| node.replica.knows_producer(*id))
+        .collect()
+}
+
+#[test]
+fn eviction_spares_active_producers_and_is_equal_on_all_replicas() {
+    let mut group = Group::of(&[1, 2, 3]);
+    let leader = group.elect();
+    for id in 0..4 {
+        propose(group.node(leader), batch(id, 0, 0)).unwrap();
+    }
+    group.settle();
+    let idle_up_to = group.node(leader).replica.visible_index();
+    propose(group.node(leader), batch(4, 0, 0)).unwrap();
+    group.settle();
+    let follower = leader % 3 + 1;
+    assert_eq!(
+        group.node(follower).replica.evict_producers(idle_up_to, 0),
+        0
+    );
+    // This batch is not in the log yet when the eviction is proposed.
+    propose(group.node(leader), batch(1, 0, 1)).unwrap();
+    assert!(group.node(leader).replica.evict_producers(idle_up_to, 0) > 0);
+    group.settle();
+    for id in 1..=3 {
+        assert_eq!(known(group.node(id)), [1, 4], "replica {id}");
+        group.node(id).restart(true);
+        assert_eq!(known(group.node(id)), [1, 4], "replica {id}, restarted");
+    }
+}
+
+#[test]
+fn truncated_eviction_is_undone() {
+    let mut group = Group::of(&[1, 2, 3]);
+    let old = group.elect();
+    for id in 0..4 {
+        propose(group.node(old), batch(id, 0, 0)).unwrap();
+    }
+    group.settle();
+    let mut alone = group.nodes.remove(&old).unwrap();
+    let idle_up_to = alone.replica.visible_index();
+    assert_eq!(alone.replica.evict_producers(idle_up_to, 1), 3);
+    alone.settle();
+    assert_eq!(known(&alone), [3]);
+    group.elect();
+    group.nodes.insert(old, alone);
+    for _ in 0..10 {
+        group.tick();
+    }
+    assert_eq!(known(group.node(old)), [0, 1, 2, 3]);
+}

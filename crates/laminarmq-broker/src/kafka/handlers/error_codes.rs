@@ -18,9 +18,9 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         // The client refreshes its metadata and finds the new leader.
         ShardError::NotLeader | ShardError::Closing => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         ShardError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
-        ShardError::NotEnoughReplicas { .. } | ShardError::TooManyDelayed => {
-            ErrorCode::NOT_ENOUGH_REPLICAS
-        }
+        ShardError::NotEnoughReplicas { .. }
+        | ShardError::TooManyDelayed
+        | ShardError::TooManyProducers => ErrorCode::NOT_ENOUGH_REPLICAS,
         ShardError::NotEnoughReplicasAfterAppend { .. } => {
             ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
         }

@@ -61,21 +61,31 @@ pub(crate) async fn commit_offsets(
         let partitions = partitions.into_iter().map(accept).collect();
         results.push((topic, partitions));
     }
+    let keys: Vec<_> = offsets.iter().map(|it| it.key).collect();
     let commit = Commit {
         generation: commit.generation,
         member: commit.member,
         offsets,
         retention_ms: commit.retention_ms,
     };
-    let committed = match ask(context, group, Request::Commit(commit)).await {
-        Answer::Commit(result) => result.map_err(OffsetError::Group),
-        other => mismatch(&other),
-    };
+    let answer = ask(context, group, Request::Commit(commit)).await;
     let partitions = results.iter_mut().flat_map(|(_, partitions)| partitions);
-    for (_, result) in partitions.filter(|(_, result)| result.is_ok()) {
-        result.clone_from(&committed);
+    for ((_, result), key) in partitions.filter(|(_, result)| result.is_ok()).zip(keys) {
+        *result = result_of(key, &answer).map_err(OffsetError::Group);
     }
     results
+}
+
+/// The result of a commit for one of its partitions.
+fn result_of(key: OffsetKey, answer: &Answer) -> Result<(), GroupError> {
+    match answer {
+        Answer::Commit(result) => result.clone(),
+        Answer::PartialCommit { rejected } => match rejected.binary_search(&key) {
+            Ok(_) => Err(GroupError::NoRoomForOffsets),
+            Err(_) => Ok(()),
+        },
+        other => mismatch(other),
+    }
 }
 
 fn check(image: &Image, topic: &str, commit: PartitionCommit) -> Result<NewOffset, OffsetError> {

@@ -13,7 +13,11 @@
 mod admin;
 mod expiry;
 mod offsets;
+mod space;
 
+pub use space::GroupMemory;
+
+use self::space::Rejections;
 use super::command::Command;
 use super::decode_error::CommandError;
 use super::group::Group;
@@ -52,6 +56,7 @@ pub struct Coordinator<R> {
     /// Topics whose offsets are being removed.
     leaving_topics: BTreeSet<Uuid>,
     expiry_due: Duration,
+    rejections: Rejections,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,6 +82,7 @@ impl<R> Coordinator<R> {
             timers: Timers::default(),
             leaving_topics: BTreeSet::new(),
             expiry_due: Duration::ZERO,
+            rejections: Rejections::default(),
         }
     }
 
@@ -195,6 +201,9 @@ impl<R> Coordinator<R> {
         out: &mut Outputs<R>,
     ) {
         if let Err(error) = self.check(group, &request) {
+            if matches!(error, GroupError::Full | GroupError::NoRoomForOffsets) {
+                self.report_full(group, now);
+            }
             let answer = match (error, &request) {
                 // Sessions restart after loading, so the member stays alive. A later heartbeat returns the
                 // state of the group.
@@ -317,21 +326,27 @@ impl<R> Coordinator<R> {
             Some(stored) => Group::restore(stored.record.as_ref(), stored.highest_generation),
             None => Group::new(),
         };
-        let taken = state.bytes() + self.member_bytes;
+        let room = self.space_for_members(name);
         let group = self.groups.entry(Arc::clone(name)).or_insert_with(restore);
         self.member_bytes -= group.counted;
-        run(&mut GroupStep {
+        let mut step = GroupStep {
             name,
             group,
             timers: &mut self.timers,
             host: &mut self.host,
-            room: self.config.state_bytes.saturating_sub(taken),
+            room,
+            lacked_space: false,
             config: &self.config,
             random: &mut self.random,
             now,
             out,
-        });
+        };
+        run(&mut step);
+        let lacked_space = step.lacked_space;
         self.member_bytes += group.counted;
+        if lacked_space {
+            self.report_full(name, now);
+        }
         self.forget_if_at_rest(name);
     }
 

@@ -17,7 +17,7 @@ impl<R> Coordinator<R> {
     pub(super) fn commit(
         &mut self,
         group: &str,
-        commit: Commit,
+        mut commit: Commit,
         reply: R,
         now: Now,
         out: &mut Outputs<R>,
@@ -28,6 +28,18 @@ impl<R> Coordinator<R> {
             out.push(Output::Reply { reply, answer });
             return;
         }
+        let rejected = self.remove_excess(group, &mut commit.offsets);
+        let answer = if rejected.is_empty() {
+            Answer::Commit(Ok(()))
+        } else {
+            self.report_full(group, now);
+            if commit.offsets.is_empty() {
+                let answer = Answer::Commit(Err(GroupError::NoRoomForOffsets));
+                out.push(Output::Reply { reply, answer });
+                return;
+            }
+            Answer::PartialCommit { rejected }
+        };
         let retention_ms = commit.retention_ms;
         let committed = |new: NewOffset| {
             let offset = CommittedOffset {
@@ -55,7 +67,7 @@ impl<R> Coordinator<R> {
             last = Some(self.host.propose(Change::Offsets { group, offsets }));
         }
         let last = last.expect("there is at least one offset");
-        self.host.hold(last, reply, Answer::Commit(Ok(())));
+        self.host.hold(last, reply, answer);
     }
 
     fn may_commit(
@@ -76,14 +88,7 @@ impl<R> Coordinator<R> {
                 step.reset_session_timer(&commit.member.id);
             }
         });
-        result?;
-        let size = |new: &NewOffset| 64 + new.metadata.as_ref().map_or(0, String::len) as u64;
-        let new: u64 = commit.offsets.iter().map(size).sum();
-        let taken = self.state.bytes() + self.member_bytes + self.host.bytes();
-        if taken + new > self.config.state_bytes {
-            return Err(GroupError::NoRoomForOffsets);
-        }
-        Ok(())
+        result
     }
 
     pub(super) fn is_known(&self, group: &str) -> bool {

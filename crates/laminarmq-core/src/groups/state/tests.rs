@@ -269,7 +269,7 @@ proptest! {
         prop_assert_eq!(&replay(&commands), &state);
         let counted: u64 = state.groups().map(|(name, stored)| {
             let offsets: u64 = stored.offsets.values().map(CommittedOffset::size).sum();
-            GROUP_BYTES + name.len() as u64 + offsets + stored.record.as_ref().map_or(0, GroupRecord::size)
+            group_size(name) + offsets + stored.record.as_ref().map_or(0, GroupRecord::size)
         }).sum();
         prop_assert_eq!(counted, state.bytes());
     }

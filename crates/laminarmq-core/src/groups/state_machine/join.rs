@@ -36,7 +36,7 @@ impl<R> GroupStep<'_, R> {
         }
     }
 
-    fn may_join(&self, join: &Join) -> Result<(), GroupError> {
+    fn may_join(&mut self, join: &Join) -> Result<(), GroupError> {
         let (group, id) = (&self.group, &join.member.id);
         if !group.supports(&join.protocol_type, &join.protocols) {
             return Err(GroupError::InconsistentProtocol);
@@ -60,10 +60,26 @@ impl<R> GroupStep<'_, R> {
         }
         let own = before.map_or(0, |member| member.size(id));
         let of_group = GROUP_BYTES_MAX.saturating_sub(group.bytes() - own);
-        if member_size(join) > of_group.min(self.room + own) {
+        if member_size(join) > of_group || !self.fits(self.growth(join)) {
             return Err(GroupError::Full);
         }
         Ok(())
+    }
+
+    /// Bytes that a request adds to the group. A member that rejoins needs space only for longer metadata.
+    fn growth(&self, join: &Join) -> u64 {
+        let instance = join.member.instance.as_ref();
+        let id = instance.and_then(|instance| self.group.instances.get(instance));
+        match self.group.members.get(id.unwrap_or(&join.member.id)) {
+            Some(before) => {
+                let old = protocols_size(&before.protocols)
+                    + (before.client_id.len() + before.client_host.len()) as u64;
+                let new = protocols_size(&join.protocols)
+                    + (shorten(&join.client_id).len() + join.client_host.len()) as u64;
+                new.saturating_sub(old)
+            }
+            None => member_size(join),
+        }
     }
 
     fn join_unknown(&mut self, join: Join, reply: R) {
@@ -72,7 +88,7 @@ impl<R> GroupStep<'_, R> {
             self.add(&id, join, reply);
             return;
         }
-        if self.group.pending.len() >= GROUP_MEMBERS_MAX || pending_size(&id) > self.room {
+        if self.group.pending.len() >= GROUP_MEMBERS_MAX || !self.fits(pending_size(&id)) {
             self.refuse_join(reply, GroupError::Full, String::new());
             return;
         }

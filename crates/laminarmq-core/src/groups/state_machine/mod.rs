@@ -33,8 +33,10 @@ pub(super) struct GroupStep<'a, R> {
     pub(super) group: &'a mut Group<R>,
     pub(super) timers: &'a mut Timers,
     pub(super) host: &'a mut GroupHost<R>,
-    /// Bytes that the groups of the partition may still use.
+    /// Bytes that the members of the group may still use.
     pub(super) room: u64,
+    /// Set if a request needed more than that.
+    pub(super) lacked_space: bool,
     pub(super) config: &'a CoordinatorConfig,
     pub(super) random: &'a mut Random,
     pub(super) now: Now,
@@ -48,6 +50,12 @@ impl<R> GroupStep<'_, R> {
             Some(token) => self.host.hold(token, reply, answer),
             None => self.out.push(Output::Reply { reply, answer }),
         }
+    }
+
+    /// Whether the partition has space for this many more bytes. If not, the request must be rejected.
+    fn fits(&mut self, bytes: u64) -> bool {
+        self.lacked_space |= bytes > self.room;
+        bytes <= self.room
     }
 
     /// Proposes the current state of the group.

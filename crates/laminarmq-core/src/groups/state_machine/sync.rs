@@ -65,7 +65,7 @@ impl<R> GroupStep<'_, R> {
         let new: usize = assignments.values().map(Bytes::len).sum();
         // The previous assignments were cleared when the generation started.
         let new = new as u64;
-        if self.group.bytes() + new > GROUP_BYTES_MAX || new > self.room {
+        if self.group.bytes() + new > GROUP_BYTES_MAX || !self.fits(new) {
             let member = self
                 .group
                 .members

@@ -42,6 +42,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         let stamp = append.batch.producer();
         let checked = self
             .check_in_sync(append.ack)
+            .and_then(|()| self.check_producer_memory(stamp))
             .and_then(|()| self.check_room(&append.batch));
         let refused = match checked {
             Ok(()) if stamp.is_some_and(|stamp| self.comes_too_early(stamp)) => {
@@ -138,8 +139,9 @@ impl<O: ShardTypeConfig> Partition<O> {
         if !self.replica.is_leader() || self.replica.knows_producer(stamp.id) {
             return false;
         }
-        self.sequence_gaps.must_wait_for_retry(stamp, None)
-            || self.may_lack_batches_of(stamp.id) && self.sequence_gaps.is_ahead(stamp, 0)
+        let may_lack_batches = self.may_lack_batches_of(stamp.id);
+        self.sequence_gaps
+            .must_wait_as_unknown(stamp, may_lack_batches)
     }
 
     /// Whether a sequence gap before a batch may be due to rejected batches that the producer will retry.

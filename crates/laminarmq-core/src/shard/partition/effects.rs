@@ -43,6 +43,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 .take_removal()
                 .map(|job| Output::RemoveSegments { group, job }),
         );
+        self.charge_producers();
         self.report_full_disk();
         self.publish_status(out);
         Ok(())

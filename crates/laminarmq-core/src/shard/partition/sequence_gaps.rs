@@ -12,7 +12,8 @@
 //! Therefore batches that follow a rejected one get the same retriable error until the rejected batch is
 //! retried. The same applies to any sequence gap until the leader has a batch of that producer from its own
 //! term. A producer has at most [`IN_FLIGHT_MAX`] batches in flight, so after that many rejections the gap
-//! is real and is reported.
+//! is real and is reported. A producer without state, such as an evicted one, then continues with the oldest of
+//! the rejected batches.
 
 use laminarmq_kafka::batch::ProducerStamp;
 use std::collections::HashMap;
@@ -25,7 +26,11 @@ const PRODUCERS_MAX: usize = 1000;
 
 /// See the module documentation.
 #[derive(Debug, Default)]
-pub(super) struct SequenceGaps(HashMap<i64, MissingBatch>);
+pub(super) struct SequenceGaps {
+    missing: HashMap<i64, MissingBatch>,
+    /// Producers were forgotten, so any unknown one may have a rejected batch.
+    has_overflowed: bool,
+}
 
 /// The oldest batch of a producer that was rejected here, or presumably by another leader, and was not
 /// retried yet.
@@ -35,6 +40,8 @@ struct MissingBatch {
     sequence: i32,
     /// Remaining number of later batches that may be rejected because of it.
     left: u8,
+    /// For a producer without state: the oldest batch that had to wait, and how many later ones may still be rejected because of it.
+    oldest_waiting: Option<(i32, u8)>,
 }
 
 impl MissingBatch {
@@ -44,6 +51,7 @@ impl MissingBatch {
             epoch,
             sequence,
             left,
+            oldest_waiting: None,
         }
     }
 
@@ -58,7 +66,7 @@ impl MissingBatch {
 impl SequenceGaps {
     /// Whether no producer is tracked, which is the normal case.
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.missing.is_empty()
     }
 
     /// Records a batch that was rejected and may be retried.
@@ -78,7 +86,7 @@ impl SequenceGaps {
         stamp: ProducerStamp,
         expected: Option<i32>,
     ) -> bool {
-        let Some(missing) = self.0.get_mut(&stamp.id) else {
+        let Some(missing) = self.missing.get_mut(&stamp.id) else {
             return false;
         };
         missing.epoch == stamp.epoch
@@ -100,22 +108,50 @@ impl SequenceGaps {
         missing.count_down()
     }
 
+    /// Whether a batch of a producer without state must wait for an earlier one. `may_lack_batches`: another leader may have
+    /// rejected some.
+    pub(super) fn must_wait_as_unknown(
+        &mut self,
+        stamp: ProducerStamp,
+        may_lack_batches: bool,
+    ) -> bool {
+        let must_wait = self.must_wait_for_retry(stamp, None)
+            || (may_lack_batches || self.has_overflowed) && self.is_ahead(stamp, 0);
+        let missing = self.missing.get_mut(&stamp.id);
+        let Some(missing) = missing.filter(|missing| missing.epoch == stamp.epoch) else {
+            return must_wait;
+        };
+        match &mut missing.oldest_waiting {
+            // The rejections can be used up between two batches. If the later one were accepted, the earlier one would be lost.
+            Some((oldest, left)) if precedes(*oldest, stamp.base_sequence) && *left > 0 => {
+                *left -= 1;
+                true
+            }
+            Some((oldest, _)) if precedes(*oldest, stamp.base_sequence) => must_wait,
+            oldest => {
+                *oldest = Some((stamp.base_sequence, IN_FLIGHT_MAX - 1));
+                must_wait
+            }
+        }
+    }
+
     /// Records that a batch of the producer was accepted.
     pub(super) fn taken(&mut self, id: i64) {
-        self.0.remove(&id);
+        self.missing.remove(&id);
     }
 
     /// Forgets the gaps that have used up their rejections: after a leader change the missing batches may still
     /// arrive.
     pub(super) fn begin_leadership(&mut self) {
-        self.0.retain(|_, missing| missing.left > 0);
+        self.missing.retain(|_, missing| missing.left > 0);
     }
 
     fn entry(&mut self, id: i64, new: MissingBatch) -> &mut MissingBatch {
-        if self.0.len() >= PRODUCERS_MAX && !self.0.contains_key(&id) {
-            self.0.clear();
+        if self.missing.len() >= PRODUCERS_MAX && !self.missing.contains_key(&id) {
+            self.missing.clear();
+            self.has_overflowed = true;
         }
-        self.0.entry(id).or_insert(new)
+        self.missing.entry(id).or_insert(new)
     }
 }
 
@@ -206,11 +242,32 @@ mod tests {
     }
 
     #[test]
+    fn unknown_producer_continues_with_its_oldest_batch() {
+        for in_flight in 1..=5 {
+            let mut gaps = SequenceGaps::default();
+            let mut attempts = (40..40 + in_flight).cycle().take(20);
+            let accepted = attempts.find(|it| !gaps.must_wait_as_unknown(stamp(7, 0, *it), true));
+            assert_eq!(accepted, Some(40), "{in_flight} batches in flight");
+        }
+    }
+
+    #[test]
+    fn forgotten_producer_waits_for_its_first_batch() {
+        let mut gaps = SequenceGaps::default();
+        assert!(!gaps.must_wait_as_unknown(stamp(0, 0, 10), false));
+        for id in 0..1_500 {
+            gaps.refused(stamp(id, 0, 0));
+        }
+        assert!(gaps.must_wait_as_unknown(stamp(0, 0, 10), false));
+        assert!(!gaps.must_wait_as_unknown(stamp(0, 0, 0), false));
+    }
+
+    #[test]
     fn tracked_producers_are_limited() {
         let mut gaps = SequenceGaps::default();
         for id in 0..2_500 {
             gaps.refused(stamp(id, 0, 10));
-            assert!(gaps.0.len() <= PRODUCERS_MAX);
+            assert!(gaps.missing.len() <= PRODUCERS_MAX);
             // The most recent one is always tracked.
             assert!(gaps.must_wait_for_retry(stamp(id, 0, 20), Some(10)));
         }

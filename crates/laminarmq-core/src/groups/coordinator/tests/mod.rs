@@ -5,6 +5,7 @@ mod commits;
 mod joining;
 mod lifetimes;
 mod random;
+mod space;
 mod statics;
 mod syncing;
 
