@@ -1,5 +1,6 @@
 //! The network between nodes.
 
+use laminarmq_replica::Copies;
 use std::collections::{BTreeMap, BTreeSet};
 
 use laminarmq_replica::{AppendResult, PeerBody, PeerMessage};
@@ -186,6 +187,11 @@ pub(crate) fn describe(message: &PeerMessage) -> String {
         PeerBody::LogStatusRequest { nonce, last } => {
             format!("t{term} doubt {nonce:x} has {}.{}", last.index, last.term)
         }
+        PeerBody::RepairRequest(request) => format!("{request:?}"),
+        PeerBody::RepairReply(reply) => match &reply.copies {
+            Copies::Entries(copies) => format!("{} copies from {}", copies.len(), reply.first),
+            copies => format!("no copies from {}: {copies:?}", reply.first),
+        },
         PeerBody::LogStatusReply { nonce, last, leads } => format!(
             "t{term} standing {nonce:x} has {}.{} leads {leads}",
             last.index, last.term

@@ -46,8 +46,6 @@ pub enum Feature {
     GuardedMembership,
     /// Replicas of internal topics that do not vote.
     NonVotingReplicas,
-    /// Entries that evict idempotent producers.
-    ProducerEviction,
     /// Requests between nodes for the offsets of partitions and the state of the metadata quorum.
     ClusterQueries,
     /// Messages between replicas that repair corrupt entries, and reports about corrupt replicas and slow disks.
@@ -69,7 +67,6 @@ impl Feature {
             Self::Membership => FeatureLevel(5),
             Self::GuardedMembership
             | Self::NonVotingReplicas
-            | Self::ProducerEviction
             | Self::ClusterQueries
             | Self::Repair => FeatureLevel(6),
         }

@@ -18,6 +18,10 @@ pub(crate) const INFLIGHT_APPENDS_MAX: usize = 256;
 /// Minimum size of a batch that is sent from its file instead of being read, in bytes. Below it, the additional system
 /// calls cost more than copying.
 pub(crate) const SENT_FROM_FILE_MIN: u64 = 64 << 10;
+/// Maximum number of entries in a reply to a repair request.
+pub(crate) const REPAIR_ENTRIES_MAX: usize = 512;
+/// Size in bytes of the stored entries that one read for a peer returns; at least one entry.
+pub(crate) const PEER_READ_BYTES: u64 = 1 << 20;
 
 /// When a write counts as persisted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +43,15 @@ pub enum Removal {
     /// The replica, which waits for the disk.
     Inline,
     /// The caller: see [`Replica::take_removal`](crate::Replica::take_removal).
+    Background,
+}
+
+/// Who runs the [`DiskJob`](crate::DiskJob)s of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Jobs {
+    /// The replica, which waits for the disk.
+    Inline,
+    /// The caller: see [`Effects::jobs`](crate::Effects::jobs).
     Background,
 }
 
@@ -101,6 +114,11 @@ pub struct ReplicaConfig {
     pub discards_log: bool,
     /// Who deletes the files before the start of the log.
     pub removal: Removal,
+    /// Who reads stored entries for other replicas, and repairs the log.
+    pub jobs: Jobs,
+    /// Whether the saved state was lost with the file that has it, and the log was kept. The caller must ensure that the votes
+    /// of this replica id are not needed: the id is new, or no leader can have been elected without it.
+    pub state_was_lost: bool,
     /// Heartbeat interval in ticks; less than `election_ticks`. Default 2.
     pub heartbeat_ticks: u32,
     /// Minimum time in ticks for which an idle group is quiesced (no heartbeats). 0, the default, disables this. If it
@@ -170,6 +188,8 @@ impl ReplicaConfig {
             tail_cache_bytes: 4 << 20,
             election_ticks: ELECTION_TICKS,
             removal: Removal::Inline,
+            jobs: Jobs::Inline,
+            state_was_lost: false,
             discards_log: false,
             heartbeat_ticks: 2,
             quiesce_ticks: 0,

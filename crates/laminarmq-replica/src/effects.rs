@@ -4,7 +4,7 @@ use bytes::Bytes;
 use laminarmq::{LogEnv, SyncDone, SyncTicket};
 
 use crate::state::{LogStart, RaftStateFile, StateFs, StateWriteError};
-use crate::{GroupState, LogIndex, Offset, PeerMessage, ReplicaId, Role, Term, Token};
+use crate::{DiskJob, GroupState, LogIndex, Offset, PeerMessage, ReplicaId, Role, Term, Token};
 
 /// The result of one [`Replica::advance`](crate::Replica::advance). The caller must perform all of
 /// it.
@@ -29,6 +29,11 @@ pub struct Effects<E: LogEnv> {
     /// A job to run on another thread. Pass its result to
     /// [`Replica::on_persisted`](crate::Replica::on_persisted). At most one job is in flight.
     pub persist: Option<PersistJob<E>>,
+    /// Jobs to run on other threads, in any order. Pass each result to [`Replica::on_job_done`](crate::Replica::on_job_done).
+    /// Only a few are in flight at a time.
+    pub jobs: Vec<DiskJob<E>>,
+    /// The log has changed beneath the replica, which has halted: call [`Replica::reopen`](crate::Replica::reopen).
+    pub must_reopen: bool,
     /// The new high watermark, if it changed.
     pub high_watermark: Option<Offset>,
     /// The new role, term and leader, if any of them changed.
@@ -50,6 +55,8 @@ impl<E: LogEnv> Default for Effects<E> {
             commands: Vec::new(),
             dropped: Vec::new(),
             persist: None,
+            jobs: Vec::new(),
+            must_reopen: false,
             high_watermark: None,
             leadership: None,
             doubt_resolved: false,
@@ -100,7 +107,7 @@ pub struct Committed {
 pub enum DropReason {
     /// It was never appended to a log, on any replica, so it is certainly not committed.
     NeverAppended,
-    /// A newer leader replaced it in the local log. Another replica may still have it, so it may or
+    /// A newer leader replaced it in the local log, or the replica has halted. Another replica may still have it, so it may or
     /// may not be committed.
     Overwritten,
 }

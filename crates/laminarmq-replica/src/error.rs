@@ -4,11 +4,13 @@
 //! A [`PeerError`] closes the connection to that peer and does not affect this replica. [`Fatal`]
 //! stops the replica: the state of its disk is unknown, so nothing is retried.
 
-use laminarmq::{AppendError, Poisoned, ReadError, SyncError, TruncateError};
+use std::ops::Range;
+
+use laminarmq::{AppendError, Poisoned, ReadError, RewriteError, SyncError, TruncateError};
 use thiserror::Error;
 
 use crate::config::ConfigError;
-use crate::{GroupId, LogIndex, Offset, ReplicaId, StateWriteError, Term};
+use crate::{Corruption, GroupId, LogIndex, Offset, ReplicaId, StateWriteError, Term};
 
 /// Why a replica cannot be opened.
 #[derive(Debug, Error)]
@@ -252,9 +254,55 @@ pub enum Fatal {
         /// Reason.
         what: &'static str,
     },
+    /// The log could not be opened again after a repair.
+    #[error("reopening the log: {0}")]
+    Reopen(#[from] OpenError),
+    /// A sync of a repaired segment failed, or it could not be put in place.
+    #[error("repairing the log: {0}")]
+    Repair(RewriteError),
     /// This replica has stopped before.
     #[error("the replica has stopped after a fatal error")]
     Ended,
+}
+
+impl Fatal {
+    /// The corruption that caused the error, if any. A replica recovers from that.
+    pub(crate) fn corruption(&self) -> Option<Corruption> {
+        match self {
+            Self::Read(error) | Self::Truncate(TruncateError::Read(error)) => Corruption::of(error),
+            _ => None,
+        }
+    }
+}
+
+impl OpenError {
+    pub(crate) fn corruption(&self) -> Option<Corruption> {
+        match self {
+            Self::Read(error) | Self::Truncate(TruncateError::Read(error)) => Corruption::of(error),
+            _ => None,
+        }
+    }
+}
+
+/// Why lost records cannot be given up.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum GiveUpError {
+    /// Only the leader gives records up; the others copy the result.
+    #[error("this replica is not the leader")]
+    NotLeader,
+    /// They are not the records that the caller has listed.
+    #[error("other records are lost than those that were listed; list them again")]
+    Changed,
+    /// A replica has not responded, or is sending copies.
+    #[error(
+        "another replica may have a copy; start all nodes of the partition, and wait for the repair"
+    )]
+    MayHaveCopy,
+    /// Replicas would not agree about their state without them.
+    #[error(
+        "the lost entries include the state of the cluster or of groups; restore the segment's files from a backup"
+    )]
+    NotRecords,
 }
 
 /// Why a fetch or an offset lookup failed.
@@ -276,6 +324,9 @@ pub enum FetchError {
     /// The log cannot be read.
     #[error("reading the log: {0}")]
     Read(#[from] ReadError),
+    /// The records at the requested offset are corrupt on this replica.
+    #[error("the records from offset {} to {} are corrupt; see `laminarmq cluster health`", .0.start, .0.end.get() - 1)]
+    Lost(Range<Offset>),
     /// A stored batch is invalid, although it was validated when it was received.
     #[error("batch at offset {offset}: {what}")]
     Batch {

@@ -10,6 +10,7 @@
 //!     messages   send them                     appended    respond to acks=1
 //!     persist    run it on another thread      committed   respond to acks=all
 //! on_persisted(done), then advance() again                the job has finished
+//!     jobs       run them on other threads, then on_job_done(done)
 //! fetch, offset_for -> plans                              read them on another thread
 //! ```
 //!
@@ -31,7 +32,9 @@ mod consensus;
 mod directory;
 mod effects;
 mod error;
+mod jobs;
 mod kind;
+mod losses;
 mod membership;
 mod message;
 mod payload_queue;
@@ -46,7 +49,7 @@ mod unwritten;
 pub mod wire;
 
 pub use config::{
-    ConfigError, ELECTION_TICKS, ELECTION_TICKS_MAX, ENTRY_BYTES_CEILING, Flush, Removal,
+    ConfigError, ELECTION_TICKS, ELECTION_TICKS_MAX, ENTRY_BYTES_CEILING, Flush, Jobs, Removal,
     ReplicaConfig, SEGMENT_BYTES_MIN, Tuning,
 };
 pub use consensus::Role;
@@ -54,15 +57,20 @@ pub use directory::{DirectoryEpoch, DirectoryOrigin, DirectoryState, EpochReply}
 pub use effects::{
     Appended, Committed, DropReason, Effects, Leadership, PersistDone, PersistId, PersistJob,
 };
-pub use error::{Fatal, FetchError, OpenError, PeerError, ProposeError, TrimError};
+pub use error::{Fatal, FetchError, GiveUpError, OpenError, PeerError, ProposeError, TrimError};
+pub use jobs::{DiskJob, JobDone};
 pub use kind::{EntryKind, FLAG_PRODUCER, FLAG_ROLL, FLAGS_KNOWN};
+pub use losses::Corruption;
 pub use membership::{
     MEMBERS_MAX, MemberStep, Membership, MembershipAt, MembershipChange, MembershipError,
 };
-pub use message::{AppendResult, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, VoteReply};
+pub use message::{
+    AppendResult, Copies, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, RepairReply,
+    RepairRequest, StoredEntry, VoteReply,
+};
 pub use producers::{PRODUCERS_BYTES_MAX, PRODUCERS_MAX};
 pub use replica::{
-    AbortedTransaction, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation,
+    AbortedTransaction, Damage, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation,
     OFFSETS_PER_COMMAND, OffsetAnswer, OffsetQuery, OffsetSearch, PeerProgress, Piece,
     ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable, TrimProposed,
     command_offsets,

@@ -131,6 +131,80 @@ pub enum PeerBody {
         /// All members have compacted the entries below this index.
         compacted: LogIndex,
     },
+    /// The sender's log is damaged. The message's term has no meaning, and it does not wake a quiesced group.
+    RepairRequest(RepairRequest),
+    /// The reply to [`PeerBody::RepairRequest`].
+    RepairReply(Box<RepairReply>),
+}
+
+/// Asks for copies of lost entries. With no entries, it only reports the damage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RepairRequest {
+    /// Identifies the current run of the sender, since it was opened.
+    pub nonce: u64,
+    /// The first lost entry.
+    pub first: LogIndex,
+    /// The index after the last one.
+    pub end: LogIndex,
+    /// The last lost entry or a later one of the sender's log, whose term it knows; index 0 if there is none. A log that has it
+    /// has the same entries before it.
+    pub anchor: LogPoint,
+    /// Whether the lost entries are committed, so that the receiver's committed entries are copies of them.
+    pub is_committed: bool,
+}
+
+/// The reply to a [`RepairRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RepairReply {
+    /// As in the request.
+    pub nonce: u64,
+    /// As in the request.
+    pub first: LogIndex,
+    /// Whether the sender is the leader of the message's term.
+    pub leads: bool,
+    /// Whether the sender knows of no damage in its own log.
+    pub is_whole: bool,
+    /// What the sender has.
+    pub copies: Copies,
+}
+
+/// What a replica has of the entries that another one has lost.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Copies {
+    /// Entries from the first one on, without gaps; at least one.
+    Entries(Vec<StoredEntry>),
+    /// None before this index.
+    NoneBefore(LogIndex),
+    /// None: its log does not have the anchor.
+    OtherLog,
+    /// The first entry was deleted by a committed trim.
+    Trimmed {
+        /// As in [`PeerBody::Snapshot`].
+        at: LogPoint,
+        /// Likewise.
+        offset: Offset,
+        /// Likewise.
+        members: MembershipAt,
+        /// Whether its log has the anchor.
+        has_anchor: bool,
+    },
+}
+
+/// An entry with the offset under which a log stores it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredEntry {
+    /// The entry.
+    pub entry: PeerEntry,
+    /// The offset of its first record. For an internal entry: that of the next record.
+    pub base_offset: Offset,
+}
+
+impl PeerBody {
+    /// Whether only programs of feature level 6 or later know this message.
+    #[must_use]
+    pub fn is_repair(&self) -> bool {
+        matches!(self, Self::RepairRequest(_) | Self::RepairReply(_))
+    }
 }
 
 /// The reply to a vote or pre-vote request.

@@ -55,7 +55,7 @@ impl TailCache {
         }
     }
 
-    /// Adds the newest entry of the log.
+    /// Adds the newest entry of the log. It stays at least until the next [`Self::shrink`].
     pub(crate) fn push(&mut self, entry: Cached) {
         if let Some(last) = self.entries.back() {
             assert_eq!(
@@ -66,6 +66,15 @@ impl TailCache {
         }
         self.bytes += entry.cost();
         self.entries.push_back(entry);
+    }
+
+    /// The index of the oldest entry.
+    pub(crate) fn first(&self) -> Option<LogIndex> {
+        self.entries.front().map(|entry| entry.at.index)
+    }
+
+    /// Evicts the entries beyond the size limit.
+    pub(crate) fn shrink(&mut self) {
         while self.bytes > self.bytes_max {
             let Some(oldest) = self.entries.pop_front() else {
                 break;

@@ -37,6 +37,22 @@ pub fn is_out_of_room(error: &io::Error) -> bool {
     )
 }
 
+/// Whether the error of a read means that stored bytes are lost: the file is missing or too short, or the disk cannot read them.
+pub(crate) fn shows_damage(error: &io::Error) -> bool {
+    /// `EIO` on all systems; `EBADMSG` and `EUCLEAN` of Linux, whose file systems use them for their own checksums.
+    const CODES: &[i32] = if cfg!(target_os = "linux") {
+        &[5, 74, 117]
+    } else {
+        &[5]
+    };
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof
+    ) || error
+        .raw_os_error()
+        .is_some_and(|code| CODES.contains(&code))
+}
+
 /// The error of a failed sync. It is wrapped, so that it is not mistaken for a temporary lack of space.
 pub(crate) fn sync_failed(error: io::Error) -> io::Error {
     if is_out_of_room(&error) {
@@ -246,6 +262,20 @@ pub enum ReadError {
         /// The error of the storage.
         source: io::Error,
     },
+}
+
+impl ReadError {
+    /// The base index of the segment whose files are corrupt, missing or unreadable, if that is the cause.
+    #[must_use]
+    pub fn damaged_segment(&self) -> Option<u64> {
+        match self {
+            Self::Damaged(damage) => Some(damage.segment),
+            Self::Io {
+                segment, source, ..
+            } if shows_damage(source) => Some(*segment),
+            _ => None,
+        }
+    }
 }
 
 /// The reason why a truncation failed. After `Io` the log is poisoned, because the truncation may be

@@ -79,10 +79,11 @@ pub use format::FormatError;
 pub use log::{
     Commit, CommitError, FlushPolicy, IndexCache, Installed, Log, LogOptions, LogReader,
     PrefixRemoval, ReadPlan, ReaderStream, RecordReader, RecordRef, RecordStream, RecordWriter,
-    Rewrite, RewriteError, RewrittenSegment, ScrubStep, SegmentRecords, SegmentRewrite,
-    SegmentScrub, SharedLog, SyncDone, SyncTicket,
+    RepairWriter, Rewrite, RewriteError, RewrittenSegment, ScrubStep, SegmentRecords,
+    SegmentRepair, SegmentRewrite, SegmentScrub, SegmentSurvey, SharedLog, SurveyedSegment,
+    SyncDone, SyncTicket,
 };
-pub use record::{Append, EntryInfo, PartialRecord, Record, Recovery, SegmentInfo};
+pub use record::{Append, EntryInfo, LostRecords, PartialRecord, Record, Recovery, SegmentInfo};
 pub use stored::{
     Finding, FooterState, Inspection, Progress, Report, Severity, StoredLog, StoredRecords,
     StoredSegment,

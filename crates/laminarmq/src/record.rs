@@ -134,6 +134,16 @@ pub struct SegmentInfo {
     pub is_compacted: bool,
 }
 
+/// Consecutive records that cannot be read. See [`Log::damaged_segments`](crate::Log::damaged_segments).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostRecords {
+    /// Their indexes.
+    pub records: std::ops::Range<u64>,
+    /// Their kind, if only their values are lost. Otherwise their entries have the term 0, the kind 0, and the key of the
+    /// record before them.
+    pub kind: Option<u8>,
+}
+
 /// The repairs of [`Log::open`](crate::Log::open). All fields are zero after a clean shutdown.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Recovery {
@@ -148,6 +158,9 @@ pub struct Recovery {
     pub indexes_rebuilt: u64,
     /// Bytes of stores that recovery read and verified.
     pub bytes_scanned: u64,
+    /// Whether the last segment was sealed, or there was none. Unless the log is new, or a truncation was interrupted, segments
+    /// were deleted. Only set by [`Log::open_damaged`](crate::Log::open_damaged).
+    pub lacks_last_segment: bool,
 }
 
 impl Recovery {

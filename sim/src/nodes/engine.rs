@@ -149,6 +149,12 @@ impl World {
                 self.running(id).finish_job(group);
                 Ok(())
             }
+            Local::Job(group, job) => {
+                self.running(id)
+                    .inputs
+                    .push(Input::JobDone(group, job.run()));
+                Ok(())
+            }
             Local::Remove(job) => {
                 self.counts.removals += 1;
                 job.run()
@@ -246,6 +252,10 @@ impl World {
                 self.record_members(id, group);
                 let millis = if self.random.per_mille(20) { 400 } else { 8 };
                 self.within(millis, Event::Local(id, lifetime, Local::Persist(group)));
+            }
+            Output::Job { group, job } => {
+                let millis = if job.is_long() { 200 } else { 8 };
+                self.within(millis, Event::Local(id, lifetime, Local::Job(group, job)));
             }
             Output::RemoveSegments { job, .. } => {
                 self.within(2_000, Event::Local(id, lifetime, Local::Remove(job)));

@@ -9,7 +9,7 @@ use laminarmq_core::envelope::Envelope;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::Input;
 use laminarmq_core::wall_clock::{Reading, WallClock};
-use laminarmq_replica::{GroupId, MembershipAt};
+use laminarmq_replica::{DiskJob, GroupId, MembershipAt};
 
 use super::directory::Directory;
 use super::engine::Engine;
@@ -17,7 +17,7 @@ use super::groups::GroupClients;
 use super::topics::TopicClients;
 use crate::checkers::{Broken, Leaders};
 use crate::clock::{Clock, Time};
-use crate::disk::DiskFaults;
+use crate::disk::{Disk, DiskFaults};
 use crate::network::Network;
 use crate::random::Random;
 use crate::report::Counts;
@@ -56,6 +56,7 @@ pub(super) enum Event {
 pub(super) enum Local {
     Tick,
     Persist(GroupId),
+    Job(GroupId, DiskJob<Disk>),
     Remove(PrefixRemoval),
 }
 

@@ -82,6 +82,8 @@ impl EpochReports {
                 | PeerBody::QuiesceReply { .. }
                 | PeerBody::CompactionReport { .. }
                 | PeerBody::CompactionReply { .. }
+                | PeerBody::RepairRequest(_)
+                | PeerBody::RepairReply(_)
         );
         // The load keeps the flag in the caches of all threads.
         if !is_idle && !self.has_changed.load(Ordering::Relaxed) {

@@ -3,4 +3,5 @@
 pub(crate) mod controller;
 pub(crate) mod flusher;
 pub(crate) mod groups;
+mod queue;
 pub(crate) mod shards;

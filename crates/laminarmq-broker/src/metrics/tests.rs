@@ -62,6 +62,7 @@ fn status(start: u64, end: u64, leads: bool) -> PartitionStatus {
         leader: None,
         in_sync: u32::from(leads),
         in_doubt: end == 7,
+        corrupt_segments: 0,
         start_offset: Offset(start),
         log_bytes: 100 + end,
     }

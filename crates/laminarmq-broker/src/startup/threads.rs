@@ -13,7 +13,7 @@ use crate::engine::controller::{
 };
 use crate::engine::flusher::{FlushThreads, Flusher};
 use crate::engine::groups::{GroupService, GroupsHandle, GroupsWiring, ServiceRequest};
-use crate::engine::shards::{Removals, ShardThread, ShardWiring};
+use crate::engine::shards::{DiskJobs, Removals, ShardThread, ShardWiring};
 use crate::limits::{
     APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
 };
@@ -194,6 +194,8 @@ struct Storage {
     removals_thread: JoinHandle<()>,
     /// Stops these two threads.
     stop_files: watch::Sender<bool>,
+    jobs: Arc<DiskJobs>,
+    job_threads: Vec<JoinHandle<()>>,
 }
 
 impl Storage {
@@ -215,7 +217,8 @@ impl Storage {
         let flush = flusher.start(config.flush_threads, journal, &router, failure)?;
         let (applied_sender, applied) = mpsc::channel(APPLIED_QUEUE_LEN);
         let (events_sender, events) = mpsc::channel(GROUP_EVENTS_LEN);
-        let removals = Arc::new(Removals::default());
+        let (removals, jobs) = (Arc::new(Removals::default()), DiskJobs::new());
+        let job_threads = jobs.start(&router, failure)?;
         let shard = |(number, mailbox)| {
             ShardThread::spawn(ShardWiring {
                 number,
@@ -223,6 +226,7 @@ impl Storage {
                 router: Arc::clone(&router),
                 flusher: flusher.clone(),
                 removals: Arc::clone(&removals),
+                jobs: Arc::clone(&jobs),
                 applied: applied_sender.clone(),
                 groups: events_sender.clone(),
                 failure: failure.clone(),
@@ -247,6 +251,8 @@ impl Storage {
             files_thread: spawn_thread("files", failure, tending)?,
             removals_thread: spawn_thread("removals", failure, removing)?,
             stop_files,
+            jobs,
+            job_threads,
         };
         Ok((storage, Events::new(applied), events))
     }
@@ -264,6 +270,10 @@ impl Storage {
         }
         for shard in self.shards {
             shard.join();
+        }
+        self.jobs.close();
+        for thread in self.job_threads {
+            let _ = thread.join();
         }
         self.flush.finish();
         let _ = self.stop_files.send(true);

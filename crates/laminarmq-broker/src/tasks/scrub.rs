@@ -50,6 +50,7 @@ async fn pass(context: &NodeContext, scope: Scope) {
                 }
                 if let Err(error) = verify(context, scrub).await {
                     corrupt += 1;
+                    context.router.report_unreadable(placed.group, &error);
                     metrics.found_corrupt(corrupt);
                     tracing::error!(
                         topic = topic.topic.name,

@@ -8,9 +8,9 @@ use crate::limits::{
     HEARTBEAT_TICKS, METADATA_CHECKPOINT_BYTES_MIN, QUIESCE_TICKS,
 };
 use crate::topics::{GROUPS_TOPIC, TopicSettings};
-use laminarmq::{LogOptions, Recovery};
+use laminarmq::{Log, LogEnv, LogOptions, Recovery, poll_ready};
 use laminarmq_replica::{
-    Flush, GroupId, GroupState, Membership, MembershipAt, PRODUCERS_BYTES_MAX, Removal,
+    Flush, GroupId, GroupState, Jobs, Membership, MembershipAt, PRODUCERS_BYTES_MAX, Removal,
     ReplicaConfig, ReplicaId, Tuning,
 };
 
@@ -37,7 +37,7 @@ pub struct StoredReplica {
     pub is_compacted: bool,
 }
 
-/// The directory of a partition is missing, and other nodes rely on the entries that it held.
+/// The directory of a partition is missing, no other voter has its entries, and the node must not go on without them.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Emptied;
 
@@ -159,11 +159,28 @@ impl LocalReplicas {
                 members: config.members.clone(),
             };
         }
-        if !stored.has_directory && !is_alone {
-            // It may have acknowledged entries that are now missing.
+        if !stored.has_directory
+            && !is_alone
+            && state.membership.members.is_sole_voter(config.replica)
+        {
             return Err(Emptied);
         }
-        Ok(stored.has_directory.then_some(state))
+        // With other voters, a replica without its directory is in doubt.
+        Ok((stored.has_directory || !is_alone).then_some(state))
+    }
+
+    /// Opens the log of a replica, also if it is corrupt. `saved` is the result of [`Self::saved_state`].
+    pub fn open_log<E: LogEnv>(
+        env: E,
+        config: &ReplicaConfig,
+        saved: Option<&GroupState>,
+    ) -> Result<Log<E>, laminarmq::OpenError> {
+        // Without a state, only the other replicas know what was trimmed.
+        let must_ask = config.state_was_lost && !config.members.is_sole_voter(config.replica);
+        let start = saved
+            .map(|it| it.start.index.get())
+            .or(must_ask.then_some(1));
+        poll_ready(Log::open_damaged(env, Self::log_options(), start))
     }
 
     /// Whether the recovery of a log counts as an unclean shutdown of the host: without syncs, a partial write cannot be
@@ -189,7 +206,7 @@ impl LocalReplicas {
         };
         // Replicas with later ids have neither voted nor acknowledged anything that is missing here.
         let since = placed.map_or(self.incarnation, |it| self.assignment(it).incarnation);
-        by_crash || older_copy_of.is_some_and(|it| since <= it)
+        by_crash || recovery.lacks_last_segment || older_copy_of.is_some_and(|it| since <= it)
     }
 }
 
@@ -197,6 +214,7 @@ fn replica_config(group: GroupId, replica: ReplicaId, members: Membership) -> Re
     let mut config = ReplicaConfig::new(group, replica, members);
     config.tail_cache_bytes = 0;
     config.removal = Removal::Background;
+    config.jobs = Jobs::Background;
     config.heartbeat_ticks = HEARTBEAT_TICKS;
     config.quiesce_ticks = QUIESCE_TICKS;
     // A lost data directory is detected before any replica is opened (see `cluster::bootstrap`), and a

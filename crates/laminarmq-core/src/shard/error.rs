@@ -146,7 +146,7 @@ impl From<FetchError> for ShardError {
         match error {
             FetchError::OutOfRange { start, end, .. } => ShardError::OutOfRange { start, end },
             FetchError::NotAvailable => ShardError::NotAvailable,
-            error @ (FetchError::Read(_) | FetchError::Batch { .. }) => {
+            error @ (FetchError::Read(_) | FetchError::Lost(_) | FetchError::Batch { .. }) => {
                 ShardError::Unreadable(error.to_string())
             }
         }

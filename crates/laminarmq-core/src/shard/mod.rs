@@ -54,9 +54,10 @@ use bytes::Bytes;
 use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::{
-    FetchQuery, GroupId, LogIndex, Offset, OffsetQuery, PersistDone, Replica, ReplicaDescription,
-    ReplicaId, Term, TrimTo, Tuning,
+    Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery, PersistDone, Replica,
+    ReplicaDescription, ReplicaId, Term, TrimTo, Tuning,
 };
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -273,6 +274,21 @@ pub enum Input<O: ShardTypeConfig> {
         /// The node that should lead it.
         to: NodeId,
     },
+    /// The nodes whose disks are slow, this one included. They hand their leaderships over, and get none.
+    SlowDisks(Arc<[NodeId]>),
+    /// A read on another thread has found corruption in the log of a partition.
+    Corrupt(GroupId, Corruption),
+    /// A job from [`Output::Job`] has finished.
+    JobDone(GroupId, JobDone<O::Env>),
+    /// Starts to give up lost records; see [`Replica::give_up`].
+    GiveUp {
+        /// The partition.
+        group: GroupId,
+        /// The offsets that may be given up.
+        listed: Vec<Range<Offset>>,
+        /// Reply handle.
+        reply: O::ChangeReply,
+    },
     /// Disk space may be available again, on this node or on others.
     Room,
     /// A job from [`Output::Persist`] has finished.
@@ -400,6 +416,8 @@ pub struct PartitionStatus {
     pub in_sync: u32,
     /// Whether this replica may be missing acknowledged entries.
     pub in_doubt: bool,
+    /// Number of segments of this replica that are known to be corrupt.
+    pub corrupt_segments: u32,
     /// Size of the local log in bytes. A change of this field alone is not published.
     pub log_bytes: u64,
 }

@@ -9,8 +9,8 @@ use crate::moves::MoveCommand;
 use bytes::Bytes;
 use laminarmq::PrefixRemoval;
 use laminarmq_replica::{
-    FetchPlan, GroupId, GroupState, LogIndex, Offset, OffsetAnswer, PersistJob, ReplicaDescription,
-    ReplicaId, Term,
+    DiskJob, FetchPlan, GroupId, GroupState, LogIndex, Offset, OffsetAnswer, PersistJob,
+    ReplicaDescription, ReplicaId, Term,
 };
 
 /// An action that the caller must perform for a shard.
@@ -30,6 +30,13 @@ pub enum Output<O: ShardTypeConfig> {
         group: GroupId,
         /// The job.
         job: PrefixRemoval,
+    },
+    /// Run this job on another thread, and return its result as [`Input::JobDone`](super::Input::JobDone).
+    Job {
+        /// The partition.
+        group: GroupId,
+        /// The job.
+        job: DiskJob<O::Env>,
     },
     /// Send this message to another replica. It may be lost. Messages to one replica keep their order
     /// within a lane.

@@ -3,6 +3,7 @@
 mod acks;
 mod append;
 mod compaction;
+mod damage;
 mod effects;
 mod members;
 mod nodes;
@@ -22,6 +23,7 @@ use super::{
     ReadFrom, Readiness, Retention, ShardError, ShardTypeConfig, retention,
 };
 use crate::envelope::Envelope;
+use crate::ids::NodeId;
 use crate::moves::Target;
 use crate::space::DiskSpace;
 use bytes::Bytes;
@@ -70,6 +72,10 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     target: Option<Box<Target>>,
     /// Ticks until a report about its move may be repeated.
     report_in: u32,
+    /// The replica has halted, and is ready to be reopened.
+    must_reopen: bool,
+    /// See [`Input::SlowDisks`](super::Input::SlowDisks).
+    slow_nodes: Arc<[NodeId]>,
 }
 
 enum Waiting<O: ShardTypeConfig> {
@@ -119,6 +125,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             observed: Observed::default(),
             target: None,
             report_in: 0,
+            must_reopen: false,
+            slow_nodes: Arc::default(),
         }
     }
 
@@ -188,6 +196,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) {
+        if self.replica.is_damaged() && !self.replica.is_only_member() {
+            // The timestamps of lost records are unknown until they are repaired.
+            let result = Ok(self.replica.start_offset());
+            return out.push(Output::Trimmed { reply, result });
+        }
         let segments: Vec<_> = self.replica.log().segments().collect();
         let since = self.observed.update(&segments, time.steady);
         let plan = retention::plan(&segments, time, since, rules);

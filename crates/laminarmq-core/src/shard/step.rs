@@ -20,6 +20,7 @@ pub struct Shard<O: ShardTypeConfig> {
     /// Removed partitions whose last job is in flight.
     removing: BTreeMap<GroupId, O::ChangeReply>,
     space: Arc<dyn DiskSpace>,
+    slow_nodes: Arc<[NodeId]>,
     state: State<O>,
 }
 
@@ -53,6 +54,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             token: Token(0),
             removing: BTreeMap::new(),
             space,
+            slow_nodes: Arc::default(),
             state: State::Open,
         }
     }
@@ -120,7 +122,14 @@ impl<O: ShardTypeConfig> Shard<O> {
                     self.settle_if_dirty(read.group, out);
                 }
                 let plan = |read: &super::Read| self.reader(read.group)?.read(read);
-                let results = reads.iter().map(plan).collect();
+                let results: Vec<_> = reads.iter().map(plan).collect();
+                // The replica inspects what it could not read.
+                let is_unreadable = |result: &_| matches!(result, &Err(ShardError::Unreadable(_)));
+                let unreadable = reads
+                    .iter()
+                    .zip(&results)
+                    .filter(|(_, it)| is_unreadable(*it));
+                self.dirty.extend(unreadable.map(|(read, _)| read.group));
                 out.push(Output::Read { reply, results });
             }
             Input::Lookup { lookup, reply } => {
@@ -260,6 +269,34 @@ impl<O: ShardTypeConfig> Shard<O> {
                     partition.transfer_leadership(to);
                 }
             }
+            Input::SlowDisks(nodes) => {
+                self.partitions
+                    .values_mut()
+                    .for_each(|it| it.set_slow_nodes(&nodes));
+                self.slow_nodes = nodes;
+            }
+            Input::Corrupt(group, found) => {
+                if let Ok((partition, _)) = self.partition(group) {
+                    partition.report_corruption(found);
+                }
+            }
+            Input::JobDone(group, done) => {
+                if let Ok((partition, _)) = self.partition(group)
+                    && let Err(fatal) = partition.job_done(done)
+                {
+                    self.fail_of(group, &fatal, out);
+                }
+            }
+            Input::GiveUp {
+                group,
+                listed,
+                reply,
+            } => {
+                let result = self
+                    .partition(group)
+                    .and_then(|(partition, _)| partition.give_up(&listed));
+                out.push(Output::Changed { reply, result });
+            }
             Input::Room => self.each_partition(Partition::make_use_of_room),
             Input::Target(group, target) => {
                 if let Some(partition) = self.partitions.get_mut(&group) {
@@ -280,7 +317,8 @@ impl<O: ShardTypeConfig> Shard<O> {
             });
             return;
         }
-        let partition = Partition::new(assigned, Arc::clone(&self.space));
+        let mut partition = Partition::new(assigned, Arc::clone(&self.space));
+        partition.set_slow_nodes(&self.slow_nodes);
         let before = self.partitions.insert(group, partition);
         assert!(before.is_none(), "group {group} is assigned twice");
         self.dirty.insert(group);
@@ -372,6 +410,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         self.each_partition(|partition| {
             // The transfer is first, because each change of the members would delay it.
             partition.hand_over_if_full()
+                | partition.hand_over_if_slow()
                 | partition.change_members(&mut token, out)
                 | partition.tick(unreachable, out)
         });
@@ -395,6 +434,26 @@ impl<O: ShardTypeConfig> Shard<O> {
         };
         if let Err(fatal) = partition.settle(&mut self.token, out) {
             self.fail_of(group, &fatal, out);
+        } else if partition.must_reopen() {
+            self.reopen(group, out);
+        } else if partition.has_lost_metadata() {
+            let reason = "the log of the metadata is corrupt, and no other node has it: find the corrupt segment in \
+                topics/__cluster_metadata-0 with `laminarmq log verify`, and restore its files from a backup";
+            out.push(Output::Failed {
+                reason: reason.to_owned(),
+            });
+            self.fail(out);
+        }
+    }
+
+    fn reopen(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
+        let partition = self.partitions.remove(&group).expect("it has just run");
+        match partition.reopen(out) {
+            Ok(partition) => {
+                self.partitions.insert(group, partition);
+                self.dirty.insert(group);
+            }
+            Err(fatal) => self.fail_of(group, &fatal, out),
         }
     }
 

@@ -147,8 +147,8 @@ impl Bench {
 
     fn see(&mut self, output: Output<Test>) -> Seen {
         match output {
-            Output::RemoveSegments { .. } => {
-                unreachable!("these replicas delete their files themselves")
+            Output::RemoveSegments { .. } | Output::Job { .. } => {
+                unreachable!("these replicas delete and read their files themselves")
             }
             Output::Persist { group, job, .. } => {
                 self.jobs.push((group, job));

@@ -204,6 +204,28 @@ impl BatchHeader {
         })
     }
 
+    /// A batch without records and without a producer, which moves consumers past its offsets.
+    #[must_use]
+    pub fn empty_batch(base_offset: i64, last_offset_delta: i32, leader_epoch: i32) -> Head {
+        let mut header = Self {
+            base_offset,
+            size: HEAD_BYTES,
+            partition_leader_epoch: leader_epoch,
+            crc: 0,
+            attributes: Attributes(0),
+            last_offset_delta,
+            base_timestamp: NO_TIMESTAMP,
+            max_timestamp: NO_TIMESTAMP,
+            producer_id: NO_PRODUCER_ID,
+            producer_epoch: -1,
+            base_sequence: NO_SEQUENCE,
+            record_count: 0,
+        };
+        let mut batch = [0; HEAD_BYTES];
+        header.seal(&mut batch);
+        batch
+    }
+
     /// Encodes the header.
     ///
     /// # Panics

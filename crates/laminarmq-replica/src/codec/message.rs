@@ -21,6 +21,7 @@
 //! 14 log status reply u64 nonce, point last, u8 leads
 //! 15 compaction report u64 compacted
 //! 16 compaction reply  u64 compacted
+//! 17, 18 repair request and reply: see `repair`
 //!
 //! entry    u64 index, u32 term, u8 kind, u8 flags, u32 length, the payload
 //! ```
@@ -29,10 +30,10 @@ use crate::wire::Decode;
 use bytes::Bytes;
 
 use super::input::Input;
-use super::{CodecError, GatherWriter, Unencodable};
+use super::{CodecError, GatherWriter, Unencodable, repair};
 use crate::{
-    AppendResult, EntryKind, LogIndex, LogPoint, MEMBERS_MAX, MembershipAt, Offset, Payload,
-    PeerBody, PeerEntry, PeerMessage, VoteReply,
+    AppendResult, Copies, EntryKind, LogIndex, LogPoint, MEMBERS_MAX, MembershipAt, Offset,
+    Payload, PeerBody, PeerEntry, PeerMessage, VoteReply,
 };
 
 /// Maximum number of entries in an append. It limits the memory for decoding, in addition to the
@@ -66,6 +67,8 @@ const LOG_STATUS_REQUEST: u8 = 13;
 const LOG_STATUS_REPLY: u8 = 14;
 const COMPACTION_REPORT: u8 = 15;
 const COMPACTION_REPLY: u8 = 16;
+const REPAIR_REQUEST: u8 = 17;
+const REPAIR_REPLY: u8 = 18;
 
 const MATCHED: u8 = 0;
 const REJECTED: u8 = 1;
@@ -76,6 +79,10 @@ impl PeerMessage {
     pub fn payload_bytes(&self) -> usize {
         match &self.body {
             PeerBody::Append { entries, .. } => entries.iter().map(|e| e.payload.len()).sum(),
+            PeerBody::RepairReply(reply) => match &reply.copies {
+                Copies::Entries(copies) => copies.iter().map(|it| it.entry.payload.len()).sum(),
+                _ => 0,
+            },
             _ => 0,
         }
     }
@@ -138,14 +145,10 @@ impl PeerMessage {
                 offset,
                 members,
             } => {
-                members.members.check().map_err(|_| Unencodable)?;
                 out.u8(SNAPSHOT);
                 out.point(*at);
                 out.u64(offset.get());
-                out.index(members.index);
-                let mut bytes = Vec::new();
-                members.members.encode(&mut bytes);
-                out.copy(&bytes);
+                encode_members(members, out)?;
             }
             PeerBody::Heartbeat { commit } => encode_index(HEARTBEAT, *commit, out),
             PeerBody::HeartbeatReply { commit } => encode_index(HEARTBEAT_REPLY, *commit, out),
@@ -158,6 +161,14 @@ impl PeerMessage {
                 encode_index(COMPACTION_REPLY, *compacted, out);
             }
             PeerBody::TimeoutNow => out.u8(TIMEOUT_NOW),
+            PeerBody::RepairRequest(request) => {
+                out.u8(REPAIR_REQUEST);
+                repair::encode_request(request, out);
+            }
+            PeerBody::RepairReply(reply) => {
+                out.u8(REPAIR_REPLY);
+                repair::encode_reply(reply, out)?;
+            }
             PeerBody::LogStatusRequest { nonce, last } => {
                 out.u8(LOG_STATUS_REQUEST);
                 out.u64(*nonce);
@@ -224,6 +235,8 @@ fn decode_body(input: &mut Input<'_>) -> Result<PeerBody, CodecError> {
             commit: input.index()?,
         },
         TIMEOUT_NOW => PeerBody::TimeoutNow,
+        REPAIR_REQUEST => PeerBody::RepairRequest(repair::decode_request(input)?),
+        REPAIR_REPLY => PeerBody::RepairReply(Box::new(repair::decode_reply(input)?)),
         LOG_STATUS_REQUEST => PeerBody::LogStatusRequest {
             nonce: input.u64()?,
             last: input.point()?,
@@ -242,10 +255,7 @@ fn decode_body(input: &mut Input<'_>) -> Result<PeerBody, CodecError> {
         SNAPSHOT => PeerBody::Snapshot {
             at: input.point()?,
             offset: Offset(input.u64()?),
-            members: MembershipAt {
-                index: input.index()?,
-                members: input.members()?,
-            },
+            members: decode_members(input)?,
         },
         value => {
             return Err(CodecError::Unknown {
@@ -253,6 +263,25 @@ fn decode_body(input: &mut Input<'_>) -> Result<PeerBody, CodecError> {
                 value,
             });
         }
+    })
+}
+
+pub(super) fn encode_members(
+    members: &MembershipAt,
+    out: &mut GatherWriter,
+) -> Result<(), Unencodable> {
+    members.members.check().map_err(|_| Unencodable)?;
+    out.index(members.index);
+    let mut bytes = Vec::new();
+    members.members.encode(&mut bytes);
+    out.copy(&bytes);
+    Ok(())
+}
+
+pub(super) fn decode_members(input: &mut Input<'_>) -> Result<MembershipAt, CodecError> {
+    Ok(MembershipAt {
+        index: input.index()?,
+        members: input.members()?,
     })
 }
 
@@ -289,7 +318,7 @@ fn decode_result(input: &mut Input<'_>) -> Result<AppendResult, CodecError> {
     }
 }
 
-fn encode_entry(entry: &PeerEntry, out: &mut GatherWriter) -> Result<(), Unencodable> {
+pub(super) fn encode_entry(entry: &PeerEntry, out: &mut GatherWriter) -> Result<(), Unencodable> {
     out.index(entry.index);
     out.term(entry.term);
     out.u8(entry.kind.as_u8());
@@ -310,21 +339,26 @@ fn decode_entries(input: &mut Input<'_>) -> Result<Vec<PeerEntry>, CodecError> {
     }
     let mut entries = Vec::with_capacity(count);
     for _ in 0..count {
-        let (index, term) = (input.index()?, input.term()?);
-        let number = input.u8()?;
-        let kind = EntryKind::from_u8(number).ok_or(CodecError::Unknown {
-            what: "kind of entry",
-            value: number,
-        })?;
-        let flags = input.u8()?;
-        let length = input.u32()?;
-        entries.push(PeerEntry {
-            index,
-            term,
-            kind,
-            flags,
-            payload: Payload::whole(input.slice(length)?),
-        });
+        entries.push(decode_entry(input)?);
     }
     Ok(entries)
+}
+
+#[inline]
+pub(super) fn decode_entry(input: &mut Input<'_>) -> Result<PeerEntry, CodecError> {
+    let (index, term) = (input.index()?, input.term()?);
+    let number = input.u8()?;
+    let kind = EntryKind::from_u8(number).ok_or(CodecError::Unknown {
+        what: "kind of entry",
+        value: number,
+    })?;
+    let flags = input.u8()?;
+    let length = input.u32()?;
+    Ok(PeerEntry {
+        index,
+        term,
+        kind,
+        flags,
+        payload: Payload::whole(input.slice(length)?),
+    })
 }

@@ -15,6 +15,7 @@ mod gather_writer;
 mod heartbeats;
 mod input;
 mod message;
+mod repair;
 
 #[cfg(test)]
 mod tests;

@@ -319,6 +319,8 @@ pub(super) fn incoming(
         }
         PeerBody::TimeoutNow => MessageType::MsgTimeoutNow,
         PeerBody::LogStatusRequest { .. }
+        | PeerBody::RepairRequest(_)
+        | PeerBody::RepairReply(_)
         | PeerBody::LogStatusReply { .. }
         | PeerBody::CompactionReport { .. }
         | PeerBody::CompactionReply { .. } => {

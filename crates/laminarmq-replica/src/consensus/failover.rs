@@ -104,7 +104,7 @@ impl<E: LogEnv> Consensus<E> {
     }
 
     /// Becomes a follower without a leader, in the same term.
-    pub(super) fn become_follower(&mut self) {
+    pub(crate) fn become_follower(&mut self) {
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, raft::INVALID_ID);
         self.after_call();

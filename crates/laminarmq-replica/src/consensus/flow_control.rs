@@ -51,8 +51,8 @@ struct Window {
     /// Mean size in bytes of recent appends, or more; not 0. It decreases by at most a quarter per message: one small
     /// entry at the start of a term among large ones does not predict the size of the missing entries.
     mean: Option<u64>,
-    /// Whether the maximum number of messages in flight is below [`INFLIGHT_APPENDS_MAX`].
-    bounded: bool,
+    /// The maximum number of messages in flight, if it is below [`INFLIGHT_APPENDS_MAX`].
+    bounded: Option<usize>,
 }
 
 impl Window {
@@ -88,6 +88,16 @@ impl FlowControl {
     /// Whether a peer is catching up.
     pub(super) fn is_behind(&self, id: ReplicaId) -> bool {
         matches!(self.states.get(&id), Some(FollowerState::CatchingUp(_)))
+    }
+
+    /// The number of appends that may still be sent to a peer; at least one.
+    pub(super) fn free_appends(&self, id: ReplicaId) -> u64 {
+        let free = |it: &Window| {
+            it.bounded
+                .unwrap_or(INFLIGHT_APPENDS_MAX)
+                .saturating_sub(it.out.len())
+        };
+        self.peers.get(&id).map_or(1, free).max(1) as u64
     }
 
     /// Counts a message that is about to be sent.
@@ -168,11 +178,11 @@ impl FlowControl {
                 None if window.bytes >= bounds.max => messages(window.out.len() as u64),
                 None => INFLIGHT_APPENDS_MAX,
             };
-            if window.bounded || cap < INFLIGHT_APPENDS_MAX {
+            if window.bounded.is_some() || cap < INFLIGHT_APPENDS_MAX {
                 raft.adjust_max_inflight_msgs(id.get(), cap);
             }
-            window.bounded = cap < INFLIGHT_APPENDS_MAX;
-            window.bounded || window.mean.is_some()
+            window.bounded = (cap < INFLIGHT_APPENDS_MAX).then_some(cap);
+            window.bounded.is_some() || window.mean.is_some()
         });
     }
 }

@@ -21,6 +21,7 @@ mod convert;
 mod failover;
 mod flow_control;
 mod outbox;
+mod read_ahead;
 mod ready;
 mod store;
 
@@ -80,6 +81,8 @@ pub(crate) struct Consensus<E: LogEnv> {
     silences: Silences,
     joined_append_bytes: usize,
     sole_voter: bool,
+    /// See [`Self::hold_back`].
+    holds_back: bool,
     /// Peers to which the current `Ready` sends a snapshot.
     snapshots: Vec<u64>,
 }
@@ -106,7 +109,7 @@ impl<E: LogEnv> Consensus<E> {
             max_committed_size_per_ready: COMMITTED_BYTES_PER_READY,
             ..Config::default()
         };
-        let vote_state = saved.vote_state;
+        let (vote_state, holds_back) = (saved.vote_state, saved.holds_back);
         let sole_voter = saved.members.is_sole_voter(config.replica);
         let store = Store::new(log, saved);
         // The log messages of the crate repeat the effects, so they are discarded.
@@ -124,6 +127,7 @@ impl<E: LogEnv> Consensus<E> {
             silences: Silences::default(),
             joined_append_bytes: config.joined_append_bytes,
             sole_voter,
+            holds_back,
             snapshots: Vec::new(),
         };
         consensus.draw_timeout();
@@ -143,8 +147,18 @@ impl<E: LogEnv> Consensus<E> {
         self.raw.store()
     }
 
-    pub(crate) fn into_log(self) -> Log<E> {
-        self.raw.raft.r.raft_log.store.into_log()
+    pub(crate) fn into_parts(self) -> (Log<E>, Box<dyn RandomSource + Send>) {
+        (self.raw.raft.r.raft_log.store.into_log(), self.random)
+    }
+
+    /// Sets whether this replica lets its election timeouts pass. It still votes.
+    pub(crate) fn hold_back(&mut self, holds_back: bool) {
+        self.holds_back = holds_back;
+    }
+
+    /// The ticks since the last message of a leader, or since the last campaign.
+    pub(crate) fn ticks_without_leader(&self) -> usize {
+        self.raw.raft.election_elapsed
     }
 
     pub(crate) fn role(&self) -> Role {
@@ -199,6 +213,10 @@ impl<E: LogEnv> Consensus<E> {
     ///
     /// Returns whether there is new output.
     pub(crate) fn tick(&mut self) -> bool {
+        if self.holds_back && self.role() != Role::Leader {
+            self.pass_time();
+            return self.raw.has_ready();
+        }
         if self.sole_voter {
             self.campaign_if_sole_voter();
             if self.role() != Role::Leader || self.raw.raft.prs().iter().len() == 1 {
@@ -271,7 +289,12 @@ impl<E: LogEnv> Consensus<E> {
     /// again afterwards.
     pub(crate) fn campaign_if_sole_voter(&mut self) {
         let leads = self.raw.raft.state == StateRole::Leader;
-        if self.sole_voter && !leads && self.is_settled() && self.term() < Term::MAX {
+        if self.sole_voter
+            && !leads
+            && !self.holds_back
+            && self.is_settled()
+            && self.term() < Term::MAX
+        {
             // `campaign` only fails for messages that it does not send.
             let campaigned = self.raw.campaign();
             debug_assert!(campaigned.is_ok(), "campaigning alone: {campaigned:?}");

@@ -42,6 +42,7 @@ impl<E: LogEnv> Consensus<E> {
         for context in self.raw.store().take_stopped(self.flow.bytes_max()) {
             self.raw.on_entries_fetched(context);
         }
+        self.send_read();
     }
 
     /// Returns the next `Ready`, if there is any output. It must be passed to [`Self::finish`].

@@ -1,23 +1,26 @@
 //! The log as storage for the raft crate.
 //!
 //! Terms are kept in memory, so reading them never fails. Entries are read from the index of the
-//! log and contain descriptors, not payloads. If an index entry cannot be read, the replica stops:
+//! log and contain descriptors, not payloads. If an index entry cannot be read, the replica halts:
 //! [`Store::take_error`] returns the error before anything that the crate derived from it is
-//! processed.
+//! processed. Consecutive lost entries appear as one no-op, and are never sent.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 
-use laminarmq::{Log, LogEnv, PrefixRemoval, poll_ready};
+use laminarmq::{Log, LogEnv, PrefixRemoval, ReadError, poll_ready};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use crate::config::COMMAND_BYTES_PER_ADVANCE;
+use crate::consensus::read_ahead::ReadAhead;
 use crate::consensus::{VoteState, convert};
+use crate::losses::Losses;
 use crate::replica::{drop_prefix, reset_log};
 use crate::state::LogStart;
 use crate::terms::TermRuns;
 use crate::unwritten::{Placed, Unwritten};
-use crate::{EntryKind, Fatal, LogIndex, Membership, Removal, Term};
+use crate::{Corruption, EntryKind, Fatal, LogIndex, Membership, Removal, Term};
 
 /// Approximate size in bytes of a stored entry's descriptor as a protobuf message.
 const DESCRIPTOR_BYTES: u64 = 24;
@@ -35,6 +38,9 @@ pub(crate) struct Saved {
     pub(crate) members: Membership,
     pub(crate) start: LogStart,
     pub(crate) terms: TermRuns,
+    pub(crate) losses: Losses,
+    /// See [`Consensus::hold_back`](super::Consensus::hold_back).
+    pub(crate) holds_back: bool,
 }
 
 pub(crate) struct Store<E: LogEnv> {
@@ -49,6 +55,10 @@ pub(crate) struct Store<E: LogEnv> {
     /// Bytes of stored entries that can still be sent in this round.
     send_budget: Cell<u64>,
     stopped: RefCell<Vec<GetEntriesContext>>,
+    pub(crate) read_ahead: ReadAhead,
+    pub(crate) losses: Losses,
+    /// The base indexes of segments in which a read has found corruption that is not among `losses`.
+    pub(crate) suspects: RefCell<BTreeSet<u64>>,
 }
 
 impl<E: LogEnv> Store<E> {
@@ -60,6 +70,9 @@ impl<E: LogEnv> Store<E> {
             ..HardState::default()
         };
         Self {
+            read_ahead: ReadAhead::from(log.end_index()),
+            losses: saved.losses,
+            suspects: RefCell::default(),
             log,
             terms: saved.terms,
             unwritten: None,
@@ -82,6 +95,22 @@ impl<E: LogEnv> Store<E> {
 
     pub(crate) fn log_mut(&mut self) -> &mut Log<E> {
         &mut self.log
+    }
+
+    /// Records a failed read, so that its segment is inspected if it may be corrupt.
+    pub(crate) fn suspect(&self, error: &ReadError) {
+        Corruption::of(error)
+            .into_iter()
+            .for_each(|it| self.report(it));
+    }
+
+    pub(crate) fn report(&self, found: Corruption) {
+        if found
+            .index
+            .is_none_or(|index| self.losses.run_at(index).is_none())
+        {
+            self.suspects.borrow_mut().insert(found.segment);
+        }
     }
 
     /// The entries that wait for free disk space, if there are any.
@@ -123,6 +152,8 @@ impl<E: LogEnv> Store<E> {
     /// Drops all entries from `from` on. If the disk is too full to truncate the log, this is retried later.
     pub(crate) fn truncate(&mut self, from: LogIndex, ready: u64) -> Result<(), Fatal> {
         self.terms.truncate(from);
+        self.losses.keep(0..from.get());
+        self.read_ahead.invalidate();
         let mut since = ready;
         if let Some(mut unwritten) = self.unwritten.take() {
             if from >= unwritten.from() {
@@ -163,6 +194,7 @@ impl<E: LogEnv> Store<E> {
         };
         if index > self.start.index {
             self.terms.trim(index);
+            self.losses.keep(index.get()..u64::MAX);
             let prev_term = self.terms.get(LogIndex(index.get() - 1));
             self.start = LogStart {
                 index,
@@ -185,6 +217,8 @@ impl<E: LogEnv> Store<E> {
         }
         self.terms = TermRuns::empty(LogIndex(start.index.get() - 1), start.prev_term);
         self.unwritten = None;
+        self.losses = Losses::default();
+        self.read_ahead.invalidate();
         self.start = start;
         Ok(true)
     }
@@ -205,7 +239,19 @@ impl<E: LogEnv> Store<E> {
         self.stopped.take()
     }
 
+    /// Whether an entry can be sent without a read.
+    fn is_in_memory(&self, index: u64) -> bool {
+        let from = self.read_ahead.cached_from.min(self.written_end().get());
+        index >= from || self.read_ahead.get(index).is_some()
+    }
+
     fn entry(&self, index: u64) -> Result<(Entry, u64), Fatal> {
+        if let Some(read) = self.read_ahead.get(index) {
+            return Ok((
+                convert::stored(index, read.term, read.kind),
+                read.payload.len() as u64,
+            ));
+        }
         let unwritten = self.unwritten.as_ref();
         if let Some(Placed { cached, .. }) = unwritten.and_then(|it| it.get(LogIndex(index))) {
             let bytes = cached.payload.len() as u64;
@@ -255,8 +301,20 @@ impl<E: LogEnv> Storage for Store<E> {
             }
             return Err(StorageError::LogTemporarilyUnavailable.into());
         }
+        if sending && !self.is_in_memory(low) {
+            self.read_ahead.is_wanted.set(true);
+            return Err(StorageError::LogTemporarilyUnavailable.into());
+        }
         let mut entries = Vec::new();
-        for index in low..high.min(low.saturating_add(count)) {
+        let mut indexes = low..high;
+        while let Some(index) = indexes.next().filter(|_| (entries.len() as u64) < count) {
+            if let Some(lost) = self.losses.run_at(index) {
+                indexes.start = lost.records.end.min(high);
+                let last = indexes.start - 1;
+                let term = self.terms.get(LogIndex(last)).unwrap_or_default();
+                entries.push(convert::stored(last, term, EntryKind::Noop));
+                continue;
+            }
             match self.entry(index) {
                 Ok((entry, bytes)) => {
                     if sending {

@@ -13,6 +13,8 @@ fn open(members: &Membership) -> Consensus<MemEnv> {
     };
     let log = poll_ready(Log::open_with(MemEnv::new(), options)).unwrap();
     let saved = Saved {
+        holds_back: false,
+        losses: Default::default(),
         vote_state: VoteState::default(),
         commit: LogIndex(0),
         applied: LogIndex(0),

@@ -1,17 +1,18 @@
 //! Processes the output of the Raft module.
 
-use laminarmq::{Log, LogEnv, poll_ready};
+use laminarmq::{LogEnv, poll_ready};
 
 use crate::config::COMMAND_BYTES_PER_ADVANCE;
 use crate::consensus::{CommittedEntry, Consensus, RaftReady};
+use crate::jobs::Work;
 use crate::membership::MembershipAt;
 use crate::replica::persisting::EndOfDoubt;
 use crate::replica::snapshot::snapshot;
 use crate::replica::{Answered, Replica, Tracked};
 use crate::tail_cache::TailCache;
 use crate::{
-    AppendResult, Committed, Effects, EntryKind, Fatal, LogIndex, LogPoint, MembershipChange,
-    Payload, PeerBody, PeerEntry, PeerMessage, Term,
+    AppendResult, Committed, Effects, EntryKind, Fatal, Jobs, LogIndex, LogPoint, MembershipChange,
+    PeerBody, PeerEntry, PeerMessage,
 };
 
 /// Whether a follower must persist the entries of a `Ready` before it sends this message. Messages
@@ -49,13 +50,42 @@ impl<E: LogEnv> Replica<E> {
     pub fn advance(&mut self) -> Result<Effects<E>, Fatal> {
         self.must_not_have_ended()?;
         let mut effects = Effects::default();
-        let result = self.run(&mut effects);
+        let result = self.run_all(&mut effects);
         self.ended |= result.is_err();
         result.map(|()| effects)
     }
 
-    fn run(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
+    fn run_all(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
         let watermark = self.high_watermark;
+        loop {
+            if self.halt.is_none()
+                && let Err(error) = self.run(effects)
+            {
+                self.halt_for_error(error)?;
+            }
+            self.tend_damage(effects)?;
+            if self.config.jobs == Jobs::Background || effects.jobs.is_empty() {
+                break;
+            }
+            for job in std::mem::take(&mut effects.jobs) {
+                self.take_job(job.run())?;
+            }
+        }
+        if self.high_watermark != watermark {
+            effects.high_watermark = Some(self.high_watermark);
+        }
+        let now = self.leadership();
+        if now != self.told {
+            self.told = now;
+            effects.leadership = Some(now);
+        }
+        Ok(())
+    }
+
+    fn run(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
+        if let Some(start) = self.moved_start.take() {
+            effects.reset = Some(start);
+        }
         if std::mem::take(&mut self.retries) {
             self.start_waits = false;
             self.persisting.state_waits = false;
@@ -108,13 +138,9 @@ impl<E: LogEnv> Replica<E> {
             effects.doubt_resolved = true;
         }
         self.persisting.release(&mut effects.messages);
-        if self.high_watermark != watermark {
-            effects.high_watermark = Some(self.high_watermark);
-        }
-        let now = self.leadership();
-        if now != self.told {
-            self.told = now;
-            effects.leadership = Some(now);
+        let reads = self.consensus.plan_reads();
+        if !reads.is_empty() {
+            self.damage.jobs.push(Work::Read(reads));
         }
         Ok(())
     }
@@ -144,9 +170,11 @@ impl<E: LogEnv> Replica<E> {
         let (end_offset, members) = (self.end_offset, &self.members);
         let mut messages = self.consensus.messages(
             &mut ready,
-            |consensus, at| entry(consensus, tail_cache, at),
+            |consensus, at| Ok(entry(consensus, tail_cache, at)),
             |consensus| snapshot(consensus, end_offset, members),
         )?;
+        self.tail_cache.shrink();
+        self.tail_cache_changed();
         for (_, message) in &mut messages {
             self.add_quiescence(message);
         }
@@ -178,12 +206,15 @@ impl<E: LogEnv> Replica<E> {
         committed: &[CommittedEntry],
         effects: &mut Effects<E>,
     ) -> Result<(), Fatal> {
+        // The replica is reopened after a repair, and then gets the other entries again.
+        let stall = self.stall().unwrap_or(LogIndex(u64::MAX));
+        let committed = &committed[..committed.partition_point(|it| it.index < stall)];
         let Some(last) = committed.last() else {
             return Ok(());
         };
         for entry in committed {
             match entry.kind {
-                EntryKind::Command if self.config.state_machine => {
+                EntryKind::Command if self.config.state_machine && entry.index > self.delivered => {
                     effects
                         .commands
                         .push((entry.index, self.payload(entry.index)?));
@@ -196,8 +227,8 @@ impl<E: LogEnv> Replica<E> {
                 | EntryKind::Command
                 | EntryKind::Filler => {}
             }
+            self.applied = entry.index;
         }
-        self.applied = last.index;
         self.consensus.applied(last.index);
         self.consensus.campaign_if_sole_voter();
         Ok(())
@@ -258,6 +289,12 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
+    /// Tells the Raft module which entries it can send without a read.
+    pub(super) fn tail_cache_changed(&mut self) {
+        let first = self.tail_cache.first().map_or(u64::MAX, LogIndex::get);
+        self.consensus.store_mut().read_ahead.cached_from = first;
+    }
+
     /// The bytes of a committed entry, in one buffer.
     pub(super) fn payload(&self, index: LogIndex) -> Result<bytes::Bytes, Fatal> {
         if let Some(cached) = self.tail_cache.get(index)
@@ -269,43 +306,19 @@ impl<E: LogEnv> Replica<E> {
     }
 }
 
-/// Returns the entry at a position of the log, from memory if it is recent. `None` if it was
-/// replaced or deleted.
+/// Returns the entry at a position of the log if it is in memory. `None` if it was replaced, deleted or evicted since the message
+/// was created.
 fn entry<E: LogEnv>(
     consensus: &Consensus<E>,
     tail_cache: &TailCache,
     at: LogPoint,
-) -> Result<Option<PeerEntry>, Fatal> {
-    let unwritten = consensus.store().unwritten();
-    let unwritten = unwritten.and_then(|it| it.get(at.index));
-    let cached = tail_cache.get(at.index).or(unwritten.map(|it| &it.cached));
-    if let Some(cached) = cached {
-        return Ok((cached.at == at).then(|| cached.to_peer_entry()));
+) -> Option<PeerEntry> {
+    let store = consensus.store();
+    let unwritten = store.unwritten().and_then(|it| it.get(at.index));
+    if let Some(cached) = tail_cache.get(at.index).or(unwritten.map(|it| &it.cached)) {
+        return (cached.at == at).then(|| cached.to_peer_entry());
     }
-    let log = consensus.log();
-    // The term of the entry just before the log is known too, but the entry itself was deleted: the start may have
-    // moved since the message was created.
-    let is_gone = at.index.get() < log.start_index();
-    if is_gone || consensus.store().terms().get(at.index) != Some(at.term) {
-        return Ok(None);
-    }
-    stored_entry(log, at).map(Some)
-}
-
-fn stored_entry<E: LogEnv>(log: &Log<E>, at: LogPoint) -> Result<PeerEntry, Fatal> {
-    let record = poll_ready(log.read(at.index.get()))?;
-    let bad = |what| Fatal::Entry {
-        index: at.index,
-        what,
-    };
-    if Term(record.term) != at.term {
-        return Err(bad("its term differs from that of its index entry"));
-    }
-    Ok(PeerEntry {
-        index: at.index,
-        term: at.term,
-        kind: EntryKind::from_u8(record.kind).ok_or_else(|| bad("an unknown kind"))?,
-        flags: record.flags,
-        payload: Payload::whole(record.value),
-    })
+    let read = store.read_ahead.get(at.index.get());
+    read.filter(|it| it.term == at.term && store.terms().get(at.index) == Some(at.term))
+        .cloned()
 }

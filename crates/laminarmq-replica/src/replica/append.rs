@@ -331,7 +331,7 @@ fn drop_never_appended<E: LogEnv>(tokens: Vec<Token>, effects: &mut Effects<E>) 
 
 /// Parses the header of a batch. The header is complete in the first non-empty buffer of the
 /// payload.
-pub(super) fn parse_head(payload: &Payload) -> Option<BatchHeader> {
+pub(crate) fn parse_head(payload: &Payload) -> Option<BatchHeader> {
     let front = if payload.head.is_empty() {
         &payload.body
     } else {

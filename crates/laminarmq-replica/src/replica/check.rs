@@ -30,8 +30,9 @@ use crate::replica::Replica;
 use crate::replica::append::{parse_head, record_count};
 use crate::trim::Trim;
 use crate::{
-    AppendResult, EntryKind, FLAGS_KNOWN, LogIndex, LogPoint, MembershipChange, Offset, PeerBody,
-    PeerEntry, PeerError, PeerMessage, ReplicaId, Role, Term, VoteReply,
+    AppendResult, Copies, EntryKind, FLAGS_KNOWN, LogIndex, LogPoint, MembershipAt,
+    MembershipChange, Offset, PeerBody, PeerEntry, PeerError, PeerMessage, RepairRequest,
+    ReplicaId, Role, StoredEntry, Term, VoteReply,
 };
 
 /// Maximum index, which no log reaches. It prevents integer overflows.
@@ -61,6 +62,12 @@ impl<E: LogEnv> Replica<E> {
             return Err(PeerError::NotMember(own));
         }
         check_alone(&message)?;
+        if message.body.is_repair() {
+            return self.step_repair(from, message);
+        }
+        if self.touches_lost(&message) {
+            return Err(PeerError::Busy);
+        }
         if self.step_compaction(from, &message) || self.step_doubt(from, &message) {
             return Ok(());
         }
@@ -76,7 +83,8 @@ impl<E: LogEnv> Replica<E> {
             PeerBody::Heartbeat { commit } | PeerBody::Quiesce { commit }
                 if message.term >= term =>
             {
-                self.must_have(*commit)?;
+                self.must_have(*commit)
+                    .inspect_err(|_| self.begin_doubt())?;
             }
             PeerBody::AppendReply { result, .. }
                 if message.term == term && self.role() == Role::Leader =>
@@ -185,7 +193,7 @@ impl<E: LogEnv> Replica<E> {
             return Ok(Vec::new());
         }
         let at = |index, what| PeerError::Entry { index, what };
-        // If the log cannot be read, the replica stops elsewhere. Here the message counts as lost.
+        // If the log cannot be read, it is inspected, and the message counts as lost.
         let mut offset = self.offset_behind(prev).ok_or(PeerError::Busy)?;
         let mut new = Vec::with_capacity(entries.len());
         // The preceding entry, with its kind if the log does not have it.
@@ -287,6 +295,9 @@ fn is_reply(body: &PeerBody) -> bool {
         | PeerBody::Heartbeat { .. }
         | PeerBody::Quiesce { .. }
         | PeerBody::LogStatusRequest { .. }
+        | PeerBody::RepairRequest(_)
+        // The replica may have lost the entries that name the sender.
+        | PeerBody::RepairReply(_)
         | PeerBody::TimeoutNow => false,
     }
 }
@@ -331,19 +342,7 @@ fn check_alone(message: &PeerMessage) -> Result<(), PeerError> {
             at,
             offset,
             members,
-        } => {
-            check_point(*at)?;
-            check_index(members.index)?;
-            if at.index.get() == 0 || at.term > term {
-                return Err(PeerError::Malformed(
-                    "a snapshot without entries, or of a later term",
-                ));
-            }
-            if i64::try_from(offset.get()).is_err() || members.members.check().is_err() {
-                return Err(PeerError::Malformed("a snapshot with invalid contents"));
-            }
-            Ok(())
-        }
+        } => check_snapshot(term, *at, *offset, members),
         PeerBody::AppendReply { result, commit } => {
             check_index(*commit)?;
             match *result {
@@ -377,8 +376,79 @@ fn check_alone(message: &PeerMessage) -> Result<(), PeerError> {
         PeerBody::CompactionReport { compacted } | PeerBody::CompactionReply { compacted } => {
             check_index(*compacted)
         }
+        PeerBody::RepairRequest(request) => check_repair_request(request),
+        PeerBody::RepairReply(reply) => check_copies(reply.first, &reply.copies),
         PeerBody::TimeoutNow => Ok(()),
     }
+}
+
+fn check_repair_request(request: &RepairRequest) -> Result<(), PeerError> {
+    check_point(request.anchor)?;
+    check_index(request.end)?;
+    let is_anchored =
+        request.anchor.index.get() == 0 || request.end.get() <= request.anchor.index.get() + 1;
+    if request.first > request.end || !is_anchored {
+        return Err(PeerError::Malformed(
+            "a repair request for an invalid range",
+        ));
+    }
+    Ok(())
+}
+
+fn check_copies(first: LogIndex, copies: &Copies) -> Result<(), PeerError> {
+    check_index(first)?;
+    match copies {
+        Copies::Entries(copies) => {
+            if copies.is_empty() || first.get() == 0 {
+                return Err(PeerError::Malformed("copies without entries"));
+            }
+            let mut before = LogPoint {
+                index: LogIndex(first.get() - 1),
+                term: Term(0),
+            };
+            for StoredEntry { entry, base_offset } in copies {
+                check_entries_alone(Term::MAX, before, std::slice::from_ref(entry))?;
+                let at = |what| PeerError::Entry {
+                    index: entry.index,
+                    what,
+                };
+                if entry.kind.has_offsets()
+                    && check_batch(entry).map_err(at)?.1.start != *base_offset
+                {
+                    return Err(at("an offset that is not that of its batch"));
+                }
+                (before.index, before.term) = (entry.index, entry.term);
+            }
+            Ok(())
+        }
+        Copies::NoneBefore(index) => check_index(*index),
+        Copies::OtherLog => Ok(()),
+        Copies::Trimmed {
+            at,
+            offset,
+            members,
+            ..
+        } => check_snapshot(Term::MAX, *at, *offset, members),
+    }
+}
+
+fn check_snapshot(
+    term: Term,
+    at: LogPoint,
+    offset: Offset,
+    members: &MembershipAt,
+) -> Result<(), PeerError> {
+    check_point(at)?;
+    check_index(members.index)?;
+    if at.index.get() == 0 || at.term > term {
+        return Err(PeerError::Malformed(
+            "a snapshot without entries, or of a later term",
+        ));
+    }
+    if i64::try_from(offset.get()).is_err() || members.members.check().is_err() {
+        return Err(PeerError::Malformed("a snapshot with invalid contents"));
+    }
+    Ok(())
 }
 
 fn check_entries_alone(term: Term, prev: LogPoint, entries: &[PeerEntry]) -> Result<(), PeerError> {

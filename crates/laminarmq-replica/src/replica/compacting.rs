@@ -23,7 +23,7 @@ use crate::{Fatal, LogIndex};
 impl<E: LogEnv> Replica<E> {
     /// The sealed segments whose entries are all committed and applied, and durable on this replica; the oldest first.
     /// None while a snapshot is being installed, while entries wait for free disk space, and while the replica is in
-    /// doubt.
+    /// doubt or damaged.
     #[must_use]
     pub fn compactable(&self) -> Vec<SegmentRewrite<E>> {
         let settled = self.settled_segments();
@@ -72,6 +72,9 @@ impl<E: LogEnv> Replica<E> {
     /// meanwhile, and not if the new files cannot be put in place, for instance for lack of disk space.
     pub fn install_compacted(&mut self, rewritten: RewrittenSegment) -> Result<bool, Fatal> {
         self.must_not_have_ended()?;
+        if self.halt.is_some() {
+            return Ok(false);
+        }
         let segment = rewritten.base_index();
         let log = self.consensus.store_mut().log_mut();
         match log.install(rewritten) {
@@ -80,6 +83,8 @@ impl<E: LogEnv> Replica<E> {
                 let info = log.segments().find(|info| info.base_index == segment);
                 self.tail_cache
                     .evict_below(LogIndex(info.map_or(0, |info| info.end_index)));
+                self.tail_cache_changed();
+                self.consensus.store_mut().read_ahead.invalidate();
                 Ok(installed == Installed::Yes)
             }
             Err(RewriteError::Poisoned(poisoned)) => {
@@ -98,6 +103,8 @@ impl<E: LogEnv> Replica<E> {
         let is_steady = !self.ended
             && self.install.is_none()
             && self.doubt.is_none()
+            && self.halt.is_none()
+            && !self.is_damaged()
             && self.consensus.store().unwritten().is_none();
         let applied = self.applied.min(self.visible).get();
         let segments = self.log().segments().filter(|segment| !segment.is_write);

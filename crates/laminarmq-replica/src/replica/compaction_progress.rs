@@ -4,6 +4,7 @@
 //! - Members report their progress to the leader, which replies with the minimum of all, including learners and absent ones.
 //! - Only reports of the leader's own term count, and only once it has applied all earlier membership changes. It then knows
 //!   every replica that can have received entries from a log that was not compacted.
+//! - A damaged member withdraws its report before it copies entries, and the repaired segment counts as not compacted.
 //! - A result stays true, because later members copy compacted logs (see [`discards_log`](crate::ReplicaConfig::discards_log)).
 //!   It is not saved: after a restart it is determined again.
 
@@ -24,6 +25,13 @@ pub(super) struct CompactionProgress {
     reports: BTreeMap<ReplicaId, (Term, LogIndex)>,
     /// Members that get a report or a reply with the next effects.
     recipients: BTreeSet<ReplicaId>,
+}
+
+impl CompactionProgress {
+    /// Withdraws the progress of a member that may copy entries from a log that was not compacted.
+    pub(super) fn withdraw(&mut self, member: ReplicaId) {
+        self.reports.remove(&member);
+    }
 }
 
 pub(super) fn is_progress(body: &PeerBody) -> bool {
@@ -79,7 +87,9 @@ impl<E: LogEnv> Replica<E> {
     /// Processes a report or a reply of a member. Returns false for other messages.
     pub(super) fn step_compaction(&mut self, from: ReplicaId, message: &PeerMessage) -> bool {
         match message.body {
-            PeerBody::CompactionReport { compacted } if self.is_leader() => {
+            PeerBody::CompactionReport { compacted }
+                if self.is_leader() && !self.is_damaged_peer(from) =>
+            {
                 self.compaction
                     .reports
                     .insert(from, (message.term, compacted));

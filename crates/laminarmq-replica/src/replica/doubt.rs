@@ -79,6 +79,15 @@ impl<E: LogEnv> Replica<E> {
         self.doubt.is_some()
     }
 
+    /// The leader counts on entries that the log does not have: its end was lost without a trace.
+    pub(super) fn begin_doubt(&mut self) {
+        if self.doubt.is_none() && !self.members.members.is_sole_voter(self.config.replica) {
+            self.doubt = Some(Doubt::new(self.consensus.draw()));
+            self.persisting.state = true;
+            self.persisting.doubt = EndOfDoubt::No;
+        }
+    }
+
     /// Processes a tick of a replica in doubt. Returns whether there is anything to do; `None` if
     /// the replica is not in doubt.
     pub(super) fn tick_doubt(&mut self) -> Option<bool> {

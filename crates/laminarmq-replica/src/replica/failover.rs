@@ -8,7 +8,7 @@ use crate::{ReplicaId, Role};
 impl<E: LogEnv> Replica<E> {
     /// Reports that the connection to a peer was lost: messages in flight to it count as lost.
     pub fn report_unreachable(&mut self, peer: ReplicaId) {
-        if !self.ended && self.install.is_none() {
+        if !self.ended && self.install.is_none() && self.halt.is_none() {
             self.record_activity();
             self.consensus.unreachable(peer);
         }
@@ -31,8 +31,14 @@ impl<E: LogEnv> Replica<E> {
         }
     }
 
+    /// Sets whether this replica should not lead, for instance because its disk is slow. It then campaigns only if no other replica
+    /// has won an election for several timeouts.
+    pub fn set_reluctant(&mut self, is_reluctant: bool) {
+        self.is_reluctant = is_reluctant;
+    }
+
     /// Whether the replica has timers.
     pub(super) fn takes_part(&self) -> bool {
-        !self.ended && !self.uninitialized && self.install.is_none()
+        !self.ended && !self.uninitialized && self.install.is_none() && self.halt.is_none()
     }
 }

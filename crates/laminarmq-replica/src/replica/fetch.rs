@@ -12,7 +12,7 @@ use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
 
 use crate::config::SENT_FROM_FILE_MIN;
 use crate::replica::Replica;
-use crate::{EntryKind, FetchError, LogIndex, Offset, Payload};
+use crate::{EntryKind, FetchError, GroupId, LogIndex, Offset, Payload};
 
 /// The isolation level of a consumer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +39,8 @@ pub struct FetchQuery {
 
 /// The location of the bytes for a fetch response.
 pub struct FetchPlan<E: LogEnv> {
+    /// The group whose log has them.
+    pub group: GroupId,
     /// The batches in order. All buffers and file ranges together are complete batches.
     pub pieces: Vec<Piece<E>>,
     /// Size in bytes of `pieces`. File ranges include the headers of the log, so this is slightly
@@ -237,6 +239,7 @@ impl<E: LogEnv> Replica<E> {
         self.must_know_watermark()?;
         let readable = self.readable_offsets();
         let mut plan = FetchPlan {
+            group: self.config.group,
             pieces: Vec::new(),
             bytes: 0,
             starts_empty: false,
@@ -310,20 +313,11 @@ impl<E: LogEnv> Replica<E> {
         query: &FetchQuery,
         plan: &mut FetchPlan<E>,
     ) -> Result<(), FetchError> {
-        let end = self.visible.get() + 1;
-        let key = query.offset.get();
-        let found = poll_ready(self.log().plan_from_key(key, end, query.max_bytes))?;
-        let (first, range) = match found {
-            Some((first, range)) if is_data(&first) => (first, range),
-            before => {
-                let Some(first) = self.batch_after_gap(before.map(|(entry, _)| entry))? else {
-                    return Ok(());
-                };
-                (
-                    first,
-                    poll_ready(self.log().plan(first.index..end, query.max_bytes))?,
-                )
-            }
+        let planned = self
+            .plan_batches(query)
+            .inspect_err(|error| self.suspect_read(error));
+        let Some((first, range)) = planned? else {
+            return Ok(());
         };
         if first.length > query.max_bytes && !query.at_least_one {
             return Ok(());
@@ -334,8 +328,34 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
+    /// Plans a read from the batch with the requested offset, or from the next one. Returns the index entry of that batch.
+    fn plan_batches(
+        &self,
+        query: &FetchQuery,
+    ) -> Result<Option<(EntryInfo, ReadPlan<E>)>, FetchError> {
+        let (log, end) = (self.log(), self.visible.get() + 1);
+        let found = if self.is_damaged() {
+            self.batch_among_lost(query.offset)?
+        } else {
+            match poll_ready(log.plan_from_key(query.offset.get(), end, query.max_bytes))? {
+                Some((first, range)) if is_data(&first) => return Ok(Some((first, range))),
+                before => self
+                    .batch_after_gap(before.map(|(entry, _)| entry))?
+                    .map(|it| (it, end)),
+            }
+        };
+        let Some((first, limit)) = found else {
+            return Ok(None);
+        };
+        let range = poll_ready(log.plan(first.index..end.min(limit), query.max_bytes))?;
+        Ok(Some((first, range)))
+    }
+
     /// The first visible batch after offsets that were removed. `before` is the last entry with a key that is not above them.
-    fn batch_after_gap(&self, before: Option<EntryInfo>) -> Result<Option<EntryInfo>, ReadError> {
+    pub(super) fn batch_after_gap(
+        &self,
+        before: Option<EntryInfo>,
+    ) -> Result<Option<EntryInfo>, ReadError> {
         let mut index = before.map_or(self.log().start_index(), |entry| entry.index + 1);
         while index <= self.visible.get() {
             let entry = poll_ready(self.log().entry(index))?;

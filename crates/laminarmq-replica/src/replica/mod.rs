@@ -19,16 +19,23 @@ mod check;
 mod commands;
 mod compacting;
 mod compaction_progress;
+mod damage;
 mod describe;
 mod doubt;
 mod failover;
 mod fetch;
+mod give_up;
+mod inspection;
+mod log_facts;
 mod offsets;
 mod open;
 mod peers;
 mod persisting;
 mod producer_state;
 mod quiesce;
+mod reopen;
+mod repair;
+mod repair_source;
 mod snapshot;
 mod trim;
 
@@ -50,6 +57,7 @@ use crate::{
 };
 
 pub use commands::{OFFSETS_PER_COMMAND, command_offsets};
+pub use damage::Damage;
 pub use describe::{ProducerDescription, ReplicaDescription};
 pub use fetch::{AbortedTransaction, FetchPlan, FetchQuery, FileRange, Isolation, Piece, Sendable};
 pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch};
@@ -57,14 +65,17 @@ pub use peers::PeerProgress;
 pub use producer_state::Proposed;
 pub use trim::TrimProposed;
 
+pub(crate) use append::parse_head;
 pub(crate) use snapshot::reset_log;
 pub(crate) use trim::drop_prefix;
 
 use compaction_progress::CompactionProgress;
+use damage::DamageState;
 use doubt::{Askers, Doubt};
 use persisting::Persisting;
 use producer_state::SinceCheckpoint;
 use quiesce::{HeartbeatKind, Quiescence};
+use reopen::Halt;
 use snapshot::SnapshotInstall;
 
 /// An entry that is in the log and not committed yet.
@@ -104,6 +115,12 @@ pub struct Replica<E: LogEnv> {
     end_offset: Offset,
     /// Committed entries up to this index (inclusive) are persisted and applied on this replica.
     applied: LogIndex,
+    /// The commit index that was saved when the replica was opened. A state machine applies its entries again.
+    saved_commit: LogIndex,
+    /// The commands up to this index were returned before the replica was reopened.
+    delivered: LogIndex,
+    /// The start of the log, if it has moved past `delivered` when the replica was reopened, until that is reported.
+    moved_start: Option<LogStart>,
     /// Entries up to this index (inclusive) are persisted on a quorum: their proposals were
     /// reported as committed, and consumers may read them. A leader need not wait for its own disk,
     /// since a follower that knows the commit index serves these entries already.
@@ -124,6 +141,11 @@ pub struct Replica<E: LogEnv> {
     doubt: Option<Doubt>,
     askers: Askers,
     compaction: CompactionProgress,
+    damage: DamageState<E>,
+    /// Set from the time when the log changes beneath the replica until it is reopened.
+    halt: Option<Halt>,
+    /// See [`Replica::set_reluctant`].
+    is_reluctant: bool,
     /// Uninitialized: no state was ever saved, and the group has other voters. The replica neither
     /// sends nor accepts messages until its first state is saved. A log without a saved state
     /// therefore always means that the state was lost.
@@ -239,11 +261,12 @@ impl<E: LogEnv> Replica<E> {
         if !self.takes_part() {
             return false;
         }
+        let tends = self.tick_damage();
         if let Some(is_due) = self.tick_doubt() {
-            return is_due;
+            return is_due || tends;
         }
         self.tick_first_campaign();
-        !self.tick_quiescence() && self.consensus.tick()
+        (!self.tick_quiescence() && self.consensus.tick()) || tends
     }
 
     fn tick_first_campaign(&mut self) {
@@ -262,12 +285,12 @@ impl<E: LogEnv> Replica<E> {
         if self.ended {
             return Err(PeerError::Ended);
         }
-        if self.uninitialized || self.install.is_some() {
+        if self.uninitialized || self.install.is_some() || self.halt.is_some() {
             return Err(PeerError::Busy);
         }
         let (kind, term) = (HeartbeatKind::of(&message), message.term);
         let before = self.leadership();
-        let wakes = !compaction_progress::is_progress(&message.body);
+        let wakes = !compaction_progress::is_progress(&message.body) && !message.body.is_repair();
         self.step_checked(from, message)?;
         if wakes {
             self.update_quiescence(from, term, kind, before);
@@ -306,8 +329,8 @@ impl<E: LogEnv> Replica<E> {
     /// faster.
     #[must_use]
     pub fn close(self) -> (Log<E>, GroupState) {
-        let state = self.group_state();
-        (self.consensus.into_log(), state)
+        let state = self.closing_state();
+        (self.consensus.into_parts().0, state)
     }
 
     fn group_state(&self) -> GroupState {
@@ -317,7 +340,7 @@ impl<E: LogEnv> Replica<E> {
             replica: self.config.replica,
             term,
             vote,
-            commit: self.applied,
+            commit: self.applied.max(self.saved_commit),
             membership: self.members.clone(),
             start: self.start,
             in_doubt: self.is_in_doubt(),
@@ -456,7 +479,12 @@ impl<E: LogEnv> Replica<E> {
         if let Some(entry) = unwritten.and_then(|it| it.get(index)) {
             return Ok(entry.cached.base_offset);
         }
-        Ok(Offset(poll_ready(self.log().entry(index.get()))?.key))
+        let store = self.consensus.store();
+        if let Some(lost) = store.losses.range_at(index.get()) {
+            return Ok(lost.offsets.start);
+        }
+        let entry = poll_ready(self.log().entry(index.get()));
+        Ok(Offset(entry.inspect_err(|error| store.suspect(error))?.key))
     }
 
     /// The offset of the first record after the entry at `index`, which may be the entry just

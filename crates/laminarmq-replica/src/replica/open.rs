@@ -3,24 +3,26 @@
 use std::collections::VecDeque;
 
 use laminarmq::{Log, LogEnv, poll_ready};
-use laminarmq_kafka::batch::BatchHeader;
 
 use crate::config::Flush;
 use crate::consensus::{Consensus, Saved, VoteState};
+use crate::losses::Losses;
 use crate::payload_queue::PayloadQueue;
 use crate::replica::Replica;
 use crate::replica::compaction_progress::CompactionProgress;
+use crate::replica::damage::DamageState;
 use crate::replica::doubt::{Askers, Doubt};
+use crate::replica::inspection::inspect_now;
+use crate::replica::log_facts::LogFacts;
 use crate::replica::persisting::Persisting;
-use crate::replica::producer_state::read_producers;
 use crate::replica::quiesce::Quiescence;
+use crate::replica::reopen::Resumed;
 use crate::replica::snapshot::is_snapshot;
 use crate::replica::trim::drop_prefix;
 use crate::state::LogStart;
 use crate::tail_cache::TailCache;
-use crate::terms::TermRuns;
 use crate::{
-    EntryKind, GroupState, Leadership, LogIndex, Offset, OpenError, RandomSource, ReplicaConfig,
+    GroupId, GroupState, Leadership, LogIndex, Offset, OpenError, RandomSource, ReplicaConfig,
     Role, Term,
 };
 
@@ -39,34 +41,163 @@ impl<E: LogEnv> Replica<E> {
     /// If there is no saved state, the log must be empty and this must be the first start of the replica, or it must be
     /// the only voter of its group. Any other replica may have voted and has no record of it. A new replica saves its
     /// first state before it takes part in the group.
-    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    ///
+    /// The log may have [damaged segments](Log::damaged_segments), which the replica then repairs.
     pub fn open(
+        config: ReplicaConfig,
+        log: Log<E>,
+        saved: Option<GroupState>,
+        random: Box<dyn RandomSource + Send>,
+    ) -> Result<Self, OpenError> {
+        Self::open_or_resume(config, log, saved, random, None)
+    }
+
+    pub(super) fn open_or_resume(
         config: ReplicaConfig,
         mut log: Log<E>,
         saved: Option<GroupState>,
         random: Box<dyn RandomSource + Send>,
+        resumed: Option<&Resumed>,
     ) -> Result<Self, OpenError> {
         config.validate()?;
         let uninitialized = (saved.is_none() || config.discards_log)
             && !config.members.is_sole_voter(config.replica);
-        let mut state = known_state(&config, &log, saved)?;
+        let (start, facts) = loop {
+            let read =
+                Start::prepare(&config, &mut log, saved.clone(), resumed).and_then(|mut start| {
+                    let end_offset = resumed.and_then(|it| it.end_offset_of(&log));
+                    let facts =
+                        LogFacts::read(&log, &mut start.state.start, start.commit, end_offset)?;
+                    Ok((start, facts))
+                });
+            match read {
+                Ok(read) => break read,
+                Err(error) => match error.corruption() {
+                    Some(found) if inspect_now(&mut log, found)? => {}
+                    _ => return Err(error),
+                },
+            }
+        };
+        let mut replica = Self::assemble(config, log, start, facts, random)?;
+        replica.uninitialized = uninitialized;
+        replica.high_watermark = replica.offset_after(replica.visible)?;
+        if let Some(resumed) = resumed {
+            replica.resume(resumed);
+        }
+        replica.begin_with_damage();
+        Ok(replica)
+    }
+
+    fn assemble(
+        config: ReplicaConfig,
+        log: Log<E>,
+        start: Start,
+        facts: LogFacts,
+        random: Box<dyn RandomSource + Send>,
+    ) -> Result<Self, OpenError> {
+        let Start {
+            state,
+            commit,
+            applied,
+            in_doubt,
+        } = start;
+        let mut persisting = Persisting::of_state(in_doubt);
+        // The log starts earlier if the disk was too full to truncate it; this is retried.
+        if log.start_index() < state.start.index.get() {
+            persisting.keep_saved_start(state.start);
+        }
+        let saved_commit = state.commit.min(commit);
+        let saved = Saved {
+            vote_state: vote_state(&state, facts.terms.last()),
+            commit: facts.implied_commit,
+            applied,
+            members: state.membership.members.clone(),
+            start: state.start,
+            terms: facts.terms,
+            holds_back: !facts.losses.is_empty(),
+            losses: facts.losses,
+        };
+        let mut consensus =
+            Consensus::open(&config, saved, log, random).map_err(OpenError::Consensus)?;
+        Ok(Self {
+            tail_cache: TailCache::new(config.tail_cache_bytes),
+            first_campaign_ticks: config.election_ticks * u32::from(config.campaigns_first),
+            doubt: in_doubt.then(|| Doubt::new(consensus.draw())),
+            damage: DamageState::new(consensus.draw()),
+            config,
+            consensus,
+            members: state.membership,
+            start: state.start,
+            queue: PayloadQueue::default(),
+            tracked: VecDeque::new(),
+            applying: VecDeque::new(),
+            tracked_bytes: 0,
+            end_offset: facts.end_offset,
+            applied,
+            saved_commit,
+            delivered: LogIndex(0),
+            moved_start: None,
+            visible: commit,
+            high_watermark: state.start.offset,
+            own_noop: None,
+            roll_next: false,
+            persisting,
+            install: None,
+            producers: facts.producers,
+            checkpoint: facts.checkpoint,
+            told: Leadership {
+                role: Role::Follower,
+                term: Term(0),
+                leader: None,
+            },
+            quiescence: Quiescence::default(),
+            askers: Askers::new(),
+            compaction: CompactionProgress::default(),
+            halt: None,
+            is_reluctant: false,
+            uninitialized: false,
+            start_waits: false,
+            retries: false,
+            ended: false,
+        })
+    }
+}
+
+/// The state with which a replica starts.
+struct Start {
+    state: GroupState,
+    /// Within the log.
+    commit: LogIndex,
+    applied: LogIndex,
+    in_doubt: bool,
+}
+
+impl Start {
+    /// Brings the log in line with the saved state.
+    fn prepare<E: LogEnv>(
+        config: &ReplicaConfig,
+        log: &mut Log<E>,
+        saved: Option<GroupState>,
+        resumed: Option<&Resumed>,
+    ) -> Result<Self, OpenError> {
+        let mut state = known_state(config, log, saved)?;
         let saved_commit = if config.discards_log {
             LogIndex(0)
         } else {
             state.commit
         };
         let alone = state.membership.members.is_sole_voter(config.replica);
-        if !alone && (config.discards_log || is_behind_trim(&log, &state)) {
+        let is_void =
+            log.start_index() == log.end_index() && log.start_index() > state.start.index.get();
+        if !alone && (config.discards_log || is_void || is_behind_trim(log, &state)) {
             // The offset of the first entry after a trim is known only to other replicas.
             state.start = LogStart::default();
             state.commit = LogIndex(0);
             poll_ready(log.reset(state.start.index.get()))?;
         }
         if log.start_index() < state.start.index.get() {
-            finish_start(&mut log, &state)?;
+            finish_start(log, &state)?;
         }
-        // The log starts earlier if the disk was too full to truncate it; this is retried.
-        let start_waits = log.start_index() < state.start.index.get();
         if log.start_index() > state.start.index.get() {
             return Err(OpenError::Start {
                 found: log.start_index(),
@@ -83,100 +214,51 @@ impl<E: LogEnv> Replica<E> {
             state.membership.index = state.membership.index.min(last);
         }
         if saved_commit > last {
-            let what = if alone {
-                "the log ends before the last committed entry, and there is no other replica: the entries after `last` \
-                 are lost"
-            } else {
-                "the log ends before the last committed entry: copying the missing entries from the other replicas; until \
-                 then this replica votes only for candidates that have them"
-            };
-            tracing::error!(
-                group = config.group.get(),
-                committed = saved_commit.get(),
-                last = last.get(),
-                "{what}"
-            );
+            report_lost_end(config.group, alone, saved_commit, last);
         }
         // A replica that has never seen a term has not acknowledged anything.
         let acknowledged = state.term.get() > 0 && !alone;
-        let in_doubt =
-            acknowledged && (config.possible_data_loss || state.in_doubt || saved_commit > last);
-        let terms = term_runs(&log, state.start)?;
-        let end_offset = end_offset(&log, state.start)?;
-        let (producers, checkpoint) = read_producers(&log, LogIndex(log.end_index()))?;
-        // The log may have a later term than the saved vote state: they are persisted at the same time,
-        // but not atomically. The replica did not vote in that term, since a vote is saved before
-        // it is sent.
-        let vote_state = if terms.last() > state.term {
-            VoteState {
-                term: terms.last(),
-                vote: None,
-            }
-        } else {
-            VoteState {
-                term: state.term,
-                vote: state.vote,
-            }
+        let may_lack =
+            config.possible_data_loss || state.in_doubt || is_void || saved_commit > last;
+        let commit = state
+            .commit
+            .max(resumed.map_or(before, |it| it.visible))
+            .clamp(before, last);
+        let applied = match resumed {
+            Some(resumed) => resumed.applied.clamp(before, commit),
+            None if config.state_machine => before,
+            None => commit,
         };
-        let commit = state.commit.clamp(before, last);
-        let applied = if config.state_machine { before } else { commit };
-        let saved = Saved {
-            vote_state,
-            commit: implied_commit(&log, commit)?,
+        Ok(Self {
+            state,
+            commit,
             applied,
-            members: state.membership.members.clone(),
-            start: state.start,
-            terms,
-        };
-        let mut consensus =
-            Consensus::open(&config, saved, log, random).map_err(OpenError::Consensus)?;
-        let doubt = in_doubt.then(|| Doubt::new(consensus.draw()));
-        let first_campaign_ticks = if config.campaigns_first {
-            config.election_ticks
-        } else {
-            0
-        };
-        let mut persisting = Persisting::of_state(in_doubt);
-        if start_waits {
-            persisting.keep_saved_start(state.start);
-        }
-        let mut replica = Self {
-            tail_cache: TailCache::new(config.tail_cache_bytes),
-            config,
-            consensus,
-            members: state.membership,
-            start: state.start,
-            queue: PayloadQueue::default(),
-            tracked: VecDeque::new(),
-            applying: VecDeque::new(),
-            tracked_bytes: 0,
-            end_offset,
-            applied,
-            visible: commit,
-            high_watermark: state.start.offset,
-            own_noop: None,
-            roll_next: false,
-            persisting,
-            install: None,
-            producers,
-            checkpoint,
-            told: Leadership {
-                role: Role::Follower,
-                term: Term(0),
-                leader: None,
-            },
-            quiescence: Quiescence::default(),
-            doubt,
-            askers: Askers::new(),
-            compaction: CompactionProgress::default(),
-            uninitialized,
-            first_campaign_ticks,
-            start_waits: false,
-            retries: false,
-            ended: false,
-        };
-        replica.high_watermark = replica.offset_after(commit)?;
-        Ok(replica)
+            in_doubt: acknowledged && may_lack,
+        })
+    }
+}
+
+fn report_lost_end(group: GroupId, alone: bool, committed: LogIndex, last: LogIndex) {
+    let what = if alone {
+        "the log ends before the last committed entry, and there is no other replica: the entries after `last` are lost"
+    } else {
+        "the log ends before the last committed entry: copying the missing entries from the other replicas; until then this \
+         replica votes only for candidates that have them"
+    };
+    tracing::error!(
+        group = group.get(),
+        committed = committed.get(),
+        last = last.get(),
+        "{what}"
+    );
+}
+
+/// The log may have a later term than the saved state: they are persisted at the same time, but not atomically. The replica did not
+/// vote in that term, since a vote is saved before it is sent.
+fn vote_state(state: &GroupState, last: Term) -> VoteState {
+    VoteState {
+        term: state.term.max(last),
+        vote: state.vote.filter(|_| last <= state.term),
     }
 }
 
@@ -194,7 +276,9 @@ fn is_behind_trim<E: LogEnv>(log: &Log<E>, state: &GroupState) -> bool {
 fn finish_start<E: LogEnv>(log: &mut Log<E>, state: &GroupState) -> Result<(), OpenError> {
     let start = state.start.index.get();
     let inside = start <= log.end_index();
-    let term_before = if inside {
+    let term_before = if inside && Losses::of(log).is_unknown(LogIndex(start - 1)) {
+        Some(state.start.prev_term)
+    } else if inside {
         Some(Term(poll_ready(log.entry(start - 1))?.term))
     } else {
         None
@@ -234,94 +318,24 @@ fn known_state<E: LogEnv>(
     }
     let entries = log.end_index() - log.start_index();
     let is_new = entries == 0 && config.first_start;
-    if !is_new && !config.members.is_sole_voter(config.replica) {
+    let alone = config.members.is_sole_voter(config.replica);
+    if !is_new && !alone && !config.state_was_lost {
         return Err(OpenError::StateLost { entries });
     }
     let mut state = GroupState::first(config.group, config.replica, config.members.clone());
     state.membership.index = config.members_index;
+    if config.state_was_lost && !is_new {
+        // It may have acknowledged entries.
+        state.term = Term(1);
+    }
+    if alone && entries > 0 && log.start_index() > 1 {
+        // Trims are applied again, and set the exact offset. No other replica depends on the term.
+        let first = poll_ready(log.entry(log.start_index()))?;
+        state.start = LogStart {
+            index: LogIndex(first.index),
+            prev_term: Term(first.term.max(1)),
+            offset: Offset(first.key),
+        };
+    }
     Ok(state)
-}
-
-/// Returns the saved commit index, or the index of the last but one membership change after it: a leader appends a change only
-/// once the previous one is committed.
-///
-/// The log can be ahead of the saved state by several changes. A replica must apply all but the last one before it campaigns,
-/// because only the majorities of consecutive configurations intersect.
-fn implied_commit<E: LogEnv>(log: &Log<E>, saved: LogIndex) -> Result<LogIndex, OpenError> {
-    let mut has_later = false;
-    for index in (saved.get() + 1..log.end_index()).rev() {
-        let is_change = poll_ready(log.entry(index))?.kind == EntryKind::Membership.as_u8();
-        if is_change && has_later {
-            return Ok(LogIndex(index));
-        }
-        has_later |= is_change;
-    }
-    Ok(saved)
-}
-
-/// Reads the terms of all entries. Terms never decrease, so if two entries have the same term, so
-/// do all between them. This reads a few index entries per leader change, whatever the length of
-/// the log.
-fn term_runs<E: LogEnv>(log: &Log<E>, start: LogStart) -> Result<TermRuns, OpenError> {
-    let term_at = |index: u64| -> Result<Term, OpenError> {
-        let term = Term(poll_ready(log.entry(index))?.term);
-        if term > Term::MAX || term.get() == 0 {
-            return Err(OpenError::Entry {
-                index: LogIndex(index),
-                what: "an invalid term",
-            });
-        }
-        Ok(term)
-    };
-    let mut runs = TermRuns::empty(LogIndex(start.index.get() - 1), start.prev_term);
-    let end = log.end_index();
-    while runs.end().get() < end {
-        let first = runs.end().get();
-        let term = term_at(first)?;
-        // Find the last entry of this term by binary search.
-        let (mut same, mut other) = (first, end);
-        while other - same > 1 {
-            let middle = same + (other - same) / 2;
-            let at = term_at(middle)?;
-            if at == term {
-                same = middle;
-            } else {
-                other = middle;
-            }
-        }
-        if !runs.push_many(term, same + 1 - first) {
-            let what = "its term is below that of the entry before it";
-            return Err(OpenError::Entry {
-                index: LogIndex(first),
-                what,
-            });
-        }
-    }
-    Ok(runs)
-}
-
-/// The offset after the last entry.
-fn end_offset<E: LogEnv>(log: &Log<E>, start: LogStart) -> Result<Offset, OpenError> {
-    let end = log.end_index();
-    if end <= start.index.get() {
-        return Ok(start.offset);
-    }
-    let index = end - 1;
-    let bad = |what| OpenError::Entry {
-        index: LogIndex(index),
-        what,
-    };
-    let last = poll_ready(log.entry(index))?;
-    match EntryKind::from_u8(last.kind) {
-        None => Err(bad("an unknown kind")),
-        Some(EntryKind::Data) => {
-            let record = poll_ready(log.read(index))?;
-            let header =
-                BatchHeader::parse(&record.value).map_err(|_| bad("not a record batch"))?;
-            let delta =
-                u64::try_from(header.last_offset_delta).map_err(|_| bad("a negative delta"))?;
-            Ok(Offset(last.key + delta + 1))
-        }
-        Some(_) => Ok(Offset(last.key)),
-    }
 }

@@ -7,8 +7,9 @@ use laminarmq::LogEnv;
 use crate::config::Flush;
 use crate::effects::PersistId;
 use crate::replica::Replica;
+use crate::replica::reopen::Halt;
 use crate::state::LogStart;
-use crate::{Effects, Fatal, PeerMessage, PersistDone, PersistJob, ReplicaId};
+use crate::{Effects, Fatal, GroupState, PeerMessage, PersistDone, PersistJob, ReplicaId};
 
 /// Tracks what is being persisted, and the messages that wait for it.
 ///
@@ -165,6 +166,10 @@ impl<E: LogEnv> Replica<E> {
             }
             state => state?,
         }
+        if let Some(halt) = &mut self.halt {
+            halt.persisted();
+            return Ok(());
+        }
         if self.persisting.doubt == EndOfDoubt::Out {
             self.persisting.doubt = EndOfDoubt::Saved;
         }
@@ -192,6 +197,31 @@ impl<E: LogEnv> Replica<E> {
             self.persisting.doubt = EndOfDoubt::Unsaved;
         }
         self.snapshot_was_refused();
+        self.halt.iter_mut().for_each(Halt::was_refused);
+    }
+
+    /// Starts the last job of a halted replica, unless another one is in flight or the disk is full. Returns whether it did.
+    pub(super) fn persist_all(&mut self, state: GroupState, effects: &mut Effects<E>) -> bool {
+        self.persisting.state_waits &= !std::mem::take(&mut self.retries);
+        if self.persisting.out.is_some() || self.persisting.state_waits {
+            return false;
+        }
+        let (seen, ticket) = (
+            self.persisting.seen,
+            self.consensus.store_mut().log_mut().sync_ticket(),
+        );
+        self.persisting.out = Some(Out {
+            vote_states: seen,
+            done: seen,
+            has_ticket: ticket.is_some(),
+            has_state: true,
+        });
+        effects.persist = Some(PersistJob {
+            id: PersistId(seen),
+            ticket,
+            state: Some(state),
+        });
+        true
     }
 
     /// Starts a persist job, or reports `Ready`s that need none as persisted. Returns true if the

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use laminarmq::{Log, LogEnv, ReadError, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, CheckedBatch, HEAD_BYTES, ProducerStamp};
 
+use crate::losses::Losses;
 use crate::payload_queue::Waiting;
 use crate::producers::{KnownBatch, PRODUCERS_BYTES_MAX, Producers, SequenceError, Table, Verdict};
 use crate::replica::Replica;
@@ -269,7 +270,7 @@ impl<E: LogEnv> Replica<E> {
             // These entries were in the log when it was opened, so their changes cannot be undone.
             let store = self.consensus.store();
             let end = store.written_end().min(from);
-            (self.producers, self.checkpoint) = read_producers(store.log(), end)?;
+            (self.producers, self.checkpoint) = read_producers(store.log(), &store.losses, end)?;
             let unwritten = store.unwritten().into_iter().flat_map(Unwritten::iter);
             let unwritten: Vec<_> = unwritten.map(|entry| entry.cached.clone()).collect();
             for entry in unwritten {
@@ -376,12 +377,13 @@ impl From<ProducersUnread> for Fatal {
 /// Reads the producer state before entry `end` from the log: the newest checkpoint, and the batches after it.
 pub(super) fn read_producers<E: LogEnv>(
     log: &Log<E>,
+    losses: &Losses,
     end: LogIndex,
 ) -> Result<(Producers, SinceCheckpoint), ProducersUnread> {
     let mut producers = Producers::default();
     let mut since = SinceCheckpoint::default();
     let mut first = log.start_index();
-    for index in (log.start_index()..end.get()).rev() {
+    for index in losses.intact(log.start_index()..end.get()).rev() {
         if poll_ready(log.entry(index))?.kind == EntryKind::Producers.as_u8() {
             let record = poll_ready(log.read(index))?;
             let at = LogIndex(index);
@@ -392,7 +394,7 @@ pub(super) fn read_producers<E: LogEnv>(
             break;
         }
     }
-    for index in first..end.get() {
+    for index in losses.intact(first..end.get()) {
         let entry = poll_ready(log.entry(index))?;
         since.count(entry.flags, entry.length);
         if !EntryKind::stored_has_offsets(entry.kind) || entry.flags & FLAG_PRODUCER == 0 {

@@ -122,6 +122,7 @@ impl<E: LogEnv> Replica<E> {
             && self.persisting.is_over()
             && self.install.is_none()
             && self.doubt.is_none()
+            && self.halt.is_none()
     }
 
     /// Updates quiescence after a valid message was processed. `before` is the leadership before

@@ -180,6 +180,7 @@ impl<E: LogEnv> Replica<E> {
         self.members = install.members;
         self.consensus.snapshot_installed(&self.members.members);
         self.tail_cache.clear();
+        self.tail_cache_changed();
         for gone in self.applying.drain(..).chain(self.tracked.drain(..)) {
             effects
                 .dropped
@@ -195,6 +196,7 @@ impl<E: LogEnv> Replica<E> {
         // after the start is committed.
         self.persisting.state |= self.doubt.is_some();
         self.applied = before;
+        self.delivered = LogIndex(0);
         self.visible = before;
         self.high_watermark = self.high_watermark.max(start.offset);
         effects.commands.clear();
@@ -217,7 +219,10 @@ pub(super) fn snapshot<E: LogEnv>(
     let unwritten = consensus.store().unwritten();
     // Not the start offset: that may be inside the first entry, and is determined by the trim.
     let offset = if start.index < consensus.store().written_end() {
-        Offset(poll_ready(consensus.log().entry(start.index.get()))?.key)
+        match consensus.store().losses.range_at(start.index.get()) {
+            Some(lost) => lost.offsets.start,
+            None => Offset(poll_ready(consensus.log().entry(start.index.get()))?.key),
+        }
     } else if let Some(first) = unwritten.and_then(|it| it.get(start.index)) {
         first.cached.base_offset
     } else {

@@ -150,6 +150,17 @@ impl ChunkHeader {
         Some((header, crc))
     }
 
+    /// As [`Self::decode`], for the first chunk of a record. It is quick for most other bytes, zeros included.
+    pub(crate) fn decode_first(bytes: &[u8], seed: u32) -> Option<(Self, u32)> {
+        (u16::from(*bytes.get(AT_FLAGS)?) & FIRST != 0).then(|| Self::decode(bytes, seed))?
+    }
+
+    /// The stored length of a chunk according to its header, which may be corrupt.
+    pub(crate) fn claimed_length(bytes: &[u8]) -> Option<u64> {
+        let header = bytes.get(..CHUNK_HEADER_LENGTH)?;
+        Some(CHUNK_HEADER_LENGTH as u64 + u64::from(u32_at(header, AT_LENGTH)))
+    }
+
     /// Whether `bytes` are long enough for the chunk that may begin there. Nothing is verified.
     pub(crate) fn is_whole_in(bytes: &[u8]) -> bool {
         let left = bytes.len().checked_sub(CHUNK_HEADER_LENGTH);

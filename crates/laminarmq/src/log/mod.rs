@@ -17,11 +17,13 @@
 //! read, but rejects every change and every sync permanently.
 
 mod append;
+mod damage;
 mod flush_scheduler;
 mod group_commit;
 mod lookup;
 mod new_part;
 pub(crate) mod open;
+mod open_damaged;
 mod options;
 mod read;
 mod read_plan;
@@ -53,6 +55,7 @@ use crate::segment::{Run, Scratch, Segment};
 use flush_scheduler::FlushScheduler;
 use reader::Shared;
 
+pub use damage::{SegmentSurvey, SurveyedSegment};
 pub use group_commit::{Commit, CommitError, SharedLog};
 pub(crate) use lookup::locate;
 pub use options::{FlushPolicy, IndexCache, LogOptions};
@@ -62,7 +65,8 @@ pub use record_reader::RecordReader;
 pub use record_writer::RecordWriter;
 pub use removal::PrefixRemoval;
 pub use rewrite::{
-    Installed, Rewrite, RewriteError, RewrittenSegment, SegmentRecords, SegmentRewrite,
+    Installed, RepairWriter, Rewrite, RewriteError, RewrittenSegment, SegmentRecords,
+    SegmentRepair, SegmentRewrite,
 };
 pub use scrub::{ScrubStep, SegmentScrub};
 pub use stream::{RecordRef, RecordStream};

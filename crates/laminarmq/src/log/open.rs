@@ -71,6 +71,18 @@ impl<E: SegmentEnv> Log<E> {
             }
             Some(_) => recover(&mut env, &begin.bases, floor, &mut recovery).await?,
         };
+        Self::of_segments(env, options, segments, floor, recovery).await
+    }
+
+    /// The log of recovered segments, which starts at `floor` or with the first one.
+    pub(super) async fn of_segments(
+        env: E,
+        options: LogOptions,
+        segments: VecDeque<Segment<E::File>>,
+        floor: u64,
+        recovery: Recovery,
+    ) -> Result<Self, OpenError> {
+        let initial = options.initial_index;
         let durable = segments.back().map_or(initial, Segment::end);
         // Some footers may be missing for lack of space.
         let sealed = segments.iter().take(segments.len().saturating_sub(1));

@@ -17,8 +17,9 @@ use std::collections::VecDeque;
 use std::io;
 
 use super::open::{io as failed, io_in};
+use super::open_damaged::keep_damaged;
 use super::roll::write_headers;
-use super::segment_probe::{SegmentProbe, find};
+use super::segment_probe::{OnDamage, SegmentProbe, find};
 use super::sync::sync_index;
 use crate::env::{LogFile, Part, SegmentEnv};
 use crate::error::{Damage, OpenError, ReadError, is_out_of_room};
@@ -32,13 +33,32 @@ pub(super) async fn recover<E: SegmentEnv>(
     floor: u64,
     recovery: &mut Recovery,
 ) -> Result<VecDeque<Segment<E::File>>, OpenError> {
+    let all = probe(env, bases, OnDamage::Fail).await?;
+    check_order(&all)?;
+    recover_probed(env, all, floor, OnDamage::Fail, recovery).await
+}
+
+pub(super) async fn probe<E: SegmentEnv>(
+    env: &mut E,
+    bases: &[u64],
+    on_damage: OnDamage,
+) -> Result<VecDeque<SegmentProbe<E::File>>, OpenError> {
     let mut all = VecDeque::with_capacity(bases.len());
     for (number, base) in bases.iter().enumerate() {
         let previous = number.checked_sub(1).map(|before| bases[before]);
         let next = bases.get(number + 1).copied();
-        all.push_back(find(env, *base, previous, next).await?);
+        all.push_back(find(env, *base, previous, next, on_damage).await?);
     }
-    check_order(&all)?;
+    Ok(all)
+}
+
+pub(super) async fn recover_probed<E: SegmentEnv>(
+    env: &mut E,
+    mut all: VecDeque<SegmentProbe<E::File>>,
+    floor: u64,
+    on_damage: OnDamage,
+    recovery: &mut Recovery,
+) -> Result<VecDeque<Segment<E::File>>, OpenError> {
     let mark = all.iter().map(SegmentProbe::mark).fold(floor, u64::max);
 
     let mut kept: VecDeque<SegmentProbe<E::File>> = VecDeque::with_capacity(all.len());
@@ -46,7 +66,7 @@ pub(super) async fn recover<E: SegmentEnv>(
         let mut stop = None;
         let mut proven = mark;
         if !found.trusted {
-            let scan = found.scan(recovery).await?;
+            let scan = found.scan(on_damage, recovery).await?;
             (stop, proven) = (scan.stop, mark.max(scan.proven));
             found.is_unused = scan.is_unused;
             found.segment.set_scanned(scan);
@@ -68,10 +88,23 @@ pub(super) async fn recover<E: SegmentEnv>(
             continue;
         }
         // Later records cannot be reached. Check whether the log may end here.
+        let next = all.front().map_or(u64::MAX, |next| next.segment.base());
         for later in &all {
-            proven = proven.max(later.scan(recovery).await?.proven);
+            if proven >= next {
+                break;
+            }
+            proven = proven.max(later.scan(on_damage, recovery).await?.proven);
         }
-        if end < proven {
+        if on_damage == OnDamage::Keep && (end < proven || found.has_corrupt_header) {
+            let key = kept.back().map_or(0, |it| it.segment.summary.last_key);
+            if keep_damaged(&mut found, key, proven, next).await? {
+                if found.segment.end() < next {
+                    drop_later(env, std::mem::take(&mut all), recovery).await?;
+                }
+                kept.push_back(found);
+                continue;
+            }
+        } else if end < proven {
             let what = stop.unwrap_or("the store ends before the last durable record");
             let (segment, position) = (found.segment.base(), found.segment.store_length);
             return Err(Damage {
@@ -235,7 +268,12 @@ async fn finish<E: SegmentEnv>(
     let mut segments = VecDeque::with_capacity(kept.len());
     for (number, found) in kept.into_iter().enumerate() {
         let mut segment = found.segment;
-        if !found.trusted {
+        if segment.damage.is_some() {
+            let synced = env
+                .sync(segment.base(), &mut segment.files, Part::Store)
+                .await;
+            synced.map_err(io_in("sync", segment.base()))?;
+        } else if !found.trusted {
             recovery.indexes_rebuilt += 1;
             rebuild(env, &mut segment, number == last)
                 .await

@@ -16,6 +16,9 @@
 //! - If the segment is truncated, removed or rewritten by another one, the rewrite is outdated, and has no effect.
 
 mod copy;
+mod repair;
+
+pub use repair::{RepairWriter, SegmentRepair};
 
 use std::fmt;
 use std::io;
@@ -37,7 +40,7 @@ use crate::env::{
 use crate::error::{Poisoned, ReadError, is_out_of_room};
 use crate::format::{FileHeader, Footer};
 use crate::record::{EntryInfo, SegmentInfo};
-use crate::segment::{Block, Segment, Token, Tokens, describe};
+use crate::segment::{Block, Segment, Survey, Token, Tokens, describe};
 
 /// What becomes of a record when its segment is rewritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -174,6 +177,8 @@ pub struct RewrittenSegment {
     token: Token,
     /// Number of installs that were durable before this one.
     durable_installs: u64,
+    /// Set if records are still lost after a repair. The index file is then empty.
+    damage: Option<Survey>,
     _files: SegmentFiles<NewPart>,
 }
 
@@ -309,6 +314,19 @@ impl<E: LogEnv> SegmentRewrite<E> {
         is_compacted: bool,
         change: impl FnMut(&RecordRef<'_>) -> Rewrite,
     ) -> Result<RewrittenSegment, RewriteError> {
+        let (old, files, token) = self.create()?;
+        let written = old.write(files, token.clone(), is_compacted, change);
+        match written {
+            // The error may be due to the change.
+            Err(RewriteError::Read(_)) if !token.is_valid() => Err(RewriteError::Outdated {
+                segment: old.info.base_index,
+            }),
+            written => written,
+        }
+    }
+
+    /// Creates the new files. Those of earlier rewrites become outdated.
+    fn create(self) -> Result<(Old<E>, SegmentFiles<NewPart>, Token), RewriteError> {
         let Self {
             old,
             tokens,
@@ -327,15 +345,8 @@ impl<E: LogEnv> SegmentRewrite<E> {
             store: NewPart::new(new.store, &token),
             index: NewPart::new(new.index, &token),
         };
-        created.map_err(|source| RewriteError::Io { segment, source })?;
-        let written = old.write(files, token.clone(), is_compacted, change);
-        match written {
-            // The error may be due to the change.
-            Err(RewriteError::Read(_)) if !token.is_valid() => {
-                Err(RewriteError::Outdated { segment })
-            }
-            written => written,
-        }
+        created.map_err(|source| old.io(source))?;
+        Ok((old, files, token))
     }
 }
 
@@ -344,15 +355,27 @@ impl<E: LogEnv> Log<E> {
     /// or if the storage does not support it. See [`SegmentRewrite`].
     #[must_use]
     pub fn rewrite(&self, base_index: u64) -> Option<SegmentRewrite<E>> {
+        let number = self.sealed_and_durable(base_index)?;
+        self.segments[number]
+            .damage
+            .is_none()
+            .then(|| self.rewrite_of(number))?
+    }
+
+    /// The number of the segment with this base index, if it is sealed and durable.
+    pub(super) fn sealed_and_durable(&self, base_index: u64) -> Option<usize> {
         let number = self
             .segments
             .partition_point(|segment| segment.base() < base_index);
         let segment = self.segments.get(number)?;
         let is_sealed = segment.base() == base_index && number + 1 < self.segments.len();
         let is_durable = segment.end() <= self.durable && segment.changed_at <= self.synced;
-        if !is_sealed || !is_durable || self.poisoned.is_some() {
-            return None;
-        }
+        (is_sealed && is_durable && self.poisoned.is_none()).then_some(number)
+    }
+
+    fn rewrite_of(&self, number: usize) -> Option<SegmentRewrite<E>> {
+        let segment = &self.segments[number];
+        let base_index = segment.base();
         let value_bytes_max = self.options.record_bytes_max;
         Some(SegmentRewrite {
             old: Old {
@@ -383,11 +406,7 @@ impl<E: LogEnv> Log<E> {
     /// # Errors
     ///
     /// See [`RewriteError`]. The log is unchanged, unless the error is [`RewriteError::Poisoned`].
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "the files of an outdated segment are removed when it is dropped"
-    )]
-    pub fn install(&mut self, rewritten: RewrittenSegment) -> Result<Installed, RewriteError> {
+    pub fn install(&mut self, mut rewritten: RewrittenSegment) -> Result<Installed, RewriteError> {
         self.check_poisoned()?;
         let segment = rewritten.base;
         let mut segments = self.segments.iter();
@@ -403,7 +422,7 @@ impl<E: LogEnv> Log<E> {
             return Err(self.poison("syncing the directory", error.kind()).into());
         }
         self.installs.fetch_add(1, Ordering::SeqCst); // odd: the files are being replaced
-        let installed = self.exchange_files(number, &rewritten);
+        let installed = self.exchange_files(number, &mut rewritten);
         self.installs.fetch_add(1, Ordering::SeqCst);
         match installed {
             Ok(()) => {}
@@ -424,7 +443,7 @@ impl<E: LogEnv> Log<E> {
     fn exchange_files(
         &mut self,
         number: usize,
-        rewritten: &RewrittenSegment,
+        rewritten: &mut RewrittenSegment,
     ) -> Result<(), InstallError> {
         let old = &mut self.segments[number];
         let mut set_replaced = |replaced| {
@@ -441,8 +460,12 @@ impl<E: LogEnv> Log<E> {
         };
         let (header, header_crc) = (rewritten.header, rewritten.header_crc);
         let mut new = Segment::found(files, header, header_crc, old.framing.values);
-        new.set_sealed(&rewritten.footer);
-        new.verified_from.store(0, Ordering::Relaxed);
+        if let Some(survey) = rewritten.damage.take() {
+            new.set_damaged(survey);
+        } else {
+            new.set_sealed(&rewritten.footer);
+            new.verified_from.store(0, Ordering::Relaxed);
+        }
         // A ticket that is in progress may refer to writes to the old index.
         (new.index_writes, new.index_synced) = (old.index_writes, old.index_writes);
         new.used_at = AtomicU64::new(old.used_at.load(Ordering::Relaxed));

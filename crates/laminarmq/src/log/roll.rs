@@ -31,7 +31,10 @@ impl<E: SegmentEnv> Log<E> {
         let forget = self.forgets_sealed();
         let old = self.write_segment_mut();
         let (previous_base, base_index) = (old.base(), old.end());
-        let completed = if forget || !E::File::IN_MEMORY {
+        let is_damaged = old.damage.is_some();
+        let completed = if is_damaged {
+            Ok(false)
+        } else if forget || !E::File::IN_MEMORY {
             old.complete().await
         } else {
             old.give_back().await
@@ -68,7 +71,7 @@ impl<E: SegmentEnv> Log<E> {
         };
         let changes = self.changes + 1;
         let old = self.write_segment_mut();
-        if forget {
+        if forget && !is_damaged {
             old.entries.forget_all();
         }
         if was_cut {

@@ -1,4 +1,4 @@
-//! Scrubbing: verifies the checksums of a whole segment on another thread, while the log is in use.
+//! Scrubbing: verifies the checksums of a whole segment and of its index on another thread, while the log is in use.
 //!
 //! - A segment counts as verified only after all of its records were read.
 //! - After an error, none of its bytes count as verified, even if this process has written them.
@@ -9,12 +9,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use super::Log;
+use super::lookup::Segments;
 use super::reader::{Shared, Snapshot};
 use super::stream::Cursor;
 use crate::env::{LogEnv, ReaderOf, poll_ready};
 use crate::error::ReadError;
-use crate::format::CHUNK_HEADER_LENGTH;
+use crate::format::file_header::FoundHeader;
+use crate::format::{CHUNK_HEADER_LENGTH, FILE_HEADER_LENGTH, FileHeader};
 use crate::record::SegmentInfo;
+use crate::segment::{Piece, ReadFile};
+
+const INDEX_ENTRIES_PER_READ: u16 = 4096;
 
 /// Verifies one segment in steps, on any thread. [`ReadPlan::read_starts`](crate::ReadPlan::read_starts) returns file ranges
 /// of a segment after its scrub has succeeded, and none after it has failed.
@@ -131,6 +136,30 @@ impl<E: LogEnv> SegmentScrub<E> {
                 return Ok(ScrubStep::InProgress);
             }
         }
+        self.verify_header()?;
+        self.verify_index()?;
         Ok(ScrubStep::Verified)
+    }
+
+    fn verify_header(&self) -> Result<(), ReadError> {
+        let view = self.segment.view(0);
+        let piece = Piece::one(&view, view.base, 0, FILE_HEADER_LENGTH as u64);
+        let read = poll_ready(view.store.read_bytes(0, FILE_HEADER_LENGTH));
+        let bytes = read.map_err(|error| piece.error(error))?;
+        match FileHeader::decode(&bytes, view.framing.values.kind()) {
+            Ok(FoundHeader::Whole(..)) => Ok(()),
+            _ => Err(piece.damaged(view.base, 0, "the file header is corrupt")),
+        }
+    }
+
+    /// Reads the entries that lookups take from the index file.
+    fn verify_index(&self) -> Result<(), ReadError> {
+        let view = self.segment.view(0);
+        let in_file = view.entries.range().start;
+        for number in (0..in_file).step_by(INDEX_ENTRIES_PER_READ.into()) {
+            let count = (in_file - number).min(INDEX_ENTRIES_PER_READ.into());
+            poll_ready(view.read_entries(number, count))?;
+        }
+        Ok(())
     }
 }

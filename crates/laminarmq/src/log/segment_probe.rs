@@ -12,13 +12,21 @@
 
 use super::open::io_in;
 use crate::env::{LogFile, SegmentEnv};
-use crate::error::{Damage, OpenError};
+use crate::error::{Damage, OpenError, shows_damage};
 use crate::format::{
     CHUNK_HEADER_LENGTH, ChunkHeader, FILE_HEADER_LENGTH, FileHeader, Footer, chunk,
     file_header::FoundHeader,
 };
 use crate::record::Recovery;
-use crate::segment::{Scan, Segment, scan};
+use crate::segment::{Lenient, Scan, Segment, scan};
+
+/// What opening a log does if durable records cannot be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnDamage {
+    Fail,
+    /// See [`Log::open_damaged`](crate::Log::open_damaged).
+    Keep,
+}
 
 /// A stored segment, as described by its headers and its footer.
 pub(crate) struct SegmentProbe<F> {
@@ -30,6 +38,8 @@ pub(crate) struct SegmentProbe<F> {
     pub(crate) stored: u64,
     /// Whether the footer fits the store, so that the segment needs no scan.
     pub(crate) trusted: bool,
+    /// Whether the file header was written and is corrupt. Only with [`OnDamage::Keep`].
+    pub(crate) has_corrupt_header: bool,
     /// Whether a scan found only zeros after the last record: preallocated and never used.
     pub(crate) is_unused: bool,
 }
@@ -53,13 +63,26 @@ impl<F: LogFile> SegmentProbe<F> {
         }
     }
 
-    pub(crate) async fn scan(&self, recovery: &mut Recovery) -> Result<Scan, OpenError> {
+    pub(crate) async fn scan(
+        &self,
+        on_damage: OnDamage,
+        recovery: &mut Recovery,
+    ) -> Result<Scan, OpenError> {
         let (base, framing) = (self.segment.base(), self.segment.framing);
         recovery.bytes_scanned += self.stored;
         let header_crc = self.has_header.then_some(self.segment.header_crc);
-        scan(&self.segment.files.store, base, framing, header_crc)
-            .await
-            .map_err(io_in("scan", base))
+        let scanned = match on_damage {
+            OnDamage::Fail => scan(&self.segment.files.store, base, framing, header_crc).await,
+            OnDamage::Keep => scan(&self.lenient(), base, framing, header_crc).await,
+        };
+        scanned.map_err(io_in("scan", base))
+    }
+
+    pub(crate) fn lenient(&self) -> Lenient<'_, F> {
+        Lenient {
+            file: &self.segment.files.store,
+            length: self.stored,
+        }
     }
 }
 
@@ -71,17 +94,19 @@ pub(crate) async fn find<E: SegmentEnv>(
     base: u64,
     previous: Option<u64>,
     next: Option<u64>,
+    on_damage: OnDamage,
 ) -> Result<SegmentProbe<E::File>, OpenError> {
     let files = env.open(base).await.map_err(io_in("open", base))?;
     let stored = files.store.len();
     let length = usize::try_from(stored)
         .unwrap_or(usize::MAX)
         .min(FILE_HEADER_LENGTH);
-    let bytes = files
-        .store
-        .read_at(0, length)
-        .await
-        .map_err(io_in("read", base))?;
+    let keeps = on_damage == OnDamage::Keep;
+    let is_kept = |error: &std::io::Error| keeps && shows_damage(error);
+    let bytes = match files.store.read_at(0, length).await {
+        Err(error) if is_kept(&error) => vec![0xff; length].into(),
+        read => read.map_err(io_in("read", base))?,
+    };
     let decoded = FileHeader::decode(&bytes, env.value_checksum().kind());
     let decoded = decoded.map_err(|source| OpenError::Format {
         segment: base,
@@ -96,12 +121,13 @@ pub(crate) async fn find<E: SegmentEnv>(
         }
         .into())
     };
+    let is_written = !matches!(decoded, FoundHeader::Unwritten);
     let (header, header_crc) = match decoded {
         FoundHeader::Whole(header, crc) if header.base_index == base => (header, Some(crc)),
-        FoundHeader::Whole(..) => return damaged("the file belongs to another segment"),
-        FoundHeader::Damaged => return damaged("the file header is corrupt"),
+        FoundHeader::Whole(..) if !keeps => return damaged("the file belongs to another segment"),
+        FoundHeader::Damaged if !keeps => return damaged("the file header is corrupt"),
         // The header that the file would get if it were written now.
-        FoundHeader::Unwritten => {
+        _ => {
             let (created_ms, previous_base) = (env.now_ms(), previous.unwrap_or(base));
             (
                 FileHeader {
@@ -129,18 +155,19 @@ pub(crate) async fn find<E: SegmentEnv>(
         chunk::seed(base),
         "the seed is that of the file's name"
     );
-    let mut footer = segment
-        .read_footer(has_header)
-        .await
-        .map_err(io_in("read", base))?;
+    let mut footer = match segment.read_footer(has_header).await {
+        Err(error) if is_kept(&error) => None,
+        read => read.map_err(io_in("read", base))?,
+    };
     let mut trusted = false;
     footer = footer.filter(|said| base.checked_add(said.count).is_some());
     if let Some(said) = footer.filter(|_| has_header) {
         segment.set_sealed(&said);
-        match compare(&segment, &said, stored)
-            .await
-            .map_err(io_in("read", base))?
-        {
+        let agreement = match compare(&segment, &said, stored).await {
+            Err(error) if is_kept(&error) => Agreement::Differs,
+            compared => compared.map_err(io_in("read", base))?,
+        };
+        match agreement {
             Agreement::Fits => trusted = next.is_none_or(|next| segment.end() == next),
             Agreement::Differs => {}
             Agreement::Stale => footer = None,
@@ -155,6 +182,7 @@ pub(crate) async fn find<E: SegmentEnv>(
         footer,
         stored,
         trusted,
+        has_corrupt_header: is_written && !has_header,
         is_unused: false,
     })
 }

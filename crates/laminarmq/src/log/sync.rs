@@ -230,7 +230,7 @@ impl<E: SegmentEnv> Log<E> {
             };
             // Records that were appended after an earlier clean shutdown made its footer stale.
             let is_whole = segment.footer == end_as && segment.entries_written == segment.count;
-            if !is_whole {
+            if !is_whole && segment.damage.is_none() {
                 if segment.give_back().await.map_err(at)? {
                     let files = &mut segment.files;
                     let synced = self.env.sync(base, files, Part::Store).await;

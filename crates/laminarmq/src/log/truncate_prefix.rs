@@ -273,7 +273,7 @@ pub(super) struct Begin {
     /// Base indices of the segments that may contain records of the log.
     pub(super) bases: Vec<u64>,
     /// Whether an interrupted reset has to be completed, after all segments were removed.
-    resetting: bool,
+    pub(super) resetting: bool,
 }
 
 impl Begin {

@@ -19,9 +19,11 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use super::Log;
+use super::roll::write_headers;
 use crate::env::{LogFile, Part, SegmentEnv};
 use crate::error::{OutOfBounds, TruncateError, is_out_of_room};
-use crate::segment::{Fence, IndexCut, SegmentEnd};
+use crate::format::FileHeader;
+use crate::segment::{Fence, IndexCut, SegmentEnd, Survey};
 
 impl<E: SegmentEnv> Log<E> {
     /// Deletes all records from index `from` on. The segment with the previous record becomes the write segment
@@ -75,7 +77,7 @@ impl<E: SegmentEnv> Log<E> {
         if let Some(sparse) = self
             .segments
             .range(target..)
-            .find(|it| it.framing.is_sparse)
+            .find(|it| it.framing.is_sparse && it.damage.is_none())
         {
             let segment = sparse.base();
             return Err(TruncateError::Sparse { segment });
@@ -85,6 +87,9 @@ impl<E: SegmentEnv> Log<E> {
             (segment.base()..=segment.end()).contains(&from),
             "the point of truncation is in that segment"
         );
+        if let Some(survey) = segment.survey() {
+            return self.cut_damaged(target, from, survey).await;
+        }
         let kept = from - segment.base();
         let is_sealed = segment.footer == SegmentEnd::Sealed;
         // Reads first, so that corruption is found before anything is changed.
@@ -103,8 +108,61 @@ impl<E: SegmentEnv> Log<E> {
             self.poison("truncating", source.kind());
             return Err(TruncateError::Io { segment, source });
         }
+        self.write_segment_mut().set_cut(kept, position, summary);
+        self.end_cut(from);
+        Ok(())
+    }
+
+    /// As [`Self::cut`], for a damaged segment. It stays sealed, unless nothing remains of it.
+    async fn cut_damaged(
+        &mut self,
+        target: usize,
+        from: u64,
+        mut survey: Survey,
+    ) -> Result<(), TruncateError> {
+        let segment = &mut self.segments[target];
+        let (base, stored) = (segment.base(), segment.files.store.len());
+        let position = if from == base {
+            0
+        } else {
+            survey.truncate(from).min(stored)
+        };
+        segment.fence = Fence::default();
+        self.prepare_replace(target, position).await?;
+        self.truncations.fetch_add(1, Ordering::SeqCst); // odd: a truncation is in progress
+        let cut = self
+            .cut_files(target, from, (position, IndexCut::default()))
+            .await;
+        if let Err((segment, source)) = cut {
+            self.poison("truncating", source.kind());
+            return Err(TruncateError::Io { segment, source });
+        }
         let segment = self.write_segment_mut();
-        segment.set_cut(kept, position, summary);
+        let continued = if from == base {
+            segment.restart(FileHeader {
+                compacted: 0,
+                sparse: 0,
+                ..segment.header
+            });
+            let written = write_headers(segment).await;
+            self.end_cut(from);
+            written
+        } else {
+            segment.set_damaged(survey);
+            self.end_cut(from);
+            self.roll().await.map_err(io::Error::other)
+        };
+        continued.map_err(|source| {
+            self.poison("truncating", source.kind());
+            TruncateError::Io {
+                segment: from,
+                source,
+            }
+        })
+    }
+
+    /// Publishes a truncation.
+    fn end_cut(&mut self, from: u64) {
         self.segments_changed();
         self.truncations.fetch_add(1, Ordering::SeqCst);
         self.changed();
@@ -113,7 +171,6 @@ impl<E: SegmentEnv> Log<E> {
             self.set_durable(from);
             self.synced = self.changes;
         }
-        Ok(())
     }
 
     /// Allocates the space for the new store of a sealed segment, before anything is changed.

@@ -17,7 +17,7 @@ use crate::limits::INDEX_BLOCK_BYTES;
 const BLOCK_ENTRIES: u64 = (INDEX_BLOCK_BYTES / INDEX_ENTRY_LENGTH) as u64;
 
 /// State of an index file after a truncation.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct IndexCut {
     /// Number of entries.
     written: u64,

@@ -16,10 +16,12 @@ mod entry_block;
 mod entry_list;
 mod fence;
 mod index;
+mod lenient;
 mod read;
 mod scan;
 mod search;
 mod sparse;
+mod survey;
 mod view;
 mod write;
 
@@ -34,6 +36,7 @@ use crate::record::SegmentInfo;
 pub(crate) use entries::{Bounds, Entries, Place};
 pub(crate) use fence::{Fence, Token, Tokens};
 pub(crate) use index::IndexCut;
+pub(crate) use lenient::Lenient;
 pub(crate) use read::{
     Extent, Parsed, Piece, parse_chunk, parse_record, parse_records, read_starts, read_whole,
     record_of,
@@ -41,6 +44,7 @@ pub(crate) use read::{
 pub(crate) use scan::{Scan, Step, Window, entry_of, scan, search, step};
 pub(crate) use search::{Block, Wanted};
 pub(crate) use sparse::stored_entry;
+pub(crate) use survey::{SegmentDamage, Survey, Surveyor};
 pub(crate) use view::{ReadFile, ReaderFile, View, describe};
 pub(crate) use write::{Run, Scratch};
 
@@ -178,6 +182,8 @@ pub struct Segment<F> {
     index_bytes: Vec<u8>,
     /// Rewrites of the segment that are in progress.
     pub(crate) fence: Fence,
+    /// Set if the files are known to be corrupt. All entries are then in memory, and the files are not written.
+    pub(crate) damage: Option<SegmentDamage>,
 }
 
 impl<F> Segment<F> {
@@ -223,6 +229,7 @@ impl<F> Segment<F> {
             next_block_at: 0,
             index_bytes: Vec::new(),
             fence: Fence::default(),
+            damage: None,
         }
     }
 
@@ -233,6 +240,7 @@ impl<F> Segment<F> {
         self.framing = Framing::of(&header, self.framing.values);
         self.set_cut(0, FILE_HEADER_LENGTH as u64, Summary::empty(header_crc));
         self.changed_at = 0;
+        self.damage = None;
     }
 
     /// Sets the state from a scan of the store: all entries are in memory, none in the file.

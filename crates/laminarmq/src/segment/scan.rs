@@ -47,7 +47,12 @@ pub(crate) struct Window {
 
 impl Window {
     /// Returns the bytes from `position`: at least `least` of them, or all up to the end of the file.
-    async fn at<F: LogFile>(&mut self, file: &F, position: u64, least: usize) -> io::Result<&[u8]> {
+    pub(crate) async fn at<F: LogFile>(
+        &mut self,
+        file: &F,
+        position: u64,
+        least: usize,
+    ) -> io::Result<&[u8]> {
         let left = file.len().saturating_sub(position);
         if left == 0 {
             return Ok(&[]);

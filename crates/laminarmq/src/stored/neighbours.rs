@@ -4,7 +4,7 @@ use super::source::StoredFile;
 use super::{StoredLog, removed};
 use crate::env::poll_ready;
 use crate::error::OpenError;
-use crate::log::segment_probe::{SegmentProbe, find};
+use crate::log::segment_probe::{OnDamage, SegmentProbe, find};
 
 impl StoredLog {
     /// Skips the segments before the one with this base index, as if they had been deleted. So the records after a missing
@@ -63,6 +63,12 @@ impl StoredLog {
         let previous = number.checked_sub(1).map(|before| bases[before]);
         let next = bases.get(number + 1).copied();
         let mut source = self.source.clone();
-        poll_ready(find(&mut source, bases[number], previous, next))
+        poll_ready(find(
+            &mut source,
+            bases[number],
+            previous,
+            next,
+            OnDamage::Fail,
+        ))
     }
 }

@@ -6,6 +6,9 @@ mod proposals;
 mod watch;
 
 pub(crate) use inputs::{BrokerTypeConfig, CommandReply, Mailbox, ShardInput, host_input};
+use laminarmq::ReadError;
+use laminarmq_core::shard::Input;
+use laminarmq_replica::Corruption;
 pub(crate) use proposals::ProposeAnswer;
 pub(crate) use proposals::{confirmed, propose_here};
 pub(crate) use watch::{PartitionWatch, Waiter};
@@ -154,6 +157,16 @@ impl Router {
             TrySendError::Full(()) => MailboxError::Full,
             TrySendError::Closed(()) => MailboxError::Gone,
         })
+    }
+
+    /// Reports the corruption that a read of a group's log has found, if any, so that it is repaired. If the shard is busy, the next
+    /// read reports it again.
+    pub(crate) fn report_unreadable(&self, group: GroupId, error: &ReadError) {
+        if let Some((shard, found)) = self.shard_of(group).zip(Corruption::of(error))
+            && let Ok(place) = self.try_reserve(shard)
+        {
+            place.send(Input::Corrupt(group, found));
+        }
     }
 
     /// Returns the number of shards.

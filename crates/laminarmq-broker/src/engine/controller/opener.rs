@@ -3,7 +3,7 @@
 use crate::base::env::Env;
 use crate::disk::data_dir::{DataDir, DataDirError, PartitionMeta, PartitionName};
 use crate::limits::PARTITION_TAIL_BYTES_MAX;
-use laminarmq::{FileEnv, Log, OpenFiles, Recovery, poll_ready};
+use laminarmq::{FileEnv, OpenFiles, Recovery};
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{LocalReplicas, StoredReplica, Topic, TopicPartition};
 use laminarmq_core::time::millis;
@@ -37,10 +37,10 @@ pub enum OpenError {
         /// The error.
         source: laminarmq::OpenError,
     },
-    /// The directory existed earlier and is missing, and other nodes rely on the entries that it held.
+    /// The directory existed earlier and is missing, and no other voter has the entries that it held.
     #[error(
-        "partition directory {} is missing: move it back, or start the node with an empty data directory to copy the data \
-         from the other nodes (partitions with fewer than three replicas are then offline)", path.display()
+        "partition directory {} is missing, and this node is its only voter: move it back, restore it from a backup, or use \
+         `laminarmq cluster recover` with the directories of other nodes", path.display()
     )]
     Emptied {
         /// The directory.
@@ -215,14 +215,24 @@ impl Opener {
             path: path.clone(),
             source,
         })?;
-        let options = LocalReplicas::log_options();
         let began = self.env.monotonic();
-        let log = poll_ready(Log::open_with(env, options)).map_err(|source| OpenError::Log {
-            path: path.clone(),
-            source,
+        let log = LocalReplicas::open_log(env, &config, saved.as_ref()).map_err(|source| {
+            OpenError::Log {
+                path: path.clone(),
+                source,
+            }
         })?;
-        log_recovery(name, log.recovery(), self.env.monotonic() - began);
+        if log.damaged_segments().next().is_none() {
+            log_recovery(name, log.recovery(), self.env.monotonic() - began);
+        }
         if saved.is_some() {
+            if log.recovery().lacks_last_segment {
+                tracing::error!(
+                    partition = %name,
+                    end_index = log.end_index(),
+                    "the last segment is missing: its records are copied from the other replicas; if there are none, they are lost"
+                );
+            }
             let shutdown = self.dir.shutdown_state();
             if LocalReplicas::shows_unclean_shutdown(&config, log.recovery()) {
                 shutdown.mark_unclean()?;
@@ -260,15 +270,13 @@ impl Opener {
 
 /// Logs the recovery of a log, unless the log had been closed cleanly.
 fn log_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
-    if recovery.is_clean() {
-        return;
-    }
     let Recovery {
         bytes_cut,
         zeros_cut,
         segments_dropped,
         indexes_rebuilt,
         bytes_scanned,
+        lacks_last_segment: _,
     } = *recovery;
     let took_ms = millis(took);
     // A scan after a crash is normal. Truncation deserves a warning: the truncated bytes were not
@@ -284,7 +292,7 @@ fn log_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
             took_ms,
             "log recovered: truncated a partial write at the end"
         );
-    } else {
+    } else if zeros_cut + indexes_rebuilt + bytes_scanned > 0 {
         tracing::info!(
             partition = %name,
             zeros_cut,

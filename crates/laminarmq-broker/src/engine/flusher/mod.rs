@@ -7,8 +7,7 @@
 //!   submitting a job never blocks.
 //! - A failed sync or save is fatal and never retried: the replica is closed, and the broker stops.
 
-mod queue;
-
+use super::queue::Queue;
 use crate::base::failure::FailStop;
 use crate::base::routing::{BrokerTypeConfig, Router};
 use crate::base::supervisor::spawn_blocking_thread;
@@ -19,7 +18,6 @@ use laminarmq_core::shard::{Input, ShardTypeConfig};
 use laminarmq_replica::{
     GroupId, GroupState, PersistDone, PersistId, PersistJob, RaftStateFile, StateFs,
 };
-use queue::Queue;
 use std::fmt;
 use std::io;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! It blocks only on its mailbox, and while the controller or the group coordinators have no room for further commands.
 //! The flusher's queue always has room, because each partition has at most one job in flight.
 
-use super::Removals;
+use super::{DiskJobs, Removals};
 use crate::base::failure::FailStop;
 use crate::base::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
 use crate::base::supervisor::spawn_blocking_thread;
@@ -11,6 +11,7 @@ use crate::cluster::{Cluster, Isr, PartitionLeader};
 use crate::disk::space::Space;
 use crate::engine::flusher::{FlushJob, Flusher};
 use crate::limits::SHARD_BATCH_LEN;
+use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::shard::{Output, Shard};
@@ -27,6 +28,7 @@ pub(crate) struct ShardWiring {
     pub(crate) router: Arc<Router>,
     pub(crate) flusher: Flusher,
     pub(crate) removals: Arc<Removals>,
+    pub(crate) jobs: Arc<DiskJobs>,
     /// Events of the metadata group.
     pub(crate) applied: mpsc::Sender<LogEvent>,
     /// Events of the partitions of `__consumer_offsets`.
@@ -124,6 +126,7 @@ impl Runner {
                 });
             }
             Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
+            Output::Job { group, job } => self.wiring.jobs.submit(self.wiring.number, group, job),
             Output::Appended { reply, result } => drop(reply.send(result)),
             Output::Read { reply, results } => drop(reply.send(results)),
             Output::Lookup { reply, result } => drop(reply.send(result)),
@@ -180,6 +183,7 @@ impl Runner {
             Output::Send(envelope) => {
                 // The message is lost if the node is not connected. Raft tolerates that.
                 if let (Some(cluster), Some(node)) = (&self.wiring.cluster, NodeId::of(envelope.to))
+                    && (!envelope.message.body.is_repair() || knows_repair(cluster, node))
                 {
                     cluster.peers.send(node, envelope);
                 }
@@ -202,4 +206,10 @@ impl Runner {
             Output::Failed { reason } => self.wiring.failure.set(&reason),
         }
     }
+}
+
+/// Whether the program of a node knows the messages that repair a log. The finalized level may be in the log that needs the repair.
+fn knows_repair(cluster: &Cluster, node: NodeId) -> bool {
+    let level = cluster.peers.feature_level(node);
+    level.is_some_and(|level| FeatureLevel(level).has(Feature::Repair))
 }

@@ -1,5 +1,6 @@
 //! Runs the reads that the shards have planned.
 
+use crate::base::routing::Router;
 use crate::limits::CACHED_READ_BYTES_MAX;
 use crate::services::NodeContext;
 use laminarmq::{FileEnv, ReadError};
@@ -8,6 +9,7 @@ use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
 use laminarmq_replica::{FetchPlan, Offset, Piece, Sendable};
+use std::sync::Arc;
 
 pub(super) type Plan = Result<FetchPlan<FileEnv>, ShardError>;
 
@@ -46,15 +48,15 @@ pub(super) async fn read(
         if let Some(results) = read_cached(&plans) {
             return results;
         }
-        let (count, image) = (plans.len(), context.image());
-        let reading = tokio::task::spawn_blocking(move || read_now(plans, &image));
+        let (count, image, router) = (plans.len(), context.image(), Arc::clone(&context.router));
+        let reading = tokio::task::spawn_blocking(move || read_now(plans, &image, &router));
         // A panic does not mean that the log is corrupt. Only this request fails.
         let failed = || Err(ShardError::Unreadable("reading was interrupted".to_owned()));
         reading
             .await
             .unwrap_or_else(|_| (0..count).map(|_| failed()).collect())
     } else {
-        read_now(plans, &context.image())
+        read_now(plans, &context.image(), &context.router)
     }
 }
 
@@ -72,10 +74,10 @@ fn read_cached(plans: &[Plan]) -> Option<Vec<Result<Batches, ShardError>>> {
     plans.iter().map(read).collect()
 }
 
-fn read_now(plans: Vec<Plan>, image: &Image) -> Vec<Result<Batches, ShardError>> {
+fn read_now(plans: Vec<Plan>, image: &Image, router: &Router) -> Vec<Result<Batches, ShardError>> {
     let read = |plan: Plan| {
         let plan = plan?;
-        let mut batches = Batches::of(&plan, Vec::new());
+        let (group, mut batches) = (plan.group, Batches::of(&plan, Vec::new()));
         let read = match plan.commands_from {
             None => plan.read_for_sending(),
             Some(from) => {
@@ -92,7 +94,8 @@ fn read_now(plans: Vec<Plan>, image: &Image) -> Vec<Result<Batches, ShardError>>
             // The end of the log was truncated and replaced. The next fetch returns the new entries.
             Err(ReadError::Truncated) => Vec::new(),
             Err(error) => {
-                tracing::error!(%error, "cannot read a record batch from the log; check the partition with `laminarmq log verify`");
+                tracing::error!(%group, %error, "cannot read a record batch from the log; see `laminarmq cluster health`, and check the disk");
+                router.report_unreadable(group, &error);
                 return Err(ShardError::Unreadable(error.to_string()));
             }
         };

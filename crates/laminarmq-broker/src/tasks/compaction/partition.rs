@@ -130,6 +130,12 @@ impl Compactor {
     pub(super) fn report(&mut self, due: &Due, error: &CompactError) {
         let (topic, partition) = (&due.topic, due.partition);
         let is_gone = self.context.router.route(due.group).is_none();
+        if let CompactError::Pass(
+            PassError::Read(error) | PassError::Rewrite(RewriteError::Read(error)),
+        ) = error
+        {
+            self.context.router.report_unreadable(due.group, error);
+        }
         match error {
             CompactError::Pass(PassError::Rewrite(RewriteError::Sync { .. })) => {
                 self.context.failure.set(&error.to_string());

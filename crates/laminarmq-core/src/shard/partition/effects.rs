@@ -18,6 +18,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         loop {
             let effects = self.replica.advance()?;
             let more = effects.more;
+            self.must_reopen = effects.must_reopen;
             if effects.doubt_resolved {
                 self.forget_doubt();
             }
@@ -90,6 +91,12 @@ impl<O: ShardTypeConfig> Partition<O> {
                 entries,
             });
         }
+        out.extend(
+            effects
+                .jobs
+                .into_iter()
+                .map(|job| Output::Job { group, job }),
+        );
         if effects.reset.is_some() && self.replica.has_state_machine() {
             out.push(Output::Reset { group });
         }
@@ -187,10 +194,11 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 }
 
-/// Entries for a lagging follower are sent on the bulk lane, so that they do not delay new entries.
+/// Entries for a lagging or damaged follower are sent on the bulk lane, so that they do not delay new entries.
 fn lane(message: &PeerMessage, is_behind: bool) -> Lane {
     match &message.body {
         PeerBody::Append { entries, .. } if !entries.is_empty() && is_behind => Lane::Bulk,
+        PeerBody::RepairReply(_) if message.payload_bytes() > 0 => Lane::Bulk,
         _ => Lane::Live,
     }
 }

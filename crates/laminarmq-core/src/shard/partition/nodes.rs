@@ -24,21 +24,28 @@ impl<O: ShardTypeConfig> Partition<O> {
         if self.replica.members().is_joint() || self.space.full_nodes().contains(&to) {
             return;
         }
-        let is_ready = |id: &ReplicaId| NodeId::of(*id) == Some(to) && self.in_sync.contains(*id);
+        let is_ready = |id: &ReplicaId| {
+            NodeId::of(*id) == Some(to) && self.in_sync.contains(*id) && self.is_fit(*id)
+        };
         if let Some(successor) = self.replica.members().voters.iter().copied().find(is_ready) {
             self.replica.transfer_leadership(successor);
         }
     }
 
-    /// Returns the active voter with the longest matching log among those that `may` accepts. `None` if
+    /// Returns the active voter with the longest matching log among those that `may` accepts, a fit one if possible. `None` if
     /// this replica is not the leader.
     pub(super) fn successor(&self, may: impl Fn(ReplicaId) -> bool) -> Option<ReplicaId> {
         let voters = self.replica.members().voters.iter();
         let voters = voters.filter(|voter| may(**voter));
         let known = voters.filter_map(|voter| Some((self.replica.progress(*voter)?, *voter)));
         let active = known.filter(|(progress, _)| progress.active);
-        let best =
-            active.max_by_key(|(progress, voter)| (progress.matched, rank(self.group, *voter)));
+        let best = active.max_by_key(|(progress, voter)| {
+            (
+                self.is_fit(*voter),
+                progress.matched,
+                rank(self.group, *voter),
+            )
+        });
         best.map(|(_, voter)| voter)
     }
 

@@ -26,6 +26,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             leader: self.replica.leader(),
             in_sync: self.in_sync(),
             in_doubt: self.replica.is_in_doubt(),
+            corrupt_segments: self.replica.corrupt_segments(),
             log_bytes: self.reported.map_or(0, |reported| reported.log_bytes),
         };
         if self.reported != Some(status) || self.size.has_moved(self.replica.log()) {
@@ -46,7 +47,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         self.report_leadership(out);
         let leads = status.leads && status.high_watermark.is_some();
-        let is_ready = |(answer, _): &mut (Readiness, _)| leads || *answer == Readiness::Taken;
+        // It will not lead, and must not keep the other partitions from starting.
+        let is_stalled = self.assigning.is_some() && self.is_stalled() && !self.has_lost_metadata();
+        let is_ready =
+            |(answer, _): &mut (Readiness, _)| leads || is_stalled || *answer == Readiness::Taken;
         if let Some((_, reply)) = self.assigning.take_if(is_ready) {
             out.push(Output::Changed {
                 reply,

@@ -12,7 +12,7 @@ use crate::log::new_part::NewPart;
 use crate::log::roll::write_headers;
 use crate::log::stream::{Cursor, RecordRef};
 use crate::record::Append;
-use crate::segment::{Run, Scratch, Segment, SegmentEnd, Token};
+use crate::segment::{Run, Scratch, Segment, SegmentEnd, Survey, Token};
 
 /// Removed records that are not written yet, because the next one may extend the gap.
 struct Gap {
@@ -108,14 +108,7 @@ impl<E: LogEnv> Old<E> {
         mut change: impl FnMut(&RecordRef<'_>) -> Rewrite,
     ) -> Result<RewrittenSegment, RewriteError> {
         let base = self.info.base_index;
-        let io = |source| RewriteError::Io {
-            segment: base,
-            source,
-        };
-        let sync = |source| RewriteError::Sync {
-            segment: base,
-            source,
-        };
+        let io = |source| self.io(source);
         let count = self.info.end_index - base;
         let mut synced = 0;
         let header = FileHeader {
@@ -147,11 +140,7 @@ impl<E: LogEnv> Old<E> {
             let new = &mut output.segment;
             let unsynced = new.files.store.length - synced;
             if unsynced >= REWRITE_SYNC_BYTES {
-                if !token.is_valid() {
-                    return Err(RewriteError::Outdated { segment: base });
-                }
-                new.files.store.flush().map_err(io)?;
-                new.files.store.file.sync().map_err(sync)?;
+                self.sync_store(&mut new.files.store, &token)?;
                 synced += unsynced;
             }
         }
@@ -159,14 +148,37 @@ impl<E: LogEnv> Old<E> {
         if output.end() != self.info.end_index {
             return Err(RewriteError::Outdated { segment: base });
         }
-        self.finish(output.segment, token)
+        self.finish(output.segment, token, None)
+    }
+
+    pub(super) fn io(&self, source: io::Error) -> RewriteError {
+        let segment = self.info.base_index;
+        RewriteError::Io { segment, source }
+    }
+
+    /// Syncs what was written to the new store so far, unless the rewrite is outdated.
+    pub(super) fn sync_store(
+        &self,
+        store: &mut NewPart,
+        token: &Token,
+    ) -> Result<(), RewriteError> {
+        let segment = self.info.base_index;
+        if !token.is_valid() {
+            return Err(RewriteError::Outdated { segment });
+        }
+        store.flush().map_err(|source| self.io(source))?;
+        store
+            .file
+            .sync()
+            .map_err(|source| RewriteError::Sync { segment, source })
     }
 
     /// Syncs the new files: the records before the index, and that before its footer.
-    fn finish(
+    pub(super) fn finish(
         &self,
         mut new: Segment<NewPart>,
         token: Token,
+        damage: Option<Survey>,
     ) -> Result<RewrittenSegment, RewriteError> {
         let segment = new.base();
         let io = |source| RewriteError::Io { segment, source };
@@ -176,9 +188,11 @@ impl<E: LogEnv> Old<E> {
         poll_ready(new.flush_index()).map_err(io)?;
         new.files.index.flush().map_err(io)?;
         new.files.index.file.sync().map_err(sync)?;
-        poll_ready(new.write_footer(SegmentEnd::Sealed)).map_err(io)?;
-        new.files.index.flush().map_err(io)?;
-        new.files.index.file.sync().map_err(sync)?;
+        if damage.is_none() {
+            poll_ready(new.write_footer(SegmentEnd::Sealed)).map_err(io)?;
+            new.files.index.flush().map_err(io)?;
+            new.files.index.file.sync().map_err(sync)?;
+        }
         let durable_installs = self.installs.load(Ordering::SeqCst);
         new.files.store.file.sync_names().map_err(sync)?;
         Ok(RewrittenSegment {
@@ -188,6 +202,7 @@ impl<E: LogEnv> Old<E> {
             footer: new.footer_as(SegmentEnd::Sealed),
             token,
             durable_installs,
+            damage,
             _files: new.into_files(),
         })
     }

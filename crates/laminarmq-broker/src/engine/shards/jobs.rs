@@ -1,0 +1,82 @@
+//! The threads that read stored entries for other replicas and repair corrupt segments, so that no shard waits for that.
+
+use crate::base::failure::FailStop;
+use crate::base::routing::Router;
+use crate::base::supervisor::spawn_blocking_thread;
+use crate::engine::queue::Queue;
+use crate::limits::{DISK_JOBS_LEN, READ_THREADS};
+use laminarmq::FileEnv;
+use laminarmq_core::shard::Input;
+use laminarmq_replica::{DiskJob, GroupId};
+use std::io;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+/// A job, and the shard that receives its result.
+struct Job {
+    shard: usize,
+    group: GroupId,
+    job: DiskJob<FileEnv>,
+}
+
+/// The pending jobs. A repair may take minutes, so short reads have threads of their own.
+pub(crate) struct DiskJobs {
+    reads: Queue<Job>,
+    repairs: Queue<Job>,
+}
+
+impl DiskJobs {
+    pub(crate) fn new() -> Arc<Self> {
+        Arc::new(Self {
+            reads: Queue::new(DISK_JOBS_LEN),
+            repairs: Queue::new(DISK_JOBS_LEN),
+        })
+    }
+
+    pub(super) fn submit(&self, shard: usize, group: GroupId, job: DiskJob<FileEnv>) {
+        let queue = if job.is_long() {
+            &self.repairs
+        } else {
+            &self.reads
+        };
+        queue.push(Job { shard, group, job });
+    }
+
+    /// Starts the threads. They end after [`Self::close`].
+    pub(crate) fn start(
+        self: &Arc<Self>,
+        router: &Arc<Router>,
+        failure: &FailStop,
+    ) -> io::Result<Vec<JoinHandle<()>>> {
+        let spawn = |name, queue_of: fn(&Self) -> &Queue<Job>| {
+            let (jobs, router) = (Arc::clone(self), Arc::clone(router));
+            spawn_blocking_thread(name, failure, move || run(queue_of(&jobs), &router))
+        };
+        let readers =
+            (0..READ_THREADS).map(|number| spawn(format!("read-{number}"), |it| &it.reads));
+        readers
+            .chain([spawn("repair".to_owned(), |it| &it.repairs)])
+            .collect()
+    }
+
+    /// Drops the pending jobs, once the shards are closed.
+    pub(crate) fn close(&self) {
+        for queue in [&self.reads, &self.repairs] {
+            queue.close();
+            drop(queue.pop_all());
+        }
+    }
+}
+
+impl std::fmt::Debug for DiskJobs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("DiskJobs").finish_non_exhaustive()
+    }
+}
+
+fn run(queue: &Queue<Job>, router: &Router) {
+    while let Some(Job { shard, group, job }) = queue.pop() {
+        // A closed shard does not wait for results.
+        let _ = router.send_blocking(shard, Input::JobDone(group, job.run()));
+    }
+}

@@ -1,0 +1,98 @@
+//! Behaviour of a partition when disks corrupt data or hang.
+//!
+//! - The replica repairs its log by itself; the partition runs its jobs, and reopens it when it asks for that.
+//! - A leader on a node with a slow disk hands over, if the voters with working disks are a majority without it.
+//! - A leader prefers successors that have neither a slow disk nor a damaged log.
+
+use super::{Outputs, Partition};
+use crate::ids::{METADATA_GROUP, NodeId};
+use crate::shard::{Output, ShardError, ShardTypeConfig};
+use laminarmq_replica::{Corruption, Fatal, JobDone, Offset, ReplicaId};
+use std::ops::Range;
+use std::sync::Arc;
+
+impl<O: ShardTypeConfig> Partition<O> {
+    pub(in crate::shard) fn report_corruption(&mut self, found: Corruption) {
+        self.replica.report_corruption(found);
+    }
+
+    pub(in crate::shard) fn job_done(&mut self, done: JobDone<O::Env>) -> Result<(), Fatal> {
+        self.replica.on_job_done(done)
+    }
+
+    pub(in crate::shard) fn give_up(&mut self, listed: &[Range<Offset>]) -> Result<(), ShardError> {
+        let given_up = self.replica.give_up(listed);
+        given_up.map_err(|error| ShardError::Unsuitable(error.to_string()))
+    }
+
+    pub(in crate::shard) fn must_reopen(&self) -> bool {
+        self.must_reopen
+    }
+
+    pub(in crate::shard) fn reopen(mut self, out: &mut Outputs<O>) -> Result<Self, Fatal> {
+        // If it cannot be opened, the failure of the node ends the wait for it.
+        let assigning = self.assigning.take();
+        self.refuse_all(&ShardError::NotLeader, out);
+        let replica = match self.replica.reopen() {
+            Ok(replica) => replica,
+            Err(error) => {
+                let result = Err(ShardError::Failed);
+                out.extend(assigning.map(|(_, reply)| Output::Changed { reply, result }));
+                return Err(error.into());
+            }
+        };
+        let mut reopened = Self {
+            replica,
+            assigning,
+            must_reopen: false,
+            size: Default::default(),
+            ..self
+        };
+        if !reopened.replica.is_in_doubt() {
+            reopened.forget_doubt();
+        }
+        Ok(reopened)
+    }
+
+    /// Whether the replica cannot apply entries until it is repaired.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.replica.is_damaged() && self.replica.damage().is_some_and(|it| it.is_stalled)
+    }
+
+    /// Whether the metadata is corrupt, and no other node has it.
+    pub(in crate::shard) fn has_lost_metadata(&self) -> bool {
+        self.group == METADATA_GROUP && self.replica.is_only_member() && self.is_stalled()
+    }
+
+    pub(in crate::shard) fn set_slow_nodes(&mut self, nodes: &Arc<[NodeId]>) {
+        self.slow_nodes = Arc::clone(nodes);
+        self.replica.set_reluctant(self.is_slow(self.replica.id()));
+    }
+
+    fn is_slow(&self, id: ReplicaId) -> bool {
+        NodeId::of(id).is_some_and(|node| self.slow_nodes.contains(&node))
+    }
+
+    /// Whether another member should get the leadership.
+    pub(super) fn is_fit(&self, id: ReplicaId) -> bool {
+        !self.is_slow(id) && !self.replica.is_damaged_peer(id)
+    }
+
+    /// Starts a transfer of the leadership if the disk of this node is slow. Returns whether it did.
+    pub(in crate::shard) fn hand_over_if_slow(&mut self) -> bool {
+        if self.slow_nodes.is_empty()
+            || !self.replica.is_leader()
+            || !self.is_slow(self.replica.id())
+        {
+            return false;
+        }
+        let works = |id| !self.is_slow(id) && self.is_in_sync(id);
+        let successor = self
+            .successor(works)
+            .filter(|_| self.replica.members().has_quorum(works));
+        if let Some(successor) = successor {
+            self.replica.transfer_leadership(successor);
+        }
+        successor.is_some()
+    }
+}

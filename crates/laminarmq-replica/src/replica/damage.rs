@@ -1,0 +1,344 @@
+//! The rules for a replica whose log is damaged.
+//!
+//! - It keeps its vote and its intact entries, since it knows its last entry. If it does not, it drops the lost entries at the end
+//!   of its log, and is in doubt. A sole voter keeps them.
+//! - It does not lead while a whole replica can: it campaigns late, and as leader it hands over.
+//! - It *stalls* before a lost entry that it may have to apply: it applies nothing from there on, and does not campaign.
+//! - It takes no appends among its lost entries, and does not compact its log.
+//! - Only the offsets of lost entries are unreadable.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use laminarmq::{EntryInfo, LogEnv, poll_ready};
+
+use crate::jobs::{Outcome, Work};
+use crate::replica::Replica;
+use crate::replica::reopen::Change;
+use crate::replica::repair::Repair;
+use crate::{
+    DiskJob, Effects, EntryKind, Fatal, FetchError, JobDone, LogIndex, Offset, PeerBody,
+    PeerMessage, ReplicaId, Role, Term,
+};
+
+/// A reluctant replica campaigns after this many minimum election timeouts, which is twice the longest one.
+const LATE_TIMEOUTS: u32 = 4;
+
+/// What a replica knows about the corruption of its log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Damage {
+    /// The number of corrupt segments.
+    pub segments: u32,
+    /// The offsets that cannot be read, in order. A range is empty if only internal entries are lost.
+    pub lost: Vec<Range<Offset>>,
+    /// Whether all other members have replied that they have no copy.
+    pub has_no_copy: bool,
+    /// Whether the replica cannot apply entries, and so cannot lead, until it is repaired.
+    pub is_stalled: bool,
+}
+
+/// The state of inspections and repairs, also those of other replicas.
+pub(super) struct DamageState<E: LogEnv> {
+    /// Identifies the current run of the replica in jobs, requests and replies.
+    pub(super) nonce: u64,
+    pub(super) is_inspecting: bool,
+    /// Set while segments are known to be corrupt.
+    pub(super) repair: Option<Box<Repair<E>>>,
+    /// The members that are damaged, with the ticks until that is forgotten.
+    pub(super) peers: BTreeMap<ReplicaId, u32>,
+    /// The number of jobs in flight that read copies for them.
+    pub(super) copying: usize,
+    /// The follower that should take over the leadership of this term, which this replica had before it was reopened.
+    pub(super) successor: Option<(Term, ReplicaId)>,
+    /// Whether the end offset was known when the replica was reopened.
+    pub(super) knows_end: bool,
+    /// For the next effects.
+    pub(super) jobs: Vec<Work<E>>,
+    pub(super) messages: Vec<(ReplicaId, PeerBody)>,
+    /// Ticks for which it has led without a commit in its term.
+    stuck: u32,
+}
+
+impl<E: LogEnv> DamageState<E> {
+    pub(super) fn new(nonce: u64) -> Self {
+        Self {
+            nonce,
+            is_inspecting: false,
+            repair: None,
+            peers: BTreeMap::new(),
+            copying: 0,
+            successor: None,
+            knows_end: false,
+            jobs: Vec::new(),
+            messages: Vec::new(),
+            stuck: 0,
+        }
+    }
+}
+
+impl<E: LogEnv> Replica<E> {
+    /// Whether segments of the log are known to be corrupt.
+    pub fn is_damaged(&self) -> bool {
+        self.damage.repair.is_some()
+    }
+
+    /// The number of segments that are known to be corrupt.
+    pub fn corrupt_segments(&self) -> u32 {
+        let count = |_| u32::try_from(self.log().damaged_segments().count()).unwrap_or(u32::MAX);
+        self.damage.repair.as_ref().map_or(0, count)
+    }
+
+    /// Whether another member has recently reported that its log is damaged.
+    pub fn is_damaged_peer(&self, peer: ReplicaId) -> bool {
+        self.damage.peers.contains_key(&peer)
+    }
+
+    /// What is known about the corruption of the log.
+    pub fn damage(&self) -> Option<Damage> {
+        let repair = self.damage.repair.as_ref()?;
+        let ranges = self.consensus.store().losses.ranges.iter();
+        let readable = |it: &Range<Offset>| it.start.max(self.start.offset).min(it.end)..it.end;
+        Some(Damage {
+            segments: self.corrupt_segments(),
+            lost: ranges.map(|it| readable(&it.offsets)).collect(),
+            has_no_copy: repair.has_no_copy,
+            is_stalled: self.stall().is_some(),
+        })
+    }
+
+    /// Whether the group has no other member, not even a learner.
+    pub fn is_only_member(&self) -> bool {
+        let members = &self.members.members;
+        members.is_sole_voter(self.config.replica) && members.learners.is_empty()
+    }
+
+    /// The first entry that the replica cannot apply.
+    pub(super) fn stall(&self) -> Option<LogIndex> {
+        let losses = &self.consensus.store().losses;
+        // Nothing depends on an entry that no other replica has applied, unless it is a command.
+        if losses.is_empty() || (self.is_only_member() && !self.config.state_machine) {
+            return None;
+        }
+        let matters = |kind| {
+            matches!(
+                kind,
+                EntryKind::Command | EntryKind::Membership | EntryKind::Trim
+            )
+        };
+        losses.first_of_kind(self.applied.get() + 1, matters)
+    }
+
+    /// The last step of opening a replica.
+    pub(super) fn begin_with_damage(&mut self) {
+        let Some(segments) = std::num::NonZero::new(self.log().damaged_segments().count()) else {
+            return;
+        };
+        self.damage.repair = Some(Box::new(Repair::new()));
+        let (losses, last) = (&self.consensus.store().losses, self.last_index());
+        let lost = losses
+            .ranges
+            .iter()
+            .map(|it| it.entries.end - it.entries.start)
+            .sum::<u64>();
+        let what = match self.is_only_member() && lost > 0 {
+            true => {
+                "segments are corrupt, and there is no other replica: see `laminarmq cluster health`, and check the disk"
+            }
+            false => "segments are corrupt: repairing them; check the disk",
+        };
+        tracing::error!(
+            group = self.config.group.get(),
+            segments,
+            lost_entries = lost,
+            "{what}"
+        );
+        let knows_end = self.damage.knows_end && !losses.is_unknown(last);
+        if let Some(at_end) = losses.range_at(last.get())
+            && !knows_end
+            && !self.members.members.is_sole_voter(self.config.replica)
+        {
+            return self.halt(Change::Cut(LogIndex(at_end.entries.start)));
+        }
+        self.decide_campaigns();
+        self.consensus.campaign_if_sole_voter();
+    }
+
+    /// Whether a message must wait for the repair: the replica can neither compare it with lost entries nor continue among them.
+    pub(super) fn touches_lost(&self, message: &PeerMessage) -> bool {
+        let losses = &self.consensus.store().losses;
+        match &message.body {
+            _ if losses.is_empty() => false,
+            PeerBody::Append { prev, entries, .. } if prev.index >= self.consensus.commit() => {
+                let first = prev.index.get() + u64::from(!losses.is_unknown(prev.index));
+                let last = prev.index.get() + entries.len() as u64;
+                losses
+                    .run_from(first)
+                    .is_some_and(|it| it.records.start <= last && first <= last)
+            }
+            PeerBody::Snapshot { at, .. } => losses.is_unknown(at.index),
+            PeerBody::TimeoutNow => self.stall().is_some(),
+            _ => false,
+        }
+    }
+
+    /// Processes a tick. Returns whether there is anything to do.
+    pub(super) fn tick_damage(&mut self) -> bool {
+        self.damage.peers.retain(|_, left| {
+            *left -= 1;
+            *left > 0
+        });
+        self.decide_campaigns();
+        if let Some((term, successor)) = self.damage.successor {
+            let waits = self.consensus.ticks_without_leader() < self.config.election_ticks as usize;
+            match waits && term == self.leader_epoch() {
+                true => self.damage.messages.push((successor, PeerBody::TimeoutNow)),
+                false => self.damage.successor = None,
+            }
+        }
+        if self.is_damaged() {
+            self.tick_repair();
+            self.hand_over();
+        }
+        self.is_damaged() || !self.damage.messages.is_empty()
+    }
+
+    fn decide_campaigns(&mut self) {
+        let is_reluctant = (self.is_damaged() || self.is_reluctant) && !self.is_only_member();
+        let late = (LATE_TIMEOUTS * self.config.election_ticks) as usize;
+        let is_early =
+            self.role() == Role::Follower && self.consensus.ticks_without_leader() < late;
+        let holds_back = (is_reluctant && is_early) || self.stall().is_some();
+        self.consensus.hold_back(holds_back);
+    }
+
+    /// As damaged leader: transfers the leadership to a whole voter. Steps down if it cannot commit, because the others may lack a
+    /// lost entry that was never committed.
+    fn hand_over(&mut self) {
+        let is_stuck =
+            !self.is_watermark_known() && !self.members.members.is_sole_voter(self.config.replica);
+        self.damage.stuck = (self.damage.stuck + 1) * u32::from(is_stuck);
+        if self.damage.stuck > LATE_TIMEOUTS * self.config.election_ticks {
+            return self.consensus.become_follower();
+        }
+        let is_whole = |it: &ReplicaId| {
+            self.damage
+                .repair
+                .as_ref()
+                .is_some_and(|repair| repair.is_whole(*it))
+        };
+        if let Some(successor) = self.best_successor().filter(is_whole) {
+            self.transfer_leadership(successor);
+        }
+    }
+
+    /// As leader: the active voter with the longest log among those that are not damaged, if it has all committed entries.
+    pub(super) fn best_successor(&self) -> Option<ReplicaId> {
+        let voters = self
+            .members
+            .members
+            .voters
+            .iter()
+            .filter(|it| !self.is_damaged_peer(**it));
+        let known = voters.filter_map(|voter| Some((self.progress(*voter)?, *voter)));
+        let ready = known.filter(|(it, _)| it.active && it.matched >= self.visible);
+        ready
+            .max_by_key(|(it, _)| it.matched)
+            .map(|(_, voter)| voter)
+    }
+
+    /// Continues inspections, repairs and a halt.
+    pub(super) fn tend_damage(&mut self, effects: &mut Effects<E>) -> Result<(), Fatal> {
+        let is_inspected = self.halt.as_ref().is_none_or(|it| it.cause.is_some());
+        if is_inspected && !self.consensus.store_mut().suspects.get_mut().is_empty() {
+            self.inspect_next();
+        }
+        if self.is_damaged() && self.takes_part() {
+            self.continue_repair();
+        }
+        if self.halt.is_some() {
+            let is_writing = self
+                .damage
+                .repair
+                .as_ref()
+                .is_some_and(|it| it.is_writing());
+            self.continue_halt(!self.damage.is_inspecting && !is_writing, effects)?;
+        }
+        let (run, term) = (self.damage.nonce, self.leader_epoch().max(Term(1)));
+        let jobs = self.damage.jobs.drain(..);
+        effects.jobs.extend(jobs.map(|work| DiskJob {
+            run,
+            work: Box::new(work),
+        }));
+        let messages = self.damage.messages.drain(..);
+        effects
+            .messages
+            .extend(messages.map(|(to, body)| (to, PeerMessage { term, body })));
+        Ok(())
+    }
+
+    /// Processes the result of a [`DiskJob`]; call [`Replica::advance`] next. An error is fatal.
+    pub fn on_job_done(&mut self, done: JobDone<E>) -> Result<(), Fatal> {
+        self.must_not_have_ended()?;
+        let result = self.take_job(done);
+        self.ended |= result.is_err();
+        result
+    }
+
+    pub(super) fn take_job(&mut self, done: JobDone<E>) -> Result<(), Fatal> {
+        if done.run != self.damage.nonce {
+            return Ok(());
+        }
+        match *done.outcome {
+            Outcome::Read(results) => {
+                let store = self.consensus.store_mut();
+                let read = results
+                    .into_iter()
+                    .filter_map(|it| it.inspect_err(|error| store.suspect(error)).ok());
+                let windows = read.collect();
+                store.read_ahead.fill(windows);
+            }
+            Outcome::Copy(to, request, result) => self.send_copies(to, &request, result),
+            Outcome::Verify(segment, result) => self.verified(segment, &result)?,
+            Outcome::Sync(segment, done) => self.sealed(segment, done)?,
+            Outcome::Survey(segment, result) => self.surveyed(segment, result),
+            Outcome::Write(result) => self.copies_written(result)?,
+            Outcome::Finish(result) => self.repair_finished(result)?,
+        }
+        Ok(())
+    }
+
+    /// Finds the batch with an offset, or the next one, in a log with lost entries. Returns it with the index of the next lost
+    /// entry, before which a read must end.
+    pub(super) fn batch_among_lost(
+        &self,
+        offset: Offset,
+    ) -> Result<Option<(EntryInfo, u64)>, FetchError> {
+        let (log, losses) = (self.log(), &self.consensus.store().losses);
+        let mut found = poll_ready(log.last_with_key_at_most(offset.get()))?;
+        // Lost entries may have the key of the entry before them.
+        if let Some(lost) = found.and_then(|it| losses.range_at(it.index))
+            && offset < lost.offsets.start
+            && lost.entries.start > log.start_index()
+        {
+            found = Some(poll_ready(log.entry(lost.entries.start - 1))?);
+        }
+        let batch = match found {
+            Some(entry) if EntryKind::stored_has_offsets(entry.kind) => Some(entry),
+            before => self.batch_after_gap(before)?,
+        };
+        let reach = batch.map_or(self.visible.get(), |it| it.index);
+        let mut passed = losses
+            .ranges
+            .iter()
+            .take_while(|it| it.entries.start <= reach);
+        if let Some(lost) = passed.find(|it| !it.offsets.is_empty() && offset < it.offsets.end) {
+            return Err(FetchError::Lost(lost.offsets.clone()));
+        }
+        let next_lost = |index| {
+            losses
+                .range_from(index)
+                .map_or(u64::MAX, |it| it.entries.start)
+        };
+        Ok(batch.map(|it| (it, next_lost(it.index))))
+    }
+}

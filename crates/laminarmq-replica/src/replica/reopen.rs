@@ -1,0 +1,216 @@
+//! Halts a replica whose log has changed beneath it, and opens it again.
+//!
+//! Corruption can be found by any read, and a repair changes entries from which terms, offsets and the producer state were derived.
+//! So the replica does what a restart of the process would do, and all rules for damaged logs are in one place: where it is opened.
+//!
+//! ```text
+//! halt     it stops leading, drops its proposals, and accepts no input
+//! inspect  the segments that are suspected
+//! save     its log and its state are persisted
+//! reopen   the caller replaces it with a replica that is opened from them
+//! ```
+//!
+//! Unlike a restart, it keeps its high watermark, and does not return commands again.
+
+use laminarmq::{Log, LogEnv, poll_ready};
+
+use crate::membership::MembershipAt;
+use crate::replica::Replica;
+use crate::state::LogStart;
+use crate::{
+    DropReason, Effects, Fatal, GroupState, Leadership, LogIndex, Offset, OpenError, ReplicaId,
+    Term,
+};
+
+pub(super) struct Halt {
+    change: Change,
+    step: Step,
+    /// The failed read that has halted the replica, until an inspection has explained it.
+    pub(super) cause: Option<Fatal>,
+    /// The follower that should lead next, if this replica has led.
+    successor: Option<ReplicaId>,
+}
+
+/// What else changes when the replica is reopened.
+pub(super) enum Change {
+    None,
+    /// The entries from this one on are dropped. The replica is then in doubt.
+    Cut(LogIndex),
+    /// The log starts here, after a committed trim that the replica could not apply.
+    Start(LogStart, MembershipAt),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Unsaved,
+    Saving,
+    Saved,
+}
+
+impl Halt {
+    pub(super) fn persisted(&mut self) {
+        if self.step == Step::Saving {
+            self.step = Step::Saved;
+        }
+    }
+
+    pub(super) fn was_refused(&mut self) {
+        self.step = Step::Unsaved;
+    }
+}
+
+/// What a replica keeps when it is reopened.
+pub(super) struct Resumed {
+    pub(super) applied: LogIndex,
+    pub(super) visible: LogIndex,
+    delivered: LogIndex,
+    high_watermark: Offset,
+    /// The end of the log, and its offset.
+    end: Option<(u64, Offset)>,
+    told: Leadership,
+    successor: Option<(Term, ReplicaId)>,
+    is_reluctant: bool,
+}
+
+impl Resumed {
+    /// The end offset, unless the end of the log has changed.
+    pub(super) fn end_offset_of<E: LogEnv>(&self, log: &Log<E>) -> Option<Offset> {
+        let is_same =
+            |(end, _): &(u64, Offset)| *end == log.end_index() && *end > log.start_index();
+        self.end.filter(is_same).map(|(_, offset)| offset)
+    }
+}
+
+impl<E: LogEnv> Replica<E> {
+    /// Halts the replica, unless it has halted already.
+    pub(super) fn halt(&mut self, change: Change) {
+        if self.halt.is_none() {
+            self.halt = Some(Halt {
+                change,
+                step: Step::Unsaved,
+                cause: None,
+                successor: self.best_successor(),
+            });
+            self.consensus.become_follower();
+            self.consensus.hold_back(true);
+        }
+    }
+
+    /// Halts after an error that corruption has caused. Returns any other one.
+    pub(super) fn halt_for_error(&mut self, error: Fatal) -> Result<(), Fatal> {
+        let Some(found) = error.corruption() else {
+            return Err(error);
+        };
+        self.consensus
+            .store()
+            .suspects
+            .borrow_mut()
+            .insert(found.segment);
+        self.halt(Change::None);
+        self.halt.as_mut().expect("it has halted").cause = Some(error);
+        Ok(())
+    }
+
+    /// Takes the next step towards reopening a halted replica. `is_quiet`: nothing is inspected or written.
+    pub(super) fn continue_halt(
+        &mut self,
+        is_quiet: bool,
+        effects: &mut Effects<E>,
+    ) -> Result<(), Fatal> {
+        self.drop_proposals(effects);
+        let Some(halt) = self.halt.as_mut().filter(|_| is_quiet) else {
+            return Ok(());
+        };
+        if let Some(cause) = halt.cause.take() {
+            return Err(cause);
+        }
+        effects.must_reopen = halt.step == Step::Saved;
+        if halt.step == Step::Unsaved && self.persist_all(self.closing_state(), effects) {
+            self.halt.iter_mut().for_each(|it| it.step = Step::Saving);
+        }
+        Ok(())
+    }
+
+    fn drop_proposals(&mut self, effects: &mut Effects<E>) {
+        self.drop_superseded(effects);
+        let tokens = self
+            .applying
+            .drain(..)
+            .chain(self.tracked.drain(..))
+            .filter_map(|it| it.token);
+        effects
+            .dropped
+            .extend(tokens.map(|token| (token, DropReason::Overwritten)));
+        self.tracked_bytes = 0;
+    }
+
+    /// The state from which the replica can be opened again.
+    pub(super) fn closing_state(&self) -> GroupState {
+        let mut state = self.group_state();
+        match self.halt.as_ref().map(|it| &it.change) {
+            None | Some(Change::None) => {}
+            Some(Change::Cut(_)) => state.in_doubt = true,
+            Some(Change::Start(start, members)) => {
+                state.start = *start;
+                state.commit = state.commit.max(LogIndex(start.index.get() - 1));
+                state.membership = members.clone();
+            }
+        }
+        state
+    }
+
+    /// Opens the replica again, after [`Effects::must_reopen`]. It reads the log as [`Replica::open`] does. Call
+    /// [`Replica::advance`] next.
+    pub fn reopen(self) -> Result<Self, OpenError> {
+        let (state, store) = (self.closing_state(), self.consensus.store());
+        let halt = self
+            .halt
+            .as_ref()
+            .expect("only a halted replica is reopened");
+        // An append may have been interrupted, or may wait for disk space.
+        let is_written =
+            store.unwritten().is_none() && store.terms().end().get() == self.log().end_index();
+        let resumed = Resumed {
+            applied: self.applied,
+            visible: self.visible,
+            delivered: self.delivered.max(self.applied),
+            high_watermark: self.high_watermark,
+            end: is_written.then(|| (self.log().end_index(), self.end_offset)),
+            told: self.told,
+            successor: halt.successor.map(|it| (state.term, it)),
+            is_reluctant: self.is_reluctant,
+        };
+        let cut = match halt.change {
+            Change::Cut(from) => Some(from.get()),
+            _ => None,
+        };
+        let mut config = self.config;
+        (
+            config.possible_data_loss,
+            config.discards_log,
+            config.campaigns_first,
+        ) = (false, false, false);
+        let (mut log, random) = self.consensus.into_parts();
+        if let Some(from) = cut {
+            poll_ready(log.truncate_suffix(from.clamp(log.start_index(), log.end_index())))?;
+        }
+        Self::open_or_resume(config, log, Some(state), random, Some(&resumed))
+    }
+
+    pub(super) fn resume(&mut self, resumed: &Resumed) {
+        self.high_watermark = self
+            .high_watermark
+            .max(resumed.high_watermark.min(self.end_offset));
+        self.told = resumed.told;
+        self.is_reluctant = resumed.is_reluctant;
+        self.damage.successor = resumed.successor;
+        self.damage.knows_end = resumed.end_offset_of(self.log()).is_some();
+        // The log may also have been emptied, to be copied again.
+        let is_emptied = self.log().end_index() == 1 && resumed.delivered.get() > 0;
+        if resumed.delivered.get() + 1 < self.start.index.get() || is_emptied {
+            self.moved_start = Some(self.start);
+        } else {
+            self.delivered = resumed.delivered;
+        }
+    }
+}
