@@ -244,6 +244,7 @@ impl Space {
     /// should be retried.
     pub(crate) fn check_free_space(&self) -> bool {
         let mut state = lock(&self.state);
+        state.reserve.verify();
         match self.probe.0() {
             Ok(measure) => state.measure = measure,
             Err(error) => {

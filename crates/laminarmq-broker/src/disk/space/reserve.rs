@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 pub(super) const FILE: &str = "reserve";
 /// Unit of `st_blocks`, regardless of the block size of the file system.
 const BLOCK_BYTES: u64 = 512;
+/// The smallest allocation that is worth trying.
+const PIECE_BYTES_MIN: u64 = 4096;
 
 /// See the module documentation.
 #[derive(Debug)]
@@ -30,7 +32,37 @@ impl Reserve {
         };
         match reserve.open_file() {
             Err(error) if !is_out_of_room(&error) => Err(error),
-            _ => Ok(reserve),
+            _ => {
+                reserve.verify();
+                Ok(reserve)
+            }
+        }
+    }
+
+    /// Allocates the file again if it lacks blocks, as a copy of it does: copies have holes in place of unwritten blocks.
+    pub(super) fn verify(&mut self) {
+        let Some(file) = &self.file else {
+            return;
+        };
+        let Ok(metadata) = file.metadata() else {
+            return;
+        };
+        let (wanted, allocated) = (self.bytes, metadata.blocks() * BLOCK_BYTES);
+        if metadata.len() == wanted && allocated >= wanted {
+            return;
+        }
+        // Holes can be anywhere, and shortening the file must release what it cuts off.
+        if let Err(error) = file.set_len(0) {
+            tracing::debug!(%error, "cannot allocate the reserve again yet");
+            self.bytes = wanted.min(allocated);
+            return;
+        }
+        self.bytes = 0;
+        // A nearly full disk gives what it has, at least the blocks that were just released.
+        let mut piece = wanted;
+        while piece >= PIECE_BYTES_MIN && self.bytes < wanted {
+            self.grow(piece.min(wanted - self.bytes));
+            piece /= 2;
         }
     }
 

@@ -145,3 +145,22 @@ fn full_disk_is_detected_in_error_sources() {
         "write", path, other
     )));
 }
+
+#[test]
+fn reserve_with_holes_is_allocated_again() {
+    let make_sparse = |root: &Path| {
+        let file = std::fs::File::create(root.join("reserve")).unwrap();
+        file.set_len(RESERVE).unwrap();
+        assert!(file.metadata().unwrap().blocks() * 512 < RESERVE);
+    };
+    // Also with too little free space for a missing reserve to be created.
+    for free in [10 * MB, 2 * RESERVE] {
+        let root = tempfile::tempdir().unwrap();
+        make_sparse(root.path());
+        let bench = Bench::on(root, free);
+        assert_eq!(bench.reserve(), RESERVE);
+        make_sparse(bench.root.path());
+        assert_eq!(bench.check_free_space(free), Level::Open);
+        assert_eq!(bench.reserve(), RESERVE);
+    }
+}
