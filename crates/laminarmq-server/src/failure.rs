@@ -15,6 +15,8 @@ use crate::output::shown::{self, Keep};
 pub(crate) const EXIT_FAILED: u8 = 1;
 /// Exit code of a usage error; the same as clap's.
 pub(crate) const EXIT_USAGE: u8 = 2;
+/// Exit code of a broker after a failed sync, so that a service manager does not restart it; `EX_IOERR` of `sysexits.h`.
+pub(crate) const EXIT_FAILED_SYNC: u8 = 74;
 
 /// The reason why a command ends early.
 #[derive(Debug)]
@@ -23,7 +25,7 @@ pub(crate) enum Failure {
     ClosedPipe,
     /// Usage error: exit code 2.
     Usage(Report),
-    /// The command failed: exit code 1.
+    /// The command failed: exit code 1, or that of a failed sync.
     Failed(Report),
 }
 
@@ -36,6 +38,7 @@ pub(crate) struct Report {
     details: Map<String, Value>,
     /// The failure was already reported.
     reported: bool,
+    is_failed_sync: bool,
 }
 
 impl From<ClientError> for Failure {
@@ -51,6 +54,13 @@ impl From<ClientError> for Failure {
 impl Failure {
     pub(crate) fn failed(what: impl Display) -> Self {
         Self::Failed(Report::new(what))
+    }
+
+    pub(crate) fn failed_sync(what: impl Display) -> Self {
+        Self::Failed(Report {
+            is_failed_sync: true,
+            ..Report::new(what)
+        })
     }
 
     pub(crate) fn usage(what: impl Display) -> Self {
@@ -115,6 +125,7 @@ impl Failure {
         match self {
             Self::ClosedPipe => 0,
             Self::Usage(_) => EXIT_USAGE,
+            Self::Failed(report) if report.is_failed_sync => EXIT_FAILED_SYNC,
             Self::Failed(_) => EXIT_FAILED,
         }
     }
@@ -149,6 +160,7 @@ impl Report {
             hint: None,
             details: Map::new(),
             reported: false,
+            is_failed_sync: false,
         }
     }
 }

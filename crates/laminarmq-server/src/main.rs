@@ -1,8 +1,8 @@
 //! The `laminarmq` binary: the broker and its command line.
 //!
 //! The command line parses its arguments into settings and calls the crates below it. It contains no
-//! queue logic. Every command keeps three promises: the exit code is 0 (success), 1 (failure) or 2
-//! (usage error); an error message on stderr says what to do next; a reader that closes the pipe
+//! queue logic. Every command keeps three promises: the exit code is 0 (success), 1 (failure), 2
+//! (usage error) or, of a broker, 74 (failed sync); an error message on stderr says what to do next; a reader that closes the pipe
 //! early ends the program silently with exit code 0.
 
 mod bench;

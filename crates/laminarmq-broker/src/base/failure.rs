@@ -58,3 +58,78 @@ pub struct BrokerFailure {
     /// Human-readable reason.
     pub reason: String,
 }
+
+impl BrokerFailure {
+    /// Whether a sync failed, so that the state of the disk is unknown. It should be checked before the broker starts again.
+    #[must_use]
+    pub fn is_failed_sync(&self) -> bool {
+        names_failed_sync(&self.reason)
+    }
+}
+
+/// Whether an error message is that of a failed sync, or of a log that stopped in an unknown state, which can hide one. Failures
+/// cross the threads and crates as text; the test below ties these phrases to the errors.
+pub(crate) fn names_failed_sync(message: &str) -> bool {
+    const PHRASES: [&str; 5] = [
+        "cannot sync ",
+        "the log stopped",
+        "raft-state: syncing ",
+        "an earlier sync of this file failed",
+        "cannot store the new start of the log",
+    ];
+    PHRASES.iter().any(|it| message.contains(it))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use laminarmq::{AppendError, Poisoned, RewriteError, SyncError, TruncateError};
+    use laminarmq_replica::{Fatal, StateWriteError};
+    use std::io::{self, ErrorKind};
+
+    #[test]
+    fn only_errors_of_syncs_count_as_failed_syncs() {
+        let (segment, source) = (0, || io::Error::from(ErrorKind::Other));
+        let poisoned = Poisoned {
+            during: "syncing",
+            kind: ErrorKind::StorageFull,
+        };
+        let state = |action| Fatal::State(StateWriteError::new(action, source())).to_string();
+        for reason in [
+            Fatal::Sync(poisoned).to_string(),
+            Fatal::Append(poisoned.into()).to_string(),
+            state("syncing"),
+            state("syncing the directory"),
+            SyncError::Io {
+                segment,
+                source: source(),
+            }
+            .to_string(),
+            RewriteError::Sync {
+                segment,
+                source: source(),
+            }
+            .to_string(),
+            TruncateError::Io {
+                segment,
+                source: source(),
+            }
+            .to_string(),
+            TruncateError::StartFile { source: source() }.to_string(),
+        ] {
+            assert!(names_failed_sync(&reason), "{reason}");
+        }
+        for reason in [
+            AppendError::Io {
+                segment,
+                source: source(),
+            }
+            .to_string(),
+            state("appending"),
+            "the task `ticks` panicked: a sync makes everything durable".to_owned(),
+            "cannot open topics/sync-0".to_owned(),
+        ] {
+            assert!(!names_failed_sync(&reason), "{reason}");
+        }
+    }
+}

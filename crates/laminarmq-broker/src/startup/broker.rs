@@ -2,7 +2,7 @@
 
 use super::discovery::Discovery;
 use super::ports::Ports;
-use super::running::{Running, Workers};
+use super::running::{Running, Workers, record_failure};
 use super::threads::{Engine, Joined, Started};
 use super::{StartError, background};
 use crate::base::budget::{Descriptors, byte_budget};
@@ -67,6 +67,9 @@ impl Broker {
             Ok((node, kafka_addrs)) => Ok(start.finish(&node, workers, dir, kafka_addrs, http)),
             Err(error) => {
                 workers.stop().await;
+                if let Some(failure) = start.failure.get() {
+                    record_failure(&dir, &failure).await;
+                }
                 Err(match error {
                     // Prefers the failure that happened first.
                     StartError::Controller(_) | StartError::Failed(_) => {

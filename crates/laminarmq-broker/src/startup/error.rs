@@ -1,6 +1,6 @@
 //! Why a broker cannot start.
 
-use crate::base::failure::BrokerFailure;
+use crate::base::failure::{BrokerFailure, names_failed_sync};
 use crate::cluster::BootstrapError;
 use crate::config::ConfigError;
 use crate::disk::data_dir::DataDirError;
@@ -56,4 +56,12 @@ pub enum StartError {
     /// The data directory failed during startup.
     #[error(transparent)]
     Failed(#[from] BrokerFailure),
+}
+
+impl StartError {
+    /// See [`BrokerFailure::is_failed_sync`].
+    #[must_use]
+    pub fn is_failed_sync(&self) -> bool {
+        names_failed_sync(&self.to_string())
+    }
 }

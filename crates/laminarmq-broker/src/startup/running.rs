@@ -8,6 +8,7 @@ use crate::base::supervisor::{Supervisor, blocking};
 use crate::cluster::ClusterHandle;
 use crate::disk::data_dir::DataDir;
 use crate::http::{Health, HttpServer, Phase};
+use crate::limits::FAILED_SYNC_MARK_WAIT_MAX;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -106,7 +107,9 @@ impl Running {
 
     /// Waits until the broker fails. It acknowledges nothing from then on.
     pub async fn failed(&self) -> BrokerFailure {
-        self.failure.wait().await
+        let failure = self.failure.wait().await;
+        record_failure(&self.dir, &failure).await;
+        failure
     }
 
     /// Shuts the broker down: stops accepting requests, completes those that were read, syncs all data and
@@ -119,6 +122,7 @@ impl Running {
             http.close().await;
         }
         if let Some(failure) = self.failure.get() {
+            record_failure(&self.dir, &failure).await;
             return Err(failure);
         }
         let dir = Arc::clone(&self.dir);
@@ -133,5 +137,14 @@ impl Running {
             .await
             .unwrap_or_else(|| Err("the runtime ended".to_owned()));
         closed.map_err(|reason| BrokerFailure { reason })
+    }
+}
+
+/// Lets the next start know about a failed sync. The disk may hang, so the wait is limited.
+pub(super) async fn record_failure(dir: &Arc<DataDir>, failure: &BrokerFailure) {
+    if failure.is_failed_sync() {
+        let dir = Arc::clone(dir);
+        let marked = blocking(move || dir.shutdown_state().mark_failed_sync());
+        let _ = tokio::time::timeout(FAILED_SYNC_MARK_WAIT_MAX, marked).await;
     }
 }

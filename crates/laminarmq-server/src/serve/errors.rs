@@ -11,7 +11,11 @@ use crate::failure::Failure;
 
 /// Converts a start error to a failure with a hint.
 pub(super) fn explain(error: &StartError, config: &BrokerConfig) -> Failure {
-    let failure = Failure::failed(error);
+    let failure = match error {
+        StartError::Config(_) => Failure::usage(error),
+        _ if error.is_failed_sync() => Failure::failed_sync(error),
+        _ => Failure::failed(error),
+    };
     let hint = match error {
         StartError::Listen { address, source } => {
             return Listening::kafka(config, address).explain(address, source);
@@ -55,7 +59,12 @@ pub(super) fn explain_failure(failure: &BrokerFailure) -> Failure {
         .as_flattened()
         .iter()
         .any(|words| failure.reason.contains(words));
-    Failure::failed(failure).hint(if full {
+    let explained = if failure.is_failed_sync() {
+        Failure::failed_sync(failure)
+    } else {
+        Failure::failed(failure)
+    };
+    explained.hint(if full {
         "the disk is full: free some space, then restart the broker; acknowledged records are kept"
     } else {
         "acknowledged records are kept; see the log above, check the disk, then restart the broker"
@@ -215,6 +224,21 @@ mod tests {
             http.contains("--http 127.0.0.1:PORT, or disable it with --http off"),
             "{http}"
         );
+    }
+
+    #[test]
+    fn exit_codes_tell_whether_a_restart_helps() {
+        let code = |error| explain(&error, &BrokerConfig::default()).exit_code();
+        let data_dir = |what| {
+            let (path, source) = ("/data".into(), ErrorKind::Other.into());
+            StartError::DataDir(DataDirError::Io { what, path, source })
+        };
+        assert_eq!(code(data_dir("sync")), 74);
+        assert_eq!(code(data_dir("sync the directory")), 74);
+        assert_eq!(code(data_dir("read")), 1);
+        let reason = "the task `ticks` panicked".to_owned();
+        assert_eq!(code(BrokerFailure { reason }.into()), 1);
+        assert_eq!(code(ConfigError::Cluster(String::new()).into()), 2);
     }
 
     #[test]

@@ -37,7 +37,8 @@ Examples:
 Every flag is also an environment variable (--data-dir: LAMINARMQ_DATA_DIR) and a key in the file
 (data-dir = \"...\"). `laminarmq config show` prints the effective values and their sources.
 
-Ctrl-C or SIGTERM: finishes requests, syncs to disk and exits with 0.";
+Ctrl-C or SIGTERM: finishes requests, syncs to disk and exits with 0.
+Other exit codes: 2 wrong settings, 74 a sync failed (check the disk before a restart), 1 any other failure.";
 
 /// Runs a broker until it is stopped or fails.
 pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {

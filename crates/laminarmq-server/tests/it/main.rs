@@ -7,6 +7,8 @@ mod cli;
 mod completion;
 mod demo;
 mod everyday;
+#[cfg(target_os = "linux")]
+mod failed_sync;
 mod files;
 mod groups;
 mod log;

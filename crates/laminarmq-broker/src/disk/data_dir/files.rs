@@ -53,17 +53,18 @@ pub(super) fn write_whole_with<C: AsRef<[u8]>>(
 ) -> Result<(), DataDirError> {
     let path = dir.join(name);
     let aside = dir.join(format!("{name}.new"));
+    let mut step = "write";
     let write = || {
         let mut file = File::create(&aside)?;
         let content = content(&file)?;
         file.write_all(content.as_ref())?;
-        file.sync_all()?;
+        file.sync_all().inspect_err(|_| step = "sync")?;
         fs::rename(&aside, &path)
     };
     write().map_err(|error| {
         // If the disk is full, a partial file would keep the remaining space occupied.
         let _ = fs::remove_file(&aside);
-        DataDirError::io("write", &path, error)
+        DataDirError::io(step, &path, error)
     })?;
     sync_dir(dir)
 }

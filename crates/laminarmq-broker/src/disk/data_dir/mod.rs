@@ -20,6 +20,7 @@ mod meta;
 mod mount;
 mod names;
 mod nodes;
+mod page_cache;
 mod partition;
 mod predecessor;
 mod shutdown_state;
@@ -77,6 +78,9 @@ impl DataDir {
         contents::check(root)?;
         files::create_dir_all(root)?;
         let lock = DirLock::take(root)?;
+        if !ShutdownState::was_closed(root) {
+            page_cache::drop_unsynced(root).inspect_err(|_| shutdown_state::forget(root))?;
+        }
         // Before anything is written, because the disk may be full.
         let space = Space::open(root).map_err(|error| DataDirError::io("look at", root, error))?;
         predecessor::move_old_files(root, owner)?;

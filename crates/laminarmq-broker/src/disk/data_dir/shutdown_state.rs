@@ -7,6 +7,7 @@
 //!   is not changed until each affected replica has recovered its entries, so that a restart in between comes to
 //!   the same result.
 //! - The same applies if the file system was mounted again since then: its disk may have failed temporarily.
+//! - After a failed sync the file is removed, if that is still possible, because unsynced writes are lost then, too.
 //! - On a host without boot ids, every crash of the broker counts as a host crash.
 
 use super::error::DataDirError;
@@ -43,6 +44,8 @@ pub(crate) struct ShutdownState {
     now: Option<String>,
     mount: Option<Mount>,
     was_unclean: AtomicBool,
+    /// The file must stay removed.
+    sync_failed: AtomicBool,
     /// Number of replicas in doubt: they may be missing acknowledged entries, and do not vote until they have
     /// recovered them.
     doubts: Arc<watch::Sender<u32>>,
@@ -88,6 +91,7 @@ impl ShutdownState {
             now,
             mount,
             was_unclean: AtomicBool::new(was_unclean),
+            sync_failed: AtomicBool::new(false),
             doubts: Arc::new(watch::Sender::new(0)),
         };
         if !was_unclean {
@@ -98,6 +102,17 @@ impl ShutdownState {
             }
         }
         Ok(state)
+    }
+
+    /// Whether the last shutdown is known to have been clean.
+    pub(super) fn was_closed(root: &Path) -> bool {
+        matches!(Self::read(root), Ok(Some(record)) if record.clean)
+    }
+
+    /// Makes the next start assume that unsynced writes were lost.
+    pub(crate) fn mark_failed_sync(&self) {
+        self.sync_failed.store(true, Ordering::Release);
+        forget(&self.root);
     }
 
     fn read(root: &Path) -> Result<Option<Record>, DataDirError> {
@@ -121,6 +136,9 @@ impl ShutdownState {
     }
 
     fn write(&self, boot_id: Option<String>, clean: bool) -> Result<(), DataDirError> {
+        if self.sync_failed.load(Ordering::Acquire) {
+            return Ok(());
+        }
         let record = Record {
             version: VERSION,
             boot_id,
@@ -171,6 +189,16 @@ impl ShutdownState {
             return Ok(());
         }
         self.write(self.now.clone(), true)
+    }
+}
+
+/// Removes the file. That needs no working disk: the next start either sees the removal in the cache, or finds another boot or mount.
+pub(super) fn forget(root: &Path) {
+    match std::fs::remove_file(root.join(FILE)) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            tracing::warn!(%error, path = %root.display(), "cannot record the failed sync; remove {FILE} before the next start");
+        }
+        _ => {}
     }
 }
 
