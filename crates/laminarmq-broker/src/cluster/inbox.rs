@@ -8,7 +8,7 @@ use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
     ClientAddresses, EpochReports, KnownNodes, LeaderCache, PartitionLeader, Rooms, Rpc,
-    decode_isrs, decode_leaders, leader_discovery, proposal_answer, sizes,
+    decode_isrs, decode_leaders, end_offsets, leader_discovery, proposal_answer, quorum, sizes,
 };
 use crate::base::routing::{
     MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here,
@@ -141,6 +141,18 @@ impl Inbox for PeerInbox {
             Some(Rpc::Sizes) => {
                 let answer = self.router.get().map(|it| sizes::answer(it));
                 Box::pin(async { answer.unwrap_or_default() })
+            }
+            Some(Rpc::EndOffsets) => {
+                let answer = self
+                    .router
+                    .get()
+                    .map(|it| end_offsets::response(it, &bytes));
+                Box::pin(async { answer.unwrap_or_default() })
+            }
+            Some(Rpc::Quorum) => {
+                let router = self.router.get().cloned();
+                let answer = async move { quorum::response(&*router?).await };
+                Box::pin(async { answer.await.unwrap_or_default() })
             }
             Some(Rpc::Propose) => {
                 let router = self.router.get().cloned();

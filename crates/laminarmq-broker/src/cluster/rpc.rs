@@ -16,6 +16,9 @@
 //! TransferLeaders  any number of { u64 group, i32 node }    response  empty
 //! Nodes        JSON, see `nodes`               response  the same
 //! Sizes        empty                           response  any number of { u64 group, u64 bytes }
+//! EndOffsets   any number of u64 group         response  { u64 group, u64 offset } for those that the receiver leads
+//! Quorum       empty                           response  u32 term, u64 commit, voters, learners; empty unless the receiver leads
+//!                                                        voters, learners: u32 count, count x { i32 node, u64 last index }
 //! ```
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
 //! can be sent to nodes of any version.
@@ -25,6 +28,7 @@ use crate::base::routing::ProposeAnswer;
 use crate::cluster::peer::{CallError, RequestKind};
 use crate::limits::{ISR_UPDATE_GROUPS_MAX, PEER_CALL_BYTES_MAX, REPLICAS_MAX, RPC_WAIT_MAX, TICK};
 use bytes::Bytes;
+use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::ShardError;
 use laminarmq_replica::wire::{Cursor, Decode, Short};
@@ -66,6 +70,10 @@ pub(crate) enum Rpc {
     Nodes = 13,
     /// Returns the sizes of the receiver's replicas.
     Sizes = 14,
+    /// Returns the end offsets of partitions that the receiver leads.
+    EndOffsets = 15,
+    /// Returns the state of the metadata group, if the receiver leads it.
+    Quorum = 16,
 }
 
 impl Rpc {
@@ -85,6 +93,8 @@ impl Rpc {
             Self::TransferLeaders,
             Self::Nodes,
             Self::Sizes,
+            Self::EndOffsets,
+            Self::Quorum,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }
@@ -112,6 +122,12 @@ impl RpcError {
 }
 
 impl Cluster {
+    /// Whether a node is connected and knows the requests of a feature. An earlier version would log a warning.
+    pub(super) fn supports(&self, node: NodeId, feature: Feature) -> bool {
+        let level = self.peers.feature_level(node);
+        level.is_some_and(|level| FeatureLevel(level).has(feature))
+    }
+
     /// As [`Self::call`], for a request that is repeated after a failure. It stops waiting once the node is unreachable, so that
     /// the next request is not delayed.
     pub(super) async fn call_while_reachable(

@@ -1,6 +1,7 @@
 //! State behind `/livez` and `/readyz`.
 
 use crate::base::failure::FailStop;
+use crate::services::monitoring::Behind;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -32,6 +33,7 @@ impl Phase {
 pub(crate) enum NotReady {
     Phase(Phase),
     Failed(String),
+    Behind(Behind),
 }
 
 impl fmt::Display for NotReady {
@@ -42,6 +44,7 @@ impl fmt::Display for NotReady {
             Self::Phase(Phase::Serving) => "serving",
             Self::Phase(Phase::Stopping) => "stopping",
             Self::Failed(reason) => return write!(f, "failed: {reason}"),
+            Self::Behind(behind) => return behind.fmt(f),
         })
     }
 }

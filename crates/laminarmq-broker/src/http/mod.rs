@@ -5,6 +5,7 @@
 //! | `/` | links to the pages below |
 //! | `/livez` | 200 while the process is healthy; 503 and the reason after a fatal error |
 //! | `/readyz` | 200 while the broker accepts clients; 503 and the reason during startup and shutdown and after a fatal error |
+//! | `/readyz?caught-up` | the same, and 503 until the node has caught up with its cluster once |
 //! | `/metrics` | metrics in the Prometheus text format |
 //!
 //! - It is open before recovery begins and until all data is synced, so that it can report startup and shutdown.

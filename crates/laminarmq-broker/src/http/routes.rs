@@ -82,6 +82,7 @@ async fn index() -> Response {
                 <li><a href=\"/metrics\">/metrics</a>: metrics in the Prometheus text format</li>\n\
                 <li><a href=\"/livez\">/livez</a>: is the process healthy?</li>\n\
                 <li><a href=\"/readyz\">/readyz</a>: does the broker accept clients?</li>\n\
+                <li><a href=\"/readyz?caught-up\">/readyz?caught-up</a>: has it also caught up since its start?</li>\n\
                 </ul>\n";
     typed(StatusCode::OK, "text/html; charset=utf-8", page)
 }
@@ -90,8 +91,17 @@ async fn livez(State(state): State<Arc<AppState>>) -> Response {
     health("live", state.health.live())
 }
 
-async fn readyz(State(state): State<Arc<AppState>>) -> Response {
-    health("ready", state.health.ready())
+/// A parameter instead of another path, so that a probe with it still succeeds after a return to an earlier version.
+const CAUGHT_UP: &str = "caught-up";
+
+async fn readyz(State(state): State<Arc<AppState>>, uri: Uri) -> Response {
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    let must_catch_up = parameters.any(|it| it.split('=').next() == Some(CAUGHT_UP));
+    let ready = state.health.ready().and_then(|()| {
+        let serving = state.serving.get().filter(|_| must_catch_up);
+        serving.map_or(Ok(()), |it| it.caught_up().map_err(NotReady::Behind))
+    });
+    health("ready", ready)
 }
 
 fn health(word: &str, state: Result<(), NotReady>) -> Response {

@@ -1,6 +1,6 @@
 //! Metrics that a scrape reads from the state of a running broker.
 //!
-//! A scrape does not wait for shards or the controller, and for the group coordinators only up to a timeout. Offsets
+//! A scrape does not wait for shards, the controller or other nodes, and for the group coordinators only up to a timeout. Offsets
 //! are those that the shards published last ([`PartitionWatch`](crate::base::routing::PartitionWatch)); the other values are
 //! existing counts.
 
@@ -9,7 +9,9 @@ use crate::disk::space::{Space, SpaceNumbers};
 use crate::engine::flusher::Flusher;
 use crate::limits::GROUP_METRICS_WAIT_MAX;
 use crate::metrics::exposition::{Exposition, Kind, Labels};
-use crate::metrics::{groups, partitions, peers};
+use crate::metrics::{Reporter, groups, partitions, peers};
+use crate::services::metadata;
+use crate::services::monitoring::{Behind, Monitoring};
 use crate::services::{self, NodeContext, RequestContext};
 use laminarmq::OpenFiles;
 use laminarmq_core::groups::GroupLag;
@@ -20,6 +22,7 @@ use tokio::time::timeout;
 #[derive(Debug)]
 pub(crate) struct Serving {
     pub(crate) context: Arc<NodeContext>,
+    pub(crate) monitoring: Arc<Monitoring>,
     pub(crate) flusher: Flusher,
     /// Open files of all partitions.
     pub(crate) files: OpenFiles,
@@ -28,9 +31,18 @@ pub(crate) struct Serving {
 }
 
 impl Serving {
+    fn internal(&self) -> RequestContext<'_> {
+        RequestContext::internal(&self.context)
+    }
+
+    /// Whether the node has caught up with its cluster since its start.
+    pub(super) fn caught_up(&self) -> Result<(), Behind> {
+        self.monitoring.catch_up.get(self.internal())
+    }
+
     /// Returns the groups that this node coordinates, or `None` if the coordinators do not respond before the timeout.
     pub(crate) async fn groups(&self) -> Option<Vec<GroupLag>> {
-        let lag = services::groups::lag(RequestContext::internal(&self.context));
+        let lag = services::groups::lag(self.internal(), &self.monitoring.end_offsets);
         timeout(GROUP_METRICS_WAIT_MAX, lag).await.ok()?.ok()
     }
 
@@ -42,9 +54,7 @@ impl Serving {
         let cluster = self.context.cluster.as_ref();
         let counts = cluster.map_or_else(Vec::new, |cluster| cluster.peers.counts());
         peers::write(&counts, out);
-        let image = self.context.image();
-        let partitions = partitions::Partitions::look(&image, &self.context.router);
-        partitions.write(self.context.node_id, out);
+        self.partitions(out);
         out.family(
             "laminarmq_partitions_without_directory",
             Kind::Gauge,
@@ -55,6 +65,31 @@ impl Serving {
             cluster.map_or(0, |cluster| cluster.leaders.offline.own_count()),
         );
         groups::write(groups, out);
+    }
+
+    fn partitions(&self, out: &mut Exposition) {
+        let (context, me) = (self.internal(), self.context.node_id);
+        let (mut brokers, unreachable) = (
+            metadata::brokers(context),
+            metadata::unreachable_nodes(context),
+        );
+        brokers.retain(|broker| unreachable.iter().all(|it| it.get() != broker.id));
+        let reporter = Reporter {
+            me: me.cast_unsigned(),
+            reachable: brokers.iter().map(|it| it.id.cast_unsigned()).collect(),
+        };
+        let leader = |group| Some(metadata::leader(context, group)?.0.cast_unsigned());
+        let image = self.context.image();
+        partitions::Partitions::look(&image, &self.context.router, reporter, leader).write(out);
+        let mut info = out.family(
+            "kafka_broker_info",
+            Kind::Gauge,
+            "Always 1; the labels contain the id of this node and its address for clients.",
+        );
+        if let Some(own) = brokers.iter().find(|it| it.id == me) {
+            let (id, address) = (me.to_string(), own.address.to_string());
+            info.sample(&Labels::of(&[("id", &id), ("address", &address)]), 1);
+        }
     }
 
     fn bounds(&self, out: &mut Exposition) {

@@ -46,8 +46,11 @@ pub(crate) fn write(groups: Option<&[GroupLag]>, out: &mut Exposition) {
         Kind::Gauge,
         "High watermark minus committed offset, at least 0; -1 if there is no committed offset.",
     );
-    for (labels, _, lag) in consumed.iter().flat_map(|topic| &topic.rows) {
-        family.sample(labels, or_minus_one(lag));
+    for (labels, committed, lag) in consumed.iter().flat_map(|topic| &topic.rows) {
+        // An unknown end offset must not look like a missing commit.
+        if committed.is_none() || lag.is_some() {
+            family.sample(labels, or_minus_one(lag));
+        }
     }
     let mut family = out.family(
         "kafka_consumergroup_current_offset_sum",

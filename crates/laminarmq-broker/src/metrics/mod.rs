@@ -19,6 +19,7 @@ pub(crate) mod partitions;
 pub(crate) mod peers;
 mod process;
 mod register;
+mod reporter;
 mod requests;
 mod scrub;
 
@@ -29,6 +30,7 @@ pub(crate) use data::DataMetrics;
 pub(crate) use flush::FlushMetrics;
 use memory::{GroupMemoryMetrics, ProducerMemoryMetrics};
 use register::{SECONDS, counter, counters, gauge, histogram, registered, seconds};
+pub(crate) use reporter::Reporter;
 pub(crate) use requests::RequestMetrics;
 pub(crate) use scrub::ScrubMetrics;
 

@@ -1,5 +1,6 @@
 //! Topic and partition metrics: those of kafka_exporter, with its names, and our own.
 
+use super::Reporter;
 use super::exposition::{Exposition, Kind, Labels};
 use crate::base::routing::Router;
 use laminarmq_core::ids::METADATA_GROUP;
@@ -14,14 +15,13 @@ pub(crate) struct Partitions {
     rows: Vec<Row>,
     /// Status of the metadata group.
     metadata: PartitionStatus,
-    /// Number of brokers in the cluster; 1 for a single-node broker.
-    brokers: usize,
+    reporter: Reporter,
 }
 
 struct Row {
     labels: Labels,
-    /// Whether this node has a replica.
-    is_here: bool,
+    /// Whether this node reports the state of the partition, see [`Reporter`].
+    is_reported: bool,
     status: PartitionStatus,
     /// Number of assigned replicas.
     replicas: usize,
@@ -36,22 +36,33 @@ fn status(router: &Router, group: GroupId) -> Option<PartitionStatus> {
 }
 
 impl Partitions {
-    pub(crate) fn look(image: &Image, router: &Router) -> Self {
+    /// `known_leader` returns the leader of a partition that has no local replica.
+    pub(crate) fn look(
+        image: &Image,
+        router: &Router,
+        reporter: Reporter,
+        known_leader: impl Fn(GroupId) -> Option<u32>,
+    ) -> Self {
         let mut all = Self {
             topics: Vec::new(),
             rows: Vec::new(),
             metadata: status(router, METADATA_GROUP).unwrap_or_default(),
-            brokers: image.nodes().len().max(1),
+            reporter,
         };
+        let reports_cluster = all.reporter.reports_cluster(&all.metadata);
         for topic in image.topics() {
             let name = topic.topic.name.as_str();
             for (number, partition) in topic.topic.partitions.iter().enumerate() {
                 // A partition that is being removed has no route. Its row is kept.
                 let status = status(router, partition.group);
+                let leader = || known_leader(partition.group);
+                let reports =
+                    all.reporter
+                        .reports_partition(&partition.nodes, status.as_ref(), leader);
                 let number = number.to_string();
                 all.rows.push(Row {
                     labels: Labels::of(&[("topic", name), ("partition", &number)]),
-                    is_here: status.is_some(),
+                    is_reported: reports.unwrap_or(reports_cluster),
                     status: status.unwrap_or_default(),
                     replicas: partition.replication(),
                     min_in_sync: topic.settings.min_in_sync(partition.replication()),
@@ -65,7 +76,7 @@ impl Partitions {
         all
     }
 
-    pub(crate) fn write(&self, node: i32, out: &mut Exposition) {
+    pub(crate) fn write(&self, out: &mut Exposition) {
         let none = Labels::NONE;
         out.family("laminarmq_topics", Kind::Gauge, "Available topics.")
             .sample(&none, self.topics.len());
@@ -96,18 +107,29 @@ impl Partitions {
             "Size of the partition's log on this node, all segments included.",
             |row| Some(row.status.log_bytes),
         );
-        out.family("kafka_brokers", Kind::Gauge, "Brokers of the cluster.")
-            .sample(&none, self.brokers);
+        self.cluster(out);
+        self.offsets(out);
+        self.replication(out);
+    }
+
+    fn cluster(&self, out: &mut Exposition) {
+        let is_reported = self.reporter.reports_cluster(&self.metadata);
+        let mut family = out.family(
+            "kafka_brokers",
+            Kind::Gauge,
+            "Reachable brokers of the cluster.",
+        );
+        if is_reported {
+            family.sample(&Labels::NONE, self.reporter.reachable.len());
+        }
         let mut family = out.family(
             "kafka_topic_partitions",
             Kind::Gauge,
             "Partitions of the topic.",
         );
-        for (labels, image) in &self.topics {
+        for (labels, image) in self.topics.iter().filter(|_| is_reported) {
             family.sample(labels, image.topic.partitions.len());
         }
-        self.offsets(out);
-        self.replication(node, out);
     }
 
     fn offsets(&self, out: &mut Exposition) {
@@ -125,7 +147,8 @@ impl Partitions {
         );
     }
 
-    fn replication(&self, node: i32, out: &mut Exposition) {
+    fn replication(&self, out: &mut Exposition) {
+        let node = self.reporter.me;
         self.each(
             out,
             "laminarmq_partition_moving",
@@ -142,12 +165,12 @@ impl Partitions {
             out,
             "kafka_topic_partition_replicas",
             "Replication factor of the partition.",
-            |row| Some(row.replicas),
+            |row| row.is_reported.then_some(row.replicas),
         );
         self.each(
             out,
             "kafka_topic_partition_in_sync_replica",
-            "In-sync replicas, the leader included; reported by the leader; 0 if there is no leader.",
+            "In-sync replicas, the leader included; 0 if there is no leader.",
             Row::in_sync,
         );
         self.each(
@@ -155,10 +178,8 @@ impl Partitions {
             "kafka_topic_partition_leader_is_preferred",
             "1 if the leader is the preferred one: the first replica of the partition.",
             |row| {
-                let leads = row.led().is_some();
-                Some(u8::from(
-                    leads && row.preferred == Some(node.cast_unsigned()),
-                ))
+                let is_preferred = row.status.leads && row.preferred == Some(node);
+                row.is_reported.then_some(u8::from(is_preferred))
             },
         );
         self.each(
@@ -197,11 +218,8 @@ impl Row {
         self.status.leads.then_some(&self.status)
     }
 
-    /// Returns the number of in-sync replicas, which the leader reports. If there is no leader, the nodes with a
-    /// replica report 0.
+    /// Returns the number of in-sync replicas, if this node reports it: 0 without a leader.
     fn in_sync(&self) -> Option<usize> {
-        let PartitionStatus { leads, leader, .. } = self.status;
-        let counts = leads || self.is_here && leader.is_none();
-        counts.then_some(self.status.in_sync as usize)
+        self.is_reported.then_some(self.status.in_sync as usize)
     }
 }

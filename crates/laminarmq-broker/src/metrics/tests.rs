@@ -77,10 +77,36 @@ fn samples(write: impl FnOnce(&mut Exposition)) -> Vec<String> {
     samples.map(str::to_owned).collect()
 }
 
+fn look(image: &Image, router: &Router, me: u32, reachable: &[u32]) -> Partitions {
+    let reachable = reachable.iter().copied().collect();
+    Partitions::look(image, router, Reporter { me, reachable }, |_| None)
+}
+
+#[test]
+fn partitions_without_a_reachable_replica_are_reported_by_one_node() {
+    let (image, _) = image_and_router();
+    let router = Router::new(vec![mpsc::channel(1).0]);
+    let series = |me, reachable: &[u32]| {
+        let mut page = samples(|page| look(&image, &router, me, reachable).write(page));
+        page.retain(|it| it.starts_with("kafka_"));
+        page
+    };
+    assert!(series(2, &[1, 2, 3]).is_empty());
+    assert!(series(3, &[2, 3]).is_empty());
+    let page = series(2, &[2, 3]);
+    for line in [
+        "kafka_brokers 2",
+        r#"kafka_topic_partition_in_sync_replica{topic="b",partition="0"} 0"#,
+        r#"kafka_topic_partition_under_replicated_partition{topic="b",partition="0"} 1"#,
+    ] {
+        assert!(page.iter().any(|it| it == line), "{line}: {page:?}");
+    }
+}
+
 #[test]
 fn partition_metrics_omit_unknown_values() {
     let (image, router) = image_and_router();
-    let page = samples(|page| Partitions::look(&image, &router).write(1, page));
+    let page = samples(|page| look(&image, &router, 1, &[1, 2]).write(page));
     let want = [
         "laminarmq_topics 2",
         "laminarmq_partitions 3",

@@ -10,7 +10,9 @@ pub(crate) mod groups;
 pub(crate) mod leaders;
 pub(crate) mod membership;
 pub(crate) mod metadata;
+pub(crate) mod monitoring;
 pub(crate) mod partitions;
+pub(crate) mod quorum;
 pub(crate) mod topics;
 
 pub(crate) use change::ChangeError;

@@ -8,7 +8,8 @@ use crate::disk::data_dir::DataDir;
 use crate::kafka::connections::Listener;
 use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::{Admission, Sockets};
-use crate::services::{NodeContext, membership};
+use crate::services::monitoring::Monitoring;
+use crate::services::{NodeContext, RequestContext, membership};
 use crate::tasks::{
     balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
     retention, scrub,
@@ -76,6 +77,22 @@ pub(super) fn start_periodic(
         );
     }
     Ok(())
+}
+
+/// Starts to collect what the metrics and the probes need from the other nodes.
+pub(super) fn start_monitoring(tasks: &mut Supervisor, node: &Arc<NodeContext>) -> Arc<Monitoring> {
+    let monitoring = Arc::<Monitoring>::default();
+    if let (Some(cluster), Some(_)) = (node.cluster.clone(), &node.config.http) {
+        let (it, node) = (Arc::clone(&monitoring), Arc::clone(node));
+        tasks.spawn("monitoring", async move {
+            let context = RequestContext::internal(&node);
+            tokio::join!(
+                it.catch_up.follow(context, &cluster),
+                it.end_offsets.follow(context, &cluster)
+            );
+        });
+    }
+    monitoring
 }
 
 /// Starts the balancer, and serves control requests on the port for nodes.

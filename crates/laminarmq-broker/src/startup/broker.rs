@@ -196,6 +196,7 @@ impl Start {
         let node = self.context(dir, engine, image, cluster, listeners, tasks);
         self.http.serve(Serving {
             context: Arc::clone(&node),
+            monitoring: background::start_monitoring(tasks, &node),
             flusher: engine.flusher(),
             files: engine.files(),
             descriptors: self.descriptors,

@@ -11,6 +11,7 @@ mod levels;
 mod links;
 mod listeners;
 mod membership;
+mod monitoring;
 mod older_copies;
 mod preferred_leaders;
 

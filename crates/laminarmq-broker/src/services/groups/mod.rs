@@ -4,6 +4,7 @@ mod offsets;
 
 use super::RequestContext;
 use super::metadata::leader;
+use super::monitoring::EndOffsets;
 use crate::limits::GROUP_SEGMENT_BYTES;
 use laminarmq_core::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
@@ -98,14 +99,13 @@ pub(crate) async fn delete(context: RequestContext<'_>, group: String) -> Result
     }
 }
 
-/// The lag of the groups that this node coordinates. It is known for the partitions that this node leads.
-pub(crate) async fn lag(context: RequestContext<'_>) -> Result<Vec<GroupLag>, GroupError> {
+/// The lag of the groups that this node coordinates.
+pub(crate) async fn lag(
+    context: RequestContext<'_>,
+    ends: &EndOffsets,
+) -> Result<Vec<GroupLag>, GroupError> {
     let groups = context.node.groups.overview().await?;
     let image = context.node.image();
-    let high_watermark = |partition| {
-        let status = context.node.router.route(partition)?.watch.status();
-        status.high_watermark.filter(|_| status.leads)
-    };
-    let lag = |group| GroupLag::of(group, &image, high_watermark);
+    let lag = |group| GroupLag::of(group, &image, |partition| ends.of(context, partition));
     Ok(groups.into_iter().map(lag).collect())
 }

@@ -1,14 +1,15 @@
-//! DescribeQuorum: the Raft group of the cluster metadata. Only its leader knows how far the other voters are.
+//! DescribeQuorum: the Raft group of the cluster metadata.
 
+use crate::cluster::{Quorum, QuorumMember};
 use crate::kafka::handlers::error_codes::shard_error_code;
-use crate::services::RequestContext;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use crate::services::{RequestContext, quorum};
+use laminarmq_core::ids::NodeId;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_quorum::{
     PartitionData, QuorumPartition, QuorumTopic, ReplicaState, TopicData,
 };
 use laminarmq_kafka::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
-use laminarmq_replica::{LogIndex, ReplicaDescription, ReplicaId};
+use laminarmq_replica::LogIndex;
 
 /// Kafka's name for the log of the cluster metadata; its only partition is 0.
 const TOPIC: &str = "__cluster_metadata";
@@ -17,7 +18,7 @@ pub(in crate::kafka) async fn describe(
     context: RequestContext<'_>,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
-    let found = context.node.describe_replica(METADATA_GROUP).await;
+    let found = quorum::describe(context).await;
     let partition = |topic: &str, partition_index| {
         let found = match &found {
             _ if (topic, partition_index) != (TOPIC, 0) => {
@@ -55,22 +56,20 @@ pub(in crate::kafka) async fn describe(
     }
 }
 
-fn to_response(found: &ReplicaDescription) -> QuorumPartition {
+fn to_response(found: &Quorum) -> QuorumPartition {
     // Kafka's offsets are exclusive.
-    let end = |last: LogIndex| i64::try_from(last.get() + 1).unwrap_or(i64::MAX);
-    let state = |(replica, last): &(ReplicaId, Option<LogIndex>)| {
-        Some(ReplicaState {
-            replica_id: NodeId::of(*replica)?.get(),
-            log_end_offset: last.map_or(-1, end),
-            ..ReplicaState::default()
-        })
+    let end = |last: LogIndex| i64::try_from(last.get().saturating_add(1)).unwrap_or(i64::MAX);
+    let state = |(node, last): &QuorumMember| ReplicaState {
+        replica_id: node.get(),
+        log_end_offset: last.map_or(-1, end),
+        ..ReplicaState::default()
     };
     QuorumPartition {
-        leader_id: found.leader.and_then(NodeId::of).map_or(-1, NodeId::get),
+        leader_id: found.leader.map_or(-1, NodeId::get),
         leader_epoch: found.term.leader_epoch(),
         high_watermark: end(found.commit),
-        current_voters: found.voters.iter().filter_map(state).collect(),
-        observers: found.learners.iter().filter_map(state).collect(),
+        current_voters: found.voters.iter().map(state).collect(),
+        observers: found.learners.iter().map(state).collect(),
         ..QuorumPartition::default()
     }
 }
