@@ -60,7 +60,7 @@ spec:
     start: 1
   # A new cluster starts once all nodes have been reached.
   podManagementPolicy: Parallel
-  # The time for followers to catch up before the next node is restarted.
+  # The time for leaders and clients to return before the next node is restarted. Ignored before Kubernetes 1.34.
   minReadySeconds: 30
   selector:
     matchLabels: {app.kubernetes.io/name: laminarmq}
@@ -126,9 +126,10 @@ spec:
               containerPort: 9094
             - name: http
               containerPort: 8080
+          # An upgrade stops the next pod only when this one has caught up. From then on, other nodes do not affect the probe.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?caught-up
               port: http
             periodSeconds: 5
           # Answers during recovery too, so that no startup probe is needed.
