@@ -157,6 +157,7 @@ mod tests {
         tail.push(entry(7, EntryKind::Noop, 15));
         tail.push(entry(8, EntryKind::Noop, 15));
         tail.push(entry(9, EntryKind::Data, 15));
+        tail.shrink();
         tail
     }
 
