@@ -8,7 +8,7 @@ use std::fmt;
 
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{
-    Effects, LogIndex, Membership, MembershipAt, PeerMessage, ReplicaId, Role,
+    DiskJob, Effects, LogIndex, Membership, MembershipAt, PeerMessage, ReplicaId, Role,
 };
 
 use crate::checkers::Broken;
@@ -30,6 +30,7 @@ pub(crate) enum Event {
     Start(u64),
     Tick(u64, u64),
     Saved(u64, u64),
+    Job(u64, u64, DiskJob<Disk>),
     Deliver {
         from: u64,
         to: u64,
@@ -203,11 +204,12 @@ impl Cluster {
         node.up.as_ref().map_or("down".to_owned(), |up| {
             let replica = &up.replica;
             format!(
-                "{:?} of term {}, applied {} of {}",
+                "{:?} of term {}, applied {} of {}, {:?}",
                 replica.role(),
                 replica.leader_epoch(),
                 replica.applied_index(),
-                replica.log().end_index() - 1
+                replica.log().end_index() - 1,
+                replica.damage()
             )
         })
     }
@@ -269,9 +271,15 @@ impl Cluster {
             Event::ChangeMembers => self.change_members(),
             Event::Trim => self.trim(),
             Event::Compact => self.compact(),
-            Event::Scrub(id) => {
-                self.scrub(id);
-                Ok(())
+            Event::Scrub(id) => self.scrub_until_whole(id),
+            Event::Job(id, lifetime, job) => {
+                let Some(up) = self.alive(id, lifetime).and_then(|it| it.up.as_mut()) else {
+                    return Ok(());
+                };
+                match up.replica.on_job_done(job.run()) {
+                    Ok(()) => self.pump(id),
+                    Err(error) => self.ended(id, &error.to_string()),
+                }
             }
             Event::Restore(id, copy) => {
                 self.restore(id, *copy);
@@ -372,12 +380,15 @@ impl Cluster {
                         self.counts.snapshots += 1;
                         self.note(format_args!("{id} resets its log: {:?}", effects.reset));
                     }
-                    let more = effects.more;
+                    let (more, must_reopen) = (effects.more, effects.must_reopen);
                     if effects.doubt_resolved {
                         self.counts.doubts_over += 1;
                         self.nodes.get_mut(&id).expect("it just advanced").in_doubt = false;
                     }
                     self.perform(id, effects)?;
+                    if must_reopen {
+                        return self.reopen(id);
+                    }
                     if !more {
                         break;
                     }
@@ -397,6 +408,8 @@ impl Cluster {
         let now = self.clock.now();
         for (to, mut message) in effects.messages {
             self.network.maybe_corrupt(&mut message);
+            self.counts.copies +=
+                u64::from(message.body.is_repair() && message.payload_bytes() > 0);
             let number = self.counts.messages;
             for arrival in self.network.send(id, to.get(), now, &mut self.counts) {
                 let (from, to, message) = (id, to.get(), Box::new(message.clone()));
@@ -451,6 +464,13 @@ impl Cluster {
                 self.counts.leaders += 1;
                 self.invariants.leaders.leads(id, change.term.get())?;
             }
+        }
+        for job in effects.jobs {
+            let takes = self
+                .timing
+                .between(50, if job.is_long() { 60_000 } else { 1_500 });
+            self.clock
+                .in_micros(takes, Event::Job(id, self.nodes[&id].lifetime, job));
         }
         if let Some(job) = effects.persist {
             let early = self.timing.per_mille(300);

@@ -106,8 +106,7 @@ impl Cluster {
         if self.calm || !self.nodes.contains_key(&id) {
             return;
         }
-        if !self.all_know_the_members() || self.nodes[&id].was_rotten || !self.is_visible(id, &copy)
-        {
+        if !self.all_know_the_members() || !self.is_visible(id, &copy) {
             self.clock
                 .in_micros(500_000, Event::Restore(id, Box::new(copy)));
             return;

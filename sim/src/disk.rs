@@ -3,6 +3,7 @@
 //! All syncs are counted, and each can be the one at which the power fails. Then it returns an error, like all
 //! later syncs, until [`Disk::crash`] determines the remaining data.
 
+mod damage;
 mod state;
 
 use std::io;
@@ -16,6 +17,7 @@ use laminarmq::{
 
 use crate::random::Random;
 
+pub(crate) use damage::Harm;
 use state::StateFiles;
 
 /// Size of an atomic write to the media, in bytes.
@@ -193,27 +195,6 @@ impl Disk {
         files
             .filter_map(|(base, part)| Some(self.segments.file(base, part)?.len() as u64))
             .sum()
-    }
-
-    /// Flips a bit of a segment that is not the last one. Returns false if there is none. Corruption in the last
-    /// segment could not be distinguished from a partial write, and is outside of the model.
-    pub(crate) fn rot(&self, random: &mut Random) -> bool {
-        let bases = poll_ready(self.segments.clone().list()).unwrap_or_default();
-        let Some((_, sealed)) = bases.split_last().filter(|(_, sealed)| !sealed.is_empty()) else {
-            return false;
-        };
-        let base = random.pick(sealed);
-        let Some(mut bytes) = self
-            .segments
-            .file(base, Part::Store)
-            .filter(|it| !it.is_empty())
-        else {
-            return false;
-        };
-        let at = usize::try_from(random.below(bytes.len() as u64)).expect("an index");
-        bytes[at] ^= 1 << random.below(8);
-        self.segments.set_file(base, Part::Store, Some(bytes));
-        true
     }
 
     pub(crate) fn set_now_ms(&self, now_ms: u64) {

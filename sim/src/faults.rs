@@ -3,7 +3,6 @@
 use crate::checkers::Broken;
 use crate::cluster::{Cluster, Event};
 use crate::membership::successor;
-use crate::node::Up;
 use laminarmq_replica::ReplicaId;
 
 /// The longest tick of a clock that runs at the wrong speed.
@@ -21,12 +20,15 @@ impl Cluster {
         let ids: Vec<_> = self.nodes.keys().copied().collect();
         let id = self.faults.pick(&ids);
         let is_up = self.nodes[&id].up.is_some();
+        if self.plan.corrupts && self.faults.per_mille(500) {
+            // A file is often not suitable.
+            (0..3).for_each(|_| self.corrupt(id));
+            return Ok(());
+        }
         if self.plan.wipes && self.faults.per_mille(350) {
             return self.inject_rare(id);
         }
         match self.faults.below(100) {
-            // Only one kind of disk fault per node: see the fault model of the crate.
-            0..20 | 35..54 if self.nodes[&id].was_rotten => {}
             // With `flush=os` a host crash removes acknowledged entries.
             0..20 if is_up && self.forgets() && self.all_others_know_the_members(id) => {
                 self.counts.os_crashes += 1;
@@ -95,22 +97,15 @@ impl Cluster {
                 self.clock
                     .in_micros(back, Event::ReturnDirectory(successor(id)));
             }
-            20..27 if is_up && self.is_complete() && !self.nodes[&id].was_rotten => {
+            20..27 if is_up && self.is_complete() => {
                 self.copy_running(id);
             }
-            27..32 if is_up && self.all_know_the_members() && !self.nodes[&id].was_rotten => {
+            27..32 if is_up && self.all_know_the_members() => {
                 self.continue_elsewhere(id);
             }
             20..32 => {}
-            32..50 if is_up && self.all_know_the_members() => {
-                self.kill(id);
-                self.nodes[&id].disk.cancel_faults();
-                if self.nodes[&id].disk.rot(&mut self.faults) {
-                    self.counts.bit_rot += 1;
-                    self.is_suspect(id);
-                    self.note(format_args!("a bit flips on {id}'s disk"));
-                }
-            }
+            32..40 if is_up && self.all_know_the_members() => self.corrupt_state(id),
+            32..50 => self.corrupt(id),
             50..75 if is_up => {
                 self.counts.full_disks += 1;
                 let room = self.faults.below(2_000);
@@ -129,33 +124,6 @@ impl Cluster {
             _ => {}
         }
         Ok(())
-    }
-
-    pub(crate) fn is_suspect(&mut self, id: u64) {
-        let node = self.nodes.get_mut(&id).expect("a node of this cluster");
-        node.suspect = true;
-        node.was_rotten = true;
-        let scrub = self.faults.between(1_000, 4_000) * 1000;
-        self.clock.in_micros(scrub, Event::Scrub(id));
-    }
-
-    /// Reads the complete log of a node on whose disk a bit was flipped.
-    pub(crate) fn scrub(&mut self, id: u64) {
-        let Some(node) = self.nodes.get_mut(&id).filter(|node| node.suspect) else {
-            return;
-        };
-        match node.up.as_ref().map(Up::whole_log) {
-            None => self.clock.in_micros(500_000, Event::Scrub(id)),
-            // The bit is in data that is no longer needed, or in an index that is rebuilt.
-            Some(Ok(_)) => node.suspect = false,
-            Some(Err(error)) => self.found_rot(id, &error),
-        }
-    }
-
-    /// The corruption was detected: the replica is lost.
-    pub(crate) fn found_rot(&mut self, id: u64, error: &str) {
-        self.counts.rot_found += 1;
-        self.lose(id, error);
     }
 
     fn partition(&mut self, blocks: impl Fn(u64, u64) -> bool, words: &str) {

@@ -2,21 +2,21 @@
 //! compared with each other, and the partition compared with the guarantees for clients.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use crate::checkers::{self, Broken, Committed, Leaders, Watermarks};
 use crate::cluster::{Cluster, Event};
 use crate::consumer::{read_all, records_of};
 use crate::history::Read;
-use crate::node::Up;
 
 /// The state of the checkers.
 #[derive(Default)]
 pub(crate) struct Invariants {
     pub(crate) leaders: Leaders,
-    committed: Committed,
+    pub(crate) committed: Committed,
     watermarks: Watermarks,
     /// The committed records by offset, from 0 on, including deleted ones.
-    records: Vec<Read>,
+    pub(crate) records: Vec<Read>,
     /// Leaders that were checked after they knew their high watermark: (node, lifetime, term).
     checked: BTreeSet<(u64, u64, u32)>,
 }
@@ -26,7 +26,7 @@ impl Cluster {
     pub(crate) fn observe(&mut self, id: u64) -> Result<(), Broken> {
         let node = self.nodes.get_mut(&id).expect("a node of this cluster");
         let lifetime = node.lifetime;
-        let suspect = node.suspect;
+        let suspect = node.marks.is_suspect();
         let Some(up) = &mut node.up else {
             return Ok(());
         };
@@ -41,14 +41,14 @@ impl Cluster {
             self.counts.truncations += 1;
         }
         let applied = up.replica.applied_index().get();
-        if applied > up.compared {
+        while applied > up.compared {
             let from = (up.compared + 1).max(up.start_index());
-            let entries = match up.entries(from, applied) {
+            let to = if suspect { from.min(applied) } else { applied };
+            let entries = match up.entries(from, to) {
                 Ok(entries) => entries,
-                Err(error) if suspect => {
-                    self.found_rot(id, &error);
-                    return Ok(());
-                }
+                Err(_) if suspect && from <= self.invariants.committed.len() => Vec::new(),
+                // Another node has it.
+                Err(_) if suspect => break,
                 Err(error) => return Err(error),
             };
             for (index, entry) in (from..).zip(entries) {
@@ -58,7 +58,7 @@ impl Cluster {
                     self.invariants.records.extend(records_of(id, batch, 0)?);
                 }
             }
-            up.compared = applied;
+            up.compared = to;
         }
         let replica = &up.replica;
         let key = (id, lifetime, replica.leader_epoch().get());
@@ -85,13 +85,13 @@ impl Cluster {
     pub(crate) fn check_settled(&mut self) -> Result<(), Broken> {
         let mut logs = Vec::new();
         for node in self.nodes.values() {
-            if let Some(up) = node.up.as_ref().filter(|_| !node.suspect) {
+            if let Some(up) = node.up.as_ref().filter(|_| !node.marks.is_suspect()) {
                 logs.push((node.id, up.start_index(), up.whole_log()?));
                 // A new leader serves no reads until it knows its high watermark.
                 if up.replica.is_watermark_known() {
                     let from = up.replica.start_offset().get();
                     let records = read_all(node.id, &up.replica)?;
-                    self.check_part(node.id, from, &records, up)?;
+                    self.check_part(node.id, from..up.replica.high_watermark().get(), &records)?;
                 }
             }
         }
@@ -113,14 +113,18 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks the readable records of a node.
-    fn check_part(&self, id: u64, from: u64, records: &[Read], up: &Up) -> Result<(), Broken> {
+    /// Checks the records that a node has at these offsets.
+    pub(crate) fn check_part(
+        &self,
+        id: u64,
+        offsets: Range<u64>,
+        records: &[Read],
+    ) -> Result<(), Broken> {
         let committed = &self.invariants.records;
         if self.plan.compact_every_millis.is_none() {
-            return checkers::part(id, from, records, committed);
+            return checkers::part(id, offsets.start, records, committed);
         }
-        let end = up.replica.high_watermark().get();
-        checkers::compacted_part(id, from..end, records, committed)
+        checkers::compacted_part(id, offsets, records, committed)
     }
 
     /// All nodes are running, no request is in flight, and a request was acknowledged after the last fault.
@@ -167,7 +171,7 @@ impl Cluster {
             let up = node.up.as_ref().expect("a settled run");
             let (from, end) = (up.replica.start_offset(), up.replica.high_watermark());
             let records = read_all(node.id, &up.replica)?;
-            self.check_part(node.id, from.get(), &records, up)?;
+            self.check_part(node.id, from.get()..end.get(), &records)?;
             checkers::promised(&self.workload.history, from.get(), end.get())
                 .map_err(|broken| format!("at the end, at node {}: {broken}", node.id))?;
             if end.get() != self.invariants.records.len() as u64 {

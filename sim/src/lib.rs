@@ -11,6 +11,7 @@
 //! nodes       runs whole nodes: metadata, partitions, consumer groups, and their clients
 //! invariants  checks during a run and at its end
 //! faults      selects and injects the faults
+//! corruption  damages logs, and scrubs them
 //! directories data directories that are copies
 //! membership  replaces lost replicas; deletes records
 //! compaction  compacts the segments of each node
@@ -34,14 +35,15 @@
 //! Disks fill up and have free space again.
 //!
 //! Permanent faults affect one replica at a time, while the group is complete and every node knows that: a
-//! disk is emptied, or a bit flips in a segment that is not the last one. Both are detected, and the node
-//! returns with an empty disk and a new replica id. Or its data directory is put back from an older copy, which at least one sign
-//! reveals (ADR 0023). With `flush=os` a host crash removes acknowledged entries
+//! disk is emptied, or a bit of `raft-state` flips, and the node returns with a new replica id. Or its data directory is put back from an
+//! older copy, which at least one sign reveals (ADR 0023). With `flush=os` a host crash removes acknowledged entries
 //! of one node at a time, while the others know that the group is complete. The node keeps its id and is in
 //! doubt (ADR 0015). A disk that drops out and is mounted again is the same fault for a replica; the tests of the broker
-//! cover its detection. Outside of the model are flipped bits in the last segment or in `raft-state`, a power
-//! loss of a node with a flipped bit (the log cannot distinguish such corruption from a partial write), and
-//! Byzantine replicas.
+//! cover its detection.
+//!
+//! Bits flip in any file of a log, and files are truncated or deleted, on all nodes at the same time, as long as each committed entry
+//! keeps a good copy (ADR 0031). Disks hang. Outside of the model are damage to the last write of a log or of `raft-state`, which
+//! cannot be told from a torn write, and Byzantine replicas.
 //!
 //! # Checks
 //!
@@ -68,6 +70,7 @@ mod clock;
 mod cluster;
 mod compaction;
 mod consumer;
+mod corruption;
 mod directories;
 mod disk;
 mod faults;

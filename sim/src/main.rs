@@ -21,7 +21,8 @@ struct Arguments {
     #[arg(long, default_value_t = 1)]
     seeds: u64,
     /// single: one node, with a power loss at every sync. trio: three replicas, with all faults. nodes: whole nodes.
-    /// membership: whole nodes that join and leave, and partitions that move.
+    /// membership: whole nodes that join and leave, and partitions that move. corruption: trio with many corrupt files.
+    /// disks: nodes with corrupt files and disks that hang.
     #[arg(long, default_value_t = Scenario::Trio)]
     scenario: Scenario,
     /// A fault outside of the model, which must be detected; an unknown name prints the list.
@@ -97,6 +98,9 @@ fn simulate(arguments: &Arguments, out: &mut impl Write) -> io::Result<u64> {
         let missing = match arguments.scenario {
             Scenario::Nodes => counts.missing_with_nodes(),
             Scenario::Membership => counts.missing_with_membership(),
+            Scenario::Corruption | Scenario::Disks => {
+                counts.missing_with_damage(arguments.scenario)
+            }
             _ => counts.missing(),
         };
         for words in missing {

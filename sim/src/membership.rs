@@ -38,11 +38,16 @@ impl Cluster {
 
     /// Whether the group is complete.
     pub(crate) fn is_complete(&self) -> bool {
+        self.has_all_voters() && self.nodes.values().all(|it| !it.marks.is_suspect())
+    }
+
+    /// Whether the group is complete, apart from corrupt logs.
+    pub(crate) fn has_all_voters(&self) -> bool {
         let ids: Vec<_> = self.nodes.keys().copied().map(ReplicaId).collect();
         let are_healthy = self
             .nodes
             .values()
-            .all(|node| node.born && !node.suspect && !node.is_restored);
+            .all(|node| node.born && !node.is_restored);
         let members = self.newest_members().map(|newest| &newest.members);
         are_healthy && members == Some(&Membership::of_voters(ids))
     }
@@ -95,7 +100,7 @@ impl Cluster {
             None => Disk::new(self.plan.disk_faults),
         };
         let lost = &self.nodes[&id];
-        if !lost.suspect && !lost.was_rotten {
+        if !lost.marks.is_suspect() {
             // If it is full: [`Event::FreeSpace`] finds only the disks of present nodes.
             lost.disk.fill(None);
             self.replaced_disks.insert(node, lost.disk.clone());
@@ -104,7 +109,7 @@ impl Cluster {
     }
 
     /// A node returns with this disk and a new replica id.
-    pub(crate) fn replace(&mut self, id: u64, why: &str, disk: Disk) {
+    pub(crate) fn replace(&mut self, id: u64, why: &str, disk: Disk) -> &mut Node {
         self.nodes.remove(&id);
         let up: Vec<_> = self
             .nodes
@@ -127,6 +132,7 @@ impl Cluster {
             "{new} replaces {id}, {why}, and knows {known:?}"
         ));
         self.start_later(new);
+        self.nodes.get_mut(&new).expect("it was just added")
     }
 
     pub(crate) fn founders(&self) -> MembershipAt {

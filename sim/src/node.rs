@@ -1,17 +1,18 @@
 //! One node: a disk, and a replica while the node is running.
 
 use bytes::Bytes;
-use laminarmq::{Log, LogOptions, RewrittenSegment, poll_ready};
+use laminarmq::{RewrittenSegment, poll_ready};
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{LocalReplicas, StoredReplica};
 use laminarmq_kafka::batch::BatchHeader;
 use laminarmq_replica::{
-    DirectoryOrigin, Effects, EntryKind, Flush, GroupId, MembershipAt, PersistDone, PersistJob,
-    RaftStateFile, Replica, ReplicaConfig, ReplicaId,
+    DirectoryOrigin, Effects, EntryKind, Flush, GroupId, Jobs, MembershipAt, PersistDone,
+    PersistJob, RaftStateFile, Replica, ReplicaConfig, ReplicaId,
 };
 
 use crate::checkers::Plain;
 use crate::compaction::Compacting;
+use crate::corruption::Marks;
 use crate::directories::{Epochs, Reports};
 use crate::disk::Disk;
 use crate::liveness::Liveness;
@@ -31,11 +32,9 @@ pub(crate) struct Node {
     pub(crate) tick: u64,
     /// Whether a state was saved: from then on, a missing state means that the disk was lost.
     pub(crate) born: bool,
-    /// Whether a bit of its disk was flipped and the corruption was not detected yet.
-    pub(crate) suspect: bool,
-    /// Whether a bit of its disk was ever flipped: then it has no power losses any more (see the fault model
-    /// of the crate).
-    pub(crate) was_rotten: bool,
+    pub(crate) marks: Marks,
+    /// Whether it has a log, and has lost the state for it.
+    pub(crate) state_was_lost: bool,
     /// Whether it has lost power since it was last running.
     pub(crate) lost_power: bool,
     /// Whether it may be missing acknowledged entries.
@@ -61,8 +60,8 @@ pub(crate) struct Stored {
 
 pub(crate) struct Up {
     pub(crate) replica: Replica<Disk>,
-    state: RaftStateFile<Disk>,
-    job: Option<Job>,
+    pub(crate) state: RaftStateFile<Disk>,
+    pub(crate) job: Option<Job>,
     pub(crate) liveness: Liveness,
     pub(crate) reports: Reports,
     /// Whether the replica was quiesced at the last check.
@@ -75,11 +74,11 @@ pub(crate) struct Up {
     pub(crate) compacted: Option<RewrittenSegment>,
     /// The compaction that is in progress.
     pub(crate) pass: Option<Compacting>,
-    compacts: bool,
+    pub(crate) compacts: bool,
 }
 
 /// A persist job in progress.
-enum Job {
+pub(crate) enum Job {
     /// Runs when its time is over, so it also syncs what was written meanwhile.
     Late(PersistJob<Disk>),
     /// Has run immediately; only its completion is delayed.
@@ -98,6 +97,7 @@ impl Node {
         let mut config = ReplicaConfig::new(GROUP, ReplicaId(id), known.members.clone());
         config.members_index = known.index;
         config.flush = plan.flush;
+        config.jobs = Jobs::Background;
         config.segment_bytes = random.pick(&[2_000, 8_000, 40_000]);
         config.tail_cache_bytes = random.pick(&[0, 3_000, 1 << 20]);
         config.inflight_bytes_max = random.pick(&[500, 5_000, 1 << 20]);
@@ -112,8 +112,8 @@ impl Node {
             lifetime: 0,
             tick: 10_000,
             born: false,
-            suspect: false,
-            was_rotten: false,
+            marks: Marks::default(),
+            state_was_lost: false,
             lost_power: false,
             in_doubt: false,
             epochs: Epochs::default(),
@@ -133,20 +133,8 @@ impl Node {
         self.config.first_start = !self.born;
         self.tick = random.between(9_000, 11_500);
         let state = RaftStateFile::open(self.disk.clone()).map_err(|error| error.to_string())?;
-        let options = LogOptions {
-            initial_index: 1,
-            auto_roll: false,
-            ..LogOptions::default()
-        };
-        let log = poll_ready(Log::open_with(self.disk.clone(), options))
-            .map_err(|error| error.to_string())?;
-        let recovery = log.recovery();
-        let was_cut = recovery.bytes_cut > 0 && self.config.flush == Flush::Os;
-        let crashed = self.in_doubt && self.config.flush == Flush::Os;
-        let was_damaged = recovery.segments_dropped > 0 && !self.lost_power;
-        let may_have_lost = crashed || was_cut || was_damaged;
-        self.config.possible_data_loss = may_have_lost && is_reported;
         let mut config = self.config.clone();
+        config.state_was_lost = self.state_was_lost;
         let node = NodeId::of(config.replica).expect("a valid id");
         let stored = StoredReplica {
             state: state.get(GROUP).cloned(),
@@ -154,13 +142,18 @@ impl Node {
             is_compacted: self.compacts,
         };
         let saved = LocalReplicas::new(node, 0).saved_state(None, &mut config, stored);
-        let replica = Replica::open(
-            config,
-            log,
-            saved.expect("it has its directory"),
-            Box::new(random.fork()),
-        )
-        .map_err(|error| error.to_string())?;
+        let saved = saved.expect("it has its directory");
+        let log = LocalReplicas::open_log(self.disk.clone(), &config, saved.as_ref())
+            .map_err(|error| error.to_string())?;
+        let recovery = log.recovery();
+        let was_cut = recovery.bytes_cut > 0 && self.config.flush == Flush::Os;
+        let crashed = self.in_doubt && self.config.flush == Flush::Os;
+        let was_damaged = (recovery.segments_dropped > 0 && !self.lost_power)
+            || (recovery.lacks_last_segment && self.born);
+        let may_have_lost = crashed || was_cut || was_damaged;
+        config.possible_data_loss = may_have_lost && is_reported;
+        let replica = Replica::open(config, log, saved, Box::new(random.fork()))
+            .map_err(|error| error.to_string())?;
         self.in_doubt = replica.is_in_doubt() || (may_have_lost && !is_reported);
         let mut up = Up {
             replica,

@@ -95,10 +95,22 @@ counts! {
     one_way: "partitions in one direction",
     /// Clocks that changed their speed.
     clock_skews: "clocks with a wrong speed",
-    /// Disks on which a bit was flipped.
-    bit_rot: "bits flipped on disks",
-    /// Flipped bits that were detected.
-    rot_found: "flipped bits detected",
+    /// Files of logs in which a bit was flipped, or that were truncated or deleted.
+    bit_rot: "files of logs damaged",
+    /// Replicas that were reopened with corrupt segments.
+    rot_found: "replicas that found corruption while running",
+    /// Replicas that were reopened.
+    reopened: "replicas reopened",
+    /// Replicas that were reopened, and could not apply entries.
+    stalls: "replicas that stalled",
+    /// Messages with copies of lost entries.
+    copies: "replies with copies of lost entries",
+    /// Fetches from damaged replicas that succeeded, and were checked.
+    damaged_reads: "reads of damaged replicas",
+    /// Files `raft-state` in which a bit was flipped.
+    states_lost: "corrupt files raft-state",
+    /// Disks that hung.
+    hung_disks: "hung disks",
     /// Disks that were temporarily full.
     full_disks: "full disks",
     /// Ticks at which a replica waited for free space on its disk.
@@ -206,6 +218,22 @@ impl Counts {
         all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
     }
 
+    /// The same for the scenarios with corrupt files, of which only that of whole nodes has hung disks.
+    #[must_use]
+    pub fn missing_with_damage(&self, scenario: Scenario) -> Vec<&'static str> {
+        let all = [
+            (self.bit_rot, "damaged files"),
+            (self.copies, "copies of lost entries"),
+            (self.states_lost, "corrupt files raft-state"),
+            (self.failed_syncs, "failed syncs"),
+            match scenario {
+                Scenario::Disks => (self.hung_disks, "hung disks"),
+                _ => (self.damaged_reads, "reads of damaged replicas"),
+            },
+        ];
+        all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
+    }
+
     /// As [`Self::missing`], for [`Scenario::Membership`].
     #[must_use]
     pub fn missing_with_membership(&self) -> Vec<&'static str> {
@@ -240,8 +268,8 @@ impl Counts {
             (self.partitions, "partitions"),
             (self.one_way, "partitions in one direction"),
             (self.clock_skews, "clocks with a wrong speed"),
-            (self.bit_rot, "bits flipped"),
-            (self.rot_found, "flipped bits detected"),
+            (self.bit_rot, "damaged files"),
+            (self.copies, "copies of lost entries"),
             (self.full_disks, "full disks"),
             (self.ticks_on_full_disk, "replicas that wait for free space"),
             (self.wipes, "wiped disks"),

@@ -28,6 +28,10 @@ pub enum Scenario {
     Nodes,
     /// Whole nodes that join, leave and are lost, and partitions that move.
     Membership,
+    /// As [`Self::Trio`], with many corrupt files.
+    Corruption,
+    /// As [`Self::Nodes`], with corrupt files and disks that hang.
+    Disks,
 }
 
 /// A fault outside of the model, which the checkers must detect.
@@ -126,6 +130,8 @@ pub(crate) struct Plan {
     pub(crate) flush: Flush,
     /// Replicas are lost, bits flip, disks fill up, and clocks change their speed.
     pub(crate) wipes: bool,
+    /// Half of the faults corrupt a log.
+    pub(crate) corrupts: bool,
     /// A node with an emptied disk votes as if it were new.
     pub(crate) wiped_votes: bool,
     /// Nodes do not recognise older copies of their data directories.
@@ -208,6 +214,7 @@ impl Plan {
                     options.canary,
                     Some(Canary::WipedVoter | Canary::TrustedCopy)
                 ),
+            corrupts: matches!(options.scenario, Scenario::Corruption | Scenario::Disks),
             wiped_votes: options.canary == Some(Canary::WipedVoter),
             trusts_copies: options.canary == Some(Canary::TrustedCopy),
             hide_data_loss: options.canary == Some(Canary::ForgottenDoubt),
@@ -258,8 +265,10 @@ pub fn run(options: &Options) -> Outcome {
         trace,
         failure,
     } = match options.scenario {
-        Scenario::Trio => Cluster::new(plan).run(),
-        Scenario::Nodes | Scenario::Membership => crate::nodes::run(&plan, options),
+        Scenario::Trio | Scenario::Corruption => Cluster::new(plan).run(),
+        Scenario::Nodes | Scenario::Membership | Scenario::Disks => {
+            crate::nodes::run(&plan, options)
+        }
         Scenario::Single => single(&plan),
     };
     let Options {
@@ -355,6 +364,8 @@ impl fmt::Display for Scenario {
             Self::Trio => "trio",
             Self::Nodes => "nodes",
             Self::Membership => "membership",
+            Self::Corruption => "corruption",
+            Self::Disks => "disks",
         })
     }
 }
@@ -368,8 +379,10 @@ impl FromStr for Scenario {
             "trio" => Ok(Self::Trio),
             "nodes" => Ok(Self::Nodes),
             "membership" => Ok(Self::Membership),
+            "corruption" => Ok(Self::Corruption),
+            "disks" => Ok(Self::Disks),
             other => Err(format!(
-                "unknown scenario {other:?}; the scenarios are single, trio, nodes and membership"
+                "unknown scenario {other:?}; the scenarios are single, trio, nodes, membership, corruption and disks"
             )),
         }
     }

@@ -74,11 +74,8 @@ impl Cluster {
             .workload
             .consume(consumer, connection, now, replica, counts);
         match read {
-            Err(error) if node.suspect => {
-                self.found_rot(id, &error);
-                Ok(())
-            }
-            read => read,
+            Err(_) if node.marks.is_suspect() => self.report_corruption(id),
+            read => read.and_then(|()| self.check_damaged_read(id)),
         }
     }
 }

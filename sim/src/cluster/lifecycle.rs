@@ -1,7 +1,7 @@
 //! Starts and stops nodes.
 
 use crate::checkers::Broken;
-use crate::node::Node;
+use crate::node::{Node, Up};
 
 use super::{Cluster, Event};
 
@@ -12,7 +12,7 @@ impl Cluster {
             return Ok(());
         }
         let node = self.nodes.get_mut(&id).expect("a node of this cluster");
-        let is_new = !node.born;
+        let needs_space = !node.born || node.marks.is_suspect();
         let result = node.start(&mut self.starts, !self.plan.hide_data_loss);
         self.counts.doubts += u64::from(node.in_doubt);
         let (lifetime, tick) = (node.lifetime, node.tick);
@@ -23,13 +23,30 @@ impl Cluster {
                 self.clock.in_micros(tick, Event::Tick(id, lifetime));
                 self.pump(id)
             }
-            // A new replica cannot create its files on a full disk.
-            Err(_) if is_new && self.nodes[&id].disk.is_full() => {
+            // A new or damaged replica cannot create its files on a full disk.
+            Err(_) if needs_space && self.nodes[&id].disk.is_full() => {
                 self.start_later(id);
                 Ok(())
             }
             Err(error) => self.ended(id, &error),
         }
+    }
+
+    pub(super) fn reopen(&mut self, id: u64) -> Result<(), Broken> {
+        let node = self.nodes.get_mut(&id).expect("a node of this cluster");
+        let up = node.up.take().expect("it has just advanced");
+        let replica = match up.replica.reopen() {
+            Ok(replica) => replica,
+            Err(error) => return self.ended(id, &error.to_string()),
+        };
+        let damage = replica.damage();
+        self.counts.rot_found += u64::from(damage.is_some());
+        self.counts.stalls += u64::from(damage.as_ref().is_some_and(|it| it.is_stalled));
+        self.counts.reopened += 1;
+        node.in_doubt = replica.is_in_doubt();
+        node.up = Some(Up { replica, ..up });
+        self.note(format_args!("{id} is reopened: {damage:?}"));
+        self.pump(id)
     }
 
     /// A replica has ended with an error. Without a fault as the cause this is a violation.
@@ -44,20 +61,11 @@ impl Cluster {
             self.power_cut(id, "a sync fails");
             return Ok(());
         }
-        // Checked last: this removes the replica permanently, possibly while others are lost as well.
-        if self.nodes[&id].suspect {
-            self.found_rot(id, error);
-            return Ok(());
-        }
         Err(format!("node {id} ended: {error}"))
     }
 
     /// The node loses power, and with it any part of its unsynced data; it restarts later.
     pub(crate) fn power_cut(&mut self, id: u64, why: &str) {
-        if self.nodes[&id].was_rotten {
-            self.kill(id);
-            return;
-        }
         self.counts.power_cuts += 1;
         self.down(id);
         self.nodes

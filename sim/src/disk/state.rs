@@ -6,6 +6,7 @@ use std::io;
 use laminarmq_replica::StateFs;
 
 use super::{Disk, SECTOR, lock};
+use crate::random::Random;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct StateFile {
@@ -53,6 +54,16 @@ impl StateFiles {
     fn file(&mut self, name: &str) -> io::Result<&mut StateFile> {
         let at = *self.names.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(&mut self.files[at])
+    }
+
+    /// Flips a bit of a file. Returns false if it is missing or empty.
+    pub(super) fn flip(&mut self, name: &str, random: &mut Random) -> bool {
+        let Some(file) = self.file(name).ok().filter(|it| !it.live.is_empty()) else {
+            return false;
+        };
+        let at = usize::try_from(random.below(file.live.len() as u64)).expect("an index");
+        file.live[at] ^= 1 << random.below(8);
+        true
     }
 
     /// Returns a copy of the files as processes see them. It is durable.

@@ -13,7 +13,7 @@ use crate::consumer::{fetch, read_all};
 use crate::disk::Disk;
 
 impl World {
-    fn replica(&self, id: NodeId, group: GroupId) -> Option<&Replica<Disk>> {
+    pub(super) fn replica(&self, id: NodeId, group: GroupId) -> Option<&Replica<Disk>> {
         self.engine(id)?.shard.replica(group)
     }
 
@@ -46,13 +46,29 @@ impl World {
         if let Some(replica) = self
             .replica(id, group)
             .filter(|it| it.high_watermark().get() > known)
-            && let Some(fetched) = fetch(number(id), replica, known, u64::MAX)?
+            && let Some(fetched) = self
+                .unless_suspect(id, group, fetch(number(id), replica, known, u64::MAX))?
+                .flatten()
         {
             self.topics.partitions[partition]
                 .records
                 .extend(fetched.records);
         }
         Ok(())
+    }
+
+    /// The result of a read; `None` if it has failed, and the log may be corrupt.
+    pub(super) fn unless_suspect<T>(
+        &self,
+        id: NodeId,
+        group: GroupId,
+        read: Result<T, Broken>,
+    ) -> Result<Option<T>, Broken> {
+        let partition = self.nodes[&id].directory.partitions.get(&group);
+        match read {
+            Err(_) if partition.is_some_and(|it| it.marks.is_suspect()) => Ok(None),
+            read => read.map(Some),
+        }
     }
 
     /// The metadata of a node that is ready.
@@ -227,14 +243,20 @@ impl World {
             .then(|| format!("node {id} has changes to perform"))
     }
 
+    pub(super) fn are_clients_done(&self) -> bool {
+        self.topics.producers.iter().all(|it| it.is_done)
+            && self.groups.members.iter().all(|it| it.is_done)
+    }
+
     /// Returns the reason unless the run may end: all clients have succeeded after the last fault, and all replicas have caught up.
     pub(super) fn unsettled(&self) -> Option<String> {
         if let Some(reason) = self.incomplete() {
             return Some(reason);
         }
-        if !self.topics.producers.iter().all(|it| it.is_done)
-            || !self.groups.members.iter().all(|it| it.is_done)
-        {
+        if self.has_suspects() {
+            return Some("a log is corrupt".to_owned());
+        }
+        if !self.are_clients_done() {
             return Some("a client has no acknowledgement".to_owned());
         }
         self.replicated_groups(self.ids[0])

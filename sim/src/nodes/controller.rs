@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use laminarmq::{Log, poll_ready};
 use laminarmq_core::cluster::NodeLiveness;
 use laminarmq_core::groups::{Coordinator, CoordinatorConfig};
 use laminarmq_core::host::{self, LogEvent};
@@ -21,6 +20,7 @@ use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConf
 use super::directory::PartitionDirectory;
 use super::engine::{Engine, Requester, Simulated};
 use super::world::{START_MS, World};
+use crate::corruption::Marks;
 use crate::disk::Disk;
 use crate::scenario::Canary;
 
@@ -111,7 +111,11 @@ impl World {
             has_directory: found.is_some(),
             is_compacted: false,
         };
-        let disk = found.map_or_else(|| directory.root.another_log(None), |it| it.log);
+        let (disk, marks) = found.map_or_else(
+            || (directory.root.another_log(None), Marks::default()),
+            |it| (it.log, it.marks),
+        );
+        config.state_was_lost = directory.state_was_lost;
         disk.set_now_ms(START_MS.unsigned_abs());
         disk.start();
         directory.partitions.insert(
@@ -120,12 +124,13 @@ impl World {
                 topic,
                 replica,
                 log: disk.clone(),
+                marks,
             },
         );
         let saved = replicas
             .saved_state(placed, &mut config, stored)
             .map_err(|_| format!("the directory of group {group} is missing"))?;
-        let log = poll_ready(Log::open_with(disk, LocalReplicas::log_options()))
+        let log = LocalReplicas::open_log(disk, &config, saved.as_ref())
             .map_err(|error| error.to_string())?;
         config.possible_data_loss = saved.is_some()
             && replicas.possible_data_loss(

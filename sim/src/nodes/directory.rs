@@ -6,6 +6,7 @@ use laminarmq_core::cluster::{AddressBook, DirectoryFacts, EpochState};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{DirectoryOrigin, GroupId, ReplicaId};
 
+use crate::corruption::Marks;
 use crate::disk::{Disk, DiskFaults};
 
 pub(super) struct Directory {
@@ -17,12 +18,15 @@ pub(super) struct Directory {
     pub(super) epochs: EpochState,
     /// Whether the host has crashed since the replicas were opened.
     pub(super) was_unclean: bool,
+    /// Whether `raft-state` was corrupt at some time.
+    pub(super) state_was_lost: bool,
 }
 
 pub(super) struct PartitionDirectory {
     pub(super) topic: Uuid,
     pub(super) replica: ReplicaId,
     pub(super) log: Disk,
+    pub(super) marks: Marks,
 }
 
 impl Directory {
@@ -37,6 +41,7 @@ impl Directory {
             book,
             epochs: EpochState::default(),
             was_unclean: false,
+            state_was_lost: false,
         }
     }
 
@@ -54,6 +59,7 @@ impl Directory {
                 *group,
                 PartitionDirectory {
                     log: root.another_log(Some(&it.log)),
+                    marks: Marks::default(),
                     ..*it
                 },
             )
@@ -68,6 +74,7 @@ impl Directory {
             book: self.book.clone(),
             epochs: self.epochs.clone(),
             was_unclean: self.was_unclean,
+            state_was_lost: self.state_was_lost,
         }
     }
 }

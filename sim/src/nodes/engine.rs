@@ -145,6 +145,11 @@ impl World {
                     None => self.tick(id),
                 }
             }
+            Local::Persist(_) | Local::Job(..) if self.is_hung(id) => {
+                self.clock
+                    .in_micros(200_000, Event::Local(id, self.nodes[&id].lifetime, local));
+                Ok(())
+            }
             Local::Persist(group) => {
                 self.running(id).finish_job(group);
                 Ok(())
@@ -179,6 +184,9 @@ impl World {
             for to in self.others(id) {
                 self.send(id, to, || Event::Heartbeat { from: id, to });
             }
+        }
+        if self.has_bad_disks {
+            self.watch_disk(id, ticks);
         }
         if ticks.is_multiple_of(EPOCH_TICKS) {
             self.node(id).directory.epochs.advance(&[]);
@@ -261,6 +269,9 @@ impl World {
                 self.within(2_000, Event::Local(id, lifetime, Local::Remove(job)));
             }
             Output::Send(envelope) => {
+                let message = &envelope.message;
+                self.counts.copies +=
+                    u64::from(message.body.is_repair() && message.payload_bytes() > 0);
                 *self.traffic.entry(envelope.group).or_default() += 1;
                 let to = NodeId::of(envelope.to).expect("a valid id");
                 if self.ids.contains(&to)
@@ -299,7 +310,7 @@ impl World {
                 .pop()
                 .into_iter()
                 .flatten()
-                .try_for_each(|plan| self.fetched(reply, plan))?,
+                .try_for_each(|plan| self.fetched(id, reply, plan))?,
             Output::Trimmed {
                 reply: Some(call),
                 result: Ok(_),

@@ -18,12 +18,18 @@ impl World {
         }
         self.within(2 * self.fault_every_millis, Event::Fault);
         let (id, other) = (self.random.pick(&self.ids), self.random.pick(&self.ids));
+        if self.has_bad_disks && self.random.per_mille(500) {
+            return self.inject_disk_fault(id);
+        }
         let losses_per_mille = match self.changes {
             Changes::None => 200,
             Changes::Any => 0,
             Changes::Redundant => 450,
         };
-        if self.random.per_mille(losses_per_mille) && self.tolerates_a_loss() {
+        if self.random.per_mille(losses_per_mille)
+            && self.tolerates_a_loss()
+            && !self.has_suspects()
+        {
             return self.change_directory(id);
         }
         let directory = &self.nodes[&id].directory;

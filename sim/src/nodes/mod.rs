@@ -7,6 +7,7 @@
 mod checks;
 mod controller;
 mod directory;
+mod disks;
 mod engine;
 mod faults;
 mod groups;

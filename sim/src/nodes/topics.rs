@@ -280,7 +280,12 @@ impl World {
         self.running(id).inputs.push(input);
     }
 
-    pub(super) fn fetched(&mut self, call: Call, plan: FetchPlan<Disk>) -> Result<(), Broken> {
+    pub(super) fn fetched(
+        &mut self,
+        id: NodeId,
+        call: Call,
+        plan: FetchPlan<Disk>,
+    ) -> Result<(), Broken> {
         let history = &mut self.topics.partitions[call.partition].history;
         history.seen.push(Seen {
             at: self.clock.now(),
@@ -289,10 +294,17 @@ impl World {
             start: plan.start_offset.get(),
             end: plan.high_watermark.get(),
         });
-        let bytes = plan.read().map_err(|error| error.to_string())?.concat();
+        let (group, read) = (plan.group, plan.read().map_err(|error| error.to_string()));
+        let bytes = self
+            .unless_suspect(id, group, read)?
+            .unwrap_or_default()
+            .concat();
         let records = records_of(call.to.0, bytes.into(), call.about)?;
         self.counts.reads += records.len() as u64;
-        history.reads.extend(records);
+        self.topics.partitions[call.partition]
+            .history
+            .reads
+            .extend(records);
         Ok(())
     }
 

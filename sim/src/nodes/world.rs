@@ -12,6 +12,7 @@ use laminarmq_core::wall_clock::{Reading, WallClock};
 use laminarmq_replica::{DiskJob, GroupId, MembershipAt};
 
 use super::directory::Directory;
+use super::disks::{Hang, LastHang};
 use super::engine::Engine;
 use super::groups::GroupClients;
 use super::topics::TopicClients;
@@ -87,11 +88,15 @@ pub(super) struct Node {
     /// The clocks of the host, minus the simulated time.
     pub(super) offset: Reading,
     pub(super) wall_clock: WallClock,
+    pub(super) hang: Hang,
 }
 
 pub(super) struct World {
     pub(super) canary: Option<Canary>,
     pub(super) disk_faults: DiskFaults,
+    /// Whether disks corrupt files and hang.
+    pub(super) has_bad_disks: bool,
+    pub(super) last_hang: LastHang,
     pub(super) clock: Clock<Event>,
     pub(super) random: Random,
     pub(super) network: Network,
@@ -137,6 +142,7 @@ impl Node {
             tick_micros: random.between(90_000, TICK_MICROS_MAX),
             offset,
             wall_clock: WallClock::new(offset),
+            hang: Hang::default(),
         }
     }
 }
@@ -181,6 +187,12 @@ impl World {
             dismissed: Vec::new(),
             members: BTreeMap::new(),
             disk_faults: plan.disk_faults,
+            has_bad_disks: plan.corrupts,
+            last_hang: if plan.corrupts {
+                LastHang::Due
+            } else {
+                LastHang::Over
+            },
             nodes: ids.iter().map(|id| (*id, node())).collect(),
             ids,
             clock: Clock::new(),
@@ -256,7 +268,10 @@ impl World {
             .clock
             .advance(self.calm_at.after_millis(plan.settle_millis))
         {
-            if matches!(event, Event::CheckSettled) && self.unsettled().is_none() {
+            if matches!(event, Event::CheckSettled)
+                && (self.last_hang == LastHang::InProgress || self.unsettled().is_none())
+                && self.passes_last_hang()
+            {
                 return Ok(());
             }
             self.handle(event)?;

@@ -18,8 +18,8 @@ use crate::replica::Replica;
 use crate::replica::reopen::Change;
 use crate::state::LogStart;
 use crate::{
-    Copies, Fatal, LogIndex, LogPoint, Offset, PeerBody, PeerError, RepairReply, RepairRequest,
-    ReplicaId, StoredEntry, Term,
+    Copies, EntryKind, Fatal, LogIndex, LogPoint, Offset, PeerBody, PeerError, RepairReply,
+    RepairRequest, ReplicaId, StoredEntry, Term,
 };
 
 /// The timeout of a request, and the pause between two passes, in minimum election timeouts.
@@ -236,10 +236,15 @@ impl<E: LogEnv> Replica<E> {
             .log()
             .damaged_segments()
             .find(|(it, _)| it.base_index >= from);
-        let next = next.map(|(it, lost)| (it, lost.is_empty()));
-        let Some(((segment, has_no_losses), prepared)) =
-            next.and_then(|it| Some((it, self.log().repair(it.0.base_index)?)))
-        else {
+        let start = self.log().start_index();
+        let next = next.map(|(it, lost)| (it, lost.iter().all(|it| it.records.end <= start)));
+        let Some(((segment, has_no_losses), prepared)) = next.and_then(|it| {
+            Some((
+                it,
+                self.log()
+                    .repair(it.0.base_index, EntryKind::Filler.as_u8())?,
+            ))
+        }) else {
             let repair = self.repair();
             repair.has_no_copy = repair.all_replied;
             self.pause_repair();

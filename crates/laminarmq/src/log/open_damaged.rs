@@ -79,7 +79,10 @@ async fn add_missing<E: SegmentEnv>(
         let missing = match previous {
             Some(previous) => (previous < named && named < base).then_some(named),
             None if named < base => start.filter(|start| *start < base).map(|_| named),
-            None => start.filter(|start| *start < base),
+            // A segment has fewer than 2^32 lost records.
+            None => start
+                .filter(|start| *start < base)
+                .map(|start| start.max(base.saturating_sub(u32::MAX.into()))),
         };
         let Some(missing) = missing else {
             number += 1;

@@ -70,6 +70,11 @@ impl Content {
         self.changed_end = usize::MAX;
     }
 
+    pub(super) fn flip(&mut self, byte: usize, bits: u8) {
+        let copies = [self.live.get_mut(byte), self.media.get_mut(byte)];
+        copies.into_iter().flatten().for_each(|it| *it ^= bits);
+    }
+
     fn sync(&mut self) {
         let changed = self.same..self.changed_end.clamp(self.same, self.live.len());
         self.media.resize(self.live.len(), 0);

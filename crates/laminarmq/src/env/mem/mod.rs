@@ -134,6 +134,13 @@ impl MemEnv {
         lock(&self.disk).replace((base_index, part), bytes);
     }
 
+    /// Flips these bits of one byte of a file, in the page cache and on disk. Unlike with [`Self::set_file`], an open log sees that.
+    pub fn flip_bits(&self, base_index: u64, part: Part, byte: usize, bits: u8) {
+        if let Some(node) = lock(&self.disk).names.get(&(base_index, part)) {
+            lock(node).flip(byte, bits);
+        }
+    }
+
     /// Returns the bytes of the start file, or `None` if it does not exist.
     #[must_use]
     pub fn start_file(&self) -> Option<Vec<u8>> {

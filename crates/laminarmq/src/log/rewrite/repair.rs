@@ -3,6 +3,7 @@
 //! - Intact records are copied from the old store, and verified.
 //! - A lost record without a copy stays lost. If its header is known, it is written with an empty value and a checksum that
 //!   does not match; otherwise it is left out. The new index then has no footer, so that the next open finds the damage.
+//! - A lost record below the start of the log becomes a placeholder, as with [`Rewrite::Remove`](super::Rewrite::Remove).
 //! - The new segment does not count as compacted, since the copies may not be.
 
 use std::fmt;
@@ -21,10 +22,22 @@ use crate::log::roll::write_headers;
 use crate::record::{Append, LostRecords, SegmentInfo};
 use crate::segment::{Block, Extent, Lenient, Piece, Segment, Survey, Token, Window};
 
+/// If more placeholders than this are needed, the new segment is sparse.
+const PLACEHOLDERS_MAX: u64 = 1 << 20;
+
+/// Lost records that are deleted.
+#[derive(Clone, Copy)]
+struct Deleted {
+    below: u64,
+    /// The kind of their placeholders.
+    kind: u8,
+}
+
 /// A damaged segment that can be repaired on any thread while the log is in use. See [`Log::repair`].
 pub struct SegmentRepair<E: LogEnv> {
     rewrite: SegmentRewrite<E>,
     lost: Arc<[LostRecords]>,
+    deleted: Deleted,
     key: u64,
 }
 
@@ -32,6 +45,7 @@ pub struct SegmentRepair<E: LogEnv> {
 pub struct RepairWriter<E: LogEnv> {
     old: Old<E>,
     lost: Arc<[LostRecords]>,
+    deleted: Deleted,
     output: Output,
     token: Token,
     window: Window,
@@ -43,6 +57,8 @@ struct Output {
     survey: Survey,
     /// Checksum of the last chunk header.
     link: u32,
+    /// Term of the last chunk.
+    term: u32,
     synced: u64,
 }
 
@@ -60,9 +76,9 @@ impl<E: LogEnv> fmt::Debug for RepairWriter<E> {
 
 impl<E: LogEnv> Log<E> {
     /// Prepares to repair one of the [damaged segments](Log::damaged_segments). Returns `None` if there is no such segment, or
-    /// if the storage does not support it.
+    /// if the storage does not support it. `placeholder` is the kind that lost records below the start of the log get.
     #[must_use]
-    pub fn repair(&self, base_index: u64) -> Option<SegmentRepair<E>> {
+    pub fn repair(&self, base_index: u64, placeholder: u8) -> Option<SegmentRepair<E>> {
         let number = self
             .segments
             .iter()
@@ -72,15 +88,26 @@ impl<E: LogEnv> Log<E> {
         let mut rewrite = self.rewrite_of(number)?;
         let records = u32::try_from(segment.end() - base_index).ok()?;
         let header = segment.header;
+        let deleted = damage.lost.iter().map(|it| {
+            it.records
+                .end
+                .min(self.start)
+                .saturating_sub(it.records.start)
+        });
+        let is_sparse = damage.has_gaps || deleted.sum::<u64>() > PLACEHOLDERS_MAX;
         rewrite.old.header = FileHeader {
             previous_base: previous.map_or(header.previous_base, |it| self.segments[it].base()),
             compacted: 0,
-            sparse: records * u32::from(damage.has_gaps),
+            sparse: records * u32::from(is_sparse),
             ..header
         };
         Some(SegmentRepair {
             rewrite,
             lost: damage.lost.as_slice().into(),
+            deleted: Deleted {
+                below: self.start,
+                kind: placeholder,
+            },
             key: self.key_before(number),
         })
     }
@@ -107,10 +134,12 @@ impl<E: LogEnv> SegmentRepair<E> {
                 survey: Survey::new(segment.base(), self.key),
                 link: segment.header_crc,
                 segment,
+                term: 1,
                 synced: 0,
             },
             old,
             lost: self.lost,
+            deleted: self.deleted,
             token,
             window: Window::default(),
             block: Block::default(),
@@ -185,6 +214,11 @@ impl<E: LogEnv> RepairWriter<E> {
             let span = poll_ready(view.sparse_span(index, &mut self.block))?;
             match self.lost_at(index) {
                 None => self.copy_intact(index, span.entry.position)?,
+                Some(_) if index < self.deleted.below => {
+                    let end = span.records.end.min(self.deleted.below);
+                    let removed = self.output.remove(span.entry.term, self.deleted.kind, end);
+                    removed.map_err(|source| self.old.io(source))?;
+                }
                 Some(lost) => {
                     let is_single = lost.kind.is_some() && span.records == (index..index + 1);
                     let left = self
@@ -274,8 +308,32 @@ impl Output {
         for piece in [&bytes[..]].iter().chain(value) {
             poll_ready(self.segment.files.store.append(&mut [IoSlice::new(piece)]))?;
         }
-        self.link = crc;
+        (self.link, self.term) = (crc, header.term);
         Ok((header, crc))
+    }
+
+    /// Writes a gap up to `end`, or a placeholder for the next record if the segment is not sparse.
+    fn remove(&mut self, term: u32, kind: u8, end: u64) -> io::Result<()> {
+        let (index, position) = (self.survey.end(), self.segment.files.store.length);
+        let record = Append {
+            term: term.max(self.term),
+            kind,
+            timestamp: i64::MIN,
+            ..Append::default()
+        };
+        let mut header = ChunkHeader {
+            flags: chunk::FIRST | chunk::LAST,
+            length: 0,
+            checksum: self.segment.framing.values.of(&[]),
+            ..record.chunk_header(index, index, 0)
+        };
+        if self.segment.framing.is_sparse && end - index > 1 {
+            header.flags = chunk::GAP;
+            header.behind = u32::try_from(end - index).map_err(io::Error::other)?;
+        }
+        let (header, crc) = self.write_chunk(header, &[])?;
+        self.survey
+            .push_intact(&Extent::begin(header, crc), position)
     }
 
     /// The records up to `end` stay lost. `known` is the entry of a single one.
