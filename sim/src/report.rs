@@ -41,6 +41,8 @@ counts! {
     joins: "nodes that joined",
     /// Requests to drain a node.
     drains: "drains requested",
+    /// Counted on each node that applies them.
+    rejected_commands: "commands that a guard rejected",
     /// Nodes that stopped because they were removed.
     removed_nodes: "nodes that stopped after their removal",
     /// Nodes that never returned.
@@ -240,6 +242,7 @@ impl Counts {
         let all = [
             (self.joins, "joins"),
             (self.drains, "drains"),
+            (self.rejected_commands, "rejected commands"),
             (self.removed_nodes, "removed nodes"),
             (self.lost_nodes, "lost nodes"),
             (self.moved_replicas, "moved replicas"),

@@ -195,6 +195,7 @@ impl Cluster {
             let members =
                 Membership::of_voters(registry.voters.iter().map(|it| it.first_replica()));
             let view = ClusterView {
+                level: laminarmq_core::features::FeatureLevel::SUPPORTED,
                 registry,
                 topics,
                 conditions: BTreeMap::new(),

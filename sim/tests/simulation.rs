@@ -314,3 +314,9 @@ fn nodes_join_and_leave_and_partitions_move() {
     let counts = all_fine(Scenario::Membership, 1..4);
     assert!(counts.joins > 0 && counts.removed_nodes > 0 && counts.moved_replicas > 0);
 }
+
+#[test]
+fn second_of_two_nodes_loses_its_copies_without_a_vote() {
+    let counts = all_fine(Scenario::Membership, 8..9);
+    assert!(counts.absent_directories + counts.older_copies > 0);
+}

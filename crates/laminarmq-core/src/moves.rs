@@ -27,6 +27,8 @@ pub struct MoveCommand {
 pub enum MoveStep {
     /// Sets the nodes, preferred leader first. Replaces a move in progress.
     Request { to: Vec<u32>, placement: Placement },
+    /// As `Request`, and only the first node votes. It belongs to [`Feature::NonVotingReplicas`](crate::features::Feature).
+    RequestOneVoter { to: Vec<u32>, placement: Placement },
     /// A leader asks to carry the move out. Leaders of earlier terms may not afterwards.
     Claim(LeaderReport),
     /// As `Claim`, and the new replicas start again: they may have entries that a sole voter lost in a host crash.
@@ -35,6 +37,41 @@ pub enum MoveStep {
     Finish(LeaderReport),
     /// The log is from a cluster that was recovered: its membership changes up to this index do not apply.
     Recovered(u64),
+}
+
+impl MoveStep {
+    pub fn request(to: Vec<u32>, placement: Placement, voting: Voting) -> Self {
+        match voting {
+            Voting::All => Self::Request { to, placement },
+            Voting::First => Self::RequestOneVoter { to, placement },
+        }
+    }
+
+    /// The nodes that a request asks for. `None`: it is another step.
+    pub fn requested_nodes(&self) -> Option<&[u32]> {
+        match self {
+            Self::Request { to, .. } | Self::RequestOneVoter { to, .. } => Some(to),
+            Self::Claim(_) | Self::Restart(_) | Self::Finish(_) | Self::Recovered(_) => None,
+        }
+    }
+}
+
+/// Which nodes of a partition vote. The numbers are those of checkpoints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Voting {
+    All = 0,
+    /// The others have a copy as learners, so their loss does not stop the partition.
+    First = 1,
+}
+
+impl Voting {
+    /// Splits the nodes of a partition into voters and learners.
+    pub fn split(self, nodes: &[u32]) -> (&[u32], &[u32]) {
+        match self {
+            Self::All => (nodes, &[]),
+            Self::First => nodes.split_at(nodes.len().min(1)),
+        }
+    }
 }
 
 /// Who chooses the nodes of a partition.
@@ -74,6 +111,6 @@ pub struct Goal {
     pub voters: Vec<ReplicaId>,
     /// Learners that stay.
     pub learners: Vec<ReplicaId>,
-    /// The voters that the move adds. The old replicas stay until these are in sync.
+    /// The replicas that the move adds. The old replicas stay until these are in sync.
     pub added: Vec<ReplicaId>,
 }

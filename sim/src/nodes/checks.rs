@@ -4,6 +4,7 @@ use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::limits::NODE_TIMEOUT_TICKS;
 use laminarmq_core::metadata::{MetadataState, NodeState};
 use laminarmq_core::shard::PartitionStatus;
+use laminarmq_core::topics::is_internal;
 use laminarmq_replica::{ELECTION_TICKS, GroupId, Membership, Replica, ReplicaId};
 
 use super::topics::TOPIC;
@@ -11,6 +12,28 @@ use super::world::{Changes, TICK_MICROS_MAX, World, number};
 use crate::checkers::{self, Broken};
 use crate::consumer::{fetch, read_all};
 use crate::disk::Disk;
+
+/// Checks that every drain and removal can end, in whichever order concurrent commands were committed.
+pub(super) fn check_guards(state: &MetadataState) -> Result<(), Broken> {
+    let registry = state.registry();
+    let active = registry.in_state(NodeState::Active).count();
+    let of_users = state.topics().filter(|it| !is_internal(&it.name));
+    let mut partitions = of_users.flat_map(|it| &it.partitions);
+    match partitions.find(|it| registry.is_founded() && it.target_nodes().len() > active) {
+        Some(it) => Err(format!("{active} nodes are active, too few for {it:x?}")),
+        None => Ok(()),
+    }
+}
+
+/// Returns the reason unless the internal topics of two nodes have their only voter where the metadata has it.
+fn misplaced_voter(state: &MetadataState) -> Option<String> {
+    let voter = state.registry().sole_voter()?;
+    let internal = state.topics().filter(|it| is_internal(&it.name));
+    let mut partitions = internal.flat_map(|it| &it.partitions);
+    partitions
+        .find(|it| it.nodes.len() > 1 && it.source_voters() != [voter.number()])
+        .map(|it| format!("node {voter} is not the only voter of {it:x?}"))
+}
 
 impl World {
     pub(super) fn replica(&self, id: NodeId, group: GroupId) -> Option<&Replica<Disk>> {
@@ -174,6 +197,15 @@ impl World {
             })
     }
 
+    /// Of two nodes, only one without any vote may lose its directory.
+    pub(super) fn may_lose(&self, id: NodeId) -> bool {
+        let votes = |(group, nodes): &(GroupId, Vec<NodeId>)| {
+            nodes.contains(&id) && self.should_vote(id, *group)
+        };
+        self.changes != Changes::Pair
+            || (self.incomplete().is_none() && !self.replicated_groups(id).iter().any(votes))
+    }
+
     /// Returns the reason unless all changes that one node knows have ended.
     fn changing(&self, id: NodeId) -> Option<String> {
         let Some(state) = self.state_of(id) else {
@@ -201,6 +233,28 @@ impl World {
         partitions
             .find(|it| it.moving.is_some() || !it.nodes.iter().all(is_active))
             .map(|it| format!("not moved: {it:x?}"))
+            .or_else(|| misplaced_voter(state))
+    }
+
+    /// Whether a node should vote in a group, according to the first node.
+    fn should_vote(&self, id: NodeId, group: GroupId) -> bool {
+        let first = self.ids[0];
+        if group == METADATA_GROUP {
+            return self.nodes[&first]
+                .directory
+                .book
+                .registry
+                .voters
+                .contains(&id);
+        }
+        let topics = self
+            .state_of(first)
+            .into_iter()
+            .flat_map(MetadataState::topics);
+        let found = topics
+            .flat_map(|it| &it.partitions)
+            .find(|it| it.group == group);
+        found.is_none_or(|it| it.source_voters().contains(&id.number()))
     }
 
     /// Returns the reason unless every replica knows and has saved that the present ones are the members.
@@ -212,12 +266,11 @@ impl World {
         {
             return Some(reason);
         }
-        let voters = &self.nodes[&self.ids[0]].directory.book.registry.voters;
         for (group, nodes) in self.ids.iter().flat_map(|id| self.replicated_groups(*id)) {
             let present = |votes: bool| {
                 let nodes = nodes
                     .iter()
-                    .filter(|id| (group != METADATA_GROUP || voters.contains(id)) == votes);
+                    .filter(|id| self.should_vote(**id, group) == votes);
                 Membership::of_voters(nodes.filter_map(|id| Some(self.replica(*id, group)?.id())))
             };
             let want = Membership {

@@ -9,14 +9,16 @@ use laminarmq_core::groups::{Coordinator, CoordinatorConfig};
 use laminarmq_core::host::{self, LogEvent};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{
-    Command, DeletedGroups, Leftover, LocalChange, LocalReplicas, MetadataMachine, OpenReplicas,
-    Outcome, Reassignment, StoredReplica, Topic, TopicPartition, local_changes, tuning,
+    Applied, Command, DeletedGroups, Leftover, LocalChange, LocalReplicas, MetadataMachine,
+    OpenReplicas, Outcome, Reassignment, StoredReplica, Topic, TopicPartition, local_changes,
+    tuning,
 };
 use laminarmq_core::shard::{AssignedPartition, Input, Readiness, Shard};
 use laminarmq_core::topics::{DynamicConfigs, TopicDefaults, TopicSettings};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConfig, ReplicaId};
 
+use super::checks::check_guards;
 use super::directory::PartitionDirectory;
 use super::engine::{Engine, Requester, Simulated};
 use super::world::{START_MS, World};
@@ -205,11 +207,14 @@ impl World {
             .on_event(event, &mut outputs)
             .map_err(|error| error.to_string())?;
         engine.submit(METADATA_GROUP, outputs);
+        check_guards(engine.metadata.state())?;
         let (is_ready, registry) = (
             engine.is_ready,
             Arc::clone(engine.metadata.state().registry()),
         );
         self.learn(id, &registry);
+        let is_rejected = matches!(outcome, Outcome::Applied(Applied::Rejected(_)));
+        self.counts.rejected_commands += u64::from(is_rejected);
         self.counts.metadata_restores += u64::from(matches!(outcome, Outcome::Restored(_)));
         let mut changes = local_changes(outcome.into_changes())
             .into_iter()

@@ -24,10 +24,11 @@ impl World {
         let losses_per_mille = match self.changes {
             Changes::None => 200,
             Changes::Any => 0,
-            Changes::Redundant => 450,
+            Changes::Redundant | Changes::Pair => 450,
         };
         if self.random.per_mille(losses_per_mille)
             && self.tolerates_a_loss()
+            && self.may_lose(id)
             && !self.has_suspects()
         {
             return self.change_directory(id);

@@ -23,6 +23,7 @@ impl Engine {
     pub(super) fn view(&self) -> ClusterView<'_> {
         let state = self.metadata.state();
         ClusterView {
+            level: state.level(),
             registry: state.registry(),
             topics: state.topics().map(|it| &**it).collect(),
             conditions: self
@@ -119,7 +120,9 @@ impl World {
             }
             (None, Some(leader)) => {
                 let members = leader.may_change_members().then(|| leader.members());
-                balancer.get_or_insert(Balancer::new(SETTINGS)).step(
+                let delay = SETTINGS.delay.filter(|_| self.changes != Changes::Pair);
+                let settings = BalanceSettings { delay, ..SETTINGS };
+                balancer.get_or_insert(Balancer::new(settings)).step(
                     engine.view(),
                     members,
                     Duration::from_micros(self.clock.now().0),
@@ -133,6 +136,8 @@ impl World {
     }
 
     pub(super) fn request(&mut self, id: NodeId, command: &Command) {
+        let level = self.running(id).metadata.state().level();
+        let command = command.clone().guarded(level);
         self.note(format_args!("{id} proposes {command:?}"));
         self.propose(id, &command.encode().into(), Requester::Administrator);
     }

@@ -27,11 +27,25 @@ impl World {
             _ if self.is_calm() => self.repair(id, &registry),
             0..2 if self.ids.len() < NODES_MAX => Some(self.join()),
             2 => self.change_node(id, NodeState::Draining),
-            3 => self.change_node(id, NodeState::Leaving),
+            3 => {
+                self.race(id);
+                self.change_node(id, NodeState::Leaving)
+            }
             4 => self
                 .repair(id, &registry)
                 .or_else(|| self.change_node(id, NodeState::Active)),
             _ => self.move_partition(id),
+        };
+        command.iter().for_each(|command| self.request(id, command));
+    }
+
+    /// A second operator acts at the same time, so that both commands are validated against the same state.
+    fn race(&mut self, id: NodeId) {
+        let command = match self.random.below(4) {
+            0 => self.change_node(id, NodeState::Leaving),
+            1 => self.change_node(id, NodeState::Draining),
+            2 => self.move_partition(id),
+            _ => None,
         };
         command.iter().for_each(|command| self.request(id, command));
     }
@@ -127,7 +141,9 @@ impl World {
         let node = self.random.pick(&self.ids);
         let view = self.engine(id)?.view();
         let is_new = state != NodeState::Active && !self.dismissed.contains(&node);
-        if is_new && self.staying(view.registry) <= self.replicas_min() {
+        // Only a cluster that loses nodes needs an operator who counts them. In the others, the guards must suffice.
+        let counts = self.changes == Changes::Redundant;
+        if is_new && counts && self.staying(view.registry) <= self.replicas_min() {
             return None;
         }
         let command = plan_node_state(view.registry, &view.topics, (node, state), |it| {

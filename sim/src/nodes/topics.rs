@@ -117,6 +117,9 @@ impl World {
             partitions_max: 100,
         };
         policy.follow(state.registry());
+        if self.changes == Changes::Pair {
+            policy.nodes = vec![state.registry().sole_voter()?];
+        }
         // The timestamps of records are close to 0, so they expire a day after the start.
         let retention = if name == TOPIC { START_MS + DAY_MS } else { -1 };
         let settings = [
@@ -196,7 +199,10 @@ impl World {
         );
         let (ack, reply) = (
             Ack::Quorum {
-                min_in_sync: if self.changes == Changes::Any { 1 } else { 2 },
+                min_in_sync: 1 + u32::from(matches!(
+                    self.changes,
+                    Changes::None | Changes::Redundant
+                )),
             },
             Call {
                 partition,

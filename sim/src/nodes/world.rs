@@ -70,6 +70,8 @@ pub(super) enum Changes {
     Any,
     /// Each group keeps at least three voters.
     Redundant,
+    /// Two nodes without an operator. The voter of the metadata has the topics of users, and the other node loses its directories.
+    Pair,
 }
 
 pub(super) struct Node {
@@ -150,6 +152,7 @@ impl Node {
 pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     let mut random = Random::new(plan.seed, 3);
     let (changes, founders) = match options.scenario {
+        Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
         Scenario::Membership => random.pick(&[
             (Changes::Any, 1),
             (Changes::Any, 2),
@@ -261,7 +264,9 @@ impl World {
             .chain((0..self.topics.producers.len()).map(Event::Produce))
             .chain((0..self.groups.members.len()).map(Event::Member))
             .chain([Event::Administer, Event::Consume, Event::Fault])
-            .chain((self.changes != Changes::None).then_some(Event::Operate));
+            .chain(
+                matches!(self.changes, Changes::Any | Changes::Redundant).then_some(Event::Operate),
+            );
         first.for_each(|event| self.within(500, event));
         self.clock.at(self.calm_at, Event::CheckSettled);
         while let Some(event) = self

@@ -184,6 +184,7 @@ async fn set_state(
     });
     match change_nodes(context, planned.map_err(ControlError::refused)?).await? {
         Applied::NodesChanged => Ok(()),
+        Applied::Rejected(reason) => Err(ControlError::refused(reason)),
         _ => Err(ControlError::unavailable(
             "the nodes were changed at the same time; try again",
         )),
@@ -379,6 +380,7 @@ pub(crate) fn observe<'a>(
         *largest = *bytes.max(largest);
     }
     ClusterView {
+        level: image.level(),
         registry: image.registry(),
         topics: image.topics().map(|it| &*it.topic).collect(),
         conditions,

@@ -19,7 +19,8 @@ use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Bypasses the controller, which must go on with other requests while there is no quorum.
-async fn propose(context: &NodeContext, command: &Command) {
+async fn propose(context: &NodeContext, command: Command) {
+    let command = command.guarded(context.image().level());
     let proposer = Proposer {
         router: &context.router,
         cluster: context.cluster.as_ref(),
@@ -38,7 +39,7 @@ pub(crate) async fn forward_reports(
 ) {
     let mut moves = Vec::new();
     while reports.recv_many(&mut moves, MOVES_PER_COMMAND_MAX).await > 0 {
-        propose(&context, &Command::Moves(std::mem::take(&mut moves))).await;
+        propose(&context, Command::Moves(std::mem::take(&mut moves))).await;
     }
 }
 
@@ -73,20 +74,20 @@ pub(crate) async fn run(context: Arc<NodeContext>, cluster: Cluster, space: Arc<
             .route(METADATA_GROUP)
             .is_some_and(|it| it.watch.status().leads);
         if let Some(command) = describe(context, cluster, space) {
-            propose(context, &command).await;
+            propose(context, command).await;
         } else if !leads || !image.level().has(Feature::Membership) {
             balancer = Balancer::new(settings);
         } else if !image.registry().is_founded() {
             propose(
                 context,
-                &Command::Nodes(
+                Command::Nodes(
                     cluster
                         .directories
                         .found(cluster.me, &cluster.nodes.with(Clone::clone)),
                 ),
             )
             .await;
-        } else if balancer.is_due(image.registry(), now) {
+        } else if balancer.is_due(&image, now) {
             let sizes = cluster.replica_sizes(&context.router).await;
             let members = context
                 .describe_replica(METADATA_GROUP)
@@ -107,7 +108,7 @@ pub(crate) async fn run(context: Arc<NodeContext>, cluster: Cluster, space: Arc<
             balancer = used;
             for command in commands {
                 log(&command);
-                propose(context, &command).await;
+                propose(context, command).await;
             }
         }
     }

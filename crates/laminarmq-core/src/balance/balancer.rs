@@ -3,9 +3,11 @@
 use super::plan::{Scope, plan, startable};
 use super::view::{ClusterView, Condition};
 use super::voters;
+use crate::features::FeatureLevel;
 use crate::ids::NodeId;
 use crate::limits::BALANCE_IDLE_INTERVAL;
-use crate::metadata::{Command, NodeCommand, NodeState, Registry};
+use crate::metadata::{Command, Image, NodeCommand, NodeState};
+use crate::topics::GROUPS_TOPIC;
 use laminarmq_replica::Membership;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,8 +26,17 @@ pub struct Balancer {
     settings: BalanceSettings,
     down_since: BTreeMap<u32, Duration>,
     uneven_since: Option<Duration>,
-    /// The time and the revision of the registry, if the last step found nothing to do.
-    idle: Option<(Duration, u64)>,
+    /// The time and the input of the last step, if it found nothing to do.
+    idle: Option<(Duration, Urgent)>,
+}
+
+/// The parts of the metadata whose changes are planned for without delay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Urgent {
+    registry_revision: u64,
+    level: FeatureLevel,
+    /// With two nodes, that topic is created without its second copy.
+    has_groups_topic: bool,
 }
 
 impl Balancer {
@@ -39,10 +50,14 @@ impl Balancer {
     }
 
     /// Whether a step is worth collecting the sizes of all partitions.
-    pub fn is_due(&self, registry: &Registry, now: Duration) -> bool {
-        self.idle.is_none_or(|(at, revision)| {
-            revision != registry.revision || now >= at + BALANCE_IDLE_INTERVAL
-        })
+    pub fn is_due(&self, image: &Image, now: Duration) -> bool {
+        let urgent = Urgent {
+            registry_revision: image.registry().revision,
+            level: image.level(),
+            has_groups_topic: image.topic(GROUPS_TOPIC).is_some(),
+        };
+        self.idle
+            .is_none_or(|(at, seen)| seen != urgent || now >= at + BALANCE_IDLE_INTERVAL)
     }
 
     /// Returns the commands to propose. `members` are those of the metadata group; `None` while they are changing.
@@ -83,7 +98,12 @@ impl Balancer {
         commands.extend(Command::of_moves(&startable(&view, moves)));
         let is_leaving = view.registry.in_state(NodeState::Leaving).next().is_some();
         let is_idle = is_even && commands.is_empty() && members.is_some() && !is_leaving;
-        self.idle = is_idle.then_some((now, view.registry.revision));
+        let urgent = Urgent {
+            registry_revision: view.registry.revision,
+            level: view.level,
+            has_groups_topic: view.topics.iter().any(|it| it.name == GROUPS_TOPIC),
+        };
+        self.idle = is_idle.then_some((now, urgent));
         commands
     }
 
@@ -125,7 +145,7 @@ fn node_command(view: &ClusterView<'_>, members: &Membership) -> Option<NodeComm
         let mut partitions = view.topics.iter().flat_map(|it| &it.partitions);
         actual.contains(node)
             || view.registry.voters.contains(node)
-            || partitions.any(|it| it.is_on(*node) || it.target_nodes().contains(&node.number()))
+            || partitions.any(|it| it.needs(*node))
     };
     view.registry
         .in_state(NodeState::Leaving)

@@ -2,7 +2,7 @@
 
 use super::view::{ClusterView, Condition};
 use crate::metadata::{NodeState, TopicPartition, weights};
-use crate::moves::PartitionRevision;
+use crate::moves::{PartitionRevision, Voting};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is spread over the nodes.
@@ -20,6 +20,7 @@ pub(super) struct Placed<'a> {
     pub(super) topic: usize,
     /// The planned nodes.
     pub(super) nodes: Vec<u32>,
+    pub(super) voting: Voting,
     pub(super) bytes: i128,
     /// Whether it may move only to even out the load.
     pub(super) is_movable: bool,
@@ -85,6 +86,7 @@ impl<'a> Layout<'a> {
                     partition,
                     topic,
                     nodes: partition.target_nodes().to_vec(),
+                    voting: partition.target_voting(),
                     bytes: view
                         .sizes
                         .get(&partition.group)
@@ -116,9 +118,12 @@ impl<'a> Layout<'a> {
             nodes,
             bytes,
             topic,
+            voting,
             ..
         } = &self.partitions[at];
-        for (loads, count) in self.loads.iter_mut().zip([nodes.len(), 1]) {
+        // Sole voters are all on one node. Counting them would move the leaders of users' topics to the other one.
+        let leaders = usize::from(*voting == Voting::All);
+        for (loads, count) in self.loads.iter_mut().zip([nodes.len(), leaders]) {
             for node in nodes.iter().take(count) {
                 let Some(load) = loads.get_mut(node) else {
                     continue;
@@ -137,6 +142,12 @@ impl<'a> Layout<'a> {
     pub(super) fn edit(&mut self, at: usize, change: impl FnOnce(&mut Vec<u32>)) {
         self.count(at, -1);
         change(&mut self.partitions[at].nodes);
+        self.count(at, 1);
+    }
+
+    pub(super) fn set_voting(&mut self, at: usize, voting: Voting) {
+        self.count(at, -1);
+        self.partitions[at].voting = voting;
         self.count(at, 1);
     }
 

@@ -3,11 +3,13 @@
 mod balancer;
 mod even_out;
 mod layout;
+mod obstacle;
 mod plan;
 mod view;
 mod voters;
 
 pub use balancer::{BalanceSettings, Balancer};
+pub use obstacle::{Obstacle, obstacles};
 pub use plan::{PlannedMove, Scope, plan, plan_replication, startable};
 pub use view::{ClusterView, Condition};
 

@@ -2,9 +2,10 @@
 
 use super::layout::{Layout, Role};
 use super::view::{ClusterView, Condition};
+use crate::features::Feature;
 use crate::limits::{MOVES_PER_NODE_MAX, REPLICATION_DEFAULT};
 use crate::metadata::{NodeState, TopicPartition};
-use crate::moves::{MoveCommand, MoveStep, PartitionRevision, Placement};
+use crate::moves::{MoveCommand, MoveStep, PartitionRevision, Placement, Voting};
 use crate::topics::is_internal;
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 /// What a plan does. Each scope includes the previous ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// Empties nodes that are draining or leaving, and adapts the replication factor of internal topics to the nodes.
+    /// Empties nodes that are draining or leaving, and adapts the replicas and the voters of internal topics to the nodes.
     Required,
     /// Replaces lost nodes, spreads replicas over racks, and evens out the load.
     Balance,
@@ -27,6 +28,7 @@ pub struct PlannedMove {
     pub from: Vec<u32>,
     pub to: Vec<u32>,
     pub bytes: u64,
+    pub voting: Voting,
     placement: Placement,
     replaces_move: bool,
 }
@@ -35,10 +37,7 @@ impl PlannedMove {
     pub fn into_command(self) -> MoveCommand {
         MoveCommand {
             of: self.of,
-            step: MoveStep::Request {
-                to: self.to,
-                placement: self.placement,
-            },
+            step: MoveStep::request(self.to, self.placement, self.voting),
         }
     }
 }
@@ -72,9 +71,10 @@ pub fn plan(view: &ClusterView<'_>, scope: Scope) -> Vec<PlannedMove> {
             } else {
                 1
             };
-            layout.resize(at, it.nodes.len().max(least).min(nodes));
+            layout.adapt_internal(at, it.nodes.len().max(least).min(nodes), scope);
+        } else {
+            layout.evacuate(at, scope);
         }
-        layout.evacuate(at, scope);
         if balances {
             layout.spread_over_racks(at);
         }
@@ -93,8 +93,17 @@ pub fn plan_replication(
     replicas: usize,
 ) -> Result<Vec<PlannedMove>, usize> {
     let mut layout = Layout::new(view, |_| false);
+    let active = view.registry.in_state(NodeState::Active).count();
     for at in 0..layout.partitions.len() {
-        if layout.partitions[at].of.topic == topic && layout.resize(at, replicas) != replicas {
+        let it = &layout.partitions[at];
+        if it.of.topic != topic {
+            continue;
+        }
+        // Replicas on nodes that are being emptied need another node later.
+        if replicas > it.nodes.len().max(active) {
+            return Err(active);
+        }
+        if layout.resize(at, replicas) != replicas {
             return Err(layout.partitions[at].nodes.len());
         }
     }
@@ -129,6 +138,30 @@ pub fn startable(view: &ClusterView<'_>, mut plan: Vec<PlannedMove>) -> Vec<Move
 }
 
 impl Layout<'_> {
+    /// Plans a partition of an internal topic. With two nodes, it has its only voter where the metadata has it: as two voters, it
+    /// would stop with either node.
+    fn adapt_internal(&mut self, at: usize, replicas: usize, scope: Scope) {
+        let registry = self.view.registry;
+        let has_one_voter =
+            self.view.level.has(Feature::NonVotingReplicas) && registry.voters_wanted() == 1;
+        let voter = registry.sole_voter().filter(|_| has_one_voter);
+        if has_one_voter && voter.is_none() {
+            // The voter of the metadata is being chosen, and the partition would have to move again.
+            self.partitions[at].is_movable = false;
+            return;
+        }
+        self.resize(at, replicas);
+        self.evacuate(at, scope);
+        if let (Some(voter), &[first, second]) = (voter, &self.partitions[at].nodes[..])
+            && [first, second].contains(&voter.number())
+        {
+            self.shift(at, first, voter.number());
+            self.set_voting(at, Voting::First);
+        }
+        let it = &mut self.partitions[at];
+        it.is_movable &= voter.is_none() && it.voting == Voting::All;
+    }
+
     /// Adds or removes replicas of a partition. Returns their number, which is lower if there are too few nodes.
     fn resize(&mut self, at: usize, replicas: usize) -> usize {
         while self.partitions[at].nodes.len() < replicas
@@ -140,7 +173,11 @@ impl Layout<'_> {
             let spare = self.spare(at);
             self.edit(at, |nodes| nodes.retain(|node| Some(*node) != spare));
         }
-        self.partitions[at].nodes.len()
+        let replicas = self.partitions[at].nodes.len();
+        if replicas != 2 {
+            self.set_voting(at, Voting::All);
+        }
+        replicas
     }
 
     /// Replaces the nodes on which a partition cannot stay.
@@ -181,11 +218,15 @@ impl Layout<'_> {
                 it.partition.placement
             };
             let from = it.partition.target_nodes();
-            (it.nodes != from || placement != it.partition.placement).then(|| PlannedMove {
+            let is_changed = it.nodes != from
+                || it.voting != it.partition.target_voting()
+                || placement != it.partition.placement;
+            is_changed.then(|| PlannedMove {
                 of: it.of,
                 from: from.to_vec(),
                 to: it.nodes,
                 bytes: u64::try_from(it.bytes).expect("it was a u64"),
+                voting: it.voting,
                 placement,
                 replaces_move: it.partition.moving.is_some(),
             })

@@ -1,15 +1,18 @@
 use super::*;
+use crate::features::FeatureLevel;
 use crate::ids::{Incarnations, NodeId};
 use crate::metadata::{
     Command, NodeCommand, NodeInfo, NodeState, Registry, Topic, TopicPartition, spread,
 };
-use crate::moves::Placement;
+use crate::moves::{Placement, Voting};
+use crate::topics::GROUPS_TOPIC;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, Membership};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 struct Cluster {
+    level: FeatureLevel,
     registry: Registry,
     topic: Topic,
     conditions: BTreeMap<u32, Condition>,
@@ -46,6 +49,7 @@ impl Cluster {
             settings: BTreeMap::new(),
         };
         Self {
+            level: FeatureLevel::SUPPORTED,
             registry,
             topic,
             conditions: BTreeMap::new(),
@@ -59,6 +63,7 @@ impl Cluster {
 
     fn view(&self) -> ClusterView<'_> {
         ClusterView {
+            level: self.level,
             registry: &self.registry,
             topics: vec![&self.topic],
             conditions: self.conditions.clone(),
@@ -74,6 +79,7 @@ impl Cluster {
                 copies += it.to.iter().filter(|node| !it.from.contains(node)).count();
                 let partition = &mut self.topic.partitions[it.of.partition as usize];
                 *partition = TopicPartition::new(partition.group, it.to, &Incarnations::default());
+                partition.voting = it.voting;
             }
         }
         assert_eq!(plan(&self.view(), scope), []);
@@ -207,4 +213,89 @@ fn the_number_of_voters_follows_that_of_the_nodes() {
             .len()
     };
     assert_eq!([1, 2, 3, 4, 5, 40].map(voters), [1, 1, 3, 3, 5, 5]);
+}
+
+impl Cluster {
+    /// Changes the voters of the metadata, and returns where all partitions of the topic are afterwards.
+    fn settle(&mut self, voters: &[u32]) -> (Vec<u32>, Voting) {
+        self.registry.voters = ids(voters.iter().copied());
+        self.balance(Scope::Balance);
+        let mut places = self.topic.partitions.iter().map(|it| {
+            let mut nodes = it.nodes.clone();
+            if it.voting == Voting::All {
+                nodes.sort_unstable();
+            }
+            (nodes, it.voting)
+        });
+        let first = places.next().unwrap();
+        assert!(places.all(|it| it == first));
+        first
+    }
+}
+
+#[test]
+fn internal_topics_of_two_nodes_vote_with_the_metadata() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.topic.name = GROUPS_TOPIC.to_owned();
+    cluster.node(3).state = NodeState::Leaving;
+    cluster.level = FeatureLevel(5);
+    assert_eq!(cluster.settle(&[2]), (vec![1, 2], Voting::All));
+    cluster.level = FeatureLevel(6);
+    assert_eq!(cluster.settle(&[2]), (vec![2, 1], Voting::First));
+    cluster.conditions.insert(1, Condition::Down);
+    assert!(cluster.view().is_available(&cluster.topic.partitions[0]));
+    cluster.conditions.clear();
+
+    cluster.node(3).state = NodeState::Active;
+    assert_eq!(cluster.settle(&[1, 2, 3]), (vec![1, 2, 3], Voting::All));
+    cluster.node(2).state = NodeState::Leaving;
+    assert_eq!(
+        plan(&cluster.view(), Scope::Balance),
+        [],
+        "no voter is chosen yet"
+    );
+    assert_eq!(cluster.settle(&[3]), (vec![3, 1], Voting::First));
+    cluster.node(3).state = NodeState::Leaving;
+    assert_eq!(cluster.settle(&[1]), (vec![1], Voting::All));
+    cluster.node(2).state = NodeState::Active;
+    assert_eq!(cluster.settle(&[1]), (vec![1, 2], Voting::First));
+}
+
+#[test]
+fn topics_of_users_keep_two_voters_on_two_nodes() {
+    let mut cluster = Cluster::new(3, 2);
+    cluster.node(3).state = NodeState::Leaving;
+    assert_eq!(cluster.settle(&[1]), (vec![1, 2], Voting::All));
+}
+
+#[test]
+fn removal_that_cannot_end_has_an_obstacle() {
+    let mut cluster = Cluster::new(4, 3);
+    let reason = |cluster: &Cluster| Some(obstacles(&cluster.view()).first()?.1.to_string());
+    cluster.node(3).state = NodeState::Leaving;
+    assert_eq!(reason(&cluster), None);
+    cluster.conditions.insert(4, Condition::Closed);
+    assert!(reason(&cluster).unwrap().contains("has to move to node 4"));
+    cluster.conditions = [(2, Condition::Down), (3, Condition::Down)].into();
+    assert!(reason(&cluster).unwrap().contains("cluster recover"));
+    cluster.conditions.clear();
+    cluster.node(4).state = NodeState::Draining;
+    assert!(reason(&cluster).unwrap().contains("add a node first"));
+    // The node that drains has nothing left.
+    assert_eq!(obstacles(&cluster.view()).len(), 1);
+}
+
+#[test]
+fn sole_voter_cannot_leave_while_the_other_node_is_down() {
+    let mut cluster = Cluster::new(3, 1);
+    cluster.registry.nodes.pop_last();
+    cluster.topic.partitions.clear();
+    cluster.registry.voters = ids([1]);
+    cluster.node(1).state = NodeState::Leaving;
+    assert_eq!(obstacles(&cluster.view()), []);
+    cluster.conditions.insert(2, Condition::Down);
+    assert_eq!(
+        obstacles(&cluster.view()),
+        [(NodeId::ALONE, Obstacle::NoVoter)]
+    );
 }

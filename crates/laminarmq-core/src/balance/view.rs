@@ -1,5 +1,6 @@
 //! The input of placement: committed metadata, and what one node observes.
 
+use crate::features::FeatureLevel;
 use crate::metadata::{Registry, Topic, TopicPartition};
 use laminarmq_replica::GroupId;
 use std::collections::BTreeMap;
@@ -7,6 +8,7 @@ use std::collections::BTreeMap;
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct ClusterView<'a> {
+    pub level: FeatureLevel,
     pub registry: &'a Registry,
     pub topics: Vec<&'a Topic>,
     /// The nodes that are not [`Condition::Up`].
@@ -44,7 +46,7 @@ impl ClusterView<'_> {
                 * 2
                 > nodes.len()
         };
-        has_majority(partition.source_nodes())
-            || (!partition.is_stable() && has_majority(partition.target_nodes()))
+        has_majority(partition.source_voters())
+            || (!partition.is_stable() && has_majority(partition.target_voters()))
     }
 }

@@ -8,15 +8,8 @@ use crate::metadata::NodeState;
 /// that vote now; they stay if they can. `None`: too few nodes are reachable for that.
 pub(super) fn choose(view: &ClusterView<'_>, actual: &[NodeId]) -> Option<Vec<NodeId>> {
     let registry = view.registry;
-    let mut nodes: Vec<_> = registry
-        .in_state(NodeState::Active)
-        .chain(registry.in_state(NodeState::Draining))
-        .collect();
-    let size = match nodes.len() {
-        ..3 => 1,
-        3..5 => 3,
-        _ => 5,
-    };
+    let mut nodes: Vec<_> = registry.staying().collect();
+    let size = registry.voters_wanted();
     let condition = |node: &NodeId| view.condition(node.number());
     nodes.retain(|node| condition(node) < Condition::Down || actual.contains(node));
     // If the group shrinks, it loses the voters that are down. Otherwise they keep their votes until they are lost.

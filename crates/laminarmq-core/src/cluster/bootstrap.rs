@@ -161,7 +161,8 @@ impl Bootstrap {
         tracing::warn!(
             path = %self.directory.path,
             "this node has a new data directory: rejoining the cluster and copying the data from the other nodes; \
-             partitions with fewer than three replicas stay offline until the previous data directory returns"
+             partitions with fewer than three replicas stay offline until the previous data directory returns; if it is lost, \
+             use `laminarmq cluster recover`"
         );
         self.begin_rejoin();
     }
@@ -238,7 +239,8 @@ impl Bootstrap {
                 ),
                 _ => tracing::info!(
                     nodes,
-                    "waiting for a majority of the nodes; check that these run"
+                    "waiting for a majority of the nodes; check that these run; if their addresses have changed, give --join the new \
+                     address for nodes of one of them, or correct --cluster"
                 ),
             }
         }

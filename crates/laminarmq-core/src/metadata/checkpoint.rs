@@ -156,6 +156,9 @@ fn encode_state(state: &MetadataState) -> Vec<u8> {
                 true => out.partition(partition),
                 false => encode_unmoved(partition, &mut out),
             }
+            if state.level.has(Feature::NonVotingReplicas) {
+                out.voting(partition);
+            }
         }
     }
     if has_membership {
@@ -184,6 +187,21 @@ fn decode_unmoved(
         &founders,
         incarnations,
     ))
+}
+
+fn decode_partition(
+    input: &mut Decoder<'_>,
+    level: FeatureLevel,
+    incarnations: &Incarnations,
+) -> Result<TopicPartition, CommandError> {
+    if !level.has(Feature::Membership) {
+        return decode_unmoved(input, incarnations);
+    }
+    let mut partition = input.partition()?;
+    if level.has(Feature::NonVotingReplicas) {
+        input.voting(&mut partition)?;
+    }
+    Ok(partition)
 }
 
 /// Of a state with a feature level that this program does not support, only the level is decoded.
@@ -219,20 +237,16 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
         Ok((it.resource(kind)?, Arc::new(it.settings()?)))
     })?);
     state.deleted = input.list(|it| Ok((GroupId(it.u64()?), Uuid(it.array()?))))?;
-    let (has_membership, incarnations) =
-        (state.level.has(Feature::Membership), state.incarnations());
+    let (level, incarnations) = (state.level, state.incarnations());
     for _ in 0..input.u32()? {
         state.insert(Arc::new(Topic {
             id: Uuid(input.array()?),
             name: input.topic_name()?,
             settings: input.settings()?,
-            partitions: input.list(|it| match has_membership {
-                true => it.partition(),
-                false => decode_unmoved(it, &incarnations),
-            })?,
+            partitions: input.list(|it| decode_partition(it, level, &incarnations))?,
         }));
     }
-    if has_membership {
+    if level.has(Feature::Membership) {
         state.registry = Arc::new(input.registry()?);
     }
     match input.0.len() {

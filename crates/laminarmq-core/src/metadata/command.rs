@@ -14,6 +14,7 @@ use super::codec::{
     ALTER_BROKER, ALTER_GROUP, ALTER_LOGGERS, CommandError, Decoder, Encoder, VERSION,
 };
 use super::registry::NodeCommand;
+use crate::features::{Feature, FeatureLevel};
 use crate::limits::MOVES_PER_COMMAND_MAX;
 use crate::moves::MoveCommand;
 use crate::topics::Resource;
@@ -31,6 +32,7 @@ const REPLACE_NODE: u8 = 7;
 const FINALIZE_LEVEL: u8 = 8;
 const NODES: u8 = 15;
 const MOVES: u8 = 16;
+const GUARDED: u8 = 17;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,6 +73,8 @@ pub enum Command {
     Nodes(NodeCommand),
     /// Changes the assignments of partitions, each by itself.
     Moves(Vec<MoveCommand>),
+    /// A command that is validated again when it is applied; see [`Command::guarded`].
+    Guarded(Box<Command>),
     /// Finalizes a feature level. Programs that support only level 1 do not know this command.
     FinalizeLevel { level: u16 },
     /// Replaces the dynamic configs of a resource. See [`Resource::feature`].
@@ -99,10 +103,42 @@ impl Command {
             .map(|it| Self::Moves(it.to_vec()))
     }
 
+    /// Returns the form in which a cluster at this level proposes the command.
+    #[must_use]
+    pub fn guarded(self, level: FeatureLevel) -> Self {
+        if level.has(Feature::GuardedMembership) && self.has_guard() {
+            Self::Guarded(Box::new(self))
+        } else {
+            self
+        }
+    }
+
+    fn has_guard(&self) -> bool {
+        matches!(
+            self,
+            Self::CreateTopic(_)
+                | Self::AddPartitions { .. }
+                | Self::Moves(_)
+                | Self::Nodes(NodeCommand::SetState(..) | NodeCommand::SetVoters(_))
+        )
+    }
+
     /// Encodes the command for the log.
     pub fn encode(&self) -> Vec<u8> {
+        if let Self::Guarded(command) = self {
+            assert!(command.has_guard(), "no node could decode it");
+        }
         let mut out = Encoder(vec![VERSION]);
+        self.encode_to(&mut out);
+        out.0
+    }
+
+    fn encode_to(&self, out: &mut Encoder) {
         match self {
+            Command::Guarded(command) => {
+                out.0.push(GUARDED);
+                command.encode_to(out);
+            }
             Command::CreateTopic(topic) => {
                 out.0.push(CREATE_TOPIC);
                 out.0.extend_from_slice(&topic.topic_id.0);
@@ -168,7 +204,6 @@ impl Command {
                 out.0.extend_from_slice(&level.to_le_bytes());
             }
         }
-        out.0
     }
 
     /// Decodes a command.
@@ -178,7 +213,24 @@ impl Command {
         if version != VERSION {
             return Err(CommandError::Newer { found: version });
         }
-        let command = match kind {
+        let command = if kind == GUARDED {
+            let [kind] = input.array()?;
+            let guarded = Some(Self::decode_fields(kind, &mut input)?).filter(Self::has_guard);
+            Command::Guarded(Box::new(
+                guarded.ok_or(CommandError::Field("guarded command"))?,
+            ))
+        } else {
+            Self::decode_fields(kind, &mut input)?
+        };
+        if input.0.is_empty() {
+            Ok(command)
+        } else {
+            Err(CommandError::Long(input.0.len()))
+        }
+    }
+
+    fn decode_fields(kind: u8, input: &mut Decoder<'_>) -> Result<Self, CommandError> {
+        Ok(match kind {
             CREATE_TOPIC => Command::CreateTopic(CreateTopic {
                 topic_id: Uuid(input.array()?),
                 name: input.topic_name()?,
@@ -221,12 +273,7 @@ impl Command {
                 settings: input.settings()?,
             },
             other => return Err(CommandError::Kind(other)),
-        };
-        if input.0.is_empty() {
-            Ok(command)
-        } else {
-            Err(CommandError::Long(input.0.len()))
-        }
+        })
     }
 }
 
@@ -341,6 +388,20 @@ mod tests {
         assert_eq!(replacement().encode(), want);
         let level = Command::FinalizeLevel { level: 0x0102 };
         assert_eq!(level.encode(), [1, 8, 2, 1]);
+    }
+
+    #[test]
+    fn commands_are_guarded_from_level_6_and_only_once() {
+        assert_eq!(topic().guarded(FeatureLevel(5)), topic());
+        assert_eq!(alteration().guarded(FeatureLevel(6)), alteration());
+        let guarded = topic().guarded(FeatureLevel(6));
+        let bytes = guarded.encode();
+        assert_eq!(bytes, [&[1, 17], &topic().encode()[1..]].concat());
+        assert_eq!(Command::decode(&bytes).as_ref(), Ok(&guarded));
+        assert_eq!(guarded.clone().guarded(FeatureLevel(6)), guarded);
+        for inner in [bytes, registration().encode()] {
+            assert!(Command::decode(&[&[1, 17], &inner[1..]].concat()).is_err());
+        }
     }
 
     /// A topic name from another node becomes a directory name on this one.

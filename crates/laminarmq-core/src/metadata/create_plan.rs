@@ -4,6 +4,7 @@
 
 use super::command::{Command, CreateTopic};
 use super::state::{MetadataState, Topic};
+use crate::features::Feature;
 use crate::ids::{NodeId, REPLICAS_TO_REPLACE};
 use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
 use crate::metadata::{NodeState, Registry, spread};
@@ -141,7 +142,16 @@ pub fn plan_create(
     if let Some(other) = lookalike.filter(|_| !requested.internal) {
         return Err(CreateError::Lookalike(other.name.clone()));
     }
-    let replicas = choose_replicas(policy, &requested, topic_id)?;
+    let replicas = match first_node_of_internal(state).filter(|_| requested.internal) {
+        Some(node) => {
+            let alone = CreatePolicy {
+                nodes: vec![node],
+                ..policy.clone()
+            };
+            choose_replicas(&alone, &requested, topic_id)?
+        }
+        None => choose_replicas(policy, &requested, topic_id)?,
+    };
     let wanted = state.partitions() + reserved + replicas.len();
     if wanted > policy.partitions_max && !requested.internal {
         return Err(CreateError::TooManyPartitions {
@@ -164,10 +174,25 @@ pub fn plan_create(
         replicas,
         settings: pairs,
     };
-    if Command::CreateTopic(command.clone()).encode().len() > COMMAND_BYTES_MAX {
+    if Command::CreateTopic(command.clone())
+        .guarded(state.level())
+        .encode()
+        .len()
+        > COMMAND_BYTES_MAX
+    {
         return Err(CreateError::TooLarge);
     }
     Ok(CreatePlan { command, settings })
+}
+
+/// With two nodes, an internal topic starts on the voter of the metadata alone, so that it does not depend on the other node. The
+/// balancer adds the copy there.
+fn first_node_of_internal(state: &MetadataState) -> Option<NodeId> {
+    let registry = state.registry();
+    registry.sole_voter().filter(|node| {
+        state.level().has(Feature::NonVotingReplicas)
+            && registry.state_of(node.number()) == Some(NodeState::Active)
+    })
 }
 
 /// Returns the nodes of each partition.
@@ -274,8 +299,8 @@ impl CreatePolicy {
             return Ok(());
         }
         Err(format!(
-            "node {node} gets no partitions with fewer than {} replicas until its previous data directory returns or the offline \
-             topics are deleted; see `laminarmq cluster health`",
+            "node {node} gets no partitions with fewer than {} replicas while it has partitions that are offline; start it with its \
+             previous data directory, or use `laminarmq cluster recover` if that is lost; see `laminarmq cluster health`",
             REPLICAS_TO_REPLACE + 1
         ))
     }

@@ -47,6 +47,7 @@ pub fn local_changes(applied: Vec<Applied>) -> Vec<LocalChange> {
             Applied::LevelFinalized(_) => LocalChange::Level,
             Applied::ResourceAltered => LocalChange::DynamicConfigs,
             Applied::NodesUnchanged
+            | Applied::Rejected(_)
             | Applied::OtherIncarnation
             | Applied::TopicExists
             | Applied::TopicUnknown

@@ -4,7 +4,7 @@ use super::codec::{CommandError, Decoder, Encoder};
 use super::partition::{Assignment, Move, TopicPartition};
 use super::registry::{NodeCommand, NodeInfo, NodeProfile, NodeState, Registry, is_node_text};
 use crate::ids::NodeId;
-use crate::moves::{LeaderReport, MoveCommand, MoveStep, PartitionRevision, Placement};
+use crate::moves::{LeaderReport, MoveCommand, MoveStep, PartitionRevision, Placement, Voting};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
 use laminarmq_replica::{GroupId, LogIndex, Membership, MembershipAt, ReplicaId, Term};
@@ -106,6 +106,10 @@ impl Encoder {
                 self.0.extend([1, *placement as u8]);
                 self.numbers(to);
             }
+            MoveStep::RequestOneVoter { to, placement } => {
+                self.0.extend([6, *placement as u8]);
+                self.numbers(to);
+            }
             MoveStep::Claim(report) => self.report(2, report),
             MoveStep::Restart(report) => self.report(3, report),
             MoveStep::Finish(report) => self.report(4, report),
@@ -136,6 +140,12 @@ impl Encoder {
             self.numbers(&moving.to);
             self.numbers(moving.claimed.as_slice());
         }
+    }
+
+    pub(super) fn voting(&mut self, partition: &TopicPartition) {
+        self.0.push(partition.voting as u8);
+        self.0
+            .extend(partition.moving.as_ref().map(|it| it.voting as u8));
     }
 }
 
@@ -234,6 +244,10 @@ impl Decoder<'_> {
                 placement: self.placement()?,
                 to: self.list(|it| it.node().map(NodeId::number))?,
             },
+            [6] => MoveStep::RequestOneVoter {
+                placement: self.placement()?,
+                to: self.list(|it| it.node().map(NodeId::number))?,
+            },
             [2] => MoveStep::Claim(self.report()?),
             [3] => MoveStep::Restart(self.report()?),
             [4] => MoveStep::Finish(self.report()?),
@@ -251,6 +265,7 @@ impl Decoder<'_> {
         Ok(Some(Box::new(Move {
             from: numbers()?,
             to: numbers()?,
+            voting: Voting::All,
             claimed: numbers()?.pop(),
         })))
     }
@@ -259,6 +274,7 @@ impl Decoder<'_> {
         Ok(TopicPartition {
             group: GroupId(self.u64()?),
             nodes: self.list(Self::u32)?,
+            voting: Voting::All,
             replicas: self.list(|it| {
                 Ok(Assignment {
                     first: ReplicaId(it.u64()?),
@@ -273,5 +289,14 @@ impl Decoder<'_> {
             placement: self.placement()?,
             moving: self.moving()?,
         })
+    }
+
+    pub(super) fn voting(&mut self, partition: &mut TopicPartition) -> Decoded<()> {
+        let mut voting = || self.one_of(&[Voting::All, Voting::First], "choice of voters");
+        partition.voting = voting()?;
+        if let Some(moving) = &mut partition.moving {
+            moving.voting = voting()?;
+        }
+        Ok(())
     }
 }

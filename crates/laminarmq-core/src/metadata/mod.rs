@@ -5,6 +5,7 @@ mod checkpoint;
 mod codec;
 mod command;
 mod create_plan;
+mod guard_error;
 mod image;
 mod local_changes;
 mod machine;
@@ -29,12 +30,13 @@ pub use create_plan::{
     CreateError, CreatePlan, CreatePolicy, DeleteError, NewTopic, TopicRef, plan_create,
     plan_delete,
 };
+pub use guard_error::{GuardError, NodeError};
 pub use image::{Image, TopicImage};
 pub use local_changes::{
     DeletedGroups, Leftover, LocalChange, OpenReplicas, Reassignment, local_changes,
 };
 pub use machine::{MetadataError, MetadataMachine, Outcome};
-pub use move_plan::{MoveError, NodeError, plan_move, plan_node_state};
+pub use move_plan::{MoveError, check_nodes_left, plan_move, plan_node_state};
 pub use partition::{Assignment, Move, TopicPartition};
 pub use peers::{is_command_of, replace_node};
 pub use placement::{spread, weights};

@@ -1,9 +1,9 @@
 //! Validates the requests of operators to move partitions and to take nodes out of the cluster.
 
-use super::{Image, NodeCommand, NodeState, Registry, Topic, TopicPartition};
+use super::{Image, NodeCommand, NodeError, NodeState, Registry, Topic, TopicPartition};
 use crate::ids::NodeId;
 use crate::limits::REPLICAS_MAX;
-use crate::moves::{MoveCommand, MoveStep, PartitionRevision, Placement};
+use crate::moves::{MoveCommand, MoveStep, PartitionRevision, Placement, Voting};
 use crate::shard::ShardError;
 use crate::topics::is_internal;
 
@@ -21,6 +21,11 @@ pub enum MoveError {
     #[error("node {0} is unknown, or takes no partitions; see `laminarmq cluster info`")]
     Node(i32),
     #[error(
+        "{replicas} replicas need as many nodes, and only {nodes} take partitions; add a node, or cancel a drain or a removal; see \
+         `laminarmq cluster info`"
+    )]
+    TooFewNodes { replicas: usize, nodes: usize },
+    #[error(
         "partitions move only in a cluster whose upgrade is finalized; see `laminarmq cluster info`"
     )]
     NoRegistry,
@@ -28,29 +33,6 @@ pub enum MoveError {
     Conflict,
     #[error(transparent)]
     Refused(#[from] ShardError),
-}
-
-/// Why the state of a node does not change.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NodeError {
-    #[error("the cluster has no node {0}; see `laminarmq cluster info`")]
-    Unknown(NodeId),
-    #[error("node {0} is the last one that takes partitions; add another node first")]
-    Last(NodeId),
-    #[error(
-        "topic `{topic}` has {replicas} replicas, and only {nodes} of the nodes would be left for them; add a node first, or run \
-         `laminarmq topic alter-replication {topic} -r {nodes}`"
-    )]
-    TooFewNodes {
-        topic: String,
-        replicas: usize,
-        nodes: usize,
-    },
-    #[error(
-        "partition {partition} of topic `{topic}` cannot move, because no majority of its replicas is available; start their nodes, \
-         or delete the topic if they are lost"
-    )]
-    Unavailable { topic: String, partition: u32 },
 }
 
 /// Plans a move to `nodes`, or with `None` its cancellation. Returns `None` if there is nothing to do.
@@ -83,12 +65,12 @@ pub fn plan_move(
             Err(MoveError::NoRegistry)
         };
     }
-    let is_usable = |node: u32| {
-        partition.nodes.contains(&node) || registry.state_of(node) == Some(NodeState::Active)
+    check_target(registry, topic, partition, &to)?;
+    let voting = match nodes {
+        None => partition.voting,
+        Some(_) if to.len() == 2 => partition.target_voting(),
+        Some(_) => Voting::All,
     };
-    if let Some(node) = to.iter().find(|node| !is_usable(**node)) {
-        return Err(MoveError::Node(node.cast_signed()));
-    }
     Ok(Some(MoveCommand {
         of: PartitionRevision {
             topic: topic.id,
@@ -96,10 +78,7 @@ pub fn plan_move(
             revision: partition.revision,
         },
         // Also after a cancellation, or the balancer would start its move again.
-        step: MoveStep::Request {
-            to,
-            placement: Placement::Pinned,
-        },
+        step: MoveStep::request(to, Placement::Pinned, voting),
     }))
 }
 
@@ -117,23 +96,9 @@ pub fn plan_node_state(
     if state == NodeState::Active || registry.nodes[&node].state == state {
         return Ok(NodeCommand::SetState(node, state));
     }
-    let nodes = registry
-        .in_state(NodeState::Active)
-        .filter(|it| *it != node)
-        .count();
-    if nodes == 0 {
-        return Err(NodeError::Last(node));
-    }
+    // This comes first: the advice for too few nodes does not help a partition that cannot move.
     for topic in topics {
         for (partition, it) in (0..).zip(&topic.partitions) {
-            let replicas = it.target_nodes().len();
-            if replicas > nodes && !is_internal(&topic.name) {
-                return Err(NodeError::TooFewNodes {
-                    topic: topic.name.clone(),
-                    replicas,
-                    nodes,
-                });
-            }
             if it.is_on(node) && !is_available(it) {
                 return Err(NodeError::Unavailable {
                     topic: topic.name.clone(),
@@ -142,7 +107,57 @@ pub fn plan_node_state(
             }
         }
     }
+    check_nodes_left(registry, topics.iter().copied(), node)?;
     Ok(NodeCommand::SetState(node, state))
+}
+
+/// Checks that the active nodes other than `node` are enough for all replicas. Internal topics adapt to the nodes.
+pub fn check_nodes_left<'a>(
+    registry: &Registry,
+    topics: impl Iterator<Item = &'a Topic>,
+    node: NodeId,
+) -> Result<(), NodeError> {
+    let active = registry.in_state(NodeState::Active);
+    let nodes = active.filter(|it| *it != node).count();
+    if nodes == 0 {
+        return Err(NodeError::Last(node));
+    }
+    for topic in topics.filter(|it| !is_internal(&it.name)) {
+        let replicas = topic.partitions.iter().map(|it| it.target_nodes().len());
+        if let Some(replicas) = replicas.max().filter(|it| *it > nodes) {
+            return Err(NodeError::TooFewNodes {
+                topic: topic.name.clone(),
+                replicas,
+                nodes,
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Checks that a move to the nodes `to` keeps no node from being emptied.
+pub(super) fn check_target(
+    registry: &Registry,
+    topic: &Topic,
+    partition: &TopicPartition,
+    to: &[u32],
+) -> Result<(), MoveError> {
+    let is_usable = |node: &u32| {
+        partition.nodes.contains(node)
+            || partition.target_nodes().contains(node)
+            || registry.state_of(*node) == Some(NodeState::Active)
+    };
+    if let Some(node) = to.iter().find(|node| !is_usable(node)) {
+        return Err(MoveError::Node(node.cast_signed()));
+    }
+    let nodes = registry.in_state(NodeState::Active).count();
+    if to.len() > partition.target_nodes().len().max(nodes) && !is_internal(&topic.name) {
+        return Err(MoveError::TooFewNodes {
+            replicas: to.len(),
+            nodes,
+        });
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -151,6 +166,24 @@ mod tests {
     use crate::metadata::CreateTopic;
     use laminarmq_kafka::Uuid;
     use std::collections::BTreeMap;
+
+    #[test]
+    fn removal_of_a_lost_voter_points_to_recovery() {
+        let registry = Registry::of_founders((1..=2).filter_map(NodeId::new));
+        let topic = Topic::planned(&CreateTopic {
+            topic_id: Uuid([1; 16]),
+            name: "t".to_owned(),
+            replicas: vec![vec![1, 2]],
+            settings: BTreeMap::new(),
+        });
+        let leaving = (NodeId::ALONE, NodeState::Leaving);
+        let error = plan_node_state(&registry, &[&topic], leaving, |_| false).unwrap_err();
+        let text = error.to_string();
+        assert!(
+            text.contains("cluster recover") && !text.contains("delete"),
+            "{text}"
+        );
+    }
 
     #[test]
     fn removal_needs_available_partitions_only_to_begin() {

@@ -2,7 +2,7 @@
 
 use crate::ids::{Incarnations, NodeId, REPLICAS_TO_REPLACE, generation};
 use crate::limits::REPLICAS_MAX;
-use crate::moves::{Goal, LeaderReport, MoveStep, PartitionRevision, Placement, Target};
+use crate::moves::{Goal, LeaderReport, MoveStep, PartitionRevision, Placement, Target, Voting};
 use laminarmq_replica::{GroupId, LogIndex, Membership, MembershipAt, ReplicaId, Term};
 
 /// A partition of a topic.
@@ -11,6 +11,8 @@ pub struct TopicPartition {
     pub group: GroupId,
     /// The nodes that have a replica, preferred leader first. During a move: the old and the new ones.
     pub nodes: Vec<u32>,
+    /// During a move: that of the old nodes.
+    pub voting: Voting,
     /// One per node, in any order.
     pub replicas: Vec<Assignment>,
     /// Committed members, as of the last move. New replicas start from these.
@@ -41,6 +43,8 @@ pub struct Move {
     /// The nodes to which a cancellation returns.
     pub from: Vec<u32>,
     pub to: Vec<u32>,
+    /// That of the new nodes.
+    pub voting: Voting,
     /// The last revision that a leader has claimed. `None`: the members have not changed yet.
     pub claimed: Option<u32>,
 }
@@ -69,6 +73,7 @@ impl TopicPartition {
         Self {
             group,
             nodes,
+            voting: Voting::All,
             members: MembershipAt {
                 index: LogIndex(0),
                 members: Membership::of_voters(replicas.iter().map(|it| it.id)),
@@ -124,6 +129,26 @@ impl TopicPartition {
         self.moving.as_ref().map_or(&self.nodes, |it| &it.to)
     }
 
+    /// Which of [`Self::target_nodes`] vote.
+    pub fn target_voting(&self) -> Voting {
+        self.moving.as_ref().map_or(self.voting, |it| it.voting)
+    }
+
+    /// The nodes that vote before the move in progress, if there is one.
+    pub fn source_voters(&self) -> &[u32] {
+        self.voting.split(self.source_nodes()).0
+    }
+
+    /// The nodes that vote after the move in progress, if there is one.
+    pub fn target_voters(&self) -> &[u32] {
+        self.target_voting().split(self.target_nodes()).0
+    }
+
+    /// Whether `node` has a replica, or is about to get one.
+    pub fn needs(&self, node: NodeId) -> bool {
+        self.is_on(node) || self.target_nodes().contains(&node.number())
+    }
+
     /// The replication factor; while it changes, the lower one.
     pub fn replication(&self) -> usize {
         self.source_nodes().len().min(self.target_nodes().len())
@@ -149,12 +174,13 @@ impl TopicPartition {
         let Some(moving) = &self.moving else {
             return Target::Stable(self.ids_on(&self.nodes));
         };
+        let (voters, learners) = moving.voting.split(&moving.to);
         Target::Move {
             of,
             claimed: (moving.claimed == Some(self.revision)).then_some(self.term),
             goal: Goal {
-                voters: self.ids_on(&moving.to),
-                learners: Vec::new(),
+                voters: self.ids_on(voters),
+                learners: self.ids_on(learners),
                 added: self.ids_on(moving.to.iter().filter(|it| !moving.from.contains(it))),
             },
         }
@@ -163,7 +189,7 @@ impl TopicPartition {
     /// A node has registered `count` other data directories. Its replica gets a new id, unless the group needs its vote to replace it:
     /// in such a group no other replica of the node can have voted.
     pub(super) fn replace(&mut self, node: NodeId, incarnation: u32, count: u32) {
-        if self.is_stable() && self.nodes.len() == REPLICAS_TO_REPLACE {
+        if self.is_stable() && self.source_voters().len() == REPLICAS_TO_REPLACE {
             return;
         }
         for replica in self
@@ -180,7 +206,10 @@ impl TopicPartition {
     /// Applies a step about the current revision. Returns whether it had an effect.
     pub(super) fn apply(&mut self, step: MoveStep, incarnations: &Incarnations) -> bool {
         match step {
-            MoveStep::Request { to, placement } => self.request(to, placement),
+            MoveStep::Request { to, placement } => self.request(to, placement, Voting::All),
+            MoveStep::RequestOneVoter { to, placement } => {
+                to.len() > 1 && self.request(to, placement, Voting::First)
+            }
             MoveStep::Claim(report) => self.claim(report, incarnations, |_| false),
             MoveStep::Restart(report) => {
                 let (leader, is_new_term) = (report.leader, report.term > self.term);
@@ -194,7 +223,7 @@ impl TopicPartition {
         }
     }
 
-    fn request(&mut self, to: Vec<u32>, placement: Placement) -> bool {
+    fn request(&mut self, to: Vec<u32>, placement: Placement, voting: Voting) -> bool {
         let is_distinct = (0..to.len()).all(|at| !to[..at].contains(&to[at]));
         let added = to.iter().filter(|node| !self.nodes.contains(node)).count();
         // Replaced moves leave replicas behind until one finishes.
@@ -205,14 +234,19 @@ impl TopicPartition {
             return false;
         }
         (self.revision, self.placement) = (self.revision.wrapping_add(1), placement);
-        if self.is_stable() && added == 0 && to.len() == self.nodes.len() {
+        let keeps_members = added == 0
+            && to.len() == self.nodes.len()
+            && voting == self.voting
+            && (voting == Voting::All || to.first() == self.nodes.first());
+        if self.is_stable() && keeps_members {
             (self.nodes, self.moving) = (to, None);
         } else if let Some(moving) = &mut self.moving {
-            moving.to = to;
+            (moving.to, moving.voting) = (to, voting);
         } else {
             self.moving = Some(Box::new(Move {
                 from: self.nodes.clone(),
                 to,
+                voting,
                 claimed: None,
             }));
         }
@@ -254,8 +288,11 @@ impl TopicPartition {
     }
 
     fn finish(&mut self, report: LeaderReport) -> bool {
-        let is_reached =
-            report.members.members == Membership::of_voters(self.ids_on(self.target_nodes()));
+        let (voters, learners) = self.target_voting().split(self.target_nodes());
+        let mut wanted = Membership::of_voters(self.ids_on(voters));
+        wanted.learners = self.ids_on(learners);
+        wanted.learners.sort_unstable();
+        let is_reached = report.members.members == wanted;
         let may_finish = |it: &mut Box<Move>| {
             is_reached && (it.claimed, self.term) == (Some(self.revision), report.term)
         };
@@ -263,7 +300,7 @@ impl TopicPartition {
             return false;
         };
         self.replicas.retain(|it| moving.to.contains(&it.node()));
-        (self.nodes, self.members) = (moving.to, report.members);
+        (self.nodes, self.voting, self.members) = (moving.to, moving.voting, report.members);
         if self.is_alone() {
             // No other leader is left to fence, and a backup would return with an earlier term.
             self.term = Term(0);

@@ -128,6 +128,29 @@ impl Registry {
             .map(|(id, _)| *id)
     }
 
+    /// The nodes that may vote in the metadata group: they have started, and are not leaving.
+    pub fn staying(&self) -> impl Iterator<Item = NodeId> + Clone {
+        self.in_state(NodeState::Active)
+            .chain(self.in_state(NodeState::Draining))
+    }
+
+    /// The number of voters that the metadata group should have.
+    pub fn voters_wanted(&self) -> usize {
+        match self.staying().count() {
+            ..3 => 1,
+            3..5 => 3,
+            _ => 5,
+        }
+    }
+
+    /// The only voter of the metadata group, if it has one and keeps it.
+    pub fn sole_voter(&self) -> Option<NodeId> {
+        let [voter] = self.voters[..] else {
+            return None;
+        };
+        (self.voters_wanted() == 1 && self.staying().any(|it| it == voter)).then_some(voter)
+    }
+
     pub fn state_of(&self, node: u32) -> Option<NodeState> {
         Some(self.nodes.get(&NodeId::from_number(node)?)?.state)
     }

@@ -4,9 +4,11 @@
 //! - Group ids and producer ids are never reused, even after a topic is deleted.
 //! - A topic name is unique among the existing topics; a topic id is never reused.
 
+mod guards;
 mod membership;
 
 use super::command::{Command, CreateTopic};
+use super::guard_error::GuardError;
 use super::partition::TopicPartition;
 use super::registry::Registry;
 use crate::features::FeatureLevel;
@@ -105,6 +107,8 @@ pub enum Applied {
     NodesUnchanged,
     /// The partitions whose assignments have changed.
     Reassigned(Vec<PartitionRevision>),
+    /// A command that was committed after this one was validated has made it invalid; nothing changed.
+    Rejected(GuardError),
 }
 
 /// The dynamic configs of all resources that have some.
@@ -282,7 +286,8 @@ impl MetadataState {
                 Applied::ResourceAltered
             }
             Command::Nodes(command) => self.change_nodes(command),
-            Command::Moves(moves) => self.reassign(moves),
+            Command::Moves(moves) => self.reassign(moves, |_, _| true),
+            Command::Guarded(command) => self.apply_guarded(*command),
             Command::FinalizeLevel { level } => {
                 self.level = self.level.max(FeatureLevel(level));
                 Applied::LevelFinalized(self.level)

@@ -2,6 +2,7 @@
 //!
 //! - In sync are the leader, and the voters that respond to it, follow it, know the current membership, and
 //!   are not catching up. An append that waits for a replica that is catching up would wait long.
+//! - The copy without a vote that an internal topic has on the second of two nodes is listed like a voter.
 //! - The ISR grows immediately and shrinks only after a delay: a leader occasionally resets its record of
 //!   active followers, and restores it with the next heartbeat response.
 
@@ -15,7 +16,7 @@ const FEWER_AFTER_TICKS: u32 = 2 * HEARTBEAT_TICKS + 1;
 #[derive(Debug, Default)]
 pub(super) struct InSync {
     /// The reported ISR: each replica with the number of consecutive ticks in which it was not seen as a
-    /// follower. At most as many as there are voters.
+    /// follower. At most as many as there are members.
     reported: Vec<(ReplicaId, u32)>,
 }
 
@@ -32,16 +33,22 @@ impl InSync {
     pub(super) fn see(
         &mut self,
         members: &Membership,
+        non_voting: &[ReplicaId],
         follows: impl Fn(ReplicaId) -> bool,
     ) -> bool {
         let before = self.reported.len();
         self.reported.retain_mut(|(id, missed)| {
             *missed = if follows(*id) { 0 } else { *missed + 1 };
             let votes = members.voters.contains(id) || members.outgoing.contains(id);
-            votes && *missed <= FEWER_AFTER_TICKS
+            (votes || non_voting.contains(id)) && *missed <= FEWER_AFTER_TICKS
         });
         let mut is_news = self.reported.len() < before;
-        for id in members.voters.iter().chain(&members.outgoing) {
+        for id in members
+            .voters
+            .iter()
+            .chain(&members.outgoing)
+            .chain(non_voting)
+        {
             if !self.contains(*id) && follows(*id) {
                 self.reported.push((*id, 0));
                 is_news = true;
@@ -60,22 +67,38 @@ mod tests {
         let [one, two, three] = [1, 2, 3].map(ReplicaId);
         let members = Membership::of_voters([one, two, three]);
         let mut in_sync = InSync::default();
-        assert!(in_sync.see(&members, |_| true));
-        assert!(!in_sync.see(&members, |_| true));
+        assert!(in_sync.see(&members, &[], |_| true));
+        assert!(!in_sync.see(&members, &[], |_| true));
         for _ in 0..FEWER_AFTER_TICKS {
-            assert!(!in_sync.see(&members, |id| id == one));
+            assert!(!in_sync.see(&members, &[], |id| id == one));
         }
-        assert!(!in_sync.see(&members, |_| true), "there all the time");
+        assert!(!in_sync.see(&members, &[], |_| true), "there all the time");
         for _ in 0..FEWER_AFTER_TICKS {
-            assert!(!in_sync.see(&members, |id| id != three));
+            assert!(!in_sync.see(&members, &[], |id| id != three));
         }
-        assert!(in_sync.see(&members, |id| id != three));
+        assert!(in_sync.see(&members, &[], |id| id != three));
         assert_eq!(
             [one, two, three].map(|id| in_sync.contains(id)),
             [true, true, false]
         );
-        assert!(in_sync.see(&members, |_| true));
+        assert!(in_sync.see(&members, &[], |_| true));
         assert_eq!(in_sync.len(), 3);
+    }
+
+    #[test]
+    fn isr_lists_a_copy_without_a_vote_while_it_follows() {
+        let [one, two] = [1, 2].map(ReplicaId);
+        let members = Membership {
+            learners: vec![two],
+            ..Membership::of_voters([one])
+        };
+        let mut in_sync = InSync::default();
+        in_sync.see(&members, &[two], |_| true);
+        assert!(!in_sync.see(&members, &[two], |_| true) && in_sync.contains(two));
+        for _ in 0..=FEWER_AFTER_TICKS {
+            in_sync.see(&members, &[two], |id| id == one);
+        }
+        assert!(!in_sync.contains(two));
     }
 
     #[test]
@@ -83,24 +106,24 @@ mod tests {
         let [one, two, three] = [1, 2, 3].map(ReplicaId);
         let members = Membership::of_voters([one, two, three]);
         let mut in_sync = InSync::default();
-        in_sync.see(&members, |_| true);
+        in_sync.see(&members, &[], |_| true);
         // Two replicas miss alternate ticks: both stay in sync.
         for tick in 0..4 * FEWER_AFTER_TICKS {
             let away = if tick.is_multiple_of(2) { two } else { three };
-            assert!(!in_sync.see(&members, |id| id != away));
+            assert!(!in_sync.see(&members, &[], |id| id != away));
         }
         let members = Membership {
             learners: vec![three],
             ..Membership::of_voters([one, two])
         };
-        assert!(in_sync.see(&members, |_| true));
+        assert!(in_sync.see(&members, &[], |_| true));
         assert!(!in_sync.contains(three));
         // During a membership change the outgoing voters still vote.
         let members = Membership {
             outgoing: vec![one, three],
             ..Membership::of_voters([one, two])
         };
-        assert!(in_sync.see(&members, |_| true));
+        assert!(in_sync.see(&members, &[], |_| true));
         assert_eq!(in_sync.len(), 3);
     }
 }

@@ -8,6 +8,7 @@
 //! ```
 //!
 //! - The quorum does not change until the successor has caught up: a learner does not count for acknowledgements.
+//! - A replica without a vote is exchanged for its successor in one change.
 //! - Each tick computes the next step from the current membership. So a new leader continues where the previous one
 //!   stopped, and a rejected step is retried.
 
@@ -31,9 +32,14 @@ pub fn next_step(
             .find(|it| NodeId::of(**it) == NodeId::of(*id) && *it > id)?;
         Some((*id, *next))
     };
-    // This learner's node lost its data directory before the learner became a voter.
-    if let Some((lost, _)) = members.learners.iter().find_map(successor) {
-        return Some(MembershipChange::Enter(vec![MemberStep::Remove(lost)]));
+    if let Some((lost, next)) = members.learners.iter().find_map(successor) {
+        let mut steps = vec![MemberStep::Remove(lost)];
+        // The learner of a sole voter is a copy that stays; no later step could tell that it is missing. Any other one was about to
+        // replace a voter, which starts again below.
+        if members.is_sole_voter(me) && !members.contains(next) {
+            steps.push(MemberStep::Learner(next));
+        }
+        return Some(MembershipChange::Enter(steps));
     }
     // The other voter is no majority. It leads only if the lost replica has returned, with its id.
     if members.voters.len() <= REPLICAS_TO_REPLACE {

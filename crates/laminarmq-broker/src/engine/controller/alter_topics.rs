@@ -67,6 +67,25 @@ impl Controller {
         requests: Vec<Growth>,
         validate_only: bool,
     ) -> Vec<Result<(), GrowError>> {
+        let mut results = self.grow_once(requests.clone(), validate_only).await;
+        // Another command may have come first. The next plan avoids the node that has left, or has the exact error.
+        let is_outdated = |it: &Result<_, _>| matches!(it, Err(GrowError::Assignment(_)));
+        let outdated = requests.into_iter().zip(&mut results);
+        let (again, slots): (Vec<_>, Vec<_>) = outdated.filter(|(_, it)| is_outdated(it)).unzip();
+        if !again.is_empty() {
+            let repeated = self.grow_once(again, validate_only).await;
+            for (slot, result) in slots.into_iter().zip(repeated) {
+                *slot = result;
+            }
+        }
+        results
+    }
+
+    async fn grow_once(
+        &mut self,
+        requests: Vec<Growth>,
+        validate_only: bool,
+    ) -> Vec<Result<(), GrowError>> {
         self.update_policy();
         let plans = self.plan_growths(&requests);
         if validate_only {
@@ -89,6 +108,11 @@ impl Controller {
                 }
                 Ok(GrowPlan::Add(_)) => match outcomes.next().expect("one per command") {
                     Ok(Applied::PartitionsAdded(topic)) => Ok(topic),
+                    Ok(Applied::Rejected(reason)) => Err(GrowError::Assignment(reason.to_string())),
+                    Ok(Applied::OtherPartitions) => Err(GrowError::Assignment(
+                        "another request has added partitions at the same time; try again"
+                            .to_owned(),
+                    )),
                     Ok(_) => Err(GrowError::Unknown),
                     Err(error) => Err(error.into()),
                 },

@@ -23,6 +23,25 @@ impl Controller {
         requests: Vec<NewTopic>,
         validate_only: bool,
     ) -> Vec<Result<Arc<TopicImage>, CreateError>> {
+        let mut results = self.create_once(requests.clone(), validate_only).await;
+        // A guard may have rejected the plan. The next one avoids the node that has left, or has the exact error.
+        let is_outdated = |it: &Result<_, _>| matches!(it, Err(CreateError::Assignment(_)));
+        let outdated = requests.into_iter().zip(&mut results);
+        let (again, slots): (Vec<_>, Vec<_>) = outdated.filter(|(_, it)| is_outdated(it)).unzip();
+        if !again.is_empty() {
+            let repeated = self.create_once(again, validate_only).await;
+            for (slot, result) in slots.into_iter().zip(repeated) {
+                *slot = result;
+            }
+        }
+        results
+    }
+
+    async fn create_once(
+        &mut self,
+        requests: Vec<NewTopic>,
+        validate_only: bool,
+    ) -> Vec<Result<Arc<TopicImage>, CreateError>> {
         self.update_policy();
         let ignoring_case = self.ignoring_case(&requests).await;
         let assigned: Vec<_> = requests
@@ -48,6 +67,7 @@ impl Controller {
                 topic,
                 settings: planned.settings.clone(),
             })),
+            Applied::Rejected(reason) => Err(CreateError::Assignment(reason.to_string())),
             _ => Err(CreateError::Exists),
         };
         let mut results: Vec<_> = plans

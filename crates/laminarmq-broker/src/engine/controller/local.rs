@@ -151,7 +151,8 @@ impl LocalPartitions {
             tracing::error!(
                 partitions = groups.len(),
                 "partitions are offline: their data is in another data directory of this node, and no other node can replace it; \
-                 restart the node with that directory, or delete the topics that `laminarmq cluster health` lists"
+                 restart the node with that directory, or use `laminarmq cluster recover` if it is lost; \
+                 `laminarmq cluster health` lists them"
             );
         }
         leaders.offline.add_own(groups);

@@ -128,7 +128,9 @@ pub(super) fn move_code(error: &MoveError) -> ErrorCode {
         MoveError::Count | MoveError::Node(_) | MoveError::NoRegistry => {
             ErrorCode::INVALID_REPLICA_ASSIGNMENT
         }
-        MoveError::ReplicationFactor => ErrorCode::INVALID_REPLICATION_FACTOR,
+        MoveError::ReplicationFactor | MoveError::TooFewNodes { .. } => {
+            ErrorCode::INVALID_REPLICATION_FACTOR
+        }
         MoveError::Conflict => ErrorCode::REASSIGNMENT_IN_PROGRESS,
         MoveError::Refused(error) => change_code(error),
     }

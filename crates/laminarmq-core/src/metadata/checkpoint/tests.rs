@@ -1,7 +1,7 @@
 use super::*;
 use crate::ids::NodeId;
 use crate::metadata::{CreateTopic, NodeCommand};
-use crate::moves::{MoveCommand, MoveStep, Placement};
+use crate::moves::{MoveCommand, MoveStep, Placement, Voting};
 use std::collections::BTreeMap;
 
 /// Node 2 loses its directory once before a topic is created, and twice afterwards.
@@ -48,18 +48,27 @@ fn checkpoint_of_level_4_keeps_its_format() {
 
 #[test]
 fn checkpoint_has_the_registry_and_the_moves() {
-    let mut state = state_at(5);
+    let (to, placement) = (vec![4, 3, 1], Placement::Pinned);
+    let at_5 = check_moving(5, MoveStep::request(to.clone(), placement, Voting::All));
+    let at_6 = check_moving(6, MoveStep::request(to, placement, Voting::First));
+    // Level 6 adds a byte per partition and per move; level 5 has none of them.
+    assert_eq!([at_5.len(), at_6.len()], [LEVEL_5_BYTES, LEVEL_5_BYTES + 3]);
+}
+
+/// The header and the replaced node, the topic, its two partitions, the move, and the registry of four nodes.
+const LEVEL_5_BYTES: usize = 53 + 31 + (147 + 115) + 36 + (56 + 4 * 20);
+
+/// Returns the checkpoint of a state with a move.
+fn check_moving(level: u16, step: MoveStep) -> Vec<u8> {
+    let mut state = state_at(level);
     let nodes = (1..=4).map(|it| (NodeId::new(it).unwrap(), it.to_string()));
     state.apply(Command::Nodes(NodeCommand::Found(nodes.collect())));
     let (of, _) = state.topic("t").unwrap().revisions().next().unwrap();
-    let step = MoveStep::Request {
-        to: vec![4, 3, 1],
-        placement: Placement::Pinned,
-    };
     state.apply(Command::Moves(vec![MoveCommand { of, step }]));
     assert!(state.topic("t").unwrap().partitions[0].moving.is_some());
 
     let bytes = encode_state(&state);
     assert!(decode_state(&bytes) == Ok(state));
     assert!((0..bytes.len()).all(|length| decode_state(&bytes[..length]).is_err()));
+    bytes
 }

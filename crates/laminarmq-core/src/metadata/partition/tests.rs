@@ -12,7 +12,7 @@ fn on(nodes: &[u32]) -> TopicPartition {
 
 impl TopicPartition {
     fn ask(&mut self, to: &[u32]) -> bool {
-        self.request(to.to_vec(), Placement::Automatic)
+        self.request(to.to_vec(), Placement::Automatic, Voting::All)
     }
 
     /// The first of `voters` reports that these are the members.
@@ -152,4 +152,32 @@ fn learners_start_again_if_a_sole_voter_may_have_lost_entries() {
     assert_eq!(it.replicas, before);
     it.report(MoveStep::Restart, 3, &[1]);
     assert!(it.replicas[0] == before[0] && it.replicas[1].first > before[1].id);
+}
+
+#[test]
+fn change_of_the_voters_is_a_move_that_ends_with_the_learner_as_a_member() {
+    let mut it = on(&[1, 2]);
+    assert!(it.request(vec![1, 2], Placement::Automatic, Voting::First));
+    assert_eq!(
+        (it.source_voters(), it.target_voters()),
+        (&[1, 2][..], &[1][..])
+    );
+    assert!(it.report(MoveStep::Claim, 1, &[1, 2]));
+    assert!(!it.report(MoveStep::Finish, 1, &[1, 2]));
+    assert!(!it.report(MoveStep::Finish, 1, &[1]));
+    let mut members = it.members.clone();
+    members.members.learners = members.members.voters.split_off(1);
+    let report = LeaderReport {
+        leader: ReplicaId(1),
+        term: Term(1),
+        members,
+    };
+    assert!(it.finish(report));
+    assert_eq!((it.source_voters(), &it.moving), (&[1][..], &None));
+
+    // The learner needs no vote of its predecessor.
+    it.replace(node(2), 1, 1);
+    assert_eq!(it.assignment(node(2)).unwrap().id, node(2).replica(1));
+    assert!(it.request(vec![2, 1], Placement::Automatic, Voting::First));
+    assert!(it.moving.is_some(), "another order means another voter");
 }

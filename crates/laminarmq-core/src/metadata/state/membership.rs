@@ -1,6 +1,7 @@
 //! Applies the commands about nodes and moves.
 
 use super::{Applied, MetadataState};
+use crate::features::Feature;
 use crate::ids::NodeId;
 use crate::metadata::registry::{NodeCommand, Registry};
 use crate::moves::{Goal, MoveCommand, MoveStep, Target};
@@ -43,7 +44,7 @@ impl MetadataState {
     pub(super) fn change_nodes(&mut self, command: NodeCommand) -> Applied {
         if let NodeCommand::Remove(node) = command {
             let mut partitions = self.topics().flat_map(|it| &it.partitions);
-            if partitions.any(|it| it.is_on(node) || it.target_nodes().contains(&node.number())) {
+            if partitions.any(|it| it.needs(node)) {
                 return Applied::NodesUnchanged;
             }
         }
@@ -55,11 +56,19 @@ impl MetadataState {
         Applied::NodesChanged
     }
 
-    pub(super) fn reassign(&mut self, moves: Vec<MoveCommand>) -> Applied {
+    pub(super) fn reassign(
+        &mut self,
+        moves: Vec<MoveCommand>,
+        is_allowed: impl Fn(&Self, &MoveCommand) -> bool,
+    ) -> Applied {
         let incarnations = self.incarnations();
-        let apply = |MoveCommand { of, step }| {
-            if matches!(&step, MoveStep::Request { to, .. } if to.iter().any(|node| self.was_removed(*node)))
-            {
+        let apply = |command| {
+            let MoveCommand { of, step } = Some(command).filter(|it| is_allowed(self, it))?;
+            let requested = step.requested_nodes().unwrap_or_default();
+            // A checkpoint of an earlier level could not store the result.
+            let is_early = matches!(step, MoveStep::RequestOneVoter { .. })
+                && !self.level.has(Feature::NonVotingReplicas);
+            if is_early || requested.iter().any(|node| self.was_removed(*node)) {
                 return None;
             }
             let partition = Arc::make_mut(self.topic_mut(of.topic)?)

@@ -62,7 +62,10 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     pub(super) fn see_in_sync(&mut self) -> bool {
         let mut in_sync = std::mem::take(&mut self.in_sync);
-        let is_news = in_sync.see(self.replica.members(), |id| self.is_in_sync(id));
+        let non_voting: Vec<_> = self.non_voting().copied().collect();
+        let is_news = in_sync.see(self.replica.members(), &non_voting, |id| {
+            self.is_in_sync(id)
+        });
         self.in_sync = in_sync;
         self.in_sync_moved |= is_news;
         is_news

@@ -1,6 +1,7 @@
 //! Changes the members of a group towards its [`Target`], while this replica leads it.
 
 use super::{Outputs, Partition, next};
+use crate::ids::METADATA_GROUP;
 use crate::limits::MOVE_REPORT_TICKS;
 use crate::moves::{Goal, LeaderReport, MoveCommand, MoveStep, PartitionRevision, Target};
 use crate::shard::reconfiguration::{self, Follower, Step};
@@ -70,6 +71,22 @@ impl<O: ShardTypeConfig> Partition<O> {
                     .is_ok()
             }
         }
+    }
+
+    /// The replicas that can be in sync without a vote: the copies of an internal topic with a sole voter.
+    pub(super) fn non_voting(&self) -> impl Iterator<Item = &ReplicaId> {
+        let members = self.replica.members();
+        let is_internal = self.replica.has_state_machine() && self.group != METADATA_GROUP;
+        let has_copies = is_internal && members.voters.len() == 1;
+        // A voter that is losing its vote counts already: the end of that change is no change of the ISR, and is not reported.
+        let learners = members.learners.iter().chain(&members.learners_next);
+        learners.filter(move |_| has_copies)
+    }
+
+    /// The size of the ISR for clients and metrics. Replicas without a vote count for no acknowledgement.
+    pub(super) fn in_sync_with_non_voting(&self) -> u32 {
+        let copies = self.non_voting().map(|id| self.in_sync.contains(*id));
+        self.in_sync() + copies.map(u32::from).sum::<u32>()
     }
 
     fn follower(&self, id: ReplicaId) -> Follower {

@@ -63,7 +63,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             self.refuse_uncommitted(out);
         }
         let replica = &self.replica;
-        let all_told = self.in_sync.len() == replica.members().voters.len();
+        let all_told =
+            self.in_sync.len() == replica.members().voters.len() + self.non_voting().count();
         if !replica.is_leader() || replica.is_quiesced() && all_told {
             // In a quiesced group all replicas are in sync.
             return has_work;

@@ -24,7 +24,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             epoch,
             leads,
             leader: self.replica.leader(),
-            in_sync: self.in_sync(),
+            in_sync: self.in_sync_with_non_voting(),
             in_doubt: self.replica.is_in_doubt(),
             corrupt_segments: self.replica.corrupt_segments(),
             log_bytes: self.reported.map_or(0, |reported| reported.log_bytes),
@@ -38,11 +38,12 @@ impl<O: ShardTypeConfig> Partition<O> {
             });
         }
         if std::mem::take(&mut self.in_sync_moved) && leads {
-            let voters = self.replica.members().voters.iter().copied();
+            let voters = self.replica.members().voters.iter();
+            let members = voters.chain(self.non_voting()).copied();
             out.push(Output::InSync {
                 group: self.group,
                 term: epoch,
-                replicas: voters.filter(|id| self.in_sync.contains(*id)).collect(),
+                replicas: members.filter(|id| self.in_sync.contains(*id)).collect(),
             });
         }
         self.report_leadership(out);

@@ -64,3 +64,12 @@ fn leader_with_older_metadata_replaces_nothing() {
     let now = members(&[ReplicaId(1), ReplicaId(2), NEXT], &[ReplicaId(4)]);
     assert_eq!(next_step(&now, &lost(0), ReplicaId(1), |_| true), None);
 }
+
+#[test]
+fn lost_learner_of_a_sole_voter_is_exchanged_in_one_change() {
+    let [one, three] = [1, 3].map(ReplicaId);
+    let step = |learner| next_step(&members(&[one], &[learner]), &lost(1), one, |_| true);
+    let exchange = vec![MemberStep::Remove(three), MemberStep::Learner(NEXT)];
+    assert_eq!(step(three), Some(MembershipChange::Enter(exchange)));
+    assert_eq!(step(NEXT), None);
+}
