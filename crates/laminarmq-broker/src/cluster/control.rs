@@ -7,7 +7,9 @@
 //! ```
 
 use crate::config::HostPort;
-use crate::limits::{CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX};
+use crate::limits::{
+    CONTROL_REQUEST_BYTES_MAX, CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX,
+};
 use crate::net::resolve;
 use bytes::Bytes;
 use laminarmq_core::features::Feature;
@@ -15,6 +17,7 @@ pub use laminarmq_core::ids::NodeId;
 pub use laminarmq_core::metadata::{NodeState, Registry};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::net::IpAddr;
@@ -32,6 +35,8 @@ pub(crate) const MAGIC: &[u8; 4] = b"LMQC";
 pub enum Request {
     /// Returns a [`Description`].
     Describe,
+    /// Returns a [`Location`]. On its port for nodes, a node responds from its start on, without a quorum.
+    Locate,
     /// Returns the id of the node and the [`Registry`]. A node with a known id or address gets the same id again.
     Join {
         node: Option<NodeId>,
@@ -72,6 +77,27 @@ pub struct Description {
     pub registry: Registry,
     /// The in-sync voters of the metadata group.
     pub voters_in_sync: Vec<NodeId>,
+    /// Missing in the responses of earlier versions.
+    #[serde(default)]
+    pub blocked: Vec<BlockedNode>,
+}
+
+/// A node that drains or leaves, and cannot be emptied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockedNode {
+    pub node: NodeId,
+    /// With the next step.
+    pub reason: String,
+    /// Whether the reason stays even if all nodes work.
+    pub is_permanent: bool,
+}
+
+/// Who a node is, and where it knows others to be.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Location {
+    pub cluster_id: String,
+    /// The addresses for nodes: that of the node that responds, and those that others have reported to it since its start.
+    pub addresses: BTreeMap<NodeId, String>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -109,6 +135,15 @@ impl ControlError {
 
     pub(crate) fn refused(reason: impl Display) -> Self {
         Self::Refused(reason.to_string())
+    }
+}
+
+impl Request {
+    /// Decodes a request without its length. `None`: invalid input.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let json = bytes.strip_prefix(MAGIC)?;
+        let json = Some(json).filter(|it| it.len() <= CONTROL_REQUEST_BYTES_MAX as usize)?;
+        serde_json::from_slice(json).ok()
     }
 }
 

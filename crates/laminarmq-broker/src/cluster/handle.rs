@@ -4,7 +4,7 @@ use super::bootstrap::{self};
 use super::client_addresses::ClientAddresses;
 use super::inbox::{ControlHandler, PeerInbox};
 use super::receive_budget::ReceiveBudget;
-use super::{BootstrapError, Cluster, EpochReports, KnownNodes, LeaderCache, Rooms};
+use super::{BootstrapError, Cluster, Contacts, EpochReports, KnownNodes, LeaderCache, Rooms};
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::routing::Router;
@@ -22,6 +22,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::mpsc;
+
+/// What a node knows about the others at its start.
+#[derive(Debug)]
+pub(crate) struct StartingNodes {
+    pub(crate) book: AddressBook,
+    /// `None`: the node has a list of nodes instead, which has their addresses.
+    pub(crate) contacts: Option<Contacts>,
+}
 
 /// The connections of a node to the others, and the tasks that need them.
 #[derive(Debug)]
@@ -61,7 +69,7 @@ fn fnv1a(bytes: &[u8]) -> u128 {
 /// Connects to the other nodes. `clients` has the addresses of this node for Kafka clients, by listener. A node with a new data directory waits until it has reached all of them.
 pub(crate) async fn join(
     config: &ClusterConfig,
-    book: AddressBook,
+    StartingNodes { book, contacts }: StartingNodes,
     clients: BTreeMap<String, HostPort>,
     (sockets, limits): (Sockets, PeerLimits),
     env: &Env,
@@ -75,7 +83,13 @@ pub(crate) async fn join(
     let epochs = Arc::new(EpochReports::new(dir.epochs()));
     let rooms = Arc::new(Rooms::new(others.into_iter()));
     let own_address = config.own_address().expect("the settings were checked");
-    let nodes = Arc::new(KnownNodes::new(book, own_address.clone()));
+    let nodes = KnownNodes::new(
+        book,
+        dir.meta().cluster_id.clone(),
+        config.node.0,
+        own_address.clone(),
+    );
+    let nodes = Arc::new(nodes);
     let control = Arc::default();
     let (move_reports, reports) = mpsc::channel(MOVE_REPORTS_LEN);
     let client_addresses = Arc::new(ClientAddresses::new(config.node.0, clients));
@@ -117,21 +131,36 @@ pub(crate) async fn join(
         rooms,
         client_addresses,
     };
-    let mut tasks = Supervisor::new(failure.clone());
-    let nodes = super::nodes::run(cluster.clone(), dir.root().to_owned(), tasks.stopping());
-    tasks.spawn_graceful("nodes", nodes);
     let handle = ClusterHandle {
+        tasks: follow_nodes(&cluster, contacts, dir, failure),
         cluster,
         router,
         control,
         reports: Some(reports),
-        tasks,
     };
     if let Err(error) = bootstrap::wait_for_nodes(&handle.cluster, dir, env).await {
         handle.stop().await;
         return Err(error);
     }
     Ok(handle)
+}
+
+fn follow_nodes(
+    cluster: &Cluster,
+    contacts: Option<Contacts>,
+    dir: &DataDir,
+    failure: &FailStop,
+) -> Supervisor {
+    let mut tasks = Supervisor::new(failure.clone());
+    let nodes = super::nodes::run(cluster.clone(), dir.root().to_owned(), tasks.stopping());
+    tasks.spawn_graceful("nodes", nodes);
+    if let Some(contacts) = contacts {
+        tasks.spawn(
+            "node search",
+            super::nodes::search(cluster.clone(), contacts),
+        );
+    }
+    tasks
 }
 
 fn directory_ids(dir: &DataDir, book: &AddressBook) -> DirectoryIds {

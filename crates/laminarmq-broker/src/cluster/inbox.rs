@@ -117,6 +117,10 @@ impl Inbox for PeerInbox {
     }
 
     fn control(&self, remote: SocketAddr, request: Bytes) -> AnswerFuture {
+        if let Some(control::Request::Locate) = control::Request::decode(&request) {
+            let response = control::frame(&[], &Ok::<_, ControlError>(self.nodes.location()));
+            return Box::pin(async { response });
+        }
         let not_ready = async {
             control::frame(
                 &[],

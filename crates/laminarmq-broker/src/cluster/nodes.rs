@@ -2,19 +2,26 @@
 //! of the present voters.
 
 mod exchange;
+mod search;
 
+use super::control::Location;
 use crate::config::HostPort;
 use bytes::Bytes;
 pub(super) use exchange::run;
 use laminarmq_core::cluster::AddressBook;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{Registry, is_node_text};
+pub(crate) use search::{Contacts, run as search};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 #[derive(Debug)]
 pub(crate) struct KnownNodes {
     book: watch::Sender<AddressBook>,
+    /// It has no saved addresses, because all of them may be outdated.
+    location: Mutex<Location>,
     /// The address that this node reports.
     pub(crate) own_address: HostPort,
 }
@@ -27,8 +34,17 @@ struct Message {
 }
 
 impl KnownNodes {
-    pub(super) fn new(book: AddressBook, own_address: HostPort) -> Self {
+    pub(super) fn new(
+        book: AddressBook,
+        cluster_id: String,
+        me: NodeId,
+        own_address: HostPort,
+    ) -> Self {
         Self {
+            location: Mutex::new(Location {
+                cluster_id,
+                addresses: BTreeMap::from([(me, own_address.to_string())]),
+            }),
             book: watch::Sender::new(book),
             own_address,
         }
@@ -51,6 +67,14 @@ impl KnownNodes {
         self.with(|it| it.removed.contains(&node))
     }
 
+    fn lock_location(&self) -> MutexGuard<'_, Location> {
+        self.location.lock().expect("no holder panics")
+    }
+
+    pub(crate) fn location(&self) -> Location {
+        self.lock_location().clone()
+    }
+
     pub(super) fn message(&self) -> Bytes {
         let message = Message {
             address: self.own_address.to_string(),
@@ -69,6 +93,10 @@ impl KnownNodes {
         {
             self.book
                 .send_if_modified(|book| book.learn(&registry) | book.report(from, &address));
+            let mut location = self.lock_location();
+            let heard = &mut location.addresses;
+            heard.insert(from, address);
+            self.with(|it| heard.retain(|node, _| it.nodes.contains_key(node)));
         }
     }
 }

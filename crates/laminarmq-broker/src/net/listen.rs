@@ -10,6 +10,7 @@ use rustix::net::{Shutdown, shutdown, sockopt};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
@@ -100,6 +101,43 @@ impl Port {
             addresses,
             next: AtomicUsize::new(0),
         })
+    }
+}
+
+/// Ports that listen until this is dropped, and then refuse connections again.
+#[derive(Debug)]
+pub(crate) struct OpenForNow<'a> {
+    ports: &'a [Port],
+    pub(crate) sockets: Sockets,
+}
+
+impl<'a> OpenForNow<'a> {
+    pub(crate) fn open(ports: &'a [Port], backlog: i32) -> io::Result<Self> {
+        let sockets = Sockets {
+            listeners: Vec::new(),
+            addresses: ports.iter().flat_map(Port::addresses).copied().collect(),
+            next: AtomicUsize::new(0),
+        };
+        let mut open = Self { ports, sockets };
+        for socket in ports.iter().flat_map(|it| &it.sockets) {
+            socket.set_reuseaddr(true)?;
+            rustix::net::listen(socket, backlog)?;
+            let listener = socket.as_fd().try_clone_to_owned()?.into();
+            open.sockets
+                .listeners
+                .push(TcpListener::from_std(listener)?);
+        }
+        Ok(open)
+    }
+}
+
+impl Drop for OpenForNow<'_> {
+    fn drop(&mut self) {
+        for socket in self.ports.iter().flat_map(|it| &it.sockets) {
+            // As in `reserve`. Where this fails, clients wait in the backlog until the port is opened.
+            let _ = socket.set_reuseaddr(false);
+            let _ = shutdown(socket, Shutdown::Read);
+        }
     }
 }
 

@@ -10,7 +10,7 @@ mod timer;
 
 pub(crate) use admission::{Activity, Admission, Place};
 pub(crate) use buf_list::BufList;
-pub(crate) use listen::{ListenError, Port, Sockets};
+pub(crate) use listen::{ListenError, OpenForNow, Port, Sockets};
 pub(crate) use names::resolve;
 pub(crate) use same_network::is_neighbour;
 pub(crate) use timer::Timer;

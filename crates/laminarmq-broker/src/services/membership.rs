@@ -2,12 +2,13 @@
 
 use super::{Caller, NodeContext, Origin, RequestContext};
 use crate::cluster::control::{
-    self, ControlError, Description, PartitionMove, Remaining, Request, Subject,
+    self, BlockedNode, ControlError, Description, Location, PartitionMove, Remaining, Request,
+    Subject,
 };
 use crate::cluster::peer::AnswerFuture;
 use crate::cluster::{Cluster, ReplicaSizes};
 use crate::config::HostPort;
-use crate::limits::{CONTROL_REQUEST_BYTES_MAX, MOVES_PER_COMMAND_MAX, NODES_MAX, REPLICAS_MAX};
+use crate::limits::{MOVES_PER_COMMAND_MAX, NODES_MAX, REPLICAS_MAX};
 use bytes::Bytes;
 use laminarmq_core::balance::{self, ClusterView, Condition, PlannedMove, Scope};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
@@ -45,13 +46,13 @@ pub(crate) async fn respond(context: RequestContext<'_>, request: &[u8]) -> Byte
 }
 
 async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
-    let request = request
-        .strip_prefix(control::MAGIC)
-        .filter(|it| it.len() <= CONTROL_REQUEST_BYTES_MAX as usize);
-    let request = request.and_then(|it| serde_json::from_slice(it).ok());
-    let request = request.ok_or_else(|| {
+    let request = Request::decode(request).ok_or_else(|| {
         ControlError::refused("the node does not understand the request; check the versions")
     })?;
+    if matches!(request, Request::Locate) {
+        // A single node responds too, so that a node of a cluster notices that --join names it.
+        return Ok(json!(locate(context)));
+    }
     let Some(cluster) = &context.node.cluster else {
         return Err(ControlError::refused(
             "the broker is a single node; restart it with --cluster-listen HOST:PORT, so that others can join it",
@@ -65,6 +66,7 @@ async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
     tracing::debug!(caller = %context.caller, ?request, "received a control request");
     Ok(match request {
         Request::Describe => json!(describe(context, cluster)),
+        Request::Locate => json!(locate(context)),
         Request::Join {
             node,
             address,
@@ -93,7 +95,23 @@ async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
     })
 }
 
+fn locate(context: RequestContext<'_>) -> Location {
+    let alone = || Location {
+        cluster_id: context.node.cluster_id.clone(),
+        addresses: BTreeMap::new(),
+    };
+    let cluster = context.node.cluster.as_ref();
+    cluster.map_or_else(alone, |it| it.nodes.location())
+}
+
 fn describe(context: RequestContext<'_>, cluster: &Cluster) -> Description {
+    let image = context.node.image();
+    let obstacles = balance::obstacles(&observe(cluster, &image, &ReplicaSizes::new()));
+    let blocked = obstacles.into_iter().map(|(node, obstacle)| BlockedNode {
+        node,
+        reason: obstacle.to_string(),
+        is_permanent: obstacle.is_permanent(),
+    });
     let in_sync = cluster
         .leaders
         .of(METADATA_GROUP)
@@ -101,8 +119,9 @@ fn describe(context: RequestContext<'_>, cluster: &Cluster) -> Description {
     Description {
         cluster_id: context.node.cluster_id.clone(),
         node: cluster.me,
-        registry: context.node.image().registry().clone(),
+        registry: image.registry().clone(),
         voters_in_sync: in_sync.as_deref().unwrap_or_default().to_vec(),
+        blocked: blocked.collect(),
     }
 }
 
@@ -207,7 +226,7 @@ async fn remaining(context: RequestContext<'_>, cluster: &Cluster, subject: &Sub
         let counts = match subject {
             Subject::Cluster => it.moving.is_some(),
             Subject::Topic(name) => it.moving.is_some() && topic.name == *name,
-            Subject::Node(node) => it.is_on(*node) || it.target_nodes().contains(&node.number()),
+            Subject::Node(node) => it.needs(*node),
         };
         if !counts {
             continue;

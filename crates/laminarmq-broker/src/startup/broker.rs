@@ -1,6 +1,6 @@
 //! The steps of a start.
 
-use super::discovery::Discovery;
+use super::discovery::{Discovery, announce_during};
 use super::ports::Ports;
 use super::running::{Running, Workers, record_failure};
 use super::threads::{Engine, Joined, Started};
@@ -55,9 +55,11 @@ impl Broker {
             discovery.join(cluster, port.addresses()[0].port()).await?;
         }
         let listeners = Listeners::new(&start.config, &kafka);
-        let (dir, cluster) = start
-            .open_directory(discovery.zip(peers), &listeners)
-            .await?;
+        let moved = discovery
+            .as_ref()
+            .and_then(|it| it.new_location(&start.config));
+        let opening = Box::pin(start.open_directory(discovery.zip(peers), &listeners));
+        let (dir, cluster) = announce_during(moved, &kafka, opening).await?;
         let mut workers = Workers {
             tasks: Supervisor::new(start.failure.clone()),
             engine: None,

@@ -46,6 +46,8 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         me: NodeId::new(1).expect("positive"),
         nodes: Arc::new(KnownNodes::new(
             laminarmq_core::cluster::AddressBook::of_founders([two]),
+            "cluster".to_owned(),
+            NodeId::ALONE,
             "a:1".parse().expect("an address"),
         )),
         control: Arc::default(),

@@ -1,14 +1,16 @@
 //! Finds out to which cluster a starting node belongs, under which id and address, and opens its data directory accordingly.
 //!
-//! A directory that was used knows all of that. With a new one, the node asks its contacts. If none of the nodes in `--cluster`
+//! A directory that was used knows all of that, and only checks that its contacts are of the same cluster. With a new one, the node asks its contacts. If none of the nodes in `--cluster`
 //! has a cluster yet, they found one together.
 
 mod address;
 mod contacts;
+mod moved;
 
 use crate::base::env::Env;
 use crate::base::node_id;
-use crate::cluster::{BootstrapError, cluster_id};
+use crate::cluster::control::Location;
+use crate::cluster::{BootstrapError, Contacts, StartingNodes, cluster_id};
 use crate::config::{BrokerConfig, ClusterConfig, Member};
 use crate::disk::data_dir::{
     DataDir, DataDirError, Owner, StoredCluster, cluster_id_of, is_recovered, save_nodes,
@@ -18,6 +20,7 @@ use contacts::Contact;
 use laminarmq_core::cluster::AddressBook;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::limits::REPLICATION_DEFAULT;
+pub(crate) use moved::announce_during;
 use std::path::Path;
 
 /// See the module's documentation.
@@ -26,6 +29,8 @@ pub(crate) struct Discovery {
     stored: StoredCluster,
     /// The node through which a new data directory joins.
     contact: Option<Contact>,
+    /// Those of `--join`. `None`: the node has a list of nodes.
+    contacts: Option<Contacts>,
     /// `None`: the cluster assigns it.
     node: Option<NodeId>,
     directory: String,
@@ -61,8 +66,13 @@ impl Discovery {
         let is_outdated = meta
             .zip(wanted.as_ref())
             .is_some_and(|(it, id)| it.cluster_id != *id && is_recovered(id));
+        let is_member = stored.is_used && !is_outdated;
+        let joined = config.join.as_ref().map(|_| Contacts(contacts.clone()));
+        if let Some((joined, meta)) = joined.as_ref().zip(meta).filter(|_| is_member) {
+            joined.check_cluster(&meta.cluster_id).await?;
+        }
         let contact = match config.join {
-            _ if (stored.is_used && !is_outdated) || contacts.is_empty() => None,
+            _ if is_member || contacts.is_empty() => None,
             Some(_) => Some(Contact::wait_for(&contacts, wanted.as_deref()).await?),
             None => Contact::find(&contacts, wanted.as_deref()).await.ok(),
         };
@@ -75,6 +85,7 @@ impl Discovery {
                 .unwrap_or_else(|| cluster_id_of(env.next_bytes16())),
             stored,
             contact,
+            contacts: joined,
         };
         if let Some(join) = config.join.clone() {
             let book = discovery.stored.book.as_ref().zip(discovery.node);
@@ -126,13 +137,26 @@ impl Discovery {
         Ok(())
     }
 
+    /// Where this node is, if its cluster knows it by another address.
+    pub(crate) fn new_location(&self, config: &BrokerConfig) -> Option<Location> {
+        let cluster = config.cluster.as_ref()?;
+        let (node, address) = (cluster.node.0, cluster.own_address()?.to_string());
+        let registered = self.stored.book.as_ref()?.registry.nodes.get(&node)?;
+        let cluster_id = self.stored.meta.as_ref()?.cluster_id.clone();
+        let has_moved = self.contacts.is_some() && registered.profile.address != address;
+        has_moved.then(|| Location {
+            cluster_id,
+            addresses: [(node, address)].into(),
+        })
+    }
+
     /// Opens the data directory, and returns it with the known nodes. Blocks.
     pub(crate) fn open(
         self,
         root: &Path,
         config: &ClusterConfig,
         env: &Env,
-    ) -> Result<(DataDir, AddressBook), DataDirError> {
+    ) -> Result<(DataDir, StartingNodes), DataDirError> {
         let (node, meta) = (config.node.0, self.stored.meta.as_ref());
         let id = match (&config.cluster_id, &self.contact, meta) {
             (Some(id), ..) => id.clone(),
@@ -171,6 +195,7 @@ impl Discovery {
             book.learn(&contact.cluster.registry);
             save_nodes(root, &book)?;
         }
-        Ok((dir, book))
+        let contacts = self.contacts;
+        Ok((dir, StartingNodes { book, contacts }))
     }
 }

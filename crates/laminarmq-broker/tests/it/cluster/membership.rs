@@ -1,5 +1,8 @@
 //! Nodes that join, leave and change their addresses, and partitions that move.
 
+mod addresses;
+mod two_nodes;
+
 use super::*;
 use laminarmq_broker::JoinConfig;
 use laminarmq_broker::control::{self, ControlError, Description, NodeState, Registry, Request};
@@ -32,6 +35,16 @@ fn joining(dir: &TempDir, contacts: &[HostPort]) -> BrokerConfig {
 }
 
 impl Trio {
+    fn without_nodes() -> Self {
+        Self {
+            peers: Vec::new(),
+            links: BTreeMap::new(),
+            dirs: Vec::new(),
+            running: BTreeMap::new(),
+            settings: |_, _| {},
+        }
+    }
+
     fn contact(&self, node: i32) -> HostPort {
         self.address(node).to_string().parse().unwrap()
     }
@@ -72,12 +85,16 @@ impl Trio {
     }
 
     async fn reassign(&self, replicas: Option<&[i32]>) -> ErrorCode {
+        self.reassign_topic("t", replicas).await
+    }
+
+    async fn reassign_topic(&self, topic: &str, replicas: Option<&[i32]>) -> ErrorCode {
         let partitions = vec![ReassignablePartition {
             partition_index: 0,
             replicas: replicas.map(<[i32]>::to_vec),
         }];
         let topics = vec![ReassignableTopic {
-            name: "t".to_owned(),
+            name: topic.to_owned(),
             partitions,
         }];
         let request = AlterPartitionReassignmentsRequest {
@@ -147,13 +164,7 @@ async fn a_single_node_becomes_a_cluster_with_its_data() {
     );
     stop(single).await;
 
-    let mut all = Trio {
-        peers: Vec::new(),
-        links: BTreeMap::new(),
-        dirs: Vec::new(),
-        running: BTreeMap::new(),
-        settings: |_, _| {},
-    };
+    let mut all = Trio::without_nodes();
     all.add(joining(&first, &[])).await;
     assert_eq!(all.add(joining(&second, &[all.contact(1)])).await, 2);
     assert_eq!(all.running[&2].cluster_id(), cluster_id);
@@ -292,6 +303,39 @@ async fn removed_node_is_replaced_and_refuses_to_start() {
     trio.stop(2).await;
     assert_eq!(trio.produce(1, "t", 0, &["b"]).await, 1);
     trio.client(4).await.create("later", 1, &[]).await;
+    trio.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_one_of_two_concurrent_removals_is_accepted() {
+    let mut trio = Trio::with_a_record(|_, _| {}).await;
+    let dir = tempfile::tempdir().unwrap();
+    trio.add(joining(&dir, &trio.peers[..1])).await;
+    let (three, four) = tokio::join!(trio.remove(3), trio.remove(4));
+    let ((Ok(()), Err(error)) | (Err(error), Ok(()))) = (&three, &four) else {
+        panic!("{three:?}, {four:?}");
+    };
+    assert!(error.to_string().contains("add a node first"), "{error}");
+    let registry = trio.until_registry(1, |it| it.nodes.len() == 3).await;
+    assert_eq!(registry.voters.len(), 3);
+    let removed = if three.is_ok() { 3 } else { 4 };
+    drop(trio.running.remove(&removed));
+    trio.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removal_that_waits_for_a_node_is_reported() {
+    let mut trio = Trio::with_a_record(|_, _| {}).await;
+    let dir = tempfile::tempdir().unwrap();
+    trio.add(joining(&dir, &trio.peers[..1])).await;
+    trio.stop(4).await;
+    until("the request", async || trio.remove(3).await.is_ok()).await;
+    until("the reason", async || {
+        let described = control::call::<Description>(&trio.contact(1), &Request::Describe).await;
+        let blocked = described.unwrap().0.blocked;
+        matches!(&blocked[..], [it] if it.node.get() == 3 && it.reason.contains("to node 4"))
+    })
+    .await;
     trio.stop_all().await;
 }
 
