@@ -1,13 +1,16 @@
 //! `laminarmq cluster health`.
 
+mod addresses;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use laminarmq_broker::control::Description;
+use laminarmq_broker::control::{BlockedNode, Description};
 use serde_json::json;
 
 use super::{BrokerArgs, moves};
 use crate::failure::Failure;
 use crate::output::{Out, human};
+use addresses::SharedAddress;
 use laminarmq_client::{ClientError, Cluster, Moves, Topic};
 
 /// Nodes that do not respond, with the error.
@@ -28,6 +31,9 @@ struct Missing {
     replicas: Vec<String>,
     /// Partitions without a leader whose data is in a data directory that is missing, by node.
     directories: BTreeMap<i32, Vec<String>>,
+    addresses: Vec<SharedAddress>,
+    /// Nodes whose drain or removal cannot end.
+    blocked: Vec<BlockedNode>,
 }
 
 impl Missing {
@@ -38,6 +44,8 @@ impl Missing {
             leaders,
             replicas,
             voters,
+            addresses,
+            blocked,
             // They have no leader.
             directories: _,
         } = self;
@@ -46,6 +54,44 @@ impl Missing {
             && leaders.is_empty()
             && replicas.is_empty()
             && voters.is_empty()
+            && addresses.is_empty()
+            && blocked.is_empty()
+    }
+
+    /// The next step for the worst problem. Deleting a topic is never one: other nodes may have a complete copy.
+    fn hint(&self) -> &'static str {
+        if !self.directories.is_empty() {
+            "restart the node with the missing data directory (is its disk mounted?); if that is lost, `laminarmq cluster recover` \
+             restores the cluster from the copies on the other nodes"
+        } else if !self.addresses.is_empty() {
+            "give each node an address of its own"
+        } else if !self.nodes.is_empty() && (self.controller || !self.leaders.is_empty()) {
+            "start the nodes that are down, and check their logs; if they are lost, `laminarmq cluster recover` restores the \
+             cluster from the copies on the other nodes"
+        } else if self.nodes.is_empty() && !self.blocked.is_empty() {
+            "resolve what blocks the drain or the removal, or stop it with `laminarmq cluster remove NODE --cancel`"
+        } else {
+            "start the nodes that are down, and check their logs"
+        }
+    }
+
+    /// Adds what the registry of the nodes shows, if the cluster has one.
+    async fn check_nodes(
+        &mut self,
+        cluster: &Cluster,
+        silent: &Silent,
+        members: Option<&Description>,
+    ) {
+        let mut responders = BTreeMap::new();
+        if let Some(it) = members {
+            let voters = it.registry.voters.iter();
+            let lagging = voters.filter(|node| !it.voters_in_sync.contains(node));
+            self.voters = lagging.map(|it| it.get()).collect();
+            self.blocked.clone_from(&it.blocked);
+            responders = addresses::responders(&cluster.nodes, silent).await;
+        }
+        let registry = members.map(|it| &it.registry);
+        self.addresses = addresses::find_shared(&cluster.nodes, &responders, registry);
     }
 
     fn find(cluster: &Cluster, topics: &[Topic], silent: &Silent, moving: &Moves) -> Self {
@@ -96,15 +142,9 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
     let topics = client.topics().await?;
     let (moving, members) = (client.moves().await?, moves::describe(&client).await);
     let mut missing = Missing::find(&cluster, &topics, &silent, &moving);
-    if let Some(it) = &members {
-        missing.voters = it
-            .registry
-            .voters
-            .iter()
-            .filter(|node| !it.voters_in_sync.contains(node))
-            .map(|it| it.get())
-            .collect();
-    }
+    missing
+        .check_nodes(&cluster, &silent, members.as_ref())
+        .await;
     let moving: Vec<_> = moving
         .keys()
         .map(|(topic, partition)| format!("{topic}/{partition}"))
@@ -129,6 +169,8 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
             "under_replicated_partitions": missing.replicas,
             "partitions_without_directory": missing.directories,
             "lagging_metadata_voters": missing.voters,
+            "shared_addresses": missing.addresses,
+            "blocked_nodes": missing.blocked,
             "moving_partitions": moving,
             "nodes_that_may_stop": may_stop,
         }))?;
@@ -149,12 +191,7 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
     if missing.nothing() {
         return Ok(());
     }
-    let hint = if missing.directories.is_empty() {
-        "start the nodes that are down, and check their logs"
-    } else {
-        "restart the node with the missing data directory (is its disk mounted?), or delete the topics if it cannot be restored"
-    };
-    Err(Failure::failed("the cluster is not healthy").hint(hint))
+    Err(Failure::failed("the cluster is not healthy").hint(missing.hint()))
 }
 
 fn health_text(
@@ -200,6 +237,14 @@ fn health_text(
             "  {count} offline until the previous data directory of node {node} returns: {places}"
         ))?;
     }
+    for shared in &missing.addresses {
+        out.line(format_args!("  {}", shared.problem()))?;
+    }
+    for BlockedNode { node, reason, .. } in &missing.blocked {
+        out.line(format_args!(
+            "  the drain or removal of node {node} cannot end: {reason}"
+        ))?;
+    }
     Ok(())
 }
 
@@ -232,5 +277,45 @@ fn advice(cluster: &Cluster, missing: &Missing, may_stop: &[i32]) -> String {
             "one of the nodes {} may stop now; the others have data with fewer than three replicas",
             moves::list(some)
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use laminarmq_broker::control::NodeId;
+
+    #[test]
+    fn lost_data_points_to_recovery() {
+        let offline = Missing {
+            leaders: vec!["t/0".to_owned()],
+            directories: [(2, vec!["t/0".to_owned()])].into(),
+            ..Missing::default()
+        };
+        let down = Missing {
+            leaders: vec!["t/0".to_owned()],
+            nodes: vec![(2, "connection refused".to_owned())],
+            ..Missing::default()
+        };
+        for hint in [offline.hint(), down.hint()] {
+            assert!(
+                hint.contains("cluster recover") && !hint.contains("delete"),
+                "{hint}"
+            );
+        }
+    }
+
+    #[test]
+    fn blocked_removal_is_not_healthy() {
+        let blocked = vec![BlockedNode {
+            node: NodeId::ALONE,
+            reason: String::new(),
+            is_permanent: true,
+        }];
+        let missing = Missing {
+            blocked,
+            ..Missing::default()
+        };
+        assert!(!missing.nothing() && missing.hint().contains("--cancel"));
     }
 }

@@ -2,14 +2,14 @@
 
 use clap::Args;
 use laminarmq_broker::control::{
-    Description, NodeId, NodeState, PartitionMove, Remaining, Request, Subject,
+    BlockedNode, Description, NodeId, NodeState, PartitionMove, Remaining, Request, Subject,
 };
 use serde_json::json;
 
 use super::moves::{self, Control, Meter, MoveArgs, POLL_INTERVAL};
 use super::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
-use crate::output::human;
+use crate::output::{self, human};
 use laminarmq_client::clock;
 
 pub(super) const DRAIN_EXAMPLES: &str = "\
@@ -72,7 +72,7 @@ pub(super) async fn leave(args: &NodeArgs, state: NodeState) -> Result<(), Failu
         .await?;
     let mut reached = state.name();
     if !args.cancel && !args.common.no_wait {
-        let mut meter = Meter::new();
+        let (mut meter, mut shown) = (Meter::new(), None);
         reached = loop {
             let has_partitions =
                 meter.show(control.call(Request::Progress(Subject::Node(node))).await?);
@@ -83,6 +83,11 @@ pub(super) async fn leave(args: &NodeArgs, state: NodeState) -> Result<(), Failu
                     break "drained";
                 }
                 Some(now) if now == state || now == NodeState::Leaving => {
+                    let blocked = cluster.blocked.into_iter().find(|it| it.node == node);
+                    if let Some(it) = blocked.as_ref().filter(|_| blocked != shown) {
+                        report_blocked(it)?;
+                    }
+                    shown = blocked;
                     clock::pause(POLL_INTERVAL).await;
                 }
                 Some(now) => {
@@ -99,6 +104,17 @@ pub(super) async fn leave(args: &NodeArgs, state: NodeState) -> Result<(), Failu
         &json!({ "node": node, "state": reached }),
         format_args!("node {node} is {reached}"),
     )
+}
+
+/// Fails if waiting does not help.
+fn report_blocked(blocked: &BlockedNode) -> Result<(), Failure> {
+    let BlockedNode { node, reason, .. } = blocked;
+    let what = format!("node {node} cannot be emptied, and keeps waiting unless --cancel stops it");
+    if blocked.is_permanent {
+        return Err(Failure::failed(what).hint(reason));
+    }
+    output::warn(format_args!("{what}: {reason}"));
+    Ok(())
 }
 
 pub(super) async fn rebalance(args: &RebalanceArgs) -> Result<(), Failure> {

@@ -41,7 +41,7 @@ pub(super) struct Control {
     addresses: Vec<HostPort>,
 }
 
-fn for_control(broker: &BrokerAddress) -> HostPort {
+pub(super) fn for_control(broker: &BrokerAddress) -> HostPort {
     let BrokerAddress { host, port } = broker.clone();
     HostPort { host, port }
 }

@@ -11,6 +11,7 @@ mod everyday;
 mod failed_sync;
 mod files;
 mod groups;
+mod health;
 mod log;
 mod one_node_away;
 mod serve;
