@@ -12,24 +12,31 @@ use crate::disk::{Disk, Harm};
 
 /// The entries of a log that the simulator has made unreadable, until a scrub finds the log whole.
 #[derive(Default)]
-pub(crate) struct Marks(Vec<Range<u64>>);
+pub(crate) struct Marks {
+    entries: Vec<Range<u64>>,
+    /// Whether one of them had no copy, and was not committed. The others must then be able to prove that without this node.
+    has_lost_last_copy: bool,
+}
 
 impl Marks {
     pub(crate) fn is_suspect(&self) -> bool {
-        !self.0.is_empty()
+        !self.entries.is_empty()
     }
 
     /// The marks of a log without its state: it seems to lack the entries that were trimmed.
     pub(crate) fn of_lost_state() -> Self {
-        Self(vec![Range::default()])
+        Self {
+            entries: vec![Range::default()],
+            has_lost_last_copy: false,
+        }
     }
 
     pub(crate) fn add(&mut self, harm: &Harm) {
-        self.0.push(harm.entries.clone());
+        self.entries.push(harm.entries.clone());
     }
 
     fn overlap(&self, entries: &Range<u64>) -> bool {
-        self.0
+        self.entries
             .iter()
             .any(|it| it.start < entries.end && entries.start < it.end)
     }
@@ -88,10 +95,16 @@ impl Cluster {
                 .filter(|_| !other.in_doubt);
             replica.is_some_and(|it| other.marks.has_copy(it, &up.replica, &harm.entries))
         });
-        // It is committed later only if another node gets it.
-        let is_open = harm.entries.start > self.invariants.committed.len()
-            && others.all(|it| !it.marks.overlap(&harm.entries));
-        if !self.has_all_voters() || !(harm.entries.is_empty() || is_copied || is_open) {
+        let is_last_copy = !harm.entries.is_empty() && !is_copied;
+        let is_allowed = match is_last_copy {
+            true => {
+                harm.entries.start > self.invariants.committed.len()
+                    && !self.forgets()
+                    && others.all(|it| !it.marks.is_suspect() && !it.in_doubt)
+            }
+            false => others.all(|it| !it.marks.has_lost_last_copy),
+        };
+        if !is_allowed || !self.has_all_voters() {
             return;
         }
         if !harm.is_seen_while_open() || self.faults.per_mille(300) {
@@ -106,6 +119,7 @@ impl Cluster {
             self.clock.in_micros(scrub, Event::Scrub(id));
         }
         node.marks.add(&harm);
+        node.marks.has_lost_last_copy |= is_last_copy;
     }
 
     /// Damages the file `raft-state` of a node, which then returns under a new id, with its log.

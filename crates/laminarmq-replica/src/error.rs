@@ -46,6 +46,12 @@ pub enum OpenError {
         /// The start index in the saved state.
         saved: u64,
     },
+    /// The log of the only voter has lost committed entries that its learners may have. They would not accept others in their place.
+    #[error(
+        "the end of the log is missing, and this node is its only voter: restore the files, or stop the cluster and use `laminarmq \
+         cluster recover` with the data directories of all nodes, which takes the entries from their copies"
+    )]
+    EndLost,
     /// The log contains an entry that no replica writes.
     #[error("entry {index}: {what}")]
     Entry {
@@ -77,7 +83,7 @@ pub enum ProposeError {
         /// The leader, if known.
         leader: Option<ReplicaId>,
     },
-    /// The leader is transferring the leadership.
+    /// The leader is transferring the leadership, or would if another replica were whole.
     #[error("a leadership transfer is in progress")]
     HandingOver,
     /// Too many uncommitted bytes.

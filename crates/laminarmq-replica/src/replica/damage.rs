@@ -4,6 +4,7 @@
 //!   of its log, and is in doubt. A sole voter keeps them.
 //! - It does not lead while a whole replica can: it campaigns late, and as leader it hands over.
 //! - It *stalls* before a lost entry that it may have to apply: it applies nothing from there on, and does not campaign.
+//! - As leader it accepts no records while lost batches may be missing in its producer state, unless no replica has them.
 //! - It takes no appends among its lost entries, and does not compact its log.
 //! - Only the offsets of lost entries are unreadable.
 
@@ -126,6 +127,22 @@ impl<E: LogEnv> Replica<E> {
             )
         };
         losses.first_of_kind(self.applied.get() + 1, matters)
+    }
+
+    /// Whether the producer state may lack batches that a repair can bring back. A leader would then store retries twice, and pass the
+    /// wrong state on in its checkpoints.
+    pub(super) fn awaits_producers(&self) -> bool {
+        let matters = |kind| matches!(kind, EntryKind::Data | EntryKind::Producers);
+        let lost = || {
+            self.consensus
+                .store()
+                .losses
+                .first_of_kind(self.checkpoint.last.get(), matters)
+        };
+        self.damage
+            .repair
+            .as_ref()
+            .is_some_and(|it| !it.has_no_copy && lost().is_some())
     }
 
     /// The last step of opening a replica.

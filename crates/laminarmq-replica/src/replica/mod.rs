@@ -179,7 +179,7 @@ impl<E: LogEnv> Replica<E> {
         let bad = |error: crate::MembershipError| ProposeError::Membership(error.to_string());
         change.check().map_err(bad)?;
         let bytes = Bytes::from(change.encode());
-        self.may_propose(bytes.len() as u64)?;
+        self.may_append(bytes.len() as u64)?;
         let number = self.queue.next_number();
         let index = self.consensus.propose_membership(change, number)?;
         let waiting = Waiting::Own(EntryKind::Membership, Payload::whole(bytes));
@@ -188,6 +188,14 @@ impl<E: LogEnv> Replica<E> {
     }
 
     fn may_propose(&self, bytes: u64) -> Result<(), ProposeError> {
+        self.may_append(bytes)?;
+        if self.awaits_producers() {
+            return Err(ProposeError::HandingOver);
+        }
+        Ok(())
+    }
+
+    fn may_append(&self, bytes: u64) -> Result<(), ProposeError> {
         if self.ended {
             return Err(ProposeError::Ended);
         }

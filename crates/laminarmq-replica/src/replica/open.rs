@@ -213,6 +213,15 @@ impl Start {
             // The log may be an older copy. Membership changes up to this index would be skipped.
             state.membership.index = state.membership.index.min(last);
         }
+        let has_lost_end = saved_commit > last
+            || (log.recovery().lacks_last_segment && resumed.is_none() && state.term.get() > 0);
+        if has_lost_end
+            && alone
+            && config.state_machine
+            && !state.membership.members.learners.is_empty()
+        {
+            return Err(OpenError::EndLost);
+        }
         if saved_commit > last {
             report_lost_end(config.group, alone, saved_commit, last);
         }

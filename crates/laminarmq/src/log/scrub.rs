@@ -43,6 +43,8 @@ pub struct SegmentScrub<E: LogEnv> {
     segment: Snapshot<ReaderOf<E>>,
     cursor: Cursor,
     bytes: u64,
+    /// Number of entries in the index file.
+    indexed: u64,
     /// Dropped with the segment.
     verified_from: Weak<AtomicU64>,
     log: Arc<Shared<ReaderOf<E>>>,
@@ -80,6 +82,7 @@ impl<E: LogEnv> Log<E> {
             cursor: Cursor::new(&segment, ..).expect("a segment contains its own start"),
             segment,
             bytes: 0,
+            indexed: found.entries_written,
             verified_from: Arc::downgrade(&found.verified_from),
             log: Arc::clone(&self.shared),
             counts: self.shared.counts(),
@@ -152,10 +155,10 @@ impl<E: LogEnv> SegmentScrub<E> {
         }
     }
 
-    /// Reads the entries that lookups take from the index file.
+    /// Reads the entries of the index file, also those that are still in memory.
     fn verify_index(&self) -> Result<(), ReadError> {
         let view = self.segment.view(0);
-        let in_file = view.entries.range().start;
+        let in_file = self.indexed;
         for number in (0..in_file).step_by(INDEX_ENTRIES_PER_READ.into()) {
             let count = (in_file - number).min(INDEX_ENTRIES_PER_READ.into());
             poll_ready(view.read_entries(number, count))?;
