@@ -37,6 +37,11 @@ impl Cluster {
         let up = node.up.take().expect("it has just advanced");
         let replica = match up.replica.reopen() {
             Ok(replica) => replica,
+            // The next process has the reserved space for a new segment.
+            Err(_) if node.disk.is_full() && !node.disk.is_cut() && !node.disk.has_failed() => {
+                self.kill(id);
+                return Ok(());
+            }
             Err(error) => return self.ended(id, &error.to_string()),
         };
         let damage = replica.damage();

@@ -23,7 +23,7 @@ pub(super) struct Hang {
     /// Ticks for which a job has been waiting.
     waited: u32,
     watch: SlowDisk,
-    is_slow: bool,
+    state: DiskState,
 }
 
 impl World {
@@ -125,9 +125,10 @@ impl World {
         let is_waiting = self.is_hung(id) && !self.running(id).jobs.is_empty();
         let hang = &mut self.node(id).hang;
         hang.waited = (hang.waited + 1) * u32::from(is_waiting);
-        hang.is_slow = hang.watch.tick(hang.waited) != DiskState::Working;
+        hang.state = hang.watch.tick(hang.waited);
+        let own = hang.state;
         let is_slow = |other: &NodeId| {
-            self.nodes[other].hang.is_slow
+            own.avoids(self.nodes[other].hang.state)
                 && self.engine(*other).is_some()
                 && self.reaches(id, *other)
         };

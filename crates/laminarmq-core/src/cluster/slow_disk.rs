@@ -20,6 +20,13 @@ pub enum DiskState {
     Recovering,
 }
 
+impl DiskState {
+    /// Whether a node with this disk treats that of another node as slow. A disk that is recovering is better than a hung one.
+    pub fn avoids(self, other: Self) -> bool {
+        other == Self::Hung || (other == Self::Recovering && self != Self::Hung)
+    }
+}
+
 /// See the module's documentation.
 #[derive(Debug, Default)]
 pub struct SlowDisk {

@@ -208,7 +208,7 @@ impl<E: LogEnv> Replica<E> {
         // The log may also have been emptied, to be copied again.
         let is_emptied = self.log().end_index() == 1 && resumed.delivered.get() > 0;
         if resumed.delivered.get() + 1 < self.start.index.get() || is_emptied {
-            self.moved_start = Some(self.start);
+            self.moved_start = self.config.state_machine.then_some(self.start);
         } else {
             self.delivered = resumed.delivered;
         }

@@ -117,6 +117,19 @@ impl<E: LogEnv> Log<E> {
         true
     }
 
+    /// Keeps the keys in order after a segment was repaired: lost records after it had the last key that was known.
+    pub(super) fn raise_keys_after(&mut self, number: usize) {
+        let key = self.segments[number].summary.last_key;
+        for segment in self.segments.range_mut(number + 1..) {
+            let Some(mut survey) = segment.survey() else {
+                return;
+            };
+            if survey.raise_keys(key) {
+                segment.set_damaged(survey);
+            }
+        }
+    }
+
     /// The key of the last record before a segment, or 0.
     pub(super) fn key_before(&self, number: usize) -> u64 {
         let before = number.checked_sub(1).map(|it| &self.segments[it]);

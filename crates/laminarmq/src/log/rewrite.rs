@@ -471,6 +471,7 @@ impl<E: LogEnv> Log<E> {
         new.used_at = AtomicU64::new(old.used_at.load(Ordering::Relaxed));
         new.rest();
         self.segments[number] = new;
+        self.raise_keys_after(number);
         self.segments_changed();
         Ok(())
     }

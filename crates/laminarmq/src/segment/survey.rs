@@ -139,6 +139,15 @@ impl Survey {
         self.store_length
     }
 
+    /// Gives the entries at least this key, which a repair has revealed before them. Returns whether any had a lower one.
+    pub(crate) fn raise_keys(&mut self, key: u64) -> bool {
+        let lower = self.entries.partition_point(|it| it.key < key);
+        self.entries[..lower].iter_mut().for_each(|it| it.key = key);
+        self.summary.first_key = self.summary.first_key.max(key);
+        self.summary.last_key = self.summary.last_key.max(key);
+        lower > 0
+    }
+
     /// The entries as a scan would find them, if no record is lost.
     pub(crate) fn into_scan(mut self, framing: Framing) -> super::Scan {
         if !framing.is_sparse {
