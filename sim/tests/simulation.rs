@@ -131,6 +131,27 @@ fn replicas_that_compact_at_different_times() {
 }
 
 #[test]
+fn corrupt_logs_are_repaired() {
+    let mut counts = all_fine(Scenario::Corruption, 1..4);
+    counts.add(&all_fine_compacted(Scenario::Corruption, 4..6));
+    assert_eq!(
+        counts.missing_with_damage(Scenario::Corruption),
+        [""; 0],
+        "{counts}"
+    );
+}
+
+#[test]
+fn whole_nodes_survive_disks_that_corrupt_and_hang() {
+    let counts = all_fine(Scenario::Disks, 1..13);
+    assert_eq!(
+        counts.missing_with_damage(Scenario::Disks),
+        [""; 0],
+        "{counts}"
+    );
+}
+
+#[test]
 fn a_removed_newest_record_is_detected() {
     let words = "the newest record of its key";
     caught_in(0..10, Scenario::Trio, Canary::RemovedNewest, words);

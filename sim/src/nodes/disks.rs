@@ -20,7 +20,9 @@ const SCRUB_TICKS: u64 = 25;
 pub(super) struct Hang {
     /// No job completes before this time.
     pub(super) until: Time,
-    /// Ticks for which a job has been waiting.
+    /// Whether a job waits for it.
+    pub(super) has_job: bool,
+    /// Ticks since then.
     waited: u32,
     watch: SlowDisk,
     state: DiskState,
@@ -122,9 +124,10 @@ impl World {
 
     /// One tick of the scrubber and the watchdog of a running node.
     pub(super) fn watch_disk(&mut self, id: NodeId, ticks: u64) {
-        let is_waiting = self.is_hung(id) && !self.running(id).jobs.is_empty();
+        let is_hung = self.is_hung(id);
         let hang = &mut self.node(id).hang;
-        hang.waited = (hang.waited + 1) * u32::from(is_waiting);
+        hang.has_job &= is_hung;
+        hang.waited = (hang.waited + 1) * u32::from(hang.has_job);
         hang.state = hang.watch.tick(hang.waited);
         let own = hang.state;
         let is_slow = |other: &NodeId| {

@@ -146,6 +146,7 @@ impl World {
                 }
             }
             Local::Persist(_) | Local::Job(..) if self.is_hung(id) => {
+                self.node(id).hang.has_job = true;
                 self.clock
                     .in_micros(200_000, Event::Local(id, self.nodes[&id].lifetime, local));
                 Ok(())
@@ -306,6 +307,9 @@ impl World {
                 reply,
                 result: Ok(appended),
             } => self.acknowledged(reply, appended),
+            Output::Appended {
+                result: Err(error), ..
+            } => self.note(format_args!("{id} rejects a batch: {error}")),
             Output::Read { reply, mut results } => results
                 .pop()
                 .into_iter()

@@ -34,6 +34,8 @@ mod rest_tests;
 #[cfg(test)]
 mod room_tests;
 #[cfg(test)]
+mod slow_disk_tests;
+#[cfg(test)]
 mod test_cluster;
 #[cfg(test)]
 mod tests;

@@ -78,7 +78,58 @@ fn body() -> impl Strategy<Value = PeerBody> {
             compacted: at.index
         }),
         snapshot(),
+        repair(),
     ]
+}
+
+fn repair() -> impl Strategy<Value = PeerBody> {
+    let request =
+        (point(), point(), any::<(u64, bool)>()).prop_map(|(at, anchor, (nonce, is_committed))| {
+            let (first, end) = (at.index, LogIndex(nonce / 2));
+            PeerBody::RepairRequest(crate::RepairRequest {
+                nonce,
+                first,
+                end,
+                anchor,
+                is_committed,
+            })
+        });
+    let stored = (entry(), any::<u64>()).prop_map(|(entry, offset)| crate::StoredEntry {
+        entry,
+        base_offset: crate::Offset(offset),
+    });
+    let copies = prop_oneof![
+        prop::collection::vec(stored, 0..4).prop_map(crate::Copies::Entries),
+        point().prop_map(|at| crate::Copies::NoneBefore(at.index)),
+        (snapshot(), any::<Option<bool>>()).prop_map(|parts| match parts {
+            (
+                PeerBody::Snapshot {
+                    at,
+                    offset,
+                    members,
+                },
+                Some(has_anchor),
+            ) => crate::Copies::Trimmed {
+                at,
+                offset,
+                members,
+                has_anchor
+            },
+            _ => crate::Copies::OtherLog,
+        }),
+    ];
+    let reply = (point(), any::<(u64, bool, bool)>(), copies).prop_map(
+        |(at, (nonce, leads, is_whole), copies)| {
+            PeerBody::RepairReply(Box::new(crate::RepairReply {
+                nonce,
+                first: at.index,
+                leads,
+                is_whole,
+                copies,
+            }))
+        },
+    );
+    prop_oneof![request, reply]
 }
 
 fn snapshot() -> impl Strategy<Value = PeerBody> {
@@ -132,11 +183,17 @@ fn encoded(message: &PeerMessage) -> Bytes {
 
 /// The same message with one buffer per payload, as after decoding.
 fn joined(mut message: PeerMessage) -> PeerMessage {
-    if let PeerBody::Append { entries, .. } = &mut message.body {
-        for entry in entries {
-            let bytes = entry.payload.pieces().concat();
-            entry.payload = Payload::whole(bytes.into());
+    let join = |entry: &mut PeerEntry| {
+        entry.payload = Payload::whole(entry.payload.pieces().concat().into());
+    };
+    match &mut message.body {
+        PeerBody::Append { entries, .. } => entries.iter_mut().for_each(join),
+        PeerBody::RepairReply(reply) => {
+            if let crate::Copies::Entries(copies) = &mut reply.copies {
+                copies.iter_mut().map(|it| &mut it.entry).for_each(join);
+            }
         }
+        _ => {}
     }
     message
 }

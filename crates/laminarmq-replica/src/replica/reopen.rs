@@ -177,7 +177,10 @@ impl<E: LogEnv> Replica<E> {
             high_watermark: self.high_watermark,
             end: is_written.then(|| (self.log().end_index(), self.end_offset)),
             told: self.told,
-            successor: halt.successor.map(|it| (state.term, it)),
+            successor: halt
+                .successor
+                .map(|it| (state.term, it))
+                .or(self.damage.successor),
             is_reluctant: self.is_reluctant,
         };
         let cut = match halt.change {

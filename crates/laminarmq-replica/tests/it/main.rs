@@ -15,6 +15,7 @@ mod producers;
 mod quiesce;
 mod reads;
 mod rejoin;
+mod repair;
 mod rules;
 mod single;
 mod snapshot;

@@ -7,6 +7,7 @@
 
 mod common;
 mod hooked;
+mod repair;
 mod replay;
 
 mod beside;

@@ -8,8 +8,9 @@ use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, CheckedBatch, Compression, NewRecord, batches, validate,
 };
 use laminarmq_replica::{
-    Effects, FetchQuery, GroupId, GroupState, Isolation, LogStart, Membership, Offset, PeerError,
-    PeerMessage, PersistDone, PersistJob, RandomSource, Replica, ReplicaConfig, ReplicaId, Token,
+    DiskJob, Effects, FetchQuery, GroupId, GroupState, Isolation, LogStart, Membership, Offset,
+    PeerError, PeerMessage, PersistDone, PersistJob, RandomSource, Replica, ReplicaConfig,
+    ReplicaId, Token,
 };
 
 pub(crate) const GROUP: GroupId = GroupId(7);
@@ -142,6 +143,8 @@ pub(crate) struct Node {
     pub saved: Option<GroupState>,
     pub replica: Replica<MemEnv>,
     pub seen: Seen,
+    /// The jobs that are not run yet.
+    pub jobs: Vec<DiskJob<MemEnv>>,
 }
 
 impl Node {
@@ -154,6 +157,7 @@ impl Node {
             saved: None,
             replica,
             seen: Seen::default(),
+            jobs: Vec::new(),
         }
     }
 
@@ -164,10 +168,17 @@ impl Node {
             let mut effects = self.replica.advance().unwrap();
             self.seen.take(&mut effects);
             out.append(&mut effects.messages);
+            self.jobs.append(&mut effects.jobs);
             match effects.persist {
                 Some(job) => {
                     let done = run(job, &mut self.saved);
                     self.replica.on_persisted(done).unwrap();
+                }
+                None if effects.must_reopen => {
+                    // The placeholder has another disk.
+                    let placeholder = open(&config(1, &[1]), &MemEnv::new(), None);
+                    let halted = std::mem::replace(&mut self.replica, placeholder);
+                    self.replica = halted.reopen().unwrap();
                 }
                 None if effects.more => {}
                 None => return out,
@@ -182,6 +193,21 @@ impl Node {
         }
         let disk = self.disk.clone();
         self.replica = open(&self.config, &disk, self.saved.clone());
+        self.seen = Seen::default();
+    }
+
+    /// Kills and restarts the process, whose files may be corrupt.
+    pub(crate) fn restart_damaged(&mut self) {
+        let options = LogOptions {
+            initial_index: 1,
+            auto_roll: false,
+            ..LogOptions::default()
+        };
+        let start = self.saved.as_ref().map(|it| it.start.index.get());
+        let log = poll_ready(Log::open_damaged(self.disk.clone(), options, start)).unwrap();
+        let seed = self.config.replica.get() + self.disk.calls();
+        self.replica =
+            Replica::open(self.config.clone(), log, self.saved.clone(), random(seed)).unwrap();
         self.seen = Seen::default();
     }
 
