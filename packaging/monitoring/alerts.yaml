@@ -62,7 +62,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} corrupt segments"
-          action: "The log of the broker names them. Check the disk, and see Corrupt segments in docs/operations.md."
+          action: "`laminarmq cluster health` names them, with the next step. Check the disk."
+      - alert: LaminarmqDiskHangs
+        expr: laminarmq_disk_hung_seconds > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A disk operation of {{ $labels.instance }} has not returned for {{ $value | humanizeDuration }}"
+          action: "Check the disk and the kernel's log; replace the disk if it does not recover."
+      - alert: LaminarmqDiskHungRecently
+        expr: max_over_time(laminarmq_disk_slow[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has hung in the last 15 minutes"
+          action: "The log of the broker names the operation. Check the disk and the kernel's log."
       - alert: LaminarmqSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(laminarmq_flush_duration_seconds_bucket[5m]))) > 0.2
         for: 10m

@@ -1,4 +1,4 @@
-//! Requests about the membership of a cluster, for which Kafka's protocol has none. Nodes accept them on the ports for clients
+//! Requests about the membership of a cluster and the disks of its nodes, for which Kafka's protocol has none. Nodes accept them on the ports for clients
 //! and for nodes. This module is for the `laminarmq` command, and no part of the stable interface.
 //!
 //! ```text
@@ -15,18 +15,23 @@ use bytes::Bytes;
 use laminarmq_core::features::Feature;
 pub use laminarmq_core::ids::NodeId;
 pub use laminarmq_core::metadata::{NodeState, Registry};
+pub use laminarmq_core::topics::is_internal;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::net::IpAddr;
+use std::ops::Range;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The first feature level whose nodes know these requests.
 pub const LEVEL: i16 = Feature::Membership.level().0.cast_signed();
+
+/// The first feature level whose nodes know [`Request::Disk`] and [`Request::Discard`].
+pub const DISK_LEVEL: i16 = Feature::Repair.level().0.cast_signed();
 
 /// In the place of Kafka's API key and version.
 pub(crate) const MAGIC: &[u8; 4] = b"LMQC";
@@ -58,6 +63,49 @@ pub enum Request {
         replicas: u16,
         dry_run: bool,
     },
+    /// Returns a [`DiskReport`] of the node that responds. A single node responds too.
+    Disk,
+    /// Starts to discard the lost records of one segment, on the leader of the partition. Returns nothing.
+    Discard {
+        topic: String,
+        partition: i32,
+        /// From the [`CorruptReplica`] that lists the records.
+        fingerprint: u64,
+    },
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct DiskReport {
+    pub node: i32,
+    pub slow: Option<SlowDisk>,
+    pub corrupt: Vec<CorruptReplica>,
+}
+
+/// A disk that hangs, or has hung a short time ago.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SlowDisk {
+    pub is_hung: bool,
+    pub operation: String,
+    /// How long the operation has taken.
+    pub seconds: u64,
+}
+
+/// A replica with corrupt segments. If its shard does not respond in time, the fields after `segments` have their defaults.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct CorruptReplica {
+    pub topic: String,
+    pub partition: i32,
+    pub is_internal: bool,
+    pub segments: u32,
+    /// The offsets that cannot be read. A range is empty if only internal entries are lost.
+    pub lost: Vec<Range<u64>>,
+    /// Stands for `lost`, on this node.
+    pub fingerprint: u64,
+    pub is_leader: bool,
+    /// Whether all other replicas have replied that they have no copy.
+    pub has_no_copy: bool,
+    /// Whether it cannot lead until it is repaired.
+    pub is_stalled: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

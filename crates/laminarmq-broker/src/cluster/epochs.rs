@@ -22,6 +22,7 @@ pub(crate) use reports::{query, report};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
+use tokio::sync::Semaphore;
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -31,6 +32,9 @@ pub(crate) struct EpochReports {
     confirmed: RwLock<BTreeSet<NodeId>>,
     /// Whether a replica may have changed since the current epoch began.
     has_changed: AtomicBool,
+    /// One received epoch is saved at a time. A request is repeated after its timeout, and would block another thread each time
+    /// while the disk hangs.
+    saving: Arc<Semaphore>,
 }
 
 impl EpochReports {
@@ -39,6 +43,7 @@ impl EpochReports {
             epochs,
             confirmed: RwLock::default(),
             has_changed: AtomicBool::new(false),
+            saving: Arc::new(Semaphore::new(1)),
         }
     }
 
@@ -98,7 +103,16 @@ impl EpochReports {
             return Bytes::new();
         };
         let epochs = Arc::clone(&self.epochs);
-        match blocking(move || epochs.receive(node, epoch)).await {
+        // A query saves nothing.
+        let turn = match epoch == DirectoryEpoch::default() {
+            true => None,
+            false => Arc::clone(&self.saving).acquire_owned().await.ok(),
+        };
+        let save = move || {
+            let _turn = turn;
+            epochs.receive(node, epoch)
+        };
+        match blocking(save).await {
             Some(Ok(before)) => encode(before),
             Some(Err(error)) => {
                 tracing::warn!(%node, %error, "cannot save the epoch of the node's data directory");

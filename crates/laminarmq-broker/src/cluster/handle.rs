@@ -83,12 +83,8 @@ pub(crate) async fn join(
     let epochs = Arc::new(EpochReports::new(dir.epochs()));
     let rooms = Arc::new(Rooms::new(others.into_iter()));
     let own_address = config.own_address().expect("the settings were checked");
-    let nodes = KnownNodes::new(
-        book,
-        dir.meta().cluster_id.clone(),
-        config.node.0,
-        own_address.clone(),
-    );
+    let cluster_id = dir.meta().cluster_id.clone();
+    let nodes = KnownNodes::new(book, cluster_id, config.node.0, own_address.clone());
     let nodes = Arc::new(nodes);
     let control = Arc::default();
     let (move_reports, reports) = mpsc::channel(MOVE_REPORTS_LEN);
@@ -103,6 +99,8 @@ pub(crate) async fn join(
         epochs: Arc::clone(&epochs),
         liveness: Arc::clone(&liveness),
         rooms: Arc::clone(&rooms),
+        slow_disks: Arc::default(),
+        forwarded: Arc::default(),
         client_addresses: Arc::clone(&client_addresses),
         budget: ReceiveBudget::new(limits.queue_bytes),
         time: dir.time(),
@@ -118,12 +116,13 @@ pub(crate) async fn join(
         limits,
         failure: failure.clone(),
     };
-    let peers = Peers::start(peer_config, env.clone(), Arc::new(inbox));
     let cluster = Cluster {
         me: config.node.0,
         nodes,
         move_reports,
-        peers,
+        slow_disks: Arc::clone(&inbox.slow_disks),
+        forwarded: Arc::clone(&inbox.forwarded),
+        peers: Peers::start(peer_config, env.clone(), Arc::new(inbox)),
         leaders,
         directories,
         epochs,

@@ -7,8 +7,9 @@
 use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
-    ClientAddresses, EpochReports, KnownNodes, LeaderCache, PartitionLeader, Rooms, Rpc,
-    decode_isrs, decode_leaders, end_offsets, leader_discovery, proposal_answer, quorum, sizes,
+    ClientAddresses, EpochReports, ForwardedHandler, KnownNodes, LeaderCache, PartitionLeader,
+    Rooms, Rpc, SlowDisks, decode_isrs, decode_leaders, end_offsets, leader_discovery,
+    proposal_answer, quorum, sizes,
 };
 use crate::base::routing::{
     MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here,
@@ -47,6 +48,8 @@ pub(super) struct PeerInbox {
     pub(super) epochs: Arc<EpochReports>,
     pub(super) liveness: Arc<NodeLiveness>,
     pub(super) rooms: Arc<Rooms>,
+    pub(super) slow_disks: Arc<SlowDisks>,
+    pub(super) forwarded: Arc<ForwardedHandler>,
     pub(super) client_addresses: Arc<ClientAddresses>,
     pub(super) budget: ReceiveBudget,
     pub(super) time: Arc<Timekeeper>,
@@ -83,7 +86,12 @@ impl Inbox for PeerInbox {
         let Some(route) = router.route(envelope.group) else {
             return Delivered::Taken;
         };
+        if router.is_blocked(route.shard) {
+            // Waiting for its mailbox would delay the messages for all other shards.
+            return Delivered::Taken;
+        }
         let Ok(share) = self.budget.take(from, &envelope) else {
+            self.budget.renew(*router.blockings().borrow());
             return Delivered::Full(envelope);
         };
         let reserve = || router.try_reserve(route.shard);
@@ -191,6 +199,15 @@ impl Inbox for PeerInbox {
             Some(Rpc::Room) => {
                 self.rooms.on_report(from, &bytes, self.liveness.ticks());
                 Box::pin(async { Bytes::new() })
+            }
+            Some(Rpc::SlowDisk) => {
+                self.slow_disks
+                    .on_report(from, &bytes, self.liveness.ticks());
+                Box::pin(async { Bytes::new() })
+            }
+            Some(Rpc::Forward) => {
+                let answer = self.forwarded.respond(bytes);
+                answer.unwrap_or_else(|| Box::pin(async { Bytes::new() }))
             }
             Some(Rpc::IgnoresCase) => {
                 let answer = ignores_case(self.directories.ignores_case);

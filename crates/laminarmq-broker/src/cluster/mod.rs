@@ -16,6 +16,8 @@ pub mod control;
 mod end_offsets;
 mod epochs;
 mod error;
+mod forwarded;
+mod forwarding;
 mod handle;
 mod inbox;
 mod leader_discovery;
@@ -33,6 +35,7 @@ mod reports;
 mod room;
 mod rpc;
 mod sizes;
+mod slow_disks;
 
 pub(crate) use bootstrap::was_replaced;
 pub(crate) use client_addresses::ClientAddresses;
@@ -40,6 +43,7 @@ pub(crate) use end_offsets::end_offset;
 pub(crate) use epochs::{EpochReports, report as report_epochs};
 pub use error::BootstrapError;
 pub(crate) use error::REPLACED;
+pub(crate) use forwarded::{Forwarded, ForwardedHandler};
 pub(crate) use handle::{ClusterHandle, StartingNodes, cluster_id, join};
 pub(crate) use laminarmq_core::cluster::DirectoryIds;
 pub(crate) use laminarmq_core::cluster::NodeLiveness;
@@ -59,12 +63,14 @@ pub(crate) use reports::full_disk::report as report_full_disk;
 pub(crate) use reports::isr::report as report_in_sync_replicas;
 pub(crate) use reports::leaders::report as report_leaders;
 pub(crate) use reports::offline::report as report_offline_replicas;
+pub(crate) use reports::slow_disk::report as report_slow_disk;
 pub(crate) use room::Rooms;
 pub(crate) use rpc::{
     Rpc, decode_isrs, decode_leaders, encode_isrs, encode_leaders, proposal_answer,
     read_proposal_answer,
 };
 pub(crate) use sizes::ReplicaSizes;
+pub(crate) use slow_disks::SlowDisks;
 
 use peer::Peers;
 use std::sync::Arc;
@@ -87,6 +93,8 @@ pub(crate) struct Cluster {
     pub(crate) liveness: Arc<NodeLiveness>,
     /// Nodes with full disks.
     pub(crate) rooms: Arc<Rooms>,
+    pub(crate) slow_disks: Arc<SlowDisks>,
+    pub(crate) forwarded: Arc<ForwardedHandler>,
     /// The addresses of the nodes for Kafka clients, by listener.
     pub(crate) client_addresses: Arc<ClientAddresses>,
 }
@@ -95,6 +103,13 @@ impl Cluster {
     /// All nodes except this one.
     pub(crate) fn others(&self) -> std::vec::IntoIter<NodeId> {
         self.nodes.with(|it| it.others(self.me)).into_iter()
+    }
+
+    /// Returns the nodes that should not lead because their disks are slow, this one included.
+    pub(crate) fn slow_nodes(&self) -> Arc<[NodeId]> {
+        let mut nodes = self.slow_disks.others(self.liveness.ticks());
+        nodes.extend(self.slow_disks.is_own_slow().then_some(self.me));
+        nodes.into()
     }
 
     /// Whether this node reaches too few others for a quorum of the metadata group.

@@ -8,6 +8,7 @@ use crate::limits::PEER_UNCOUNTED_BYTES;
 use laminarmq_core::envelope::{Envelope, Lane};
 use laminarmq_core::ids::NodeId;
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -16,6 +17,8 @@ pub(super) struct ReceiveBudget {
     /// Only nodes of the registry get this far.
     connections: Mutex<HashMap<(NodeId, Lane), Arc<Semaphore>>>,
     bytes: u32,
+    /// See [`Self::renew`].
+    blockings: AtomicU64,
 }
 
 /// The shards must take earlier messages of the connection first.
@@ -30,6 +33,15 @@ impl ReceiveBudget {
         Self {
             connections: Mutex::default(),
             bytes,
+            blockings: AtomicU64::new(0),
+        }
+    }
+
+    /// Starts new budgets if another shard has become blocked, because it keeps its shares until the disk responds. `blockings`
+    /// counts these events. A blocked shard receives no messages, so each one keeps at most one budget per connection.
+    pub(super) fn renew(&self, blockings: u64) {
+        if self.blockings.fetch_max(blockings, Ordering::Relaxed) < blockings {
+            self.connections.lock().expect("no holder panics").clear();
         }
     }
 

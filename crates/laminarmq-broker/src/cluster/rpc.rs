@@ -19,6 +19,8 @@
 //! EndOffsets   any number of u64 group         response  { u64 group, u64 offset } for those that the receiver leads
 //! Quorum       empty                           response  u32 term, u64 commit, voters, learners; empty unless the receiver leads
 //!                                                        voters, learners: u32 count, count x { i32 node, u64 last index }
+//! SlowDisk     u8: 0 the sender's disk works, 1 it hangs, 2 it has hung recently    response  empty
+//! Forward      see `forwarded`
 //! ```
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
 //! can be sent to nodes of any version.
@@ -74,6 +76,10 @@ pub(crate) enum Rpc {
     EndOffsets = 15,
     /// Returns the state of the metadata group, if the receiver leads it.
     Quorum = 16,
+    /// Reports whether the sender's disk is slow.
+    SlowDisk = 17,
+    /// Passes on a request of a client, because the sender's disk hangs.
+    Forward = 18,
 }
 
 impl Rpc {
@@ -95,6 +101,8 @@ impl Rpc {
             Self::Sizes,
             Self::EndOffsets,
             Self::Quorum,
+            Self::SlowDisk,
+            Self::Forward,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }

@@ -14,6 +14,7 @@ use crate::services::metadata;
 use crate::services::monitoring::{Behind, Monitoring};
 use crate::services::{self, NodeContext, RequestContext};
 use laminarmq::OpenFiles;
+use laminarmq_core::cluster::DiskState;
 use laminarmq_core::groups::GroupLag;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -51,6 +52,7 @@ impl Serving {
         self.shards(out);
         self.storage(out);
         self.disk(out);
+        self.disk_faults(out);
         let cluster = self.context.cluster.as_ref();
         let counts = cluster.map_or_else(Vec::new, |cluster| cluster.peers.counts());
         peers::write(&counts, out);
@@ -185,6 +187,36 @@ impl Serving {
             "laminarmq_disk_accepts_writes",
             "1 while produce requests are accepted, 0 while they are rejected because the disk is full.",
             u64::from(is_open),
+        );
+    }
+
+    fn disk_faults(&self, out: &mut Exposition) {
+        let router = &self.context.router;
+        let (state, statuses) = (router.disk.state(), router.status());
+        let mut gauge = |name, help, value: u64| {
+            out.family(name, Kind::Gauge, help)
+                .sample(&Labels::NONE, value);
+        };
+        gauge(
+            "laminarmq_disk_slow",
+            "1 while the disk hangs, and during the wait after that in which this node takes no leaderships.",
+            u64::from(state != DiskState::Working),
+        );
+        gauge(
+            "laminarmq_disk_hung_seconds",
+            "Age of the oldest disk operation that hangs; 0 if none does.",
+            match state {
+                DiskState::Hung => router.disk.hang().duration.as_secs(),
+                DiskState::Working | DiskState::Recovering => 0,
+            },
+        );
+        gauge(
+            "laminarmq_corrupt_segments",
+            "Segments that are known to be corrupt, and are not repaired yet.",
+            statuses
+                .iter()
+                .map(|(_, it)| u64::from(it.corrupt_segments))
+                .sum(),
         );
     }
 

@@ -2,3 +2,5 @@
 
 pub(crate) mod connections;
 mod handlers;
+
+pub(crate) use handlers::forwarding::responder as forwarded_responder;

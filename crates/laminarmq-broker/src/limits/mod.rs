@@ -5,6 +5,7 @@
 
 mod batches;
 mod cluster;
+mod disks;
 mod groups;
 mod http;
 mod monitoring;
@@ -18,6 +19,7 @@ mod topics;
 
 pub use batches::*;
 pub use cluster::*;
+pub(crate) use disks::*;
 pub use groups::*;
 pub use http::*;
 pub(crate) use monitoring::*;

@@ -1,13 +1,12 @@
 //! Metrics of the background verification of segments.
 
-use super::{counter, gauge};
-use prometheus::{IntCounter, IntGauge, Registry};
+use super::counter;
+use prometheus::{IntCounter, Registry};
 
 #[derive(Debug)]
 pub(crate) struct ScrubMetrics {
     bytes: IntCounter,
     passes: IntCounter,
-    corrupt: IntGauge,
 }
 
 impl ScrubMetrics {
@@ -23,11 +22,6 @@ impl ScrubMetrics {
                 "laminarmq_scrub_passes_total",
                 "Completed passes of the background verification.",
             ),
-            corrupt: gauge(
-                registry,
-                "laminarmq_corrupt_segments",
-                "Segments that failed the background verification.",
-            ),
         }
     }
 
@@ -35,13 +29,7 @@ impl ScrubMetrics {
         self.bytes.inc_by(bytes);
     }
 
-    /// The current pass has found this number of corrupt segments. The gauge falls only at the end of a pass.
-    pub(crate) fn found_corrupt(&self, segments: i64) {
-        self.corrupt.set(segments.max(self.corrupt.get()));
-    }
-
-    pub(crate) fn finished_pass(&self, corrupt_segments: i64) {
-        self.corrupt.set(corrupt_segments);
+    pub(crate) fn finished_pass(&self) {
         self.passes.inc();
     }
 }

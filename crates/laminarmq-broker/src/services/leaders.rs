@@ -8,7 +8,8 @@ use laminarmq_core::metadata::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::timeout;
 
-/// Returns the leader of a partition and the transfer to request from it, if the preferred replica is an in-sync follower.
+/// Returns the leader of a partition and the transfer to request from it, if the preferred replica is an in-sync follower with a
+/// working disk.
 pub(crate) fn possible_transfer(
     cluster: &Cluster,
     partition: &TopicPartition,
@@ -23,7 +24,8 @@ pub(crate) fn possible_transfer(
         .leaders
         .isr(partition.group, leader)?
         .contains(&preferred);
-    is_in_sync.then_some((node, (partition.group, preferred)))
+    let is_slow = || cluster.slow_nodes().contains(&preferred);
+    (is_in_sync && !is_slow()).then_some((node, (partition.group, preferred)))
 }
 
 /// Transfers these partitions now, if their preferred replicas are in sync, and waits for the new leaders.

@@ -1,6 +1,6 @@
 //! Requested changes of the nodes and of the places of partitions: the requests of [`control`].
 
-use super::{Caller, NodeContext, Origin, RequestContext};
+use super::{Caller, NodeContext, Origin, RequestContext, disk};
 use crate::cluster::control::{
     self, BlockedNode, ControlError, Description, Location, PartitionMove, Remaining, Request,
     Subject,
@@ -49,10 +49,49 @@ async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
     let request = Request::decode(request).ok_or_else(|| {
         ControlError::refused("the node does not understand the request; check the versions")
     })?;
-    if matches!(request, Request::Locate) {
+    let cluster = || founded_cluster(context);
+    tracing::debug!(caller = %context.caller, ?request, "received a control request");
+    Ok(match request {
+        Request::Describe => json!(describe(context, cluster()?)),
         // A single node responds too, so that a node of a cluster notices that --join names it.
-        return Ok(json!(locate(context)));
-    }
+        Request::Locate => json!(locate(context)),
+        Request::Join {
+            node,
+            address,
+            directory,
+        } => json!(join(context, cluster()?, node, address, directory).await?),
+        Request::SetState { node, state } => {
+            json!(set_state(context, cluster()?, node, state).await?)
+        }
+        Request::Progress(subject) => json!(remaining(context, cluster()?, &subject).await),
+        Request::Rebalance {
+            dry_run,
+            includes_pinned,
+        } => {
+            let scope = if includes_pinned {
+                Scope::All
+            } else {
+                Scope::Balance
+            };
+            json!(rebalance(context, cluster()?, scope, dry_run).await?)
+        }
+        Request::AlterReplication {
+            topic,
+            replicas,
+            dry_run,
+        } => {
+            json!(alter_replication(context, cluster()?, &topic, replicas.into(), dry_run).await?)
+        }
+        Request::Disk => json!(disk::report(context).await),
+        Request::Discard {
+            topic,
+            partition,
+            fingerprint,
+        } => json!(disk::discard(context, &topic, partition, fingerprint).await?),
+    })
+}
+
+fn founded_cluster(context: RequestContext<'_>) -> Handled<&Cluster> {
     let Some(cluster) = &context.node.cluster else {
         return Err(ControlError::refused(
             "the broker is a single node; restart it with --cluster-listen HOST:PORT, so that others can join it",
@@ -63,36 +102,7 @@ async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
             "the cluster is starting, or its upgrade is not finalized; after an upgrade, run `laminarmq cluster finalize-upgrade`",
         ));
     }
-    tracing::debug!(caller = %context.caller, ?request, "received a control request");
-    Ok(match request {
-        Request::Describe => json!(describe(context, cluster)),
-        Request::Locate => json!(locate(context)),
-        Request::Join {
-            node,
-            address,
-            directory,
-        } => json!(join(context, cluster, node, address, directory).await?),
-        Request::SetState { node, state } => json!(set_state(context, cluster, node, state).await?),
-        Request::Progress(subject) => json!(remaining(context, cluster, &subject).await),
-        Request::Rebalance {
-            dry_run,
-            includes_pinned,
-        } => {
-            let scope = if includes_pinned {
-                Scope::All
-            } else {
-                Scope::Balance
-            };
-            json!(rebalance(context, cluster, scope, dry_run).await?)
-        }
-        Request::AlterReplication {
-            topic,
-            replicas,
-            dry_run,
-        } => {
-            json!(alter_replication(context, cluster, &topic, replicas.into(), dry_run).await?)
-        }
-    })
+    Ok(cluster)
 }
 
 fn locate(context: RequestContext<'_>) -> Location {

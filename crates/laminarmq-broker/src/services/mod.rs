@@ -6,6 +6,7 @@
 mod change;
 pub(crate) mod configs;
 mod context;
+mod disk;
 pub(crate) mod groups;
 pub(crate) mod leaders;
 pub(crate) mod membership;

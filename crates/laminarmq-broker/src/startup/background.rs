@@ -6,13 +6,14 @@ use crate::base::supervisor::Supervisor;
 use crate::cluster::{self, Cluster, ClusterHandle};
 use crate::disk::data_dir::DataDir;
 use crate::kafka::connections::Listener;
+use crate::kafka::forwarded_responder;
 use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::{Admission, Sockets};
 use crate::services::monitoring::Monitoring;
 use crate::services::{NodeContext, RequestContext, membership};
 use crate::tasks::{
     balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
-    retention, scrub,
+    retention, scrub, watchdog,
 };
 use std::io;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ pub(super) fn start_cluster(
     tasks.spawn("leader reports", cluster::report_leaders(it(), router()));
     tasks.spawn("ISR reports", cluster::report_in_sync_replicas(it()));
     tasks.spawn("disk reports", cluster::report_full_disk(it()));
+    tasks.spawn("slow disk reports", cluster::report_slow_disk(it()));
     tasks.spawn("offline reports", cluster::report_offline_replicas(it()));
     tasks.spawn("address reports", cluster::report_client_addresses(it()));
     tasks.spawn(
@@ -45,13 +47,15 @@ pub(super) fn start_cluster(
     );
 }
 
-/// Starts the checks of the free disk space. Opening the partitions may already need the reserve.
-pub(super) fn start_free_space(
+/// Starts the watchdog of the disk, and the checks of its free space. Opening the partitions may already need the reserve.
+pub(super) fn start_disk_checks(
     tasks: &mut Supervisor,
     dir: &DataDir,
     router: Arc<Router>,
     cluster: Option<Cluster>,
 ) {
+    let watching = watchdog::run(dir.root().to_owned(), Arc::clone(&router), cluster.clone());
+    tasks.spawn("watchdog", watching);
     let space = Arc::clone(dir.space());
     tasks.spawn("free space", free_space::run(space, router, cluster));
 }
@@ -63,6 +67,7 @@ pub(super) fn start_periodic(
     dir: &Arc<DataDir>,
 ) -> io::Result<()> {
     let (it, its_dir) = (|| Arc::clone(node), || Arc::clone(dir));
+    node.router.disk.set_started();
     tasks.spawn_thread("compaction", compaction::run(it(), its_dir()))?;
     tasks.spawn("producer state", producers::run(it()));
     tasks.spawn("retention", retention::run(it()));
@@ -95,7 +100,7 @@ pub(super) fn start_monitoring(tasks: &mut Supervisor, node: &Arc<NodeContext>) 
     monitoring
 }
 
-/// Starts the balancer, and serves control requests on the port for nodes.
+/// Starts the balancer, and serves control requests and forwarded requests on the port for nodes.
 pub(super) async fn start_membership(
     tasks: &mut Supervisor,
     node: &Arc<NodeContext>,
@@ -107,6 +112,7 @@ pub(super) async fn start_membership(
         // A node that has joined takes partitions once it is ready. After a failure, the balancer retries.
         let _ = node.controller.propose(command).await;
     }
+    cluster.forwarded.set(forwarded_responder(node));
     let reports = handle.serve(membership::responder(node));
     tasks.spawn(
         "move reports",

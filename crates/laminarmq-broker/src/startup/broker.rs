@@ -189,7 +189,7 @@ impl Start {
             handle.begin(engine.router());
             background::start_cluster(tasks, &handle.cluster, &engine.router(), &self.failure);
         }
-        background::start_free_space(tasks, dir, engine.router(), cluster.clone());
+        background::start_disk_checks(tasks, dir, engine.router(), cluster.clone());
         let image = started.await.map_err(|_| BrokerFailure {
             reason: "the controller stopped".to_owned(),
         })??;

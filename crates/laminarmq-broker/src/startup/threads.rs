@@ -1,5 +1,6 @@
 //! The threads of a broker below the network layer: shards, flusher, controller and group coordinator.
 
+use crate::base::disk_watch::Probe;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::routing::Router;
@@ -122,7 +123,7 @@ impl Engine {
             failure: failure.clone(),
             cluster: joined.map(|Joined { cluster, clients }| (cluster, clients)),
         };
-        let (controller, requests) = Controller::channel();
+        let (controller, requests) = Controller::channel(wiring.cluster.as_ref().map(|it| &it.0));
         let (started_sender, started) = oneshot::channel();
         let run = Box::pin(run_controller(wiring, requests, started_sender));
         let engine = Self {
@@ -175,7 +176,7 @@ impl Engine {
         // An error of a send below means that the receiver has already stopped.
         let _ = self.groups.0.blocking_send(ServiceRequest::Stop);
         let _ = self.groups_thread.join();
-        let _ = self.controller.0.blocking_send(Request::Stop);
+        let _ = self.controller.requests.blocking_send(Request::Stop);
         let _ = self.controller_thread.join();
         self.storage.stop();
     }
@@ -241,7 +242,8 @@ impl Storage {
             .collect::<io::Result<_>>()?;
         let (stop_files, stopping) = watch::channel(false);
         let removing = Box::pin(removals.run(failure.clone(), stopping.clone()));
-        let tending = Box::pin(tend_files(files.clone(), failure.clone(), stopping));
+        let probe = router.disk.probe("syncing idle log files", None);
+        let tending = Box::pin(tend_files(files.clone(), probe, failure.clone(), stopping));
         let storage = Self {
             router,
             shards,
@@ -283,12 +285,17 @@ impl Storage {
 }
 
 /// Periodically syncs and closes idle files. Full segments are synced first.
-async fn tend_files(files: OpenFiles, failure: FailStop, mut stopping: watch::Receiver<bool>) {
+async fn tend_files(
+    files: OpenFiles,
+    probe: Arc<Probe>,
+    failure: FailStop,
+    mut stopping: watch::Receiver<bool>,
+) {
     while timeout(FILES_TEND_EVERY, stopping.wait_for(|stop| *stop))
         .await
         .is_err()
     {
-        if let Err(error) = files.tend() {
+        if let Err(error) = probe.during(|| files.tend()) {
             return failure.set(&error.to_string());
         }
     }

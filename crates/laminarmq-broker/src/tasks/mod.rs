@@ -9,3 +9,4 @@ pub(crate) mod preferred_leaders;
 pub(crate) mod producers;
 pub(crate) mod retention;
 pub(crate) mod scrub;
+pub(crate) mod watchdog;

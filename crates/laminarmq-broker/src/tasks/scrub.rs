@@ -36,7 +36,6 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
 
 async fn pass(context: &NodeContext, scope: Scope) {
     let metrics = &context.metrics.scrub;
-    let mut corrupt = 0;
     for topic in context.image().topics() {
         for (partition, placed) in topic.topic.partitions.iter().enumerate() {
             // The pass stops at the present end of the log, which may grow faster than it is read.
@@ -49,9 +48,7 @@ async fn pass(context: &NodeContext, scope: Scope) {
                     continue;
                 }
                 if let Err(error) = verify(context, scrub).await {
-                    corrupt += 1;
                     context.router.report_unreadable(placed.group, &error);
-                    metrics.found_corrupt(corrupt);
                     tracing::error!(
                         topic = topic.topic.name,
                         partition,
@@ -63,7 +60,7 @@ async fn pass(context: &NodeContext, scope: Scope) {
             }
         }
     }
-    metrics.finished_pass(corrupt);
+    metrics.finished_pass();
 }
 
 /// Returns the segment with the entry `index` or the next one, and the end of the log. Partitions of other nodes have none.

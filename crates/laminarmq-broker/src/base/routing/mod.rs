@@ -1,5 +1,6 @@
 //! Maps each Raft group to the shard that owns it. Shard numbers are never written to disk.
 
+mod blocking;
 mod empty_runs;
 mod inputs;
 mod proposals;
@@ -13,6 +14,8 @@ pub(crate) use proposals::ProposeAnswer;
 pub(crate) use proposals::{confirmed, propose_here};
 pub(crate) use watch::{PartitionWatch, Waiter};
 
+use super::disk_watch::DiskWatch;
+use blocking::Blocking;
 use empty_runs::EmptyRuns;
 use laminarmq_core::shard::{PartitionStatus, ShardError};
 use laminarmq_replica::GroupId;
@@ -35,6 +38,12 @@ pub(crate) struct Route {
 pub(crate) struct Router {
     mailboxes: Vec<Mailbox>,
     table: RwLock<Table>,
+    /// By shard.
+    blocking: Vec<Blocking>,
+    /// The number of times that a shard has become blocked.
+    blockings: tokio::sync::watch::Sender<u64>,
+    /// What the shards and the threads that work for them do on the disk.
+    pub(crate) disk: DiskWatch,
 }
 
 /// Why an input was not accepted by a mailbox.
@@ -68,6 +77,9 @@ impl Router {
     pub(crate) fn new(mailboxes: Vec<Mailbox>) -> Self {
         let load = vec![0; mailboxes.len()];
         Self {
+            blocking: mailboxes.iter().map(|_| Blocking::default()).collect(),
+            blockings: Default::default(),
+            disk: DiskWatch::default(),
             mailboxes,
             table: RwLock::new(Table {
                 routes: HashMap::new(),
@@ -179,6 +191,32 @@ impl Router {
         let table = self.table.read().expect("no holder panics");
         let status = |(group, route): (&GroupId, &Arc<Route>)| (*group, route.watch.status());
         table.routes.iter().map(status).collect()
+    }
+
+    /// Whether the shard waits for a hung disk, so that other nodes take over its partitions. Never true on a single node.
+    pub(crate) fn is_blocked(&self, shard: usize) -> bool {
+        self.blocking[shard].is_blocked()
+    }
+
+    pub(crate) fn set_blocked(&self, shard: usize, is_blocked: bool) {
+        if self.blocking[shard].set(is_blocked) {
+            self.blockings.send_modify(|count| *count += 1);
+        }
+    }
+
+    /// Changes each time that a shard becomes blocked.
+    pub(crate) fn blockings(&self) -> tokio::sync::watch::Receiver<u64> {
+        self.blockings.subscribe()
+    }
+
+    /// Delivers the result of a job without waiting. A closed shard does not wait for results.
+    pub(crate) fn send_result(&self, shard: usize, result: ShardInput) {
+        self.blocking[shard].send_result(&self.mailboxes[shard], result);
+    }
+
+    /// Adds the results that did not fit into the mailbox. The shard calls this after each receive.
+    pub(crate) fn take_results(&self, shard: usize, inputs: &mut Vec<ShardInput>) {
+        self.blocking[shard].take_results(inputs);
     }
 
     /// Like [`Router::send`], for threads that may block.

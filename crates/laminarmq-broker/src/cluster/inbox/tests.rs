@@ -56,12 +56,25 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         epochs,
         liveness: Arc::new(NodeLiveness::new(two, [])),
         rooms: Arc::new(Rooms::new([two].into_iter())),
+        slow_disks: Arc::default(),
+        forwarded: Arc::default(),
         client_addresses: Arc::new(ClientAddresses::new(two, BTreeMap::new())),
         budget: ReceiveBudget::new(100_000),
         time: Arc::new(Timekeeper::open(&Env::system(), None)),
         router: Arc::new(cell),
     };
     (inbox, inputs, dir)
+}
+
+#[test]
+fn blocked_shard_does_not_stop_the_connection() {
+    let two = NodeId::new(2).expect("positive");
+    let (inbox, _inputs, _dir) = inbox(two, 1);
+    inbox.epochs.confirm(two);
+    let is_taken = || matches!(inbox.deliver(two, heartbeat(5, 2)), Delivered::Taken);
+    assert!(is_taken() && !is_taken());
+    inbox.router.get().expect("it is set").set_blocked(0, true);
+    assert!(is_taken());
 }
 
 #[test]

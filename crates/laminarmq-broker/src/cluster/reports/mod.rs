@@ -9,6 +9,7 @@ pub(crate) mod full_disk;
 pub(crate) mod isr;
 pub(crate) mod leaders;
 pub(crate) mod offline;
+pub(crate) mod slow_disk;
 
 use super::{Cluster, Rpc};
 use crate::base::supervisor::propagate;

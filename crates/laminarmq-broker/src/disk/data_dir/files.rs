@@ -1,6 +1,7 @@
 //! File and directory operations of the data directory, each with the required syncs.
 
 use super::error::DataDirError;
+use crate::base::disk_watch::on_path;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
@@ -35,6 +36,7 @@ fn parent(path: &Path) -> &Path {
 
 /// Syncs the entries of the directory `path`.
 pub(super) fn sync_dir(path: &Path) -> Result<(), DataDirError> {
+    let _watched = on_path("syncing", path);
     File::open(path)
         .and_then(|dir| laminarmq::sync_directory(&dir))
         .map_err(|error| DataDirError::io("sync the directory", path, error))
@@ -52,6 +54,7 @@ pub(super) fn write_whole_with<C: AsRef<[u8]>>(
     content: impl FnOnce(&File) -> io::Result<C>,
 ) -> Result<(), DataDirError> {
     let path = dir.join(name);
+    let _watched = on_path("writing", &path);
     let aside = dir.join(format!("{name}.new"));
     let mut step = "write";
     let write = || {
@@ -72,6 +75,7 @@ pub(super) fn write_whole_with<C: AsRef<[u8]>>(
 /// Removes file `name` from `dir`, if it exists.
 pub(super) fn remove(dir: &Path, name: &str) -> Result<(), DataDirError> {
     let path = dir.join(name);
+    let _watched = on_path("removing", &path);
     match fs::remove_file(&path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(DataDirError::io("remove", &path, error))

@@ -6,6 +6,7 @@
 use super::error::DataDirError;
 use super::partition::{self, PartitionMeta, PartitionName};
 use super::{DataDir, files};
+use crate::base::disk_watch::on_path;
 use crate::base::parallel::in_parallel;
 use laminarmq_core::metadata::{DeletedGroups, Leftover};
 use laminarmq_replica::{GroupId, ReplicaId};
@@ -39,6 +40,7 @@ impl DataDir {
         let mut result = Ok(());
         let mut aside = Vec::with_capacity(partitions.len());
         for (name, group) in partitions {
+            let _watched = on_path("renaming a partition in", &self.root);
             match self.rename_deleted(name, *group) {
                 Ok(path) => aside.extend(path),
                 Err(error) => result = result.and(Err(error)),

@@ -170,6 +170,8 @@ impl LocalPartitions {
             .collect();
         let open = |&(topic, partition): &Job| {
             let TopicImage { topic, settings } = &*topics[topic].image;
+            let (disk, root) = (&self.router.disk, self.opener.dir().root());
+            let _watched = disk.once_started("opening a partition in", root);
             self.opener.open_partition(topic, partition, settings)
         };
         let opened = in_parallel(&jobs, open);

@@ -38,6 +38,7 @@ pub(crate) use producer_ids::ProducerIds;
 pub(crate) use proposer::Proposer;
 pub(crate) use service::{Controller, ControllerWiring};
 
+use crate::cluster::SlowDisks;
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::shard::ShardError;
 use std::ops::Range;
@@ -92,7 +93,11 @@ pub(crate) enum Request {
 
 /// Sends requests to the controller. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(crate) struct ControllerHandle(pub(crate) mpsc::Sender<Request>);
+pub(crate) struct ControllerHandle {
+    pub(crate) requests: mpsc::Sender<Request>,
+    /// `None` on a single node, whose clients have no other node to turn to.
+    disks: Option<Arc<SlowDisks>>,
+}
 
 impl ControllerHandle {
     /// Creates topics. Returns one result per topic, in the same order. Created topics can be used at once.
@@ -182,15 +187,25 @@ impl ControllerHandle {
         self.ask(|reply| Request::ProducerIds { reply }).await?
     }
 
+    /// Fails with a retriable error while the disk hangs, because this node then cannot apply a change.
     async fn ask<T>(
         &self,
         request: impl FnOnce(oneshot::Sender<T>) -> Request,
     ) -> Result<T, ShardError> {
         let (reply, answer) = oneshot::channel();
-        self.0
-            .send(request(reply))
-            .await
-            .map_err(|_| ShardError::Closing)?;
-        answer.await.map_err(|_| ShardError::Closing)
+        let asking = async {
+            let sent = self.requests.send(request(reply)).await;
+            sent.map_err(|_| ShardError::Closing)?;
+            answer.await.map_err(|_| ShardError::Closing)
+        };
+        match &self.disks {
+            None => asking.await,
+            Some(disks) if disks.is_own_hung() => Err(ShardError::NotLeader),
+            Some(disks) => tokio::select! {
+                biased;
+                result = asking => result,
+                () = disks.own_hangs() => Err(ShardError::Unconfirmed),
+            },
+        }
     }
 }

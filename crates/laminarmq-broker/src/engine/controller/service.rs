@@ -154,9 +154,12 @@ impl Controller {
     }
 
     /// Creates a handle and its request queue, which [`Controller::run`] processes.
-    pub(crate) fn channel() -> (ControllerHandle, mpsc::Receiver<Request>) {
-        let (sender, receiver) = mpsc::channel(CONTROLLER_QUEUE_LEN);
-        (ControllerHandle(sender), receiver)
+    pub(crate) fn channel(
+        cluster: Option<&Cluster>,
+    ) -> (ControllerHandle, mpsc::Receiver<Request>) {
+        let (requests, receiver) = mpsc::channel(CONTROLLER_QUEUE_LEN);
+        let disks = cluster.map(|it| Arc::clone(&it.slow_disks));
+        (ControllerHandle { requests, disks }, receiver)
     }
 
     /// Processes requests and the changes that other nodes proposed, until it is stopped.

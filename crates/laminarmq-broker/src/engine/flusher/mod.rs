@@ -140,6 +140,7 @@ impl Flusher {
     }
 
     fn sync_loop(&self, router: &Router) {
+        let probe = router.disk.probe("syncing a log", None);
         while let Some(FlushJob {
             group,
             job,
@@ -149,7 +150,7 @@ impl Flusher {
         {
             let id = job.id();
             let began = self.metrics.now();
-            let log = job.ticket.map(SyncTicket::run);
+            let log = probe.during(|| job.ticket.map(SyncTicket::run));
             self.metrics.flush.job();
             if log.is_some() {
                 let took = self.metrics.since(began);
@@ -169,6 +170,7 @@ impl Flusher {
     }
 
     fn state_loop<F: StateFs>(&self, mut journal: RaftStateFile<F>, router: &Router) {
+        let probe = router.disk.probe("saving raft-state", None);
         loop {
             let jobs = self.states.pop_all();
             if jobs.is_empty() {
@@ -197,7 +199,7 @@ impl Flusher {
                 Ok(())
             } else {
                 let (began, groups) = (self.metrics.now(), states.len());
-                let result = journal.save(states);
+                let result = probe.during(|| journal.save(states));
                 let took = self.metrics.since(began);
                 self.metrics.flush.saved(groups, took);
                 result
@@ -211,7 +213,7 @@ impl Flusher {
                 );
             }
             for (groups, done) in forgets {
-                if let Err(error) = journal.remove(groups) {
+                if let Err(error) = probe.during(|| journal.remove(groups)) {
                     // If the journal is poisoned, the next save fails. A group that was not removed is harmless.
                     tracing::error!(%error, "cannot remove deleted partitions from raft-state");
                 }
@@ -222,8 +224,7 @@ impl Flusher {
 }
 
 fn report(router: &Router, shard: usize, group: GroupId, done: PersistDone) {
-    // A closed shard does not wait for results.
-    let _ = router.send_blocking(shard, Input::Persisted { group, done });
+    router.send_result(shard, Input::Persisted { group, done });
 }
 
 impl FlushThreads {

@@ -75,8 +75,12 @@ impl std::fmt::Debug for DiskJobs {
 }
 
 fn run(queue: &Queue<Job>, router: &Router) {
+    let probe = router.disk.probe("reading a log", None);
     while let Some(Job { shard, group, job }) = queue.pop() {
-        // A closed shard does not wait for results.
-        let _ = router.send_blocking(shard, Input::JobDone(group, job.run()));
+        let done = match job.is_long() {
+            true => job.run(),
+            false => probe.during(|| job.run()),
+        };
+        router.send_result(shard, Input::JobDone(group, done));
     }
 }

@@ -77,6 +77,8 @@ impl Runner {
     }
 
     fn run(mut self) {
+        let (number, router) = (self.wiring.number, Arc::clone(&self.wiring.router));
+        let probe = router.disk.probe("writing to a log", Some(number));
         while !self.shard.is_closed() {
             let mailbox = &mut self.wiring.mailbox;
             if mailbox.blocking_recv_many(&mut self.inputs, SHARD_BATCH_LEN) == 0 {
@@ -85,7 +87,8 @@ impl Runner {
             if self.wiring.failure.is_set() {
                 self.shard.fail(&mut self.outputs);
             }
-            self.shard.step(self.inputs.drain(..), &mut self.outputs);
+            router.take_results(number, &mut self.inputs);
+            probe.during(|| self.shard.step(self.inputs.drain(..), &mut self.outputs));
             let mut outputs = std::mem::take(&mut self.outputs);
             for output in outputs.drain(..) {
                 self.perform(output);

@@ -10,7 +10,9 @@ use super::outgoing::Received;
 use super::writer::{self, Queued, Work, WriteError};
 use crate::base::supervisor::propagate;
 use crate::cluster::control;
-use crate::kafka::handlers::{self, Answer, HeaderCheck, Peer, Started, produce_single};
+use crate::kafka::handlers::{
+    self, Answer, HeaderCheck, Peer, Started, forwarding, produce_single,
+};
 use crate::net::Activity;
 use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
 use bytes::Bytes;
@@ -22,7 +24,7 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinError;
+use tokio::task::{AbortHandle, JoinError};
 
 /// Why the broker closed a connection.
 #[derive(Debug, thiserror::Error)]
@@ -76,6 +78,7 @@ pub(super) async fn serve(
         peer.clone(),
         request_pending,
     ));
+    let _writer = AbortOnDrop(writer.abort_handle());
     let reading = read_requests(read, queue, &context, &peer).await;
     // Cancels fetches that wait for data on behalf of this client.
     let _ = hangup.send(true);
@@ -83,6 +86,15 @@ pub(super) async fn serve(
     reading?;
     writing?;
     Ok(())
+}
+
+/// Ends the writer, which has one half of the socket, when the connection is cancelled.
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 /// Returns the result of the writer task, which a runtime that shuts down may have cancelled. Its panic is propagated.
@@ -167,14 +179,18 @@ async fn start_other(
         return Ok((ApiKey::Envelope, Work::Other(Box::new(answer.into()))));
     }
     let frame_length = frame.len();
-    let mut reader = Reader::new(frame);
+    let mut reader = Reader::new(frame.clone());
     let header = RequestHeader::decode(&mut reader)?;
     let api = header.api_key;
     context.metrics.requests.received(api);
     let started = match handlers::check_header(&header, &reader) {
         HeaderCheck::Served => {
             let request = AnyRequest::decode(&header, &mut reader)?;
-            handlers::start(context, peer, header, request, frame_length).await
+            let of_client = RequestContext::new(context, &peer.caller);
+            match forwarding::forward(of_client, &request, frame).await {
+                Some(answer) => Started::from(answer),
+                None => handlers::start(context, peer, header, request, frame_length).await,
+            }
         }
         HeaderCheck::Answer(answer) => Started::from(answer),
         HeaderCheck::Close => return Err(not_served(&header)),

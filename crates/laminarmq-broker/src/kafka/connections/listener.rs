@@ -38,12 +38,17 @@ impl Listener {
     pub(crate) async fn run(self, drain: Duration) {
         let mut connections = JoinSet::new();
         let mut stopping = self.context.stopping.clone();
+        let mut blockings = self.context.router.blockings();
         let mut is_failing = false;
         loop {
             let accepted = tokio::select! {
                 biased;
                 _ = stopping.wait_for(|stop| *stop) => break,
                 Some(_) = connections.join_next() => continue,
+                Ok(()) = blockings.changed() => {
+                    self.close_all(&mut connections);
+                    continue;
+                }
                 accepted = self.sockets.accept() => accepted,
             };
             let (stream, peer) = match accepted {
@@ -70,6 +75,17 @@ impl Listener {
                 "shutdown timeout: closing connections that still have requests in progress"
             );
         }
+    }
+
+    /// Requests that wait for a blocked shard would keep their clients until these time out. A client that loses its connection
+    /// looks for the new leaders at once.
+    fn close_all(&self, connections: &mut JoinSet<()>) {
+        tracing::warn!(
+            connections = connections.len(),
+            "a write to the disk hangs: closing the connections of clients, so that they turn to the new leaders"
+        );
+        (0..connections.len()).for_each(|_| self.context.metrics.connections.closed("hung_disk"));
+        connections.abort_all();
     }
 
     /// A connection that could not be accepted stays in the backlog, so retrying without a pause would spin.

@@ -11,6 +11,7 @@ mod delete_topics;
 mod error_codes;
 mod fetch;
 mod find_coordinator;
+pub(crate) mod forwarding;
 mod groups;
 mod init_producer_id;
 mod list_offsets;

@@ -12,6 +12,7 @@ use laminarmq_core::groups::{
 };
 use laminarmq_core::metadata::{CreateError, NewTopic};
 use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_replica::GroupId;
 pub(crate) use offsets::{
     OffsetCommit, OffsetError, PartitionCommit, Partitions, TopicOffsets, commit_offsets,
     delete_offsets, fetch_offsets,
@@ -19,10 +20,13 @@ pub(crate) use offsets::{
 
 /// The node that leads the partition that stores the group, if it is known.
 pub(crate) fn coordinator(context: RequestContext<'_>, group: &str) -> Option<i32> {
+    leader(context, raft_group(context, group)?).map(|(node, _)| node)
+}
+
+fn raft_group(context: RequestContext<'_>, group: &str) -> Option<GroupId> {
     let image = context.node.image();
     let partitions = &image.topic(GROUPS_TOPIC)?.topic.partitions;
-    let partition = &partitions[partition_for(group, partitions.len())];
-    leader(context, partition.group).map(|(node, _)| node)
+    Some(partitions[partition_for(group, partitions.len())].group)
 }
 
 /// Creates the topic `__consumer_offsets` if it does not exist. It always uses `flush=sync` and has no
@@ -67,7 +71,21 @@ pub(crate) async fn create_topic(context: RequestContext<'_>) -> Result<(), Stri
 
 /// Sends a request to the coordinator of a group. The response has the same kind as the request.
 pub(crate) async fn ask(context: RequestContext<'_>, group: String, request: Request) -> Answer {
+    if is_blocked(context, &group) {
+        return request.refuse(GroupError::NotCoordinator);
+    }
     context.node.groups.ask(group, request).await
+}
+
+/// Whether the shard that stores the group is blocked. Its coordinator then does not learn that another node has taken over.
+fn is_blocked(context: RequestContext<'_>, group: &str) -> bool {
+    let router = &context.node.router;
+    let is_blocked = |shard| router.is_blocked(shard);
+    // The first condition saves the lookup in the usual case.
+    (0..router.shard_count()).any(is_blocked)
+        && raft_group(context, group)
+            .and_then(|it| router.shard_of(it))
+            .is_some_and(is_blocked)
 }
 
 /// A response of the wrong kind is a bug of the coordinator.

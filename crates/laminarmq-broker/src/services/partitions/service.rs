@@ -51,13 +51,16 @@ impl<'a> PartitionService<'a> {
         Ok(found.ok_or(ShardError::NoPartition)?.group)
     }
 
+    /// A blocked shard counts as no leader, because other nodes take over its partitions.
     pub(super) fn route(self, group: GroupId) -> Result<Arc<Route>, ShardError> {
         let route = self.context.router.route(group);
+        let route = route.filter(|it| !self.context.router.is_blocked(it.shard));
         route.ok_or_else(|| self.context.elsewhere())
     }
 
     pub(super) fn shard_of(self, group: GroupId) -> Result<usize, ShardError> {
         let shard = self.context.router.shard_of(group);
+        let shard = shard.filter(|it| !self.context.router.is_blocked(*it));
         shard.ok_or_else(|| self.context.elsewhere())
     }
 
@@ -105,7 +108,7 @@ impl<'a> PartitionService<'a> {
     pub(crate) async fn measure(self, groups: Vec<GroupId>) -> BTreeMap<GroupId, u64> {
         let mut by_shard = BTreeMap::<usize, Vec<GroupId>>::new();
         for group in groups {
-            if let Some(route) = self.context.router.route(group) {
+            if let Ok(route) = self.route(group) {
                 by_shard.entry(route.shard).or_default().push(group);
             }
         }
