@@ -1,6 +1,7 @@
 //! `laminarmq cluster health`.
 
 mod addresses;
+mod disks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,7 @@ use super::{BrokerArgs, moves};
 use crate::failure::Failure;
 use crate::output::{Out, human};
 use addresses::SharedAddress;
+use disks::DiskProblems;
 use laminarmq_client::{ClientError, Cluster, Moves, Topic};
 
 /// Nodes that do not respond, with the error.
@@ -34,6 +36,7 @@ struct Missing {
     addresses: Vec<SharedAddress>,
     /// Nodes whose drain or removal cannot end.
     blocked: Vec<BlockedNode>,
+    disks: DiskProblems,
 }
 
 impl Missing {
@@ -46,6 +49,7 @@ impl Missing {
             voters,
             addresses,
             blocked,
+            disks,
             // They have no leader.
             directories: _,
         } = self;
@@ -56,6 +60,7 @@ impl Missing {
             && voters.is_empty()
             && addresses.is_empty()
             && blocked.is_empty()
+            && disks.is_empty()
     }
 
     /// The next step for the worst problem. Deleting a topic is never one: other nodes may have a complete copy.
@@ -68,6 +73,8 @@ impl Missing {
         } else if !self.nodes.is_empty() && (self.controller || !self.leaders.is_empty()) {
             "start the nodes that are down, and check their logs; if they are lost, `laminarmq cluster recover` restores the \
              cluster from the copies on the other nodes"
+        } else if self.nodes.is_empty() && !self.disks.is_empty() {
+            "check the disks of the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.blocked.is_empty() {
             "resolve what blocks the drain or the removal, or stop it with `laminarmq cluster remove NODE --cancel`"
         } else {
@@ -145,6 +152,7 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
     missing
         .check_nodes(&cluster, &silent, members.as_ref())
         .await;
+    missing.disks = DiskProblems::find(&client, &cluster.nodes, &silent).await?;
     let moving: Vec<_> = moving
         .keys()
         .map(|(topic, partition)| format!("{topic}/{partition}"))
@@ -171,6 +179,9 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
             "lagging_metadata_voters": missing.voters,
             "shared_addresses": missing.addresses,
             "blocked_nodes": missing.blocked,
+            "slow_disks": missing.disks.slow_json(),
+            "corrupt_replicas": missing.disks.corrupt_json(),
+            "unknown_disks": missing.disks.unknown_json(),
             "moving_partitions": moving,
             "nodes_that_may_stop": may_stop,
         }))?;
@@ -220,6 +231,9 @@ fn health_text(
     }
     for (node, reason) in &missing.nodes {
         out.line(format_args!("  node {node} is down: {reason}"))?;
+    }
+    for line in missing.disks.lines() {
+        out.line(format_args!("  {line}"))?;
     }
     for (what, places) in [
         ("without a leader", &missing.leaders),

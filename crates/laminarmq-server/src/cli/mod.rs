@@ -7,6 +7,7 @@ mod completion;
 mod config;
 mod consume;
 mod demo;
+mod disks;
 mod finalize_upgrade;
 mod gaps;
 mod group;

@@ -28,6 +28,7 @@ fn help_explains_every_verb_with_examples() {
         &["topic", "alter-config"],
         &["topic", "add-partitions"],
         &["topic", "trim"],
+        &["topic", "discard-corrupt"],
         &["topic", "delete"],
         &["group", "list"],
         &["group", "describe"],

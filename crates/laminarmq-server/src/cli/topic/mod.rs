@@ -6,6 +6,7 @@ mod copy;
 mod create;
 mod delete;
 mod describe;
+mod discard_corrupt;
 mod list;
 mod reassign;
 mod trim;
@@ -57,6 +58,9 @@ pub(super) enum TopicCommand {
     /// Delete the oldest records of a topic
     #[command(after_help = trim::EXAMPLES, alias = "trim-prefix")]
     Trim(trim::TrimArgs),
+    /// Discard corrupt records of which no replica has a copy
+    #[command(after_help = discard_corrupt::EXAMPLES)]
+    DiscardCorrupt(discard_corrupt::DiscardArgs),
     /// Delete topics with all their records
     #[command(after_help = delete::EXAMPLES, visible_alias = "rm")]
     Delete(delete::DeleteArgs),
@@ -75,6 +79,7 @@ impl TopicCommand {
             Self::Export(args) => args.json.json,
             Self::Import(args) => args.json.json,
             Self::Trim(args) => args.json.json,
+            Self::DiscardCorrupt(args) => args.json.json,
             Self::Describe(args) => args.json.json,
             Self::Delete(args) => args.json.json,
         }
@@ -94,6 +99,7 @@ pub(super) async fn run(command: TopicCommand) -> Result<(), Failure> {
         TopicCommand::Export(args) => export::run(&args).await,
         TopicCommand::Import(args) => import::run(&args).await,
         TopicCommand::Trim(args) => trim::run(&args).await,
+        TopicCommand::DiscardCorrupt(args) => discard_corrupt::run(&args).await,
         TopicCommand::Delete(args) => delete::run(&args).await,
     }
 }

@@ -1,0 +1,130 @@
+//! Under strace: the syncs or the writes of one node do not return.
+
+use std::fs;
+use std::io::{self, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use laminarmq_testkit::{Deadline, eventually, free_port_block};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+use crate::common::broker::Broker;
+use crate::common::{laminarmq, said};
+
+const SERVE: &str = "serve --cluster-listen 127.0.0.1:0 --shards 2 --flush-threads 1 \
+                     --rebalance-delay none --leader-rebalance-delay 1s";
+
+/// Starts a node on which these calls hang for the log of `t-0`, after the first few.
+fn faulty(directory: &Path, calls: &str, http: u16) -> Broker {
+    let directory = directory.canonicalize().expect("it exists");
+    let mut command = Command::new("strace");
+    command.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e"]);
+    command.arg(format!("inject={calls}:delay_enter=600s:when=8+"));
+    let log = directory.join("data/topics/t-0/00000000000000000001.log");
+    command.arg("-P").arg(log);
+    command.arg(laminarmq(&directory).get_program());
+    command.args(SERVE.split_whitespace());
+    command.args(["--http", &format!("127.0.0.1:{http}")]);
+    command.current_dir(directory).stdin(Stdio::null());
+    Broker::start_with(&mut command, "127.0.0.1:0")
+}
+
+/// The strace of a node. Dropping it ends the fault.
+struct Fault(Pid);
+
+impl Fault {
+    fn of(node: &Broker) -> Self {
+        let status = fs::read_to_string(format!("/proc/{}/status", node.process.pid()));
+        let status = status.expect("the node runs");
+        let tracer = status.lines().find_map(|it| it.strip_prefix("TracerPid:"));
+        let tracer = tracer.and_then(|it| Pid::from_raw(it.trim().parse().ok()?));
+        Self(tracer.expect("the node is traced"))
+    }
+}
+
+impl Drop for Fault {
+    fn drop(&mut self) {
+        let _ = kill_process(self.0, Signal::KILL);
+    }
+}
+
+fn json(node: &Broker, arguments: &[&str]) -> Value {
+    let stdout = said(node.command(arguments).arg("--json")).stdout;
+    serde_json::from_str(&stdout).unwrap_or_default()
+}
+
+fn get(port: u16, path: &str) -> String {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("the port is open");
+    let request = format!("GET {path} HTTP/1.0\r\n\r\n");
+    stream.write_all(request.as_bytes()).expect("it reads");
+    io::read_to_string(stream).expect("text")
+}
+
+fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    eventually(what, Deadline::seconds(90), || condition().then_some(()));
+}
+
+/// Node 1 leads the metadata and the topic, and is the only address that the clients are given.
+fn cluster_continues_while_calls_hang(calls: &str, operation: &str) {
+    let directories = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
+    let http = free_port_block(1);
+    let first = faulty(directories[0].path(), calls, http);
+    let fault = Fault::of(&first);
+    let _others = [1, 2].map(|number| {
+        let mut command = laminarmq(directories[number].path());
+        command.args(SERVE.split_whitespace());
+        Broker::start_with(command.args(["--join", &first.address]), "127.0.0.1:0")
+    });
+    let health = || json(&first, &["cluster", "health"]);
+    let leader = || json(&first, &["topic", "describe", "t"])["partitions"][0]["leader"].clone();
+    until("three voters", || health()["nodes_that_may_stop"][2] == 3);
+    first.ok(&["topic", "create", "t", "-p", "1", "-r", "3"]);
+    first.ok(&["topic", "move", "t", "-p", "0", "--to", "1,2,3"]);
+    until("the first leader", || leader() == 1);
+
+    let mut written = 0;
+    until("the report", || {
+        first.produce(&["t"], b"x\n");
+        written += 1;
+        health()["slow_disks"][0]["state"] == "hung"
+    });
+    let report = health();
+    assert_eq!(report["healthy"], false);
+    assert_eq!(report["slow_disks"][0]["node"], 1);
+    assert_eq!(report["slow_disks"][0]["operation"], operation);
+    assert!(get(http, "/livez").contains(" 200 "));
+    assert!(get(http, "/metrics").contains("\nlaminarmq_disk_slow 1\n"));
+    until("new leaders", || {
+        [leader(), health()["controller"].clone()]
+            .iter()
+            .all(|it| it == 2 || it == 3)
+    });
+    first.ok(&["topic", "create", "new", "-p", "3", "-r", "3"]);
+    first.produce(&["new"], b"y\n");
+    let read = said(&mut first.command(&["consume", "t", "-g", "g", "-o", "start", "-e"]));
+    assert_eq!(read.code, Some(0), "{read:?}");
+    assert_eq!(read.stdout, "x\n".repeat(written));
+
+    drop(fault);
+    until("the return", || {
+        leader() == 1 && health()["healthy"] == true
+    });
+    first.process.signal(Signal::TERM);
+    let log = first.process.end().2;
+    assert!(
+        log.contains("the disk hangs") && log.contains("the disk responds again"),
+        "{log}"
+    );
+}
+
+#[test]
+fn cluster_continues_while_syncs_of_a_node_hang() {
+    cluster_continues_while_calls_hang("fdatasync", "syncing a log");
+}
+
+#[test]
+fn cluster_continues_while_writes_of_a_node_hang() {
+    cluster_continues_while_calls_hang("/write", "writing to a log");
+}
