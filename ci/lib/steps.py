@@ -47,6 +47,8 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario trio --seed {first_seed} --seeds {seeds // 6} --compaction
 {run} --scenario nodes --seed {first_seed} --seeds {seeds} --require-all
 {run} --scenario membership --seed {first_seed} --seeds {seeds} --require-all
+{run} --scenario corruption --seed {first_seed} --seeds {seeds // 12} --compaction
+{run} --scenario disks --seed {first_seed} --seeds {seeds // 2}
 {run} --scale {nodes}
 """
 

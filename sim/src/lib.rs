@@ -43,7 +43,7 @@
 //!
 //! Bits flip in any file of a log, and files are truncated or deleted, on all nodes at the same time, as long as each committed entry
 //! keeps a good copy (ADR 0031). Disks hang. Outside of the model are damage to the last write of a log or of `raft-state`, which
-//! cannot be told from a torn write, and Byzantine replicas.
+//! cannot be distinguished from a torn write, and Byzantine replicas.
 //!
 //! # Checks
 //!

@@ -290,10 +290,10 @@ impl OpenError {
     }
 }
 
-/// Why lost records cannot be given up.
+/// Why lost records cannot be discarded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum GiveUpError {
-    /// Only the leader gives records up; the others copy the result.
+pub enum DiscardError {
+    /// Only the leader discards records; the others copy the result.
     #[error("this replica is not the leader")]
     NotLeader,
     /// They are not the records that the caller has listed.

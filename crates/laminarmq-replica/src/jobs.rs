@@ -113,7 +113,7 @@ impl<E: LogEnv> StoredRead<E> {
 
 /// The new files of a damaged segment. They are created when the first copy arrives.
 pub(crate) enum Writer<E: LogEnv> {
-    Prepared(SegmentRepair<E>),
+    Prepared(Box<SegmentRepair<E>>),
     Open(Box<RepairWriter<E>>),
 }
 

@@ -57,7 +57,7 @@ pub use directory::{DirectoryEpoch, DirectoryOrigin, DirectoryState, EpochReply}
 pub use effects::{
     Appended, Committed, DropReason, Effects, Leadership, PersistDone, PersistId, PersistJob,
 };
-pub use error::{Fatal, FetchError, GiveUpError, OpenError, PeerError, ProposeError, TrimError};
+pub use error::{DiscardError, Fatal, FetchError, OpenError, PeerError, ProposeError, TrimError};
 pub use jobs::{DiskJob, JobDone};
 pub use kind::{EntryKind, FLAG_PRODUCER, FLAG_ROLL, FLAGS_KNOWN};
 pub use losses::Corruption;

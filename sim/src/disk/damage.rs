@@ -1,6 +1,6 @@
 //! Corrupts the files of a log. It knows their format from the documentation, not from the code that it tests.
 //!
-//! Only records that a later durable one proves to have been durable are hit: damage to the last write cannot be told from a torn one.
+//! Only records that a later durable one proves to have been durable are hit: damage to the last write cannot be distinguished from a torn one.
 
 use std::ops::Range;
 
@@ -157,7 +157,7 @@ impl Disk {
         }
         match harm.file {
             File::Segment(base, part) => {
-                files.set_file(base, part, changed(files.file(base, part)))
+                files.set_file(base, part, changed(files.file(base, part)));
             }
             File::Both(base) => [Part::Store, Part::Index]
                 .into_iter()

@@ -8,7 +8,7 @@ use laminarmq_core::features::Feature;
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::topics::{METADATA_TOPIC, is_internal};
-use laminarmq_replica::{Damage, GiveUpError, GroupId};
+use laminarmq_replica::{Damage, DiscardError, GroupId};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -80,7 +80,7 @@ pub(crate) async fn discard(
 ) -> Result<(), ControlError> {
     let (node, image) = (context.node, context.node.image());
     if is_internal(topic) {
-        return Err(ControlError::refused(GiveUpError::NotRecords));
+        return Err(ControlError::refused(DiscardError::NotRecords));
     }
     if !image.level().has(Feature::Repair) {
         return Err(ControlError::refused(
@@ -94,28 +94,32 @@ pub(crate) async fn discard(
         return Ok(());
     };
     if fingerprint(&damage) != listed {
-        return Err(ControlError::unavailable(GiveUpError::Changed));
+        return Err(ControlError::unavailable(DiscardError::Changed));
     }
-    match give_up(node, found.group, &damage).await {
+    match discard_lost(node, found.group, &damage).await {
         Ok(()) => {
             tracing::debug!(caller = %context.caller, topic, partition, lost = ?damage.lost, "asked to discard lost records");
             Ok(())
         }
-        // A shard returns only the text. All other reasons can end with an election or a repair.
-        Err(ShardError::Unsuitable(reason)) if reason == GiveUpError::NotRecords.to_string() => {
-            Err(ControlError::Refused(reason))
+        Err(error @ ShardError::Discard(DiscardError::NotRecords)) => {
+            Err(ControlError::refused(error))
         }
+        // All other reasons can end with an election or a repair.
         Err(error) => Err(ControlError::unavailable(error)),
     }
 }
 
-async fn give_up(node: &NodeContext, group: GroupId, damage: &Damage) -> Result<(), ShardError> {
+async fn discard_lost(
+    node: &NodeContext,
+    group: GroupId,
+    damage: &Damage,
+) -> Result<(), ShardError> {
     let shard = node
         .router
         .shard_of(group)
         .ok_or_else(|| node.elsewhere())?;
     let (reply, result) = oneshot::channel();
-    let input = Input::GiveUp {
+    let input = Input::DiscardLost {
         group,
         listed: damage.lost.clone(),
         reply,

@@ -82,6 +82,9 @@ pub enum ShardError {
     /// The settings are out of range.
     #[error("{0}")]
     Unsuitable(String),
+    /// Lost records cannot be discarded.
+    #[error(transparent)]
+    Discard(#[from] laminarmq_replica::DiscardError),
     /// Sequence gap: the batch does not follow the last one of its idempotent producer.
     #[error("the producer's next sequence number is {expected}, the batch has {given}")]
     SequenceGap {

@@ -282,11 +282,11 @@ pub enum Input<O: ShardTypeConfig> {
     Corrupt(GroupId, Corruption),
     /// A job from [`Output::Job`] has finished.
     JobDone(GroupId, JobDone<O::Env>),
-    /// Starts to give up lost records; see [`Replica::give_up`].
-    GiveUp {
+    /// Starts to discard lost records; see [`Replica::discard_lost`].
+    DiscardLost {
         /// The partition.
         group: GroupId,
-        /// The offsets that may be given up.
+        /// The offsets that may be discarded.
         listed: Vec<Range<Offset>>,
         /// Reply handle.
         reply: O::ChangeReply,

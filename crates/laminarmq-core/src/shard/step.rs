@@ -287,14 +287,14 @@ impl<O: ShardTypeConfig> Shard<O> {
                     self.fail_of(group, &fatal, out);
                 }
             }
-            Input::GiveUp {
+            Input::DiscardLost {
                 group,
                 listed,
                 reply,
             } => {
                 let result = self
                     .partition(group)
-                    .and_then(|(partition, _)| partition.give_up(&listed));
+                    .and_then(|(partition, _)| partition.discard_lost(&listed));
                 out.push(Output::Changed { reply, result });
             }
             Input::Room => self.each_partition(Partition::make_use_of_room),

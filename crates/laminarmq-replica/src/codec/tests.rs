@@ -96,7 +96,7 @@ fn repair() -> impl Strategy<Value = PeerBody> {
         });
     let stored = (entry(), any::<u64>()).prop_map(|(entry, offset)| crate::StoredEntry {
         entry,
-        base_offset: crate::Offset(offset),
+        base_offset: Offset(offset),
     });
     let copies = prop_oneof![
         prop::collection::vec(stored, 0..4).prop_map(crate::Copies::Entries),

@@ -52,6 +52,7 @@ impl<E: LogEnv> Replica<E> {
         Self::open_or_resume(config, log, saved, random, None)
     }
 
+    #[expect(clippy::needless_pass_by_value, reason = "each attempt takes a copy")]
     pub(super) fn open_or_resume(
         config: ReplicaConfig,
         mut log: Log<E>,

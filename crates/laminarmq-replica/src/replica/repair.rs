@@ -43,7 +43,7 @@ pub(super) struct Repair<E: LogEnv> {
     /// See [`Damage::has_no_copy`](crate::Damage::has_no_copy).
     pub(super) has_no_copy: bool,
     /// Whether lost entries are replaced with ones that have no records.
-    gives_up: bool,
+    discards: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -89,7 +89,7 @@ impl<E: LogEnv> Repair<E> {
             round: None,
             all_replied: true,
             has_no_copy: false,
-            gives_up: false,
+            discards: false,
         }
     }
 
@@ -101,10 +101,10 @@ impl<E: LogEnv> Repair<E> {
         self.round.as_ref().is_some_and(|it| it.writer.is_none())
     }
 
-    /// Begins a pass that gives the lost entries up.
-    pub(super) fn give_up(&mut self) {
+    /// Begins a pass that discards the lost entries.
+    pub(super) fn discard_lost(&mut self) {
         if !self.is_writing() {
-            (self.gives_up, self.pause, self.segment, self.round) = (true, 0, 0, None);
+            (self.discards, self.pause, self.segment, self.round) = (true, 0, 0, None);
         }
     }
 
@@ -194,7 +194,7 @@ impl<E: LogEnv> Replica<E> {
             return self.end_round();
         };
         let entries = lost.entries.start.max(next)..lost.entries.end.min(end);
-        if self.repair().gives_up {
+        if self.repair().discards {
             match self.replacements(&lost, entries) {
                 Some(replacements) => self.write_copies(replacements),
                 None => self.pause_repair(),
@@ -252,7 +252,7 @@ impl<E: LogEnv> Replica<E> {
         };
         self.repair().segment = segment.end_index;
         self.repair().round = Some(Round {
-            writer: Some(Writer::Prepared(prepared)),
+            writer: Some(Writer::Prepared(Box::new(prepared))),
             end: segment.end_index,
             next: segment.base_index,
             term: Term(0),
@@ -276,7 +276,7 @@ impl<E: LogEnv> Replica<E> {
         let pause = self.wait_ticks();
         let repair = self.repair();
         (repair.pause, repair.segment, repair.round) = (pause, 0, None);
-        (repair.all_replied, repair.gives_up) = (true, false);
+        (repair.all_replied, repair.discards) = (true, false);
     }
 
     fn begin_search(&mut self, request: RepairRequest) {
@@ -350,7 +350,7 @@ impl<E: LogEnv> Replica<E> {
         match reply.copies {
             Copies::Entries(copies) => return self.take_copies(&request, copies),
             Copies::NoneBefore(next) if next > request.first => {
-                search.available = search.available.min(next)
+                search.available = search.available.min(next);
             }
             Copies::NoneBefore(_) => {}
             Copies::OtherLog if is_from_leader => self.drop_replaced(&request),
@@ -467,8 +467,8 @@ impl<E: LogEnv> Replica<E> {
                 let remains = log
                     .damaged_segments()
                     .any(|(it, _)| it.base_index == segment);
-                let what = match (self.repair().gives_up, remains) {
-                    (true, _) => "gave up the lost records of a corrupt segment",
+                let what = match (self.repair().discards, remains) {
+                    (true, _) => "discarded the lost records of a corrupt segment",
                     (false, true) => {
                         "repaired a part of a corrupt segment; no reachable replica has the other entries"
                     }
@@ -492,7 +492,7 @@ impl<E: LogEnv> Replica<E> {
             RewriteError::Outdated { .. } => {}
             RewriteError::Read(error) => self.consensus.store().suspect(error),
             _ => {
-                tracing::warn!(group = self.config.group.get(), %error, "cannot repair a corrupt segment; retrying later")
+                tracing::warn!(group = self.config.group.get(), %error, "cannot repair a corrupt segment; retrying later");
             }
         }
         self.pause_repair();

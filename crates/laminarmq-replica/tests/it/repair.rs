@@ -6,7 +6,7 @@ use bytes::Bytes;
 use laminarmq::{Part, Rewrite, SegmentInfo, poll_ready};
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use laminarmq_replica::{
-    Copies, Corruption, FetchError, GiveUpError, Jobs, LogIndex, LogPoint, Offset, PeerBody,
+    Copies, Corruption, DiscardError, FetchError, Jobs, LogIndex, LogPoint, Offset, PeerBody,
     PeerMessage, ProposeError, Proposed, RepairRequest, ReplicaConfig, ReplicaId, Role, Term,
     Token, TrimTo,
 };
@@ -153,7 +153,7 @@ fn a_damaged_replica_votes_but_does_not_lead_while_a_whole_one_can() {
 }
 
 #[test]
-fn what_has_a_copy_is_repaired_and_only_the_rest_is_given_up() {
+fn only_listed_records_without_a_copy_are_discarded() {
     let mut group = filled(&[1, 2, 3]);
     let mut values = group.node(1).values(0);
     for id in 1..=3 {
@@ -163,8 +163,8 @@ fn what_has_a_copy_is_repaired_and_only_the_rest_is_given_up() {
     ticks_without(&mut group, &[3]);
     let id = leader(&group);
     assert_eq!(
-        group.node(id).replica.give_up(&[offsets(3)]),
-        Err(GiveUpError::MayHaveCopy)
+        group.node(id).replica.discard_lost(&[offsets(3)]),
+        Err(DiscardError::MayHaveCopy)
     );
     ticks(&mut group);
     for node in group.nodes.values_mut() {
@@ -174,10 +174,10 @@ fn what_has_a_copy_is_repaired_and_only_the_rest_is_given_up() {
     ticks(&mut group);
     let id = leader(&group);
     assert_eq!(
-        group.node(id).replica.give_up(&[offsets(4)]),
-        Err(GiveUpError::Changed)
+        group.node(id).replica.discard_lost(&[offsets(4)]),
+        Err(DiscardError::Changed)
     );
-    group.node(id).replica.give_up(&[offsets(3)]).unwrap();
+    group.node(id).replica.discard_lost(&[offsets(3)]).unwrap();
     ticks(&mut group);
     values.drain(2..4);
     assert_whole(&mut group, &values);
@@ -222,7 +222,7 @@ fn a_sole_replica_loses_only_the_damaged_ranges() {
     node.settle();
     values.extend(node.values(BATCHES * 2));
     for _ in 0..2 {
-        node.replica.give_up(&lost).unwrap();
+        node.replica.discard_lost(&lost).unwrap();
         node.settle();
     }
     values.retain(|(offset, _)| is_kept(offset.unsigned_abs()));

@@ -134,7 +134,7 @@ fn a_flipped_bit_loses_at_most_one_record() {
             for has_index in [true, false] {
                 let disk = clean.copy();
                 disk.flip_bits(base, part, byte, 1 << (byte % 8));
-                // Without its footer, the last record cannot be told from a torn write.
+                // Without its footer, the last record cannot be distinguished from a torn write.
                 if !has_index && base < 8 {
                     disk.set_file(base, Part::Index, None);
                 }

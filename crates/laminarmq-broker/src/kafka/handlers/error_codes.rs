@@ -30,6 +30,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         ShardError::NotAvailable => ErrorCode::OFFSET_NOT_AVAILABLE,
         ShardError::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
         ShardError::Unsuitable(_) => ErrorCode::INVALID_CONFIG,
+        ShardError::Discard(_) => ErrorCode::INVALID_REQUEST,
         ShardError::SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         ShardError::OldProducerEpoch { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
         // Producers refresh their metadata and retry, here or on a leader that has disk space.

@@ -20,9 +20,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.on_job_done(done)
     }
 
-    pub(in crate::shard) fn give_up(&mut self, listed: &[Range<Offset>]) -> Result<(), ShardError> {
-        let given_up = self.replica.give_up(listed);
-        given_up.map_err(|error| ShardError::Unsuitable(error.to_string()))
+    pub(in crate::shard) fn discard_lost(
+        &mut self,
+        listed: &[Range<Offset>],
+    ) -> Result<(), ShardError> {
+        Ok(self.replica.discard_lost(listed)?)
     }
 
     pub(in crate::shard) fn must_reopen(&self) -> bool {

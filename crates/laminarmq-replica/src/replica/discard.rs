@@ -1,4 +1,4 @@
-//! Gives up lost records of which no replica has a copy, at the request of an operator.
+//! Discards lost records of which no replica has a copy, at the request of an operator.
 //!
 //! The leader replaces the lost entries with fillers and batches without records, as compaction would. Consumers then skip their
 //! offsets. The other replicas, which have lost them too, copy these.
@@ -12,12 +12,12 @@ use laminarmq_kafka::batch::BatchHeader;
 use crate::config::REPAIR_ENTRIES_MAX;
 use crate::losses::LostRange;
 use crate::replica::Replica;
-use crate::{EntryKind, GiveUpError, LogIndex, Offset, Payload, PeerEntry, StoredEntry};
+use crate::{DiscardError, EntryKind, LogIndex, Offset, Payload, PeerEntry, StoredEntry};
 
 impl<E: LogEnv> Replica<E> {
-    /// As leader: starts to give up the lost records of one segment, if all of [`Damage::lost`](crate::Damage::lost) are among the
+    /// As leader: starts to discard the lost records of one segment, if all of [`Damage::lost`](crate::Damage::lost) are among the
     /// `listed` offsets. Call [`Replica::advance`] next, and repeat this until the log is whole.
-    pub fn give_up(&mut self, listed: &[Range<Offset>]) -> Result<(), GiveUpError> {
+    pub fn discard_lost(&mut self, listed: &[Range<Offset>]) -> Result<(), DiscardError> {
         let Some(damage) = self.damage() else {
             return Ok(());
         };
@@ -26,10 +26,10 @@ impl<E: LogEnv> Replica<E> {
         let has_changes = losses.runs().iter().any(|it| is_change(it.kind))
             || losses.run_at(self.members.index.get()).is_some();
         if self.config.state_machine || (has_changes && !self.is_only_member()) {
-            return Err(GiveUpError::NotRecords);
+            return Err(DiscardError::NotRecords);
         }
         if !self.is_leader() {
-            return Err(GiveUpError::NotLeader);
+            return Err(DiscardError::NotLeader);
         }
         let is_listed = |it: &Range<Offset>| {
             it.is_empty()
@@ -38,10 +38,10 @@ impl<E: LogEnv> Replica<E> {
                     .any(|all| all.start <= it.start && it.end <= all.end)
         };
         if !damage.lost.iter().all(is_listed) {
-            return Err(GiveUpError::Changed);
+            return Err(DiscardError::Changed);
         }
         let repair = self.damage.repair.as_mut().filter(|it| it.has_no_copy);
-        repair.ok_or(GiveUpError::MayHaveCopy)?.give_up();
+        repair.ok_or(DiscardError::MayHaveCopy)?.discard_lost();
         Ok(())
     }
 
