@@ -6,9 +6,9 @@ use bytes::Bytes;
 use laminarmq::{Part, Rewrite, SegmentInfo, poll_ready};
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use laminarmq_replica::{
-    Copies, Corruption, DiscardError, FetchError, Jobs, LogIndex, LogPoint, Offset, PeerBody,
-    PeerMessage, ProposeError, Proposed, RepairRequest, ReplicaConfig, ReplicaId, Role, Term,
-    Token, TrimTo,
+    Copies, Corruption, DiscardError, FetchError, Jobs, LogIndex, LogPoint, Offset, OpenError,
+    PeerBody, PeerMessage, ProposeError, Proposed, RepairRequest, ReplicaConfig, ReplicaId, Role,
+    Term, Token, TrimTo,
 };
 
 use crate::common::{Group, Node, checked, config};
@@ -501,4 +501,21 @@ fn stored_entries_are_sent_only_after_a_job_has_read_them() {
         group.settle();
     }
     assert_eq!(group.node(3).replica.end_offset(), Offset(BATCHES * 2 + 2));
+}
+
+#[test]
+fn a_sole_voter_does_not_replace_commands_that_its_learner_may_have() {
+    let mut config = node(1, &[1]).config;
+    config.state_machine = true;
+    config.members.learners.push(ReplicaId(2));
+    let mut node = Node::new(config);
+    node.settle();
+    for token in 0..BATCHES {
+        let command = Bytes::from(format!("command {token:040}"));
+        node.replica.propose_command(command, Token(token)).unwrap();
+        node.settle();
+    }
+    delete(&node, node.replica.log().segments().count() - 1);
+    let refused = node.try_restart_damaged();
+    assert!(matches!(refused, Err(OpenError::EndLost)), "{refused:?}");
 }

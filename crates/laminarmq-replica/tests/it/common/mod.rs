@@ -198,6 +198,10 @@ impl Node {
 
     /// Kills and restarts the process, whose files may be corrupt.
     pub(crate) fn restart_damaged(&mut self) {
+        self.try_restart_damaged().unwrap();
+    }
+
+    pub(crate) fn try_restart_damaged(&mut self) -> Result<(), laminarmq_replica::OpenError> {
         let options = LogOptions {
             initial_index: 1,
             auto_roll: false,
@@ -206,9 +210,9 @@ impl Node {
         let start = self.saved.as_ref().map(|it| it.start.index.get());
         let log = poll_ready(Log::open_damaged(self.disk.clone(), options, start)).unwrap();
         let seed = self.config.replica.get() + self.disk.calls();
-        self.replica =
-            Replica::open(self.config.clone(), log, self.saved.clone(), random(seed)).unwrap();
+        self.replica = Replica::open(self.config.clone(), log, self.saved.clone(), random(seed))?;
         self.seen = Seen::default();
+        Ok(())
     }
 
     pub(crate) fn propose(&mut self, token: u64, records: u32) {
