@@ -72,6 +72,7 @@ pub(super) async fn wait_for_nodes(
         known: dir.meta().directories.clone(),
         origin: dir.epochs().origin(),
         is_outdated: dir.epochs().is_outdated(),
+        lost: dir.epochs().lost_files(),
     };
     let mut bootstrap = Bootstrap::new(facts, cluster.me, cluster_id_of(env.next_bytes16()));
     loop {
@@ -134,14 +135,18 @@ pub(super) async fn wait_for_nodes(
 
 fn continue_older_copy(dir: &DataDir, replies: &Replies) -> Result<(), BootstrapError> {
     let epochs = dir.epochs();
-    epochs.set_older_copy()?;
+    let lost = epochs.lost_files();
+    match lost.epochs || lost.is_only_sign {
+        true => epochs.assume_older_copy()?,
+        false => epochs.set_older_copy()?,
+    }
     for (node, (_, reply)) in replies {
         epochs.continue_after(*node, reply.received)?;
     }
     tracing::warn!(
         path = %dir.root().display(),
-        "this data directory is an older copy, or was copied while it was in use: copying the records that are missing here from \
-         the other node, if there is one"
+        "this data directory is an older copy, has lost a file, or was copied while it was in use: copying the records that are \
+         missing here from the other node, if there is one"
     );
     Ok(())
 }

@@ -43,8 +43,16 @@ impl Broker {
     }
 
     /// Like [`Broker::start`], with the given sources of time and randomness.
-    pub async fn start_with(mut config: BrokerConfig, env: Env) -> Result<Running, StartError> {
+    pub async fn start_with(config: BrokerConfig, env: Env) -> Result<Running, StartError> {
         config.validate()?;
+        match Box::pin(Self::attempt(config.clone(), env.clone())).await {
+            // The directory has recorded the loss. The node needs new replica ids before it opens any replica.
+            Err(error) if error.is_state_lost() => Box::pin(Self::attempt(config, env)).await,
+            result => result,
+        }
+    }
+
+    async fn attempt(mut config: BrokerConfig, env: Env) -> Result<Running, StartError> {
         let mut discovery = Discovery::begin(&mut config, &env).await?;
         let mut start = Start::new(config, env, discovery.as_ref())?;
         let Ports { kafka, http, peers } =
@@ -71,6 +79,13 @@ impl Broker {
                 workers.stop().await;
                 if let Some(failure) = start.failure.get() {
                     record_failure(&dir, &failure).await;
+                }
+                if error.is_state_lost() && start.failure.get().is_none() {
+                    if let Some(http) = http {
+                        http.close().await;
+                    }
+                    let reason = error.to_string();
+                    blocking(move || Ok(dir.discard_raft_state(&reason)?)).await?;
                 }
                 Err(match error {
                     // Prefers the failure that happened first.

@@ -59,6 +59,11 @@ pub enum StartError {
 }
 
 impl StartError {
+    /// Whether a replica could not be opened because `raft-state` lacks its state.
+    pub(super) fn is_state_lost(&self) -> bool {
+        matches!(self, Self::Controller(ControllerError::Open(error)) if error.is_state_lost())
+    }
+
     /// See [`BrokerFailure::is_failed_sync`].
     #[must_use]
     pub fn is_failed_sync(&self) -> bool {

@@ -23,7 +23,7 @@ use crate::startup::error::StartError;
 use laminarmq::OpenFiles;
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{CreatePolicy, Image};
+use laminarmq_core::metadata::{CreatePolicy, Image, Registry};
 use laminarmq_core::shard::Input;
 use laminarmq_replica::{RaftStateFile, StateDir};
 use std::io;
@@ -75,7 +75,7 @@ impl Engine {
             Arc::clone(dir),
             env.clone(),
             policy.node,
-            &policy.nodes,
+            registry(policy.node, cluster.as_ref()),
             saved,
             cache_bytes,
             files.clone(),
@@ -323,6 +323,13 @@ fn shard_count(config: &BrokerConfig) -> usize {
             .map_or(1, usize::from)
             .min(SHARDS_MAX),
         count => count,
+    }
+}
+
+fn registry(node: NodeId, joined: Option<&Cluster>) -> Registry {
+    match joined {
+        Some(cluster) => cluster.nodes.with(Registry::clone),
+        None => Registry::of_founders([node]),
     }
 }
 

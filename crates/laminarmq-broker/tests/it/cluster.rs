@@ -10,6 +10,7 @@ mod leader_discovery;
 mod levels;
 mod links;
 mod listeners;
+mod lost_files;
 mod membership;
 mod monitoring;
 mod older_copies;
@@ -258,7 +259,7 @@ fn short(page: &str) -> Vec<String> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the pace of asking again")]
-async fn pause() {
+pub(crate) async fn pause() {
     tokio::time::sleep(Duration::from_millis(20)).await;
 }
 

@@ -11,10 +11,12 @@
 //! - A data directory that was replaced returns in the same way. Its new replicas take over the logs. Partitions
 //!   that no other replica could replace are available again.
 //! - An older copy of a data directory is treated in the same way (see `super::epochs`).
+//! - So is a directory that has lost its Raft state. The only voter of the metadata cannot rejoin, and needs no votes: it keeps its ids.
 //! - Each registration has a new directory id, which is saved together with the incarnation. So no copy of a directory
 //!   can adopt an incarnation that another one has used.
 
 use super::directory_ids::DirectoryReply;
+use super::epochs::LostFiles;
 use crate::ids::{NodeId, REPLICAS_TO_REPLACE};
 use crate::limits::{
     BOOTSTRAP_ALONE_WAIT, BOOTSTRAP_LAST_NODES_WAIT, BOOTSTRAP_LOG_ATTEMPTS, REPLACE_AFTER_ATTEMPTS,
@@ -39,6 +41,7 @@ pub struct DirectoryFacts {
     pub origin: DirectoryOrigin,
     /// An earlier process has found that it is an older copy.
     pub is_outdated: bool,
+    pub lost: LostFiles,
 }
 
 /// One query of all other nodes about [`Bootstrap::directory`].
@@ -202,17 +205,21 @@ impl Bootstrap {
         );
         let was_replaced = replies.values().any(|(it, _)| it.incarnation > incarnation);
         let by_node = self.others.iter().map(|node| Some(replies.get(node)?.1));
+        let found = self.directory.origin.state(by_node);
         let state = match was_replaced || self.directory.is_outdated {
             true => DirectoryState::Older,
-            false => self.directory.origin.state(by_node),
+            false => found,
         };
+        let keeps_ids = round.registry.voters == [self.node]
+            && !was_replaced
+            && self.has_only_lost_files(found);
         // With a registry, one of two nodes is the only voter. An older log of that one would contradict its learner.
         let must_rejoin = size > REPLICAS_TO_REPLACE || (size > 1 && round.registry.is_founded());
-        if state == DirectoryState::Older && must_rejoin {
+        if state == DirectoryState::Older && must_rejoin && !keeps_ids {
             tracing::warn!(
                 path = %self.directory.path,
-                "this data directory is an older copy, or the node has used another one since: rejoining the cluster and copying the \
-                 records that are missing here from the other nodes"
+                "this data directory is an older copy or has lost its Raft state, or the node has used another one since: rejoining the \
+                 cluster and copying the records that are missing here from the other nodes"
             );
             self.begin_rejoin();
             return BootstrapStep::MarkOlder;
@@ -222,7 +229,10 @@ impl Bootstrap {
             .registry
             .has_quorum(|node| *node == self.node || replies.contains_key(node));
         let waited = has_majority.then(|| self.waited(round));
-        let may_start = state != DirectoryState::Unknown
+        // It must continue after the epochs that they have received.
+        let needs_all = keeps_ids && self.directory.lost.epochs;
+        let may_start = found != DirectoryState::Unknown
+            && !needs_all
             && waited.is_some_and(|waited| waited >= BOOTSTRAP_LAST_NODES_WAIT);
         if nodes.is_empty() || may_start {
             return match state {
@@ -245,6 +255,14 @@ impl Bootstrap {
             }
         }
         BootstrapStep::Wait
+    }
+
+    /// Whether lost files explain each sign of an older copy. `found` is what the epochs and the origin say.
+    fn has_only_lost_files(&self, found: DirectoryState) -> bool {
+        let DirectoryFacts {
+            is_outdated, lost, ..
+        } = self.directory;
+        (!is_outdated || lost.is_only_sign) && (found != DirectoryState::Older || lost.epochs)
     }
 
     fn begin_rejoin(&mut self) {

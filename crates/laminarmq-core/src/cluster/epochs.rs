@@ -22,12 +22,32 @@ pub struct EpochState {
     /// The directory was found to be an older copy while it had this incarnation. Removed by a clean shutdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub older_copy_of: Option<u32>,
+    #[serde(default, skip_serializing_if = "LostFiles::is_none")]
+    pub lost: LostFiles,
     /// The latest epoch that was reported to each node.
     #[serde(default)]
     reported: BTreeMap<i32, u64>,
     /// The latest epoch that each node has reported.
     #[serde(default)]
     received: BTreeMap<i32, Received>,
+}
+
+/// The files that a data directory has lost.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostFiles {
+    /// A replica may have a log and no saved state. Removed by a clean shutdown.
+    pub raft_state: bool,
+    /// The epochs that were reported are unknown, so those that other nodes have received prove nothing. Removed by the next epoch.
+    pub epochs: bool,
+    /// A lost file is the only reason for [`EpochState::older_copy_of`].
+    pub is_only_sign: bool,
+}
+
+impl LostFiles {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
+    fn is_none(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +81,31 @@ impl EpochState {
 
     pub fn set_older_copy(&mut self) {
         self.older_copy_of = Some(self.incarnation);
+        self.lost.is_only_sign = false;
+    }
+
+    /// The directory counts as an older copy, because it has lost a file.
+    pub fn assume_older_copy(&mut self) {
+        if !self.is_outdated() {
+            self.older_copy_of = Some(self.incarnation);
+            self.lost.is_only_sign = true;
+        }
+    }
+
+    /// The replicas have lost their votes.
+    pub fn set_state_lost(&mut self) {
+        self.assume_older_copy();
+        self.lost.raft_state = true;
+    }
+
+    /// Whether there is nothing that a clean shutdown would have to record, as on a single node.
+    pub fn is_unused(&self) -> bool {
+        self.epoch == 0 && !self.lost.raft_state
+    }
+
+    /// Whether another node has ever reported an epoch.
+    pub fn has_received(&self) -> bool {
+        !self.received.is_empty()
     }
 
     /// Continues an older copy without new replica ids, after what `node` has received.
@@ -76,6 +121,7 @@ impl EpochState {
         }
         self.advance(&[]);
         self.closed = false;
+        self.lost.epochs = false;
     }
 
     /// Begins the next epoch, which will be reported to `nodes`.
@@ -88,6 +134,7 @@ impl EpochState {
     pub fn close(&mut self) {
         self.closed = true;
         self.older_copy_of = None;
+        self.lost = LostFiles::default();
     }
 
     /// Records that the current epoch will be reported to `node`.

@@ -10,8 +10,8 @@ use crate::limits::{
 use crate::topics::{GROUPS_TOPIC, TopicSettings};
 use laminarmq::{Log, LogEnv, LogOptions, Recovery, poll_ready};
 use laminarmq_replica::{
-    Flush, GroupId, GroupState, Jobs, Membership, MembershipAt, PRODUCERS_BYTES_MAX, Removal,
-    ReplicaConfig, ReplicaId, Tuning,
+    Flush, GroupId, GroupState, Jobs, LogIndex, Membership, MembershipAt, PRODUCERS_BYTES_MAX,
+    Removal, ReplicaConfig, ReplicaId, Tuning,
 };
 
 /// Maximum length of a record in the log of any partition.
@@ -167,6 +167,32 @@ impl LocalReplicas {
         }
         // With other voters, a replica without its directory is in doubt.
         Ok((stored.has_directory || !is_alone).then_some(state))
+    }
+
+    /// Prepares a replica that has a log and no saved state, in a directory that has lost `raft-state` in the incarnation
+    /// `lost_in`. `is_compacted` is as in [`StoredReplica`].
+    pub fn without_state(
+        &self,
+        placed: Option<&TopicPartition>,
+        config: &mut ReplicaConfig,
+        is_compacted: bool,
+        lost_in: Option<u32>,
+    ) {
+        let since = placed.map_or(self.incarnation, |it| self.assignment(it).incarnation);
+        let keeps_id = lost_in.is_none_or(|it| since <= it);
+        config.state_was_lost = true;
+        config.possible_data_loss = keeps_id;
+        // As for any new member that finds the log of an earlier one.
+        config.discards_log =
+            is_compacted && !keeps_id && !placed.is_some_and(TopicPartition::is_alone);
+    }
+
+    /// Prepares the only voter of the metadata to continue without a saved state. Its log may not have the change that made it that.
+    /// It adds the learners again as the leader.
+    pub fn as_only_voter(config: &mut ReplicaConfig) {
+        config.members = Membership::of_voters([config.replica]);
+        // No change in the log is applied again.
+        config.members_index = LogIndex(u64::MAX);
     }
 
     /// Opens the log of a replica, also if it is corrupt. `saved` is the result of [`Self::saved_state`].

@@ -4,12 +4,12 @@
 //! it to confirm the current time immediately.
 
 use super::error::DataDirError;
-use super::files;
+use super::json;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
 const FILE: &str = "clock.json";
-const VERSION: u32 = 1;
+const VERSION: u32 = json::VERSION;
 /// Limit for the entries of a valid file.
 const TIMES_MAX: usize = 64;
 
@@ -55,15 +55,7 @@ impl SavedClock {
     /// Reads the file. An unreadable file counts as missing.
     pub(super) fn read(root: &Path) -> Option<Self> {
         let path = root.join(FILE);
-        let content = files::read_whole(&path).map_err(|error| error.to_string());
-        let parsed = content.and_then(|content| {
-            let Some(content) = content else {
-                return Ok(None);
-            };
-            let parsed = serde_json::from_slice::<Self>(&content);
-            parsed.map(Some).map_err(|error| error.to_string())
-        });
-        match parsed {
+        match json::read::<Self>(&path) {
             Ok(None) => None,
             Ok(Some(saved)) if saved.is_sound() => Some(saved),
             Ok(Some(_)) => {
@@ -71,7 +63,7 @@ impl SavedClock {
                 None
             }
             Err(error) => {
-                tracing::warn!(path = %path.display(), error, "ignoring the saved time: the file cannot be read");
+                tracing::warn!(path = %path.display(), %error, "ignoring the saved time: the file cannot be read");
                 None
             }
         }
@@ -83,9 +75,7 @@ impl SavedClock {
     }
 
     pub(super) fn write(&self, root: &Path) -> Result<(), DataDirError> {
-        let mut text = serde_json::to_string_pretty(self).expect("plain fields always serialise");
-        text.push('\n');
-        files::write_whole(root, FILE, text.as_bytes())
+        json::write(root, FILE, self)
     }
 }
 

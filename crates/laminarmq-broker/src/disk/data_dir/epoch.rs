@@ -6,19 +6,18 @@
 //! - If the file is missing or invalid, nothing is known, as after an upgrade.
 
 use super::error::DataDirError;
-use super::files;
-use laminarmq_core::cluster::{EpochState, FileId};
+use super::{files, json};
+use laminarmq_core::cluster::{EpochState, FileId, LostFiles};
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{DirectoryEpoch, DirectoryOrigin};
 use std::fs::{self, Metadata};
-use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
 const FILE: &str = "epoch.json";
-const VERSION: u32 = 1;
+const VERSION: u32 = json::VERSION;
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -43,7 +42,12 @@ struct Writer {
 impl DirectoryEpochs {
     /// Reads the file.
     pub(crate) fn open(root: &Path, incarnation: u32) -> Self {
-        let mut saved = read(root).unwrap_or_default();
+        let mut saved = read(root).unwrap_or_else(|| {
+            let mut unknown = EpochState::default();
+            // Otherwise the directory may be from a version without epochs.
+            unknown.lost.epochs = json::has_checksums(root);
+            unknown
+        });
         let mut origin = DirectoryOrigin::default();
         if saved.incarnation == incarnation {
             let found = fs::metadata(root.join(FILE)).map(|found| file_id(&found));
@@ -87,6 +91,25 @@ impl DirectoryEpochs {
         self.change(|saved, _| saved.set_older_copy())
     }
 
+    pub(crate) fn lost_files(&self) -> LostFiles {
+        self.lock().lost
+    }
+
+    /// Saves that `raft-state` is lost.
+    pub(super) fn set_state_lost(&self) -> Result<(), DataDirError> {
+        self.change(|saved, _| saved.set_state_lost())
+    }
+
+    /// Saves that the directory counts as an older copy, although that is not certain.
+    pub(crate) fn assume_older_copy(&self) -> Result<(), DataDirError> {
+        self.change(|saved, _| saved.assume_older_copy())
+    }
+
+    /// Whether another node has ever reported an epoch.
+    pub(crate) fn has_received(&self) -> bool {
+        self.lock().has_received()
+    }
+
     /// Continues an older copy without new replica ids, after what `node` has received.
     pub(crate) fn continue_after(
         &self,
@@ -111,7 +134,7 @@ impl DirectoryEpochs {
 
     /// Records a clean shutdown. The replicas have saved what they may be missing.
     pub(super) fn close(&self) -> Result<(), DataDirError> {
-        if self.lock().epoch == 0 {
+        if self.lock().is_unused() {
             return Ok(());
         }
         self.change(|saved, writer| {
@@ -164,9 +187,7 @@ impl DirectoryEpochs {
                 let metadata = self.keeps_inodes.then(|| file.metadata()).transpose()?;
                 next.file = metadata.as_ref().map(file_id);
             }
-            let mut text = serde_json::to_string_pretty(&next).map_err(io::Error::other)?;
-            text.push('\n');
-            Ok(text.into_bytes())
+            Ok(json::encode(&next, json::has_checksums(&self.root)))
         })?;
         *self.lock() = next;
         Ok(())
@@ -189,15 +210,10 @@ fn file_id(found: &Metadata) -> FileId {
 /// Reads the file. An unreadable file counts as missing.
 fn read(root: &Path) -> Option<EpochState> {
     let path = root.join(FILE);
-    let content = files::read_whole(&path).map_err(|error| error.to_string());
-    let parsed = content.and_then(|content| {
-        let parsed = content.map(|content| serde_json::from_slice::<EpochState>(&content));
-        parsed.transpose().map_err(|error| error.to_string())
-    });
-    match parsed {
-        Ok(saved) => saved.filter(|saved| saved.version == VERSION),
+    match json::read(&path) {
+        Ok(saved) => saved,
         Err(error) => {
-            tracing::warn!(path = %path.display(), error, "ignoring the epoch of the data directory: the file cannot be read");
+            tracing::warn!(path = %path.display(), %error, "ignoring the epoch of the data directory: the file cannot be read");
             None
         }
     }

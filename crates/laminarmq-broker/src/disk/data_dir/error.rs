@@ -93,7 +93,7 @@ pub enum DataDirError {
         found: String,
     },
     /// The directory of the cluster metadata is missing.
-    #[error("{} is missing: it holds the cluster metadata (topics and partitions); restore it", path.display())]
+    #[error("{} is missing: it holds the cluster metadata (topics and partitions); restore it, or start a node of a cluster with an empty data directory", path.display())]
     MetadataMissing {
         /// The missing directory.
         path: PathBuf,

@@ -62,7 +62,7 @@ impl DataDir {
         group: GroupId,
     ) -> Result<Option<PathBuf>, DataDirError> {
         let from = self.partition_path(name);
-        match PartitionMeta::read(&from)? {
+        match PartitionMeta::read_valid(&from)? {
             Some(meta) if meta.group_id == group.0 => {}
             _ => return Ok(None),
         }
@@ -102,7 +102,7 @@ impl DataDir {
                     deleted.push(to);
                 }
             } else if PartitionName::parse(&entry).is_some() && !known.contains(&entry) {
-                let meta = PartitionMeta::read(&path)?;
+                let meta = PartitionMeta::read_valid(&path)?;
                 deleted.extend(self.take_out_of_use(&entry, meta.as_ref())?);
             }
         }
@@ -146,7 +146,7 @@ impl DataDir {
         tracing::warn!(
             directory = entry,
             to = %aside.display(),
-            "stray partition directory: the cluster metadata has no such partition; renamed it, nothing was deleted; remove it if \
+            "stray partition directory: the cluster metadata has no such partition, or its partition.meta does not identify it; renamed it, nothing was deleted; remove it if \
              you do not need its data"
         );
         rename(&from, &aside)?;

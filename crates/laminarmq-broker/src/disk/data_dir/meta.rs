@@ -1,7 +1,10 @@
 //! `meta.json`: the cluster and node that the directory belongs to, and the version of its format.
+//!
+//! Nothing else has these ids, so the directory keeps a second copy of the file. It is written after the file.
 
 use super::error::DataDirError;
-use super::files;
+use super::names::META_COPY;
+use super::{files, json, partition};
 use crate::base::env::Env;
 use laminarmq_core::ids::NodeId;
 use serde::{Deserialize, Serialize};
@@ -11,7 +14,7 @@ use std::path::Path;
 pub(super) const FILE: &str = "meta.json";
 
 /// Version of the data directory's format, the first stable one. Version 0 is not supported.
-pub(super) const VERSION: u32 = 1;
+pub(super) const VERSION: u32 = json::VERSION;
 
 /// The node and cluster that a directory must belong to.
 #[derive(Debug, Clone)]
@@ -58,12 +61,6 @@ fn is_zero(number: &u32) -> bool {
     *number == 0
 }
 
-/// Parsed first, because the other fields depend on the version.
-#[derive(Deserialize)]
-struct VersionOnly {
-    version: u32,
-}
-
 impl Meta {
     pub(crate) fn new(env: &Env, owner: &Owner) -> Self {
         let random = || cluster_id(env.next_bytes16());
@@ -108,30 +105,46 @@ impl Meta {
         Ok(self)
     }
 
+    /// Reads the file, or its copy if it is corrupt or missing.
     pub(super) fn read(root: &Path) -> Result<Option<Self>, DataDirError> {
-        let path = root.join(FILE);
-        let Some(content) = files::read_whole(&path)? else {
-            return Ok(None);
+        // A copy without a log is left from a directory that was emptied.
+        let copy = || {
+            let copy = json::read(&root.join(META_COPY)).ok().flatten();
+            copy.filter(|_| partition::has_metadata_log(root))
         };
-        let damaged = |error: serde_json::Error| DataDirError::Damaged {
-            path: path.clone(),
-            reason: error.to_string(),
-        };
-        let VersionOnly { version } = serde_json::from_slice(&content).map_err(damaged)?;
-        if version != VERSION {
-            return Err(DataDirError::OtherFormat {
-                path,
-                found: version,
-                known: VERSION,
-            });
+        match json::read(&root.join(FILE)) {
+            Ok(None) => Ok(copy()),
+            Err(DataDirError::Damaged { path, reason }) => match copy() {
+                Some(copy) => Ok(Some(copy)),
+                None => Err(DataDirError::Damaged {
+                    path,
+                    reason: format!(
+                        "{reason}; restore the file from a backup; a node of a cluster can also start with an empty data \
+                         directory, and copies the records from the other nodes"
+                    ),
+                }),
+            },
+            read => read,
         }
-        serde_json::from_slice(&content).map(Some).map_err(damaged)
     }
 
     pub(super) fn write(&self, root: &Path) -> Result<(), DataDirError> {
-        let mut text = serde_json::to_string_pretty(self).expect("plain fields always serialise");
-        text.push('\n');
-        files::write_whole(root, FILE, text.as_bytes())
+        match json::has_checksums(root) {
+            true => self.write_twice(root).map(drop),
+            false => json::write(root, FILE, self),
+        }
+    }
+
+    /// Writes the file and its copy with a checksum, unless they have this content. Returns whether either was written.
+    pub(super) fn write_twice(&self, root: &Path) -> Result<bool, DataDirError> {
+        let (content, mut was_written) = (json::encode(self, true), false);
+        for name in [FILE, META_COPY] {
+            if files::read_whole(&root.join(name))?.as_ref() != Some(&content) {
+                files::write_whole(root, name, &content)?;
+                was_written = true;
+            }
+        }
+        Ok(was_written)
     }
 }
 

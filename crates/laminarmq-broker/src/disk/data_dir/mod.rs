@@ -14,6 +14,7 @@ mod contents;
 mod epoch;
 mod error;
 mod files;
+mod json;
 mod leftovers;
 mod lock;
 mod meta;
@@ -22,7 +23,10 @@ mod names;
 mod nodes;
 mod page_cache;
 mod partition;
+mod partition_repair;
 mod predecessor;
+mod raft_state;
+mod scrub;
 mod shutdown_state;
 mod stopped;
 mod unfinished;
@@ -35,7 +39,9 @@ pub(crate) use meta::{Meta, Owner, cluster_id as cluster_id_of};
 use names::TOPICS;
 pub(crate) use nodes::{StoredCluster, save_nodes};
 pub(crate) use partition::{PartitionMeta, PartitionName};
+pub(crate) use partition_repair::Expected;
 pub(crate) use predecessor::{is_recovered, recovered_cluster_id};
+pub(crate) use scrub::{ScrubPosition, ScrubProgress};
 pub(crate) use shutdown_state::ShutdownState;
 pub(crate) use stopped::StoppedDir;
 pub(crate) use unfinished::UnfinishedDir;
@@ -78,7 +84,7 @@ impl DataDir {
         contents::check(root)?;
         files::create_dir_all(root)?;
         let lock = DirLock::take(root)?;
-        if !ShutdownState::was_closed(root) {
+        if ShutdownState::last_clean(root).is_none() {
             page_cache::drop_unsynced(root).inspect_err(|_| shutdown_state::forget(root))?;
         }
         // Before anything is written, because the disk may be full.
@@ -92,9 +98,11 @@ impl DataDir {
             Some(meta) => meta.of(root, owner)?,
             None => Self::initialise(root, env, owner)?,
         };
+        let epochs = DirectoryEpochs::open(root, meta.incarnation);
+        // Before `boot.json` forgets that the last shutdown was clean.
+        Self::repair(root, &meta, &epochs, &space)?;
         let shutdown_state = ShutdownState::open(root, env, mount::Mount::of(root), is_new)?;
         let time = Timekeeper::open(env, SavedClock::read(root).as_ref());
-        let epochs = DirectoryEpochs::open(root, meta.incarnation);
         let dir = Self {
             root: root.to_owned(),
             meta,
@@ -116,10 +124,59 @@ impl DataDir {
         Ok(dir)
     }
 
+    /// Handles a corrupt or missing `meta.json` or `raft-state`.
+    fn repair(
+        root: &Path,
+        meta: &Meta,
+        epochs: &DirectoryEpochs,
+        space: &Space,
+    ) -> Result<(), DataDirError> {
+        if json::has_checksums(root) {
+            match meta.write_twice(root) {
+                Ok(false) => {}
+                Ok(true) => {
+                    tracing::warn!(path = %root.display(), "meta.json or its copy was corrupt, missing or outdated, and was written again; check the disk");
+                }
+                // One of them is valid.
+                Err(error) if was_out_of_room(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let Some(reason) = raft_state::find_loss(root, ShutdownState::last_clean(root)) else {
+            return Ok(());
+        };
+        space.make_room(0);
+        raft_state::discard(root, epochs, &reason)
+    }
+
+    /// Discards `raft-state`, because a replica has no state in it. No replica may be open. It takes effect at the next start.
+    pub(crate) fn discard_raft_state(&self, reason: &str) -> Result<(), DataDirError> {
+        self.space.make_room(0);
+        raft_state::discard(&self.root, &self.epochs, reason)
+    }
+
+    /// Keeps a copy of `meta.json` from now on, and writes the small files with checksums.
+    pub(crate) fn protect_files(&self) -> Result<(), DataDirError> {
+        self.meta.write_twice(&self.root).map(drop)
+    }
+
+    /// The error for a directory that has lost both of the files that know the members of the metadata group.
+    pub(crate) fn unknown_members(&self) -> DataDirError {
+        DataDirError::Damaged {
+            path: self.root.join(nodes::FILE),
+            reason: "it is lost together with raft-state; start the node with an empty data directory, or use `laminarmq cluster \
+                     recover`"
+                .to_owned(),
+        }
+    }
+
     fn initialise(root: &Path, env: &Env, owner: &Owner) -> Result<Meta, DataDirError> {
         let topics = root.join(TOPICS);
         let name = PartitionName::metadata();
         contents::check_interrupted(root)?;
+        if json::has_checksums(root) {
+            files::remove(root, names::META_COPY)?;
+        }
         let replica = PartitionMeta::metadata(owner.node.first_replica().get());
         let folder = topics.join(name.to_string());
         if folder.is_dir() {
@@ -284,7 +341,7 @@ impl DataDir {
         name: &PartitionName,
         want: &PartitionMeta,
     ) -> Result<Option<u64>, DataDirError> {
-        let found = PartitionMeta::read(&self.partition_path(name))?;
+        let found = PartitionMeta::read_valid(&self.partition_path(name))?;
         let found = found.filter(|found| found.is_same_partition(want));
         Ok(found.map(|found| found.replica_id))
     }
@@ -298,7 +355,7 @@ impl DataDir {
     ) -> Result<OpenedFolder, DataDirError> {
         let path = self.partition_path(name);
         match fs::metadata(&path) {
-            Ok(_) => match PartitionMeta::read(&path)? {
+            Ok(_) => match PartitionMeta::read_valid(&path)? {
                 Some(found) if found == *want => {
                     return Ok(OpenedFolder {
                         path,

@@ -1,16 +1,23 @@
 //! The names of the files in a data directory.
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 9] = [
+pub(super) const OWN: [&str; 12] = [
     "LOCK",
     "boot.json",
     "clock.json",
     "epoch.json",
     "meta.json",
+    META_COPY,
     "nodes.json",
-    "raft-state",
+    RAFT_STATE,
+    RAFT_STATE_ASIDE,
     "reserve",
+    "scrub.json",
     TOPICS,
 ];
 
+pub(super) const META_COPY: &str = "meta.copy.json";
+pub(super) const RAFT_STATE: &str = "raft-state";
+/// The latest `raft-state` that was corrupt.
+pub(super) const RAFT_STATE_ASIDE: &str = "raft-state.corrupt";
 pub(super) const TOPICS: &str = "topics";

@@ -2,11 +2,12 @@
 
 use super::error::DataDirError;
 use super::meta::Meta;
-use super::{contents, files};
+use super::names::RAFT_STATE;
+use super::{contents, files, json, partition};
 use laminarmq_core::cluster::AddressBook;
 use std::path::Path;
 
-const FILE: &str = "nodes.json";
+pub(super) const FILE: &str = "nodes.json";
 
 /// What a data directory says about its cluster.
 #[derive(Debug)]
@@ -23,7 +24,7 @@ impl StoredCluster {
         contents::check(root)?;
         let (meta, path) = (Meta::read(root)?, root.join(FILE));
         let parse = |content: Vec<u8>| {
-            let book = serde_json::from_slice(&content)
+            let book = json::decode(&path, &content)
                 .ok()
                 .filter(|it: &AddressBook| it.registry.is_valid());
             if book.is_none() {
@@ -35,7 +36,8 @@ impl StoredCluster {
             .filter(|_| meta.is_some())
             .and_then(parse);
         let is_used = |meta: &Meta| {
-            book.is_some() || !meta.directories.is_empty() || root.join("raft-state").exists()
+            let has_replicas = root.join(RAFT_STATE).exists() || partition::has_metadata_log(root);
+            book.is_some() || !meta.directories.is_empty() || has_replicas
         };
         Ok(Self {
             is_used: meta.as_ref().is_some_and(is_used),
@@ -50,6 +52,5 @@ pub(crate) fn save_nodes(root: &Path, book: &AddressBook) -> Result<(), DataDirE
     if !book.registry.is_founded() {
         return Ok(());
     }
-    let text = serde_json::to_string_pretty(book).expect("plain fields always serialise") + "\n";
-    files::write_whole(root, FILE, text.as_bytes())
+    json::write(root, FILE, book)
 }

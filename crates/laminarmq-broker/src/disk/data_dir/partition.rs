@@ -1,7 +1,8 @@
 //! The directory of a partition: its name, and `partition.meta`, which identifies its data.
 
 use super::error::DataDirError;
-use super::files;
+use super::names::TOPICS;
+use super::{files, json};
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::topics::METADATA_TOPIC;
 use laminarmq_replica::ReplicaId;
@@ -18,13 +19,20 @@ pub(super) const UNFINISHED: &str = ".unfinished";
 /// Suffix of a directory of an unknown partition, which was renamed and kept.
 pub(super) const STRAY: &str = ".stray";
 
-const FILE: &str = "partition.meta";
-const VERSION: u32 = 1;
+pub(super) const FILE: &str = "partition.meta";
+const VERSION: u32 = json::VERSION;
 
 /// Whether the broker may have created `entry` in `topics/`.
 pub(super) fn is_own(entry: &str) -> bool {
     let stage = [DELETED, UNFINISHED, STRAY];
     stage.iter().any(|end| entry.ends_with(end)) || PartitionName::parse(entry).is_some()
+}
+
+/// Whether a replica was ever opened in the data directory: that of the metadata is the first one.
+pub(super) fn has_metadata_log(root: &Path) -> bool {
+    let name = PartitionName::metadata().to_string();
+    let entries = files::list(&root.join(TOPICS).join(name)).unwrap_or_default();
+    entries.iter().any(|it| !it.starts_with(FILE))
 }
 
 /// A topic name and a partition number; written as `<topic>-<number>`.
@@ -109,23 +117,16 @@ impl PartitionMeta {
 
     /// Reads the file. `None`: it does not exist.
     pub(super) fn read(folder: &Path) -> Result<Option<Self>, DataDirError> {
-        let path = folder.join(FILE);
-        let Some(content) = files::read_whole(&path)? else {
-            return Ok(None);
-        };
-        let meta: Self =
-            serde_json::from_slice(&content).map_err(|error| DataDirError::Damaged {
-                path: path.clone(),
-                reason: error.to_string(),
-            })?;
-        if meta.version != VERSION {
-            return Err(DataDirError::OtherFormat {
-                path,
-                found: meta.version,
-                known: VERSION,
-            });
+        json::read(&folder.join(FILE))
+    }
+
+    /// The same, but a corrupt file counts as missing. A newer format of this file would come with one of `meta.json`.
+    pub(super) fn read_valid(folder: &Path) -> Result<Option<Self>, DataDirError> {
+        match Self::read(folder) {
+            Err(DataDirError::Damaged { .. }) => Ok(None),
+            Err(DataDirError::OtherFormat { found, .. }) if json::may_be_flipped(found) => Ok(None),
+            read => read,
         }
-        Ok(Some(meta))
     }
 }
 
@@ -157,9 +158,8 @@ pub(super) fn create(
 
 /// Replaces the `partition.meta` of a directory.
 pub(super) fn write_meta(folder: &Path, meta: &PartitionMeta) -> Result<(), DataDirError> {
-    let mut text = serde_json::to_string_pretty(meta).expect("plain fields always serialise");
-    text.push('\n');
-    files::write_whole(folder, FILE, text.as_bytes())
+    // It needs no checksum: the metadata has its content.
+    files::write_whole(folder, FILE, &json::encode(meta, false))
 }
 
 fn hex(bytes: [u8; 16]) -> String {

@@ -8,11 +8,13 @@
 //!   the same result.
 //! - The same applies if the file system was mounted again since then: its disk may have failed temporarily.
 //! - After a failed sync the file is removed, if that is still possible, because unsynced writes are lost then, too.
+//! - A corrupt file counts as missing.
 //! - On a host without boot ids, every crash of the broker counts as a host crash.
 
 use super::error::DataDirError;
-use super::files;
 use super::mount::Mount;
+use super::names::RAFT_STATE;
+use super::{files, json};
 use crate::base::env::Env;
 use crate::disk::space::was_out_of_room;
 use serde::{Deserialize, Serialize};
@@ -22,7 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 const FILE: &str = "boot.json";
-const VERSION: u32 = 1;
+const VERSION: u32 = json::VERSION;
 
 /// Contents of the file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +37,15 @@ struct Record {
     /// Mount of the file system; `None` if it is unknown, or if an older version wrote the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mount: Option<Mount>,
+    /// The size of `raft-state` at a clean shutdown, in a file with a checksum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    raft_state_bytes: Option<u64>,
+}
+
+/// What is known about a clean shutdown.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CleanShutdown {
+    pub(super) raft_state_bytes: Option<u64>,
 }
 
 /// See the module's documentation.
@@ -73,7 +84,14 @@ impl ShutdownState {
         is_new: bool,
     ) -> Result<Self, DataDirError> {
         let now = env.boot_id();
-        let before = if is_new { None } else { Self::read(root)? };
+        let before = match Self::read(root) {
+            _ if is_new => None,
+            Err(error @ DataDirError::Damaged { .. }) => {
+                tracing::warn!(%error, "assuming that the host has crashed; check the disk");
+                None
+            }
+            read => read?,
+        };
         let covered = before.filter(|it| it.covers(now.as_ref()));
         let remounted = covered
             .as_ref()
@@ -104,9 +122,12 @@ impl ShutdownState {
         Ok(state)
     }
 
-    /// Whether the last shutdown is known to have been clean.
-    pub(super) fn was_closed(root: &Path) -> bool {
-        matches!(Self::read(root), Ok(Some(record)) if record.clean)
+    /// `None`: the last shutdown is not known to have been clean.
+    pub(super) fn last_clean(root: &Path) -> Option<CleanShutdown> {
+        let record = Self::read(root).ok()?.filter(|record| record.clean)?;
+        Some(CleanShutdown {
+            raft_state_bytes: record.raft_state_bytes,
+        })
     }
 
     /// Makes the next start assume that unsynced writes were lost.
@@ -116,23 +137,7 @@ impl ShutdownState {
     }
 
     fn read(root: &Path) -> Result<Option<Record>, DataDirError> {
-        let path = root.join(FILE);
-        let Some(content) = files::read_whole(&path)? else {
-            return Ok(None);
-        };
-        let record: Record =
-            serde_json::from_slice(&content).map_err(|error| DataDirError::Damaged {
-                path: path.clone(),
-                reason: error.to_string(),
-            })?;
-        if record.version != VERSION {
-            return Err(DataDirError::OtherFormat {
-                path,
-                found: record.version,
-                known: VERSION,
-            });
-        }
-        Ok(Some(record))
+        json::read(&root.join(FILE))
     }
 
     fn write(&self, boot_id: Option<String>, clean: bool) -> Result<(), DataDirError> {
@@ -144,11 +149,10 @@ impl ShutdownState {
             boot_id,
             clean,
             mount: self.mount.clone(),
+            raft_state_bytes: raft_state_bytes(&self.root)
+                .filter(|_| clean && json::has_checksums(&self.root)),
         };
-        let mut text =
-            serde_json::to_string_pretty(&record).expect("plain fields always serialise");
-        text.push('\n');
-        files::write_whole(&self.root, FILE, text.as_bytes())
+        json::write(&self.root, FILE, &record)
     }
 
     /// Whether writes that were not synced may be lost.
@@ -190,6 +194,11 @@ impl ShutdownState {
         }
         self.write(self.now.clone(), true)
     }
+}
+
+/// The present size of `raft-state`. `None`: it is missing.
+pub(super) fn raft_state_bytes(root: &Path) -> Option<u64> {
+    Some(std::fs::metadata(root.join(RAFT_STATE)).ok()?.len())
 }
 
 /// Removes the file. That needs no working disk: the next start either sees the removal in the cache, or finds another boot or mount.

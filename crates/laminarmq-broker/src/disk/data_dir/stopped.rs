@@ -92,7 +92,7 @@ fn no_data(root: &Path) -> DataDirError {
 }
 
 /// Ignores all writes: opening the file repairs and syncs it.
-struct ReadOnly(StateDir);
+pub(super) struct ReadOnly(pub(super) StateDir);
 
 impl StateFs for ReadOnly {
     fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>> {

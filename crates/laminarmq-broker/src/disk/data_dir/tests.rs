@@ -2,6 +2,7 @@ use super::*;
 use laminarmq_replica::GroupId;
 use std::collections::BTreeSet;
 
+mod corruption;
 mod leftovers;
 
 fn open(root: &Path) -> Result<DataDir, DataDirError> {

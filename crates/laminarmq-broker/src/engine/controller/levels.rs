@@ -3,7 +3,7 @@
 use super::level_request::{LevelError, LevelRequest};
 use super::service::Controller;
 use crate::cluster::common_level;
-use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::metadata::{Applied, Command};
 use laminarmq_core::shard::ShardError;
 use std::sync::Arc;
@@ -59,6 +59,11 @@ impl Controller {
         let level = self.metadata.state().level();
         if let Some((cluster, _)) = &self.wiring.cluster {
             cluster.peers.require_level(level.0);
+        }
+        if level.has(Feature::Repair)
+            && let Err(error) = self.wiring.local.opener.dir().protect_files()
+        {
+            tracing::warn!(%error, "cannot write a copy of meta.json; the next start tries again");
         }
         let image = &self.wiring.image;
         image.send_modify(|image| Arc::make_mut(image).set_level(level));

@@ -315,6 +315,7 @@ impl LocalPartitions {
     pub(super) fn clear_leftovers(&self, topics: &[Arc<TopicImage>]) -> Result<(), OpenError> {
         let mut names = BTreeSet::from([PartitionName::metadata().to_string()]);
         for image in topics {
+            self.opener.repair_metas(&image.topic)?;
             names.extend(self::names(&image.topic, self.node).map(|(name, _)| name.to_string()));
         }
         Ok(self.opener.dir().clear_leftovers(&names)?)

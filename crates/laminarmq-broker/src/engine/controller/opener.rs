@@ -1,15 +1,15 @@
 //! Opens the replicas of this node's partitions: directory, log, and persisted Raft state.
 
 use crate::base::env::Env;
-use crate::disk::data_dir::{DataDir, DataDirError, PartitionMeta, PartitionName};
+use crate::disk::data_dir::{DataDir, DataDirError, Expected, PartitionMeta, PartitionName};
 use crate::limits::PARTITION_TAIL_BYTES_MAX;
-use laminarmq::{FileEnv, OpenFiles, Recovery};
+use laminarmq::{FileEnv, Log, OpenFiles, Recovery};
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{LocalReplicas, StoredReplica, Topic, TopicPartition};
+use laminarmq_core::metadata::{LocalReplicas, Registry, StoredReplica, Topic, TopicPartition};
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::TopicSettings;
 use laminarmq_replica::{Flush, GroupId, GroupState, Replica, ReplicaConfig, ReplicaId};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -56,19 +56,36 @@ pub enum OpenError {
     },
 }
 
+impl OpenError {
+    /// Whether `raft-state` lacks the state of a replica that may have voted.
+    pub(crate) fn is_state_lost(&self) -> bool {
+        use laminarmq_replica::OpenError::StateLost;
+        matches!(
+            self,
+            Self::Replica {
+                source: StateLost { .. },
+                ..
+            }
+        )
+    }
+}
+
 /// See the module's documentation. Shared by the threads that open partitions in parallel.
 #[derive(Debug)]
 pub(crate) struct Opener {
     dir: Arc<DataDir>,
     env: Env,
     replicas: LocalReplicas,
-    /// The nodes that have founded the cluster.
-    nodes: Vec<NodeId>,
+    node: NodeId,
+    /// As of the start.
+    registry: Registry,
     /// Open files of all partitions; their number is limited.
     files: OpenFiles,
     /// The Raft state that was persisted when the broker started. Each entry is removed when its group is
     /// opened.
     saved: Mutex<HashMap<GroupId, GroupState>>,
+    /// The groups whose `partition.meta` was written again, until they are opened.
+    repaired: Mutex<BTreeSet<GroupId>>,
     tails: Mutex<TailBudget>,
 }
 
@@ -77,7 +94,7 @@ impl Opener {
         dir: Arc<DataDir>,
         env: Env,
         node: NodeId,
-        nodes: &[NodeId],
+        registry: Registry,
         saved: Vec<GroupState>,
         tail_cache_bytes: u64,
         files: OpenFiles,
@@ -95,9 +112,11 @@ impl Opener {
             dir,
             env,
             replicas,
-            nodes: nodes.to_vec(),
+            node,
+            registry,
             files,
             saved: Mutex::new(saved),
+            repaired: Mutex::default(),
             tails: Mutex::new(tails),
         }
     }
@@ -108,9 +127,76 @@ impl Opener {
 
     /// Opens the replica of the metadata group.
     pub(crate) fn open_metadata(&self) -> Result<Replica<FileEnv>, OpenError> {
-        let config = self.replicas.metadata_config(&self.nodes);
-        let meta = PartitionMeta::metadata(config.replica.get());
-        self.open(&PartitionName::metadata(), &meta, config, None)
+        let mut config = self.replicas.metadata_config(&self.registry.founders);
+        let (name, meta) = (
+            PartitionName::metadata(),
+            PartitionMeta::metadata(config.replica.get()),
+        );
+        self.repair_meta(&name, &meta, &|_| None)?;
+        let epochs = self.dir.epochs();
+        let has_state = self.saved_replica(config.group).is_some();
+        let is_only_voter = self.registry.voters == [self.node];
+        if !has_state && epochs.lost_files().raft_state && is_only_voter {
+            if !self.registry.is_founded() && epochs.has_received() {
+                return Err(self.dir.unknown_members().into());
+            }
+            LocalReplicas::as_only_voter(&mut config);
+        } else if !has_state && !is_only_voter && config.members.is_sole_voter(config.replica) {
+            // It has founded the cluster alone, and would elect itself.
+            return Err(OpenError::Replica {
+                path: self.dir.partition_path(&name),
+                source: laminarmq_replica::OpenError::StateLost { entries: 0 },
+            });
+        }
+        self.open(&name, &meta, config, None)
+    }
+
+    /// Repairs the `partition.meta` files of a topic, before any directory is removed or renamed because of its file.
+    pub(crate) fn repair_metas(&self, topic: &Topic) -> Result<(), DataDirError> {
+        let local = || {
+            (0..)
+                .zip(&topic.partitions)
+                .filter(|(_, it)| it.is_on(self.node))
+        };
+        let sibling = |group| Some(local().find(|(_, it)| it.group == group)?.0);
+        for (number, placed) in local() {
+            let replica = self.replicas.assignment(placed).id;
+            let meta = PartitionMeta::new(topic.id.0, placed.group.0, replica.get());
+            self.repair_meta(&PartitionName::new(&topic.name, number), &meta, &sibling)?;
+        }
+        Ok(())
+    }
+
+    fn repair_meta(
+        &self,
+        name: &PartitionName,
+        meta: &PartitionMeta,
+        sibling: &dyn Fn(GroupId) -> Option<u32>,
+    ) -> Result<(), DataDirError> {
+        let group = GroupId(meta.group_id);
+        let saved = self.saved_replica(group);
+        if self.dir.repair_partition_meta(&Expected {
+            name,
+            meta,
+            saved,
+            sibling,
+        })? {
+            self.repaired
+                .lock()
+                .expect("no holder panics")
+                .insert(group);
+        }
+        Ok(())
+    }
+
+    fn saved_replica(&self, group: GroupId) -> Option<ReplicaId> {
+        Some(
+            self.saved
+                .lock()
+                .expect("no holder panics")
+                .get(&group)?
+                .replica,
+        )
     }
 
     /// Opens the replica of a partition. `None`: it stays offline, because its data is in another data directory of this node.
@@ -173,7 +259,6 @@ impl Opener {
             .give_back(group);
     }
 
-    #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn open(
         &self,
         name: &PartitionName,
@@ -194,10 +279,11 @@ impl Opener {
             .as_ref()
             .filter(|_| is_alone)
             .map(|state| state.commit);
+        let is_compacted = settings.is_some_and(|it| it.cleanup.compacts());
         let stored = StoredReplica {
             state,
             has_directory: !folder.created,
-            is_compacted: settings.is_some_and(|it| it.cleanup.compacts()),
+            is_compacted,
         };
         let Ok(saved) = self.replicas.saved_state(placed, &mut config, stored) else {
             return Err(OpenError::Emptied { path });
@@ -210,6 +296,11 @@ impl Opener {
                 committed_index = %committed,
                 "partition directory is missing and there is no other replica: all its records are lost; created an empty log"
             );
+        }
+        let epochs = self.dir.epochs();
+        if saved.is_none() && !folder.created && epochs.lost_files().raft_state {
+            self.replicas
+                .without_state(placed, &mut config, is_compacted, epochs.older_copy_of());
         }
         let env = FileEnv::sharing(&path, &self.files).map_err(|source| OpenError::Files {
             path: path.clone(),
@@ -226,45 +317,63 @@ impl Opener {
             log_recovery(name, log.recovery(), self.env.monotonic() - began);
         }
         if saved.is_some() {
-            if log.recovery().lacks_last_segment {
-                tracing::error!(
-                    partition = %name,
-                    end_index = log.end_index(),
-                    "the last segment is missing: its records are copied from the other replicas; if there are none, they are lost"
-                );
-            }
-            let shutdown = self.dir.shutdown_state();
-            if LocalReplicas::shows_unclean_shutdown(&config, log.recovery()) {
-                shutdown.mark_unclean()?;
-            }
-            let (was_unclean, older_copy_of) =
-                (shutdown.was_unclean(), self.dir.epochs().older_copy_of());
-            config.possible_data_loss = self.replicas.possible_data_loss(
-                placed,
-                &config,
-                log.recovery(),
-                was_unclean,
-                older_copy_of,
-            );
-            if was_unclean && config.flush == Flush::Os {
-                tracing::warn!(
-                    partition = %name,
-                    "unclean shutdown or corrupt files: with flush=os this replica may be missing its latest records; it copies them \
-                     from the other replicas, if there are any"
-                );
-            }
-            if older_copy_of.is_some() && config.members.is_sole_voter(config.replica) {
-                tracing::warn!(
-                    partition = %name,
-                    end_index = log.end_index(),
-                    "the partition has no other replica and continues with the records in this data directory; if the directory is an \
-                     older copy, later records are lost"
-                );
-            }
+            self.check_for_loss(name, placed, &mut config, &log)?;
         }
         let env = self.env.clone();
         Replica::open(config, log, saved, Box::new(move || env.next_u64()))
             .map_err(|source| OpenError::Replica { path, source })
+    }
+
+    /// Decides whether a replica with a saved state may be missing acknowledged entries.
+    fn check_for_loss(
+        &self,
+        name: &PartitionName,
+        placed: Option<&TopicPartition>,
+        config: &mut ReplicaConfig,
+        log: &Log<FileEnv>,
+    ) -> Result<(), DataDirError> {
+        if log.recovery().lacks_last_segment {
+            tracing::error!(
+                partition = %name,
+                end_index = log.end_index(),
+                "the last segment is missing: its records are copied from the other replicas; if there are none, they are lost"
+            );
+        }
+        let shutdown = self.dir.shutdown_state();
+        if LocalReplicas::shows_unclean_shutdown(config, log.recovery()) {
+            shutdown.mark_unclean()?;
+        }
+        let (was_unclean, older_copy_of) =
+            (shutdown.was_unclean(), self.dir.epochs().older_copy_of());
+        config.possible_data_loss = self.replicas.possible_data_loss(
+            placed,
+            config,
+            log.recovery(),
+            was_unclean,
+            older_copy_of,
+        );
+        // The directory may also have been replaced by that of another node.
+        config.possible_data_loss |= self
+            .repaired
+            .lock()
+            .expect("no holder panics")
+            .remove(&config.group);
+        if was_unclean && config.flush == Flush::Os {
+            tracing::warn!(
+                partition = %name,
+                "unclean shutdown or corrupt files: with flush=os this replica may be missing its latest records; it copies them \
+                 from the other replicas, if there are any"
+            );
+        }
+        if older_copy_of.is_some() && config.members.is_sole_voter(config.replica) {
+            tracing::warn!(
+                partition = %name,
+                end_index = log.end_index(),
+                "the partition has no other replica and continues with the records in this data directory; if the directory is an \
+                 older copy, later records are lost"
+            );
+        }
+        Ok(())
     }
 }
 

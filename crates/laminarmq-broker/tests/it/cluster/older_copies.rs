@@ -38,7 +38,7 @@ pub(crate) fn copy_of(dir: impl AsRef<Path>) -> TempDir {
 }
 
 /// Returns a file of a data directory; empty if it does not exist.
-fn file(dir: &Path, name: &str) -> String {
+pub(super) fn file(dir: &Path, name: &str) -> String {
     fs::read_to_string(dir.join(name)).unwrap_or_default()
 }
 
@@ -152,13 +152,13 @@ async fn whole_cluster_moves_to_copies() {
     trio.stop_all().await;
 }
 
-fn two_nodes(config: &mut BrokerConfig) {
+pub(super) fn two_nodes(config: &mut BrokerConfig) {
     let cluster = config.cluster.as_mut().unwrap();
     cluster.members.truncate(2);
     cluster.default_replication = 2;
 }
 
-async fn start_pair(settings: fn(i32, &mut BrokerConfig)) -> Trio {
+pub(super) async fn start_pair(settings: fn(i32, &mut BrokerConfig)) -> Trio {
     let mut pair = Trio {
         peers: free_addresses(NODES.len() * 2),
         links: BTreeMap::new(),
@@ -209,7 +209,7 @@ async fn copy_of_the_learner_of_two_nodes_recovers_from_the_voter() {
 
 /// Waits until the voter has applied the end of the change to one voter, and returns the learner. The registry names the voter
 /// earlier, while the group still needs both nodes.
-async fn until_learner(pair: &Trio) -> i32 {
+pub(super) async fn until_learner(pair: &Trio) -> i32 {
     let topics = vec![TopicData {
         topic_name: "__cluster_metadata".to_owned(),
         partitions: vec![PartitionData { partition_index: 0 }],

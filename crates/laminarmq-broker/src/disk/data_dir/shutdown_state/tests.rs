@@ -138,15 +138,14 @@ async fn doubt_persists_across_restart() {
 }
 
 #[test]
-fn invalid_state_file_is_rejected() {
+fn corrupt_file_counts_as_a_crash_and_a_newer_one_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let env = Env::new(Arc::new(Machine(None)), Arc::new(Machine(None)));
-    for (content, wrong) in [
-        ("{", "corrupt"),
-        (r#"{"version": 9, "boot_id": null, "clean": true}"#, "9"),
-    ] {
+    let open = |content: &str| {
         std::fs::write(dir.path().join(FILE), content).unwrap();
-        let error = ShutdownState::open(dir.path(), &env, None, false).unwrap_err();
-        assert!(error.to_string().contains(wrong), "{error}");
-    }
+        ShutdownState::open(dir.path(), &env, None, false)
+    };
+    assert!(open("{").unwrap().was_unclean());
+    let error = open(r#"{"version": 9, "boot_id": null, "clean": true}"#).unwrap_err();
+    assert!(error.to_string().contains("version 9"), "{error}");
 }
