@@ -71,6 +71,9 @@ pub const SCRUB_STEP_BYTES: u64 = 1 << 20;
 /// A smaller segment counts as this number of bytes for the rate, because it costs a seek.
 pub const SCRUB_SEGMENT_BYTES_MIN: u64 = 128 << 10;
 
+/// Minimum time between two saves of the position of the scrubbing within a pass.
+pub(crate) const SCRUB_SAVE_EVERY: Duration = Duration::from_secs(2);
+
 /// Default of [`Limits::descriptors`](super::Limits::descriptors).
 pub const DESCRIPTORS_DEFAULT: usize = 8192;
 

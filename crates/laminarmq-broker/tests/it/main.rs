@@ -22,5 +22,6 @@ mod metrics;
 mod produce_fetch;
 mod recover;
 mod retention;
+mod scrub;
 mod settings;
 mod topics;
