@@ -37,6 +37,9 @@ fuzz/run --same 60000
 # The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
 LONG_TESTS = "LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::"
 
+# "test-programs" builds it.
+DISK_DRILL = '"$CARGO_TARGET_DIR/debug/disk-drill" '
+
 
 def simulator(first_seed: int, seeds: int, nodes: int) -> str:
     """Other seeds than those of the tests."""
@@ -77,6 +80,7 @@ SHORT = [
     waits("test", "ci/test", "tools", "test-programs", weight=2),
     # Each kind of fault once.
     waits("chaos", "ci/chaos/run 13", "tools", "test-programs"),
+    waits("disk-drill", DISK_DRILL + "short", "test-programs"),
     # Starts last, to use the processor time that the tests leave.
     computes("simulator", simulator(first_seed=1000, seeds=60, nodes=20), "binary", "test-programs"),
 ]
@@ -86,6 +90,7 @@ LONG = [
     computes("release-bab95ba", "ci/drills/build-release bab95ba"),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
+    waits("disk-drill-long", DISK_DRILL + "all", "tools", "test-programs"),
     waits("packages", "packaging/check", "tools"),
     # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
     waits(

@@ -188,6 +188,12 @@ impl IdempotentLoad {
         self.context.lock().values().map(BTreeMap::len).sum()
     }
 
+    /// The same for one partition.
+    #[must_use]
+    pub fn delivered_to(&self, partition: i32) -> usize {
+        self.context.lock().get(&partition).map_or(0, BTreeMap::len)
+    }
+
     /// Waits until all records are delivered; returns the offset of each record number, by partition. Some
     /// offsets may be [`UNKNOWN_OFFSET`].
     ///

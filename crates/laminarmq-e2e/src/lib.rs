@@ -5,6 +5,7 @@
 
 pub mod chaos;
 pub mod corpus;
+pub mod disk_drill;
 pub mod group_journal;
 pub mod history;
 pub mod hostile;

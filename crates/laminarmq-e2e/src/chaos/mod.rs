@@ -32,8 +32,8 @@ use rand_chacha::ChaCha8Rng;
 use crate::idempotent::{IdempotentLoad, UNKNOWN_OFFSET};
 use laminarmq_testkit::cluster::{NODES, TestCluster};
 
-const TOPIC: &str = "survives";
-const PARTITIONS: i32 = 3;
+pub(crate) const TOPIC: &str = "survives";
+pub(crate) const PARTITIONS: i32 = 3;
 /// Maximum number of deliveries in a round before its fault.
 const DELIVERIES_MAX: usize = 2000;
 /// Minimum number of deliveries during the fault.
@@ -154,17 +154,7 @@ impl Chaos {
         } = self;
         let sent = load.sent();
         let delivered = load.finish();
-        let all: Vec<_> = (0..NODES).collect();
-        check_leaders(&cluster, &all, sent, &delivered);
-        for away in 0..NODES {
-            shut_down(&mut cluster, away);
-            let others: Vec<_> = all.iter().copied().filter(|&at| at != away).collect();
-            check_leaders(&cluster, &others, sent, &delivered);
-            cluster.restart(&[away]);
-        }
-        for place in 0..NODES {
-            shut_down(&mut cluster, place);
-        }
+        check_with_each_node_away(&mut cluster, sent, &delivered);
         let offsets = delivered.values().flat_map(BTreeMap::values);
         let unknown = offsets.filter(|&&offset| offset == UNKNOWN_OFFSET).count();
         for (kind, count) in &injected {
@@ -245,7 +235,7 @@ impl Chaos {
     }
 }
 
-fn others(place: usize) -> Vec<usize> {
+pub(crate) fn others(place: usize) -> Vec<usize> {
     (0..NODES).filter(|&other| other != place).collect()
 }
 
@@ -255,7 +245,7 @@ fn id(place: usize) -> usize {
 }
 
 /// Must be called before a restart, which clears the output.
-fn assert_no_panic(cluster: &TestCluster, place: usize) {
+pub(crate) fn assert_no_panic(cluster: &TestCluster, place: usize) {
     let output = cluster.brokers[place].output();
     assert!(
         !output.contains("panicked"),
@@ -265,12 +255,31 @@ fn assert_no_panic(cluster: &TestCluster, place: usize) {
 }
 
 /// Shuts down a broker cleanly, and waits for its exit.
-fn shut_down(cluster: &mut TestCluster, place: usize) {
+pub(crate) fn shut_down(cluster: &mut TestCluster, place: usize) {
     let broker = &mut cluster.brokers[place];
     broker.sigterm();
     let status = broker.wait_for_exit();
     assert!(status.success(), "{status}:\n{}", broker.output());
     assert_no_panic(cluster, place);
+}
+
+/// Compares the logs with the delivered records: with all nodes, and without each of them. Then stops the brokers.
+pub(crate) fn check_with_each_node_away(
+    cluster: &mut TestCluster,
+    sent: u64,
+    delivered: &BTreeMap<i32, BTreeMap<u64, i64>>,
+) {
+    let all: Vec<_> = (0..NODES).collect();
+    check_leaders(cluster, &all, sent, delivered);
+    for away in 0..NODES {
+        shut_down(cluster, away);
+        let others: Vec<_> = all.iter().copied().filter(|&at| at != away).collect();
+        check_leaders(cluster, &others, sent, delivered);
+        cluster.restart(&[away]);
+    }
+    for place in 0..NODES {
+        shut_down(cluster, place);
+    }
 }
 
 /// Compares the logs of the leaders with the delivered records, once each partition has a leader in `among`.
