@@ -108,16 +108,16 @@ impl World {
         let directory = &mut self.node(id).directory;
         let (group, replica) = (config.group, config.replica);
         let found = directory.partitions.remove(&group);
+        let has_directory = found.is_some();
         let stored = StoredReplica {
             state,
-            has_directory: found.is_some(),
+            has_directory,
             is_compacted: false,
         };
         let (disk, marks) = found.map_or_else(
             || (directory.root.another_log(None), Marks::default()),
             |it| (it.log, it.marks),
         );
-        config.state_was_lost = directory.state_was_lost;
         disk.set_now_ms(START_MS.unsigned_abs());
         disk.start();
         directory.partitions.insert(
@@ -132,9 +132,12 @@ impl World {
         let saved = replicas
             .saved_state(placed, &mut config, stored)
             .map_err(|_| format!("the directory of group {group} is missing"))?;
+        if saved.is_none() && has_directory && directory.epochs.lost.raft_state {
+            replicas.without_state(placed, &mut config, false, directory.epochs.older_copy_of);
+        }
         let log = LocalReplicas::open_log(disk, &config, saved.as_ref())
             .map_err(|error| error.to_string())?;
-        config.possible_data_loss = saved.is_some()
+        config.possible_data_loss |= saved.is_some()
             && replicas.possible_data_loss(
                 placed,
                 &config,

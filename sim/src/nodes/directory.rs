@@ -18,8 +18,6 @@ pub(super) struct Directory {
     pub(super) epochs: EpochState,
     /// Whether the host has crashed since the replicas were opened.
     pub(super) was_unclean: bool,
-    /// Whether `raft-state` was corrupt at some time.
-    pub(super) state_was_lost: bool,
 }
 
 pub(super) struct PartitionDirectory {
@@ -41,7 +39,6 @@ impl Directory {
             book,
             epochs: EpochState::default(),
             was_unclean: false,
-            state_was_lost: false,
         }
     }
 
@@ -74,7 +71,6 @@ impl Directory {
             book: self.book.clone(),
             epochs: self.epochs.clone(),
             was_unclean: self.was_unclean,
-            state_was_lost: self.state_was_lost,
         }
     }
 }

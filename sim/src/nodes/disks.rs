@@ -113,8 +113,7 @@ impl World {
             self.counts.states_lost += 1;
             self.kill(id, "its raft-state is corrupt");
             let directory = &mut self.node(id).directory;
-            directory.epochs.set_older_copy();
-            directory.state_was_lost = true;
+            directory.epochs.set_state_lost();
             directory
                 .partitions
                 .values_mut()

@@ -29,6 +29,7 @@ impl World {
         node.directory.disks().for_each(Disk::start);
         let facts = DirectoryFacts {
             is_outdated: node.directory.epochs.is_outdated(),
+            lost: node.directory.epochs.lost,
             ..node.directory.facts.clone()
         };
         node.known = Some(DirectoryIds::of(&facts.id, facts.known.clone()));
