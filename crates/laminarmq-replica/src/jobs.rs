@@ -39,6 +39,7 @@ pub(crate) enum Work<E: LogEnv> {
     Finish(Writer<E>),
 }
 
+#[expect(clippy::large_enum_variant, reason = "it is boxed as a whole")]
 pub(crate) enum Outcome<E: LogEnv> {
     Read(Vec<Result<Vec<StoredEntry>, ReadError>>),
     Copy(
