@@ -76,6 +76,8 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     must_reopen: bool,
     /// See [`Input::SlowDisks`](super::Input::SlowDisks).
     slow_nodes: Arc<[NodeId]>,
+    /// Ticks for which it has tried to hand over because its disk is slow.
+    handover_ticks: u32,
 }
 
 enum Waiting<O: ShardTypeConfig> {
@@ -127,6 +129,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             report_in: 0,
             must_reopen: false,
             slow_nodes: Arc::default(),
+            handover_ticks: 0,
         }
     }
 

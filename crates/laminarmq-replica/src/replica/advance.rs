@@ -173,6 +173,9 @@ impl<E: LogEnv> Replica<E> {
             |consensus, at| Ok(entry(consensus, tail_cache, at)),
             |consensus| snapshot(consensus, end_offset, members),
         )?;
+        if !self.can_describe_start() {
+            messages.retain(|(_, it)| !matches!(it.body, PeerBody::Snapshot { .. }));
+        }
         self.tail_cache.shrink();
         self.tail_cache_changed();
         for (_, message) in &mut messages {

@@ -145,6 +145,12 @@ impl<E: LogEnv> Replica<E> {
             .is_some_and(|it| !it.has_no_copy && lost().is_some())
     }
 
+    /// Whether the base offset of the first entry is known, which a snapshot needs. The start offset may be inside that entry.
+    pub(super) fn can_describe_start(&self) -> bool {
+        let store = self.consensus.store();
+        !store.losses.is_unknown(store.start().index)
+    }
+
     /// The last step of opening a replica.
     pub(super) fn begin_with_damage(&mut self) {
         let Some(segments) = std::num::NonZero::new(self.log().damaged_segments().count()) else {

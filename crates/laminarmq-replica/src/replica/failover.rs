@@ -37,6 +37,14 @@ impl<E: LogEnv> Replica<E> {
         self.is_reluctant = is_reluctant;
     }
 
+    /// As leader: becomes a follower without a successor, so that the others elect one.
+    pub fn step_down(&mut self) {
+        if !self.ended && self.is_leader() {
+            self.record_activity();
+            self.consensus.become_follower();
+        }
+    }
+
     /// Whether the replica has timers.
     pub(super) fn takes_part(&self) -> bool {
         !self.ended && !self.uninitialized && self.install.is_none() && self.halt.is_none()

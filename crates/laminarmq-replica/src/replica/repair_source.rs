@@ -78,7 +78,7 @@ impl<E: LogEnv> Replica<E> {
                 at,
                 offset,
                 members,
-            }) => Some(Copies::Trimmed {
+            }) if self.can_describe_start() => Some(Copies::Trimmed {
                 at,
                 offset,
                 members,

@@ -510,7 +510,8 @@ fn a_sole_voter_does_not_replace_commands_that_its_learner_may_have() {
     config.members.learners.push(ReplicaId(2));
     let mut node = Node::new(config);
     node.settle();
-    for token in 0..BATCHES {
+    // The last segment has more than the last write.
+    for token in 0..BATCHES + 4 {
         let command = Bytes::from(format!("command {token:040}"));
         node.replica.propose_command(command, Token(token)).unwrap();
         node.settle();
@@ -518,4 +519,38 @@ fn a_sole_voter_does_not_replace_commands_that_its_learner_may_have() {
     delete(&node, node.replica.log().segments().count() - 1);
     let refused = node.try_restart_damaged();
     assert!(matches!(refused, Err(OpenError::EndLost)), "{refused:?}");
+}
+
+#[test]
+fn no_snapshot_is_sent_while_the_offset_of_the_first_entry_is_lost() {
+    let mut group = filled(&[1, 2, 3]);
+    for token in 0..BATCHES {
+        group.node(1).propose(token, 2);
+        group.settle_without(|_, to, _| to.get() == 3);
+    }
+    let inside_batch = TrimTo::Offset(Offset(BATCHES * 3 + 1));
+    group
+        .node(1)
+        .replica
+        .propose_trim(inside_batch, Token(0))
+        .unwrap();
+    ticks_without(&mut group, &[3]);
+    let values = group.node(1).values(BATCHES * 3 + 2);
+    let node = group.node(1);
+    let first = segment(node, 0).base_index;
+    flip(node, node.replica.log().start_index(), 9);
+    node.disk.set_file(first, Part::Index, None);
+    node.restart_damaged();
+    for _ in 0..TICKS {
+        for id in [1, 3] {
+            group.node(id).replica.tick();
+        }
+        group.settle_without(|from, to, it| {
+            assert!(!matches!(it.body, PeerBody::Snapshot { .. }), "{it:?}");
+            from.get() == 2 || to.get() == 2
+        });
+    }
+    assert!(group.node(1).replica.is_damaged());
+    ticks(&mut group);
+    assert_whole(&mut group, &values);
 }

@@ -1,7 +1,8 @@
 //! Behaviour of a partition when disks corrupt data or hang.
 //!
 //! - The replica repairs its log by itself; the partition runs its jobs, and reopens it when it asks for that.
-//! - A leader on a node with a slow disk hands over, if the voters with working disks are a majority without it.
+//! - A leader on a node with a slow disk hands over, if the voters with working disks are a majority without it. If the transfer
+//!   does not end, because it cannot read the entries that its successor lacks, it steps down.
 //! - A leader prefers successors that have neither a slow disk nor a damaged log.
 
 use super::{Outputs, Partition};
@@ -10,6 +11,9 @@ use crate::shard::{Output, ShardError, ShardTypeConfig};
 use laminarmq_replica::{Corruption, Fatal, JobDone, Offset, ReplicaId};
 use std::ops::Range;
 use std::sync::Arc;
+
+/// A leader with a slow disk tries a transfer for this many ticks, which is longer than an election takes.
+const HANDOVER_TICKS_MAX: u32 = 20;
 
 impl<O: ShardTypeConfig> Partition<O> {
     pub(in crate::shard) fn report_corruption(&mut self, found: Corruption) {
@@ -86,15 +90,19 @@ impl<O: ShardTypeConfig> Partition<O> {
             || !self.replica.is_leader()
             || !self.is_slow(self.replica.id())
         {
+            self.handover_ticks = 0;
             return false;
         }
-        let works = |id| !self.is_slow(id) && self.is_in_sync(id);
-        let successor = self
-            .successor(works)
-            .filter(|_| self.replica.members().has_quorum(works));
-        if let Some(successor) = successor {
-            self.replica.transfer_leadership(successor);
+        let works = |id| !self.is_slow(id) && self.replica.progress(id).is_some_and(|it| it.active);
+        let has_majority = self.replica.members().has_quorum(works);
+        let Some(successor) = self.successor(works).filter(|_| has_majority) else {
+            return false;
+        };
+        self.handover_ticks += 1;
+        match self.handover_ticks > HANDOVER_TICKS_MAX {
+            true => self.replica.step_down(),
+            false => self.replica.transfer_leadership(successor),
         }
-        successor.is_some()
+        true
     }
 }

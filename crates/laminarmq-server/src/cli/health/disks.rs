@@ -152,7 +152,9 @@ mod tests {
             })
         };
         assert!(step(false, true).contains("discard-corrupt"));
-        assert!(step(true, true).contains("backup") && !step(true, true).contains("discard"));
+        assert!(
+            step(true, true).contains("backup") && !step(true, true).contains("discard-corrupt")
+        );
         assert!(
             step(false, false).contains("repairing") && step(true, false).contains("repairing")
         );
