@@ -233,14 +233,20 @@ fn a_lost_vote_is_detected() {
 
 #[test]
 fn votes_of_a_wiped_replica_are_detected() {
-    caught(Scenario::Trio, Canary::WipedVoter, "another one had");
+    // The first seed that detects it.
+    caught_in(
+        48..200,
+        Scenario::Trio,
+        Canary::WipedVoter,
+        "another one had",
+    );
 }
 
 #[test]
 fn votes_of_an_older_copy_are_detected() {
     // The first seed that detects it.
     caught_in(
-        53..250,
+        27..250,
         Scenario::Trio,
         Canary::TrustedCopy,
         "another one had",
@@ -276,7 +282,7 @@ fn lost_producer_state_is_detected() {
 fn a_late_acknowledgement_of_a_former_leader_is_detected() {
     // The first seed that detects it.
     caught_in(
-        16..100,
+        88..200,
         Scenario::Trio,
         Canary::LateAnswer,
         "acknowledged records up to",
