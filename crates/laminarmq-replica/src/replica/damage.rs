@@ -180,6 +180,8 @@ impl<E: LogEnv> Replica<E> {
             && !knows_end
             && !self.members.members.is_sole_voter(self.config.replica)
         {
+            // The end offset may be a guess.
+            self.high_watermark = self.high_watermark.min(at_end.offsets.start);
             return self.halt(Change::Cut(LogIndex(at_end.entries.start)));
         }
         self.decide_campaigns();

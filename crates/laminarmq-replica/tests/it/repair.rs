@@ -554,3 +554,11 @@ fn no_snapshot_is_sent_while_the_offset_of_the_first_entry_is_lost() {
     ticks(&mut group);
     assert_whole(&mut group, &values);
 }
+
+#[test]
+fn the_high_watermark_does_not_include_a_corrupt_end_that_is_dropped() {
+    let mut group = filled(&[1, 2, 3]);
+    let node = group.node(2);
+    corrupt_end(node);
+    assert_eq!(node.replica.high_watermark(), offsets(BATCHES + 1).start);
+}
