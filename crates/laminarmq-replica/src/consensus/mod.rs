@@ -417,6 +417,7 @@ impl<E: LogEnv> Consensus<E> {
             matched: LogIndex(progress.matched),
             commit: LogIndex(progress.committed_index),
             active: progress.recent_active && follows,
+            responds: progress.recent_active,
         })
     }
 

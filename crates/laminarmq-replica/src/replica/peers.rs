@@ -26,6 +26,8 @@ pub struct PeerProgress {
     /// Whether the leader has recently received a message from the peer, and the peer has all
     /// entries or receives pipelined appends.
     pub active: bool,
+    /// Whether the leader has recently received a message from the peer.
+    pub responds: bool,
 }
 
 impl<E: LogEnv> Replica<E> {

@@ -84,7 +84,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         !self.is_slow(id) && !self.replica.is_damaged_peer(id)
     }
 
-    /// Starts a transfer of the leadership if the disk of this node is slow. Returns whether it did.
+    /// Hands the leadership over if the disk of this node is slow. Returns whether it is doing that.
     pub(in crate::shard) fn hand_over_if_slow(&mut self) -> bool {
         if self.slow_nodes.is_empty()
             || !self.replica.is_leader()
@@ -93,15 +93,17 @@ impl<O: ShardTypeConfig> Partition<O> {
             self.handover_ticks = 0;
             return false;
         }
-        let works = |id| !self.is_slow(id) && self.replica.progress(id).is_some_and(|it| it.active);
-        let has_majority = self.replica.members().has_quorum(works);
-        let Some(successor) = self.successor(works).filter(|_| has_majority) else {
+        let works =
+            |id| !self.is_slow(id) && self.replica.progress(id).is_some_and(|it| it.responds);
+        if !self.replica.members().has_quorum(works) {
             return false;
-        };
+        }
+        let successor = self.successor(works);
         self.handover_ticks += 1;
-        match self.handover_ticks > HANDOVER_TICKS_MAX {
-            true => self.replica.step_down(),
-            false => self.replica.transfer_leadership(successor),
+        if self.handover_ticks > HANDOVER_TICKS_MAX {
+            self.replica.step_down();
+        } else if let Some(successor) = successor {
+            self.replica.transfer_leadership(successor);
         }
         true
     }
