@@ -58,7 +58,7 @@ impl Reserve {
             return;
         }
         self.bytes = 0;
-        // A nearly full disk gives what it has, at least the blocks that were just released.
+        // On a nearly full disk, only the free blocks are allocated, at least those that were just released.
         let mut piece = wanted;
         while piece >= PIECE_BYTES_MIN && self.bytes < wanted {
             self.grow(piece.min(wanted - self.bytes));
