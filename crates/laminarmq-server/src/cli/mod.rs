@@ -5,6 +5,7 @@ mod brokers;
 mod cluster;
 mod completion;
 mod config;
+mod confirm;
 mod consume;
 mod demo;
 mod disks;

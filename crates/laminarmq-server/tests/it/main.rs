@@ -3,7 +3,9 @@
 mod common;
 
 mod bench_failover;
+mod bulk;
 mod cli;
+mod cluster_info;
 mod completion;
 mod corrupt_records;
 mod demo;
@@ -15,9 +17,16 @@ mod groups;
 mod health;
 #[cfg(target_os = "linux")]
 mod hung_disk;
+mod input;
 mod log;
+mod messages;
+mod migration;
 mod one_node_away;
+mod other_tools;
+mod profiles;
+mod search;
 mod serve;
 mod topics;
 mod transfer;
 mod verbs;
+mod watch;

@@ -1,7 +1,6 @@
 //! `laminarmq topic discard-corrupt`.
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use laminarmq_client::{Client, Missing, Node, Topic, clock};
 use serde_json::json;
 
 use crate::cli::moves::{self, POLL_INTERVAL};
-use crate::cli::{BrokerArgs, JsonArgs, disks, partitions};
+use crate::cli::{BrokerArgs, JsonArgs, confirm, disks, partitions};
 use crate::failure::Failure;
 use crate::output::{self, Out, human};
 
@@ -130,17 +129,11 @@ fn lines(topic: &str, listed: &Listed) -> impl Iterator<Item = String> {
     })
 }
 
-/// Asks on the terminal. Without one, the answer is no.
 fn confirm(args: &DiscardArgs, listed: &Listed) -> bool {
-    if !io::stdin().is_terminal() {
-        return false;
-    }
-    if args.json.json {
+    if args.json.json && confirm::can_ask() {
         lines(&args.name, listed).for_each(output::note);
     }
-    output::note("Discard these permanently? Type yes to continue.");
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer).is_ok() && answer.trim().eq_ignore_ascii_case("yes")
+    confirm::ask("Discard these permanently?")
 }
 
 /// The leader among corrupt replicas, once it knows that no other replica has a copy.

@@ -1,0 +1,1 @@
+//! Commands that list what they will change, and ask.

@@ -1,0 +1,1 @@
+//! `cluster info` and `cluster connections`.

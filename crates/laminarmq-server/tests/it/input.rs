@@ -1,0 +1,1 @@
+//! `produce` with files as people save them.

@@ -1,0 +1,1 @@
+//! Messages lead to what the user wanted.

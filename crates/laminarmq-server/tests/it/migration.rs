@@ -1,0 +1,1 @@
+//! `topic copy`, `export`, `import` and `group copy` keep what the source has.

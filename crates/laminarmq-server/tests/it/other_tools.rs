@@ -1,0 +1,1 @@
+//! Commands of other tools have the results of those tools.

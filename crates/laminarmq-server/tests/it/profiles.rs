@@ -1,0 +1,1 @@
+//! Profiles, and the brokers of a command without `-b`.
