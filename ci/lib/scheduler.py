@@ -18,6 +18,7 @@ from . import ROOT
 POLL_SECONDS = 0.2
 # Time for a step to remove its processes, mounts and namespaces after SIGTERM.
 STOP_SECONDS = 10
+FAILURE_LINES = 60
 
 
 class Lane(enum.Enum):
@@ -133,6 +134,13 @@ def run(steps: list[Step], capacity: Mapping[Lane, int]) -> list[Result]:
         for one in running:
             one.stop()
     return [results[step.name] for step in steps]
+
+
+def print_failures(results: list[Result]) -> None:
+    """Repeats the end of the output of failed steps, for readers who see only the end of the run."""
+    for result in results:
+        if result.error and result.output:
+            print(f"\n=== {result.name}: {result.error}", *result.output.splitlines()[-FAILURE_LINES:], sep="\n")
 
 
 def print_times(results: list[Result]) -> None:
