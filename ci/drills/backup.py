@@ -95,7 +95,7 @@ def running(node, directory):
             os.mkdir(copied)
             for command in common.page_commands("Backup")[1]:
                 command = command.replace(DATA, node.data).replace(BACKUP, copied)
-                done = subprocess.run(["bash", "-c", command], check=False, timeout=common.WAIT, capture_output=True)
+                done = common.copy_running(command)
                 if attempt % 2:
                     common.run(node.address, "topic", "trim", "load", "--to", "-10")
             copy = Node(f"{copied}/laminarmq")

@@ -207,6 +207,16 @@ def commit(brokers, group, positions):
     consumer.close()
 
 
+def copy_running(command: str) -> subprocess.CompletedProcess[str]:
+    """Runs a command of the backup of a running broker, and repeats it as the page says."""
+    def attempt() -> subprocess.CompletedProcess[str] | None:
+        done = subprocess.run(["bash", "-c", command], env={**os.environ, "LC_ALL": "C"}, text=True, timeout=WAIT,
+                              capture_output=True, check=False)
+        return None if "replaced while being copied" in done.stderr else done
+    found: subprocess.CompletedProcess[str] = eventually(command, attempt)
+    return found
+
+
 def page_commands(title):
     """The commands of a section of docs/operations.md: one list for each indented block."""
     with open(f"{ROOT}/docs/operations.md", encoding="utf-8") as page:

@@ -7,7 +7,6 @@ import os
 import re
 import shutil
 import signal
-import subprocess
 import time
 
 import common
@@ -94,7 +93,8 @@ def backups(directory):
         os.mkdir(copies[-1])
         for command in common.page_commands("Backup")[1]:
             command = command.replace("/var/lib/laminarmq", node.data).replace("/backup", copies[-1])
-            subprocess.run(["bash", "-c", command], check=True, timeout=common.WAIT)
+            if (done := common.copy_running(command)).returncode:
+                raise Failed(f"{command}: {done.stderr}")
     load.more()
     load.stop()
     for node in nodes:
