@@ -21,4 +21,5 @@ pub(crate) mod typed;
 pub(crate) use flags::ServeFlags;
 pub(crate) use layers::Resolved;
 pub(crate) use log_filter::LogFilter;
+pub(crate) use memory::default_memory;
 pub(crate) use settings::{LogFormat, ServeSettings};

@@ -42,6 +42,12 @@ enum Stop {
 }
 
 pub(super) async fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> {
+    if let Some(flag) = args.search_flag() {
+        return Err(Failure::usage(format_args!(
+            "{flag} does not go with --group: `{group}` would commit past the hidden records, and never read them"
+        ))
+        .hint("search without --group; `laminarmq group describe` shows the offsets for -o"));
+    }
     let Some(begin) = args.offset().open_position() else {
         return Err(
             Failure::usage("a range of offsets does not go with --group")

@@ -2,9 +2,12 @@
 
 pub(super) mod export;
 mod export_file;
+mod filter;
 pub(super) mod format;
 mod group;
 mod json;
+mod key_index;
+mod last_per_key;
 mod newest;
 mod offsets;
 mod render;
@@ -14,9 +17,11 @@ use std::time::Duration;
 
 use clap::Args;
 
+use self::filter::{Filter, FilterArgs};
 use self::format::Format;
+use self::last_per_key::LastPerKey;
 use self::offsets::OffsetSpec;
-use self::render::{Filled, Renderer};
+use self::render::Renderer;
 use self::stop::StopSignal;
 use super::gaps::Gaps;
 use super::{BrokerArgs, JsonArgs, names, offset_position, partitions};
@@ -24,7 +29,7 @@ use crate::config::quantity;
 use crate::failure::Failure;
 use crate::output::{self, Out};
 use laminarmq_client::clock;
-use laminarmq_client::{Assignment, Client, Consumer, Delivery, Missing, Topic};
+use laminarmq_client::{Assignment, Client, Consumer, Missing, Topic};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -37,6 +42,12 @@ Examples:
   laminarmq consume orders -o @-15m                   records of the last 15 minutes
   laminarmq consume orders -g billing                 continue at the offsets of the group `billing`,
                                                       and share the partitions with its other members
+  laminarmq consume orders --key customer-7           search the whole topic for a key,
+  laminarmq consume orders --grep 'refund|return' -i  for text in values,
+  laminarmq consume orders --header source=web        or for a header
+  laminarmq consume prices --last-per-key -K :        the present value of each key
+
+A search reads from the start to the present end, unless -o is given; then -e stops it at the end.
 
 With -g, offsets are committed after their records were printed, and -o is only the start position
 in partitions without a committed offset.
@@ -54,7 +65,7 @@ pub(super) struct ConsumeArgs {
     #[arg(value_parser = names::topic)]
     topic: String,
     /// Start position: start, end, N (offset), +N (after the start), -N (before the end), @TIME;
-    /// FROM:TO stops before TO [default: end]
+    /// FROM:TO stops before TO [default: end; start for a search]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true)]
     offset: Option<OffsetSpec>,
     /// Stop after this number of records
@@ -85,6 +96,9 @@ pub(super) struct ConsumeArgs {
     /// Stop at the end of the topic as of the start of the command
     #[arg(short, long, alias = "exit")]
     exit_at_end: bool,
+    /// Keep a search running for new records
+    #[arg(long, conflicts_with = "last_per_key")]
+    follow: bool,
     /// Stop when no record has arrived for this time
     #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
     timeout: Option<Duration>,
@@ -92,11 +106,30 @@ pub(super) struct ConsumeArgs {
     brokers: BrokerArgs,
     #[command(flatten)]
     pub(super) json: JsonArgs,
+    #[command(flatten)]
+    filter: FilterArgs,
+    /// Only the last record of each key, unless it is a tombstone or another flag of the search hides it
+    #[arg(long, alias = "latest-per-key", help_heading = "Search")]
+    last_per_key: bool,
 }
 
 impl ConsumeArgs {
+    /// The first flag that hides records.
+    fn search_flag(&self) -> Option<&'static str> {
+        let last_per_key = self.last_per_key.then_some("--last-per-key");
+        self.filter.flag().or(last_per_key)
+    }
+
     fn offset(&self) -> OffsetSpec {
-        self.offset.unwrap_or(OffsetSpec::END)
+        self.offset.unwrap_or(match self.search_flag() {
+            Some(_) => OffsetSpec::START,
+            None => OffsetSpec::END,
+        })
+    }
+
+    fn stops_at_end(&self) -> bool {
+        let searches_all = self.search_flag().is_some() && self.offset.is_none() && !self.follow;
+        self.exit_at_end || self.last_per_key || searches_all
     }
 }
 
@@ -107,58 +140,65 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
     if let Some(group) = &args.group {
         return group::run(&args, group).await;
     }
+    let filter = args.filter.compile()?;
     let client = args.brokers.connect().await?;
     let topic = client.topic(&args.topic, Missing::Refuse).await?;
     let mut gaps = Gaps::default();
     let assignments = assign(&client, &topic, &args, &mut gaps).await?;
-    let ends = assignments
-        .iter()
-        .all(|(assignment, _)| assignment.to.is_some());
-    if !ends && !gaps.is_empty() {
+    let mut out = Out::stdout();
+    let mut renderer = Renderer::new(&args, out.is_terminal());
+    let mut stop = StopSignal::listen()?;
+    let newest = newest::Plan::of(&args, &assignments);
+    let has_records = assignments.iter().any(|(_, end)| *end > 0);
+    let assignments: Vec<Assignment> = assignments.into_iter().map(|(it, _)| it).collect();
+    if newest.is_none() && assignments.iter().any(|it| it.to.is_none()) {
+        announce_waiting(&args, &gaps, has_records, out.is_terminal());
+    }
+    let printing = async {
+        if let Some(newest) = newest {
+            let mut consumer = Consumer::open(&client, &topic.name, &newest.assignments);
+            let printed = newest.print(&mut consumer, &mut renderer, &mut out).await;
+            printed.map(|()| Ended::Input)
+        } else if args.last_per_key {
+            let range = LastPerKey {
+                client: &client,
+                topic: &topic.name,
+                assignments: &assignments,
+                is_present: args.offset().open_position().is_some(),
+            };
+            let printed = range.print(&filter, &mut renderer, &mut out).await;
+            printed.map(|()| Ended::Input)
+        } else {
+            let consumer = Consumer::open(&client, &topic.name, &assignments);
+            print(consumer, args.timeout, &filter, &mut renderer, &mut out).await
+        }
+    };
+    let ended = tokio::select! {
+        asked = stop.wait() => return asked,
+        ended = printing => ended?,
+    };
+    if ended == Ended::Count {
+        return Ok(());
+    }
+    if args.search_flag().is_some() && renderer.count == 0 {
+        output::note(format_args!("no record of `{}` matches", topic.name));
+    }
+    gaps.report("the output may be incomplete")
+}
+
+/// Without these notes, a script would wait for no apparent reason.
+fn announce_waiting(args: &ConsumeArgs, gaps: &Gaps, has_records: bool, is_terminal: bool) {
+    if !gaps.is_empty() {
         output::warn(format_args!(
             "reading without {}; restart when it is back",
             gaps.names()
         ));
     }
-    let mut out = Out::stdout();
-    let mut renderer = Renderer::new(&args, out.is_terminal());
-    let mut stop = StopSignal::listen()?;
-    if let Some(newest) = newest::Plan::of(&args, &assignments) {
-        let mut consumer = Consumer::open(&client, &topic.name, &newest.assignments);
-        tokio::select! {
-            asked = stop.wait() => return asked,
-            printed = newest.print(&mut consumer, &mut renderer, &mut out) => printed?,
-        }
-        return gaps.report("the output may be incomplete");
+    if has_records && args.offset.is_none() && args.search_flag().is_none() {
+        output::note("waiting for new records; Ctrl-C ends; -o start reads the existing ones");
+    } else if is_terminal {
+        output::note("waiting for new records; Ctrl-C ends");
     }
-    let has_records = assignments.iter().any(|(_, end)| *end > 0);
-    let assignments: Vec<Assignment> = assignments
-        .iter()
-        .map(|(assignment, _)| *assignment)
-        .collect();
-    let mut consumer = Consumer::open(&client, &topic.name, &assignments);
-    // Without this note, a script would wait for no apparent reason.
-    let is_surprising = args.offset.is_none() && has_records;
-    if (out.is_terminal() || is_surprising) && !ends {
-        let more = match is_surprising {
-            true => "; -o start reads the existing ones",
-            false => "",
-        };
-        output::note(format_args!("waiting for new records; Ctrl-C ends{more}"));
-    }
-    loop {
-        let delivery = tokio::select! {
-            asked = stop.wait() => return asked,
-            () = clock::pause(args.timeout.unwrap_or_default()), if args.timeout.is_some() => break,
-            delivery = consumer.next() => delivery,
-        };
-        let Some(delivery) = delivery else { break };
-        if !print(&mut renderer, &mut out, &delivery?)? {
-            return Ok(());
-        }
-    }
-    out.flush()?;
-    gaps.report("the output is incomplete")
 }
 
 /// Determines the start and stop offset of each partition, and its end.
@@ -172,7 +212,7 @@ async fn assign(
     let positions = args.offset().positions();
     let known = offset_position::look_up(client, &topic.name, &chosen, positions, gaps).await?;
     let assignments = known.into_iter().map(|(partition, (bounds, found))| {
-        let span = args.offset().resolve(bounds, &found, args.exit_at_end);
+        let span = args.offset().resolve(bounds, &found, args.stops_at_end());
         if let Some(asked) = span.outside {
             output::warn(format_args!(
                 "partition {partition} has {bounds}, not {asked}: reading from {}",
@@ -189,17 +229,33 @@ async fn assign(
     Ok(assignments.collect())
 }
 
-/// Prints the requested records of `delivery`. Returns false when no more are needed.
-fn print(renderer: &mut Renderer<'_>, out: &mut Out, delivery: &Delivery) -> Result<bool, Failure> {
-    let mut records = delivery.records();
+/// Why printing has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Ended {
+    /// There are no more records, or none has arrived in time.
+    Input,
+    /// The requested number of records was printed.
+    Count,
+}
+
+/// Prints the records that match, as they arrive.
+async fn print(
+    mut consumer: Consumer,
+    timeout: Option<Duration>,
+    filter: &Filter,
+    renderer: &mut Renderer<'_>,
+    out: &mut Out,
+) -> Result<Ended, Failure> {
     loop {
-        let filled = renderer.fill(delivery.partition, &mut records);
-        out.bytes(&renderer.buffer)?;
-        renderer.buffer.clear();
-        match filled? {
-            Filled::Full => {}
-            Filled::Done => return out.flush().map(|()| true),
-            Filled::Enough => return out.flush().map(|()| false),
+        let delivery = tokio::select! {
+            () = clock::pause(timeout.unwrap_or_default()), if timeout.is_some() => None,
+            delivery = consumer.next() => delivery,
+        };
+        let Some(delivery) = delivery else {
+            return Ok(Ended::Input);
+        };
+        if !renderer.print(&delivery?, |record| filter.matches(record), out)? {
+            return Ok(Ended::Count);
         }
     }
 }

@@ -26,7 +26,7 @@ pub(super) struct Plan {
 impl Plan {
     /// `None`: the records need no selection. `assignments` contains the end offset of each partition.
     pub(super) fn of(args: &ConsumeArgs, assignments: &[(Assignment, i64)]) -> Option<Self> {
-        let count = args.num?;
+        let count = args.num.filter(|_| args.search_flag().is_none())?;
         let positions = args.offset?.open_position()?;
         if !matches!(positions, OffsetPosition::BeforeEnd(_)) || assignments.len() < 2 {
             return None;
@@ -135,6 +135,7 @@ mod tests {
             "-n 5",
             "-o start -n 5",
             "-o -5:end -n 2",
+            "-o -10 -n 2 --grep x",
         ] {
             assert_eq!(plan(typed), None, "{typed}");
         }

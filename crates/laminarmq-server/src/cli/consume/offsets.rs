@@ -28,6 +28,12 @@ impl OffsetSpec {
         to: None,
     };
 
+    /// All records.
+    pub(super) const START: Self = Self {
+        from: OffsetPosition::Start,
+        to: None,
+    };
+
     /// Resolves the range for a partition with these bounds. `stop_at_end` ends a range without an
     /// end at the current end of the partition.
     pub(super) fn resolve(self, bounds: Bounds, found: &OffsetsByTime, stop_at_end: bool) -> Span {

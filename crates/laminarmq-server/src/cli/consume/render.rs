@@ -5,7 +5,9 @@ use laminarmq_kafka::batch::Record;
 use super::ConsumeArgs;
 use super::format::{Fields, Format, Printable};
 use super::json;
-use laminarmq_client::ClientError;
+use crate::failure::Failure;
+use crate::output::Out;
+use laminarmq_client::{ClientError, Delivery};
 
 /// Size at which the output buffer is written.
 const OUTPUT_BYTES: usize = 64 * 1024;
@@ -28,11 +30,13 @@ pub(super) struct Renderer<'a> {
     /// `None`: JSON.
     format: Option<Format>,
     fields: Fields,
-    left: Option<u64>,
+    count_max: Option<u64>,
     /// Rendered output that was not written yet.
     pub(super) buffer: Vec<u8>,
     /// The offset after the last rendered record.
     pub(super) next: i64,
+    /// The number of records that were rendered.
+    pub(super) count: u64,
 }
 
 impl<'a> Renderer<'a> {
@@ -52,9 +56,10 @@ impl<'a> Renderer<'a> {
             } else {
                 Fields::Raw
             },
-            left: args.num,
+            count_max: args.num,
             buffer: Vec::with_capacity(2 * OUTPUT_BYTES),
             next: 0,
+            count: 0,
         }
     }
 
@@ -65,7 +70,7 @@ impl<'a> Renderer<'a> {
         partition: i32,
         records: &mut impl Iterator<Item = Result<Record, ClientError>>,
     ) -> Result<Filled, ClientError> {
-        while self.left != Some(0) {
+        while self.count_max != Some(self.count) {
             if self.buffer.len() >= OUTPUT_BYTES {
                 return Ok(Filled::Full);
             }
@@ -74,9 +79,30 @@ impl<'a> Renderer<'a> {
             };
             self.record(partition, &record);
             self.next = record.offset + 1;
-            self.left = self.left.map(|left| left - 1);
+            self.count += 1;
         }
         Ok(Filled::Enough)
+    }
+
+    /// Prints the records of `delivery` that `is_wanted` selects. Returns false when no more are needed.
+    pub(super) fn print(
+        &mut self,
+        delivery: &Delivery,
+        mut is_wanted: impl FnMut(&Record) -> bool,
+        out: &mut Out,
+    ) -> Result<bool, Failure> {
+        let records = delivery.records();
+        let mut records = records.filter(|record| record.as_ref().map_or(true, &mut is_wanted));
+        loop {
+            let filled = self.fill(delivery.partition, &mut records);
+            out.bytes(&self.buffer)?;
+            self.buffer.clear();
+            match filled? {
+                Filled::Full => {}
+                Filled::Done => return out.flush().map(|()| true),
+                Filled::Enough => return out.flush().map(|()| false),
+            }
+        }
     }
 
     /// Renders a single record.
