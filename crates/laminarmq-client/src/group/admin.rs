@@ -77,6 +77,19 @@ pub struct ListedGroup {
     pub coordinator: i32,
 }
 
+impl ListedGroup {
+    /// `None` if the state does not show it.
+    pub fn has_members(&self) -> Option<bool> {
+        match self.state {
+            GroupState::Empty | GroupState::Dead => Some(false),
+            GroupState::PreparingRebalance
+            | GroupState::CompletingRebalance
+            | GroupState::Stable => Some(true),
+            GroupState::Other(_) => None,
+        }
+    }
+}
+
 /// A group and its members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribedGroup {

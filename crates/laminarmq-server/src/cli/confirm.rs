@@ -2,7 +2,78 @@
 
 use std::io::{self, IsTerminal as _};
 
-use crate::output;
+use clap::Args;
+
+use super::JsonArgs;
+use crate::failure::Failure;
+use crate::output::page::Page;
+use crate::output::{self, Out};
+
+/// The flags of a command that lists its changes and asks.
+#[derive(Debug, Clone, Copy, Args)]
+pub(super) struct ConfirmArgs {
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(super) yes: bool,
+    /// Only show what would change
+    #[arg(long)]
+    pub(super) dry_run: bool,
+}
+
+/// Whether the listed changes are applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Decision {
+    Apply,
+    DryRun,
+    /// The answer was not yes, or there is no terminal to ask on.
+    Declined,
+}
+
+impl ConfirmArgs {
+    /// Prints `plan`, unless the output is JSON, and asks `question` unless a flag answers it.
+    pub(super) fn decide(
+        self,
+        plan: &Page,
+        question: &str,
+        json: JsonArgs,
+        out: &mut Out,
+    ) -> Result<Decision, Failure> {
+        if !json.json {
+            plan.print(out)?;
+        }
+        if self.dry_run {
+            return Ok(Decision::DryRun);
+        }
+        if self.yes {
+            return Ok(Decision::Apply);
+        }
+        // A closed pipe must not end the command with success before anything was changed.
+        let is_visible = out.flush().is_ok() && out.is_terminal() && !json.json;
+        if can_ask() && !is_visible {
+            plan.lines().iter().for_each(output::note);
+        }
+        Ok(match ask(question) {
+            true => Decision::Apply,
+            false => Decision::Declined,
+        })
+    }
+}
+
+impl Decision {
+    pub(super) fn applies(self) -> bool {
+        self == Self::Apply
+    }
+
+    /// Flushes the output, and fails if the changes were declined. `action` is like "delete the listed topics".
+    pub(super) fn finish(self, action: &str, out: &mut Out) -> Result<(), Failure> {
+        let flushed = out.flush();
+        if self != Self::Declined {
+            return flushed;
+        }
+        let hint = format_args!("to {action}, repeat the command with --yes");
+        Err(Failure::failed("nothing was changed").hint(hint))
+    }
+}
 
 /// Whether standard input is a terminal.
 pub(super) fn can_ask() -> bool {

@@ -21,7 +21,9 @@ mod moves;
 mod names;
 mod offset_position;
 mod partitions;
+mod pattern;
 mod produce;
+mod rate;
 mod recover;
 mod spellings;
 mod time;
@@ -30,6 +32,7 @@ mod topic_config;
 mod transfer;
 mod usage;
 mod version;
+mod watch;
 
 use std::ffi::OsString;
 use std::future::Future;

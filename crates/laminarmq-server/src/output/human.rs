@@ -1,5 +1,6 @@
 //! Formats human-readable numbers: grouped digits, binary units, durations with three digits.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 /// 1234567 as `1 234 567`.
@@ -19,6 +20,11 @@ pub(crate) fn count(number: u64) -> String {
 pub(crate) fn plural(number: u64, noun: &str) -> String {
     let end = if number == 1 { "" } else { "s" };
     format!("{} {noun}{end}", count(number))
+}
+
+/// A value, or `-` if it is unknown.
+pub(crate) fn or_dash(value: Option<impl Display>) -> String {
+    value.map_or_else(|| String::from("-"), |value| value.to_string())
 }
 
 /// 1536 as `1.5 KiB`.

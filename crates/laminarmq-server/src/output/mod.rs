@@ -7,6 +7,7 @@ pub(crate) mod base64;
 pub(crate) mod closed_pipe;
 pub(crate) mod human;
 pub(crate) mod log_lines;
+pub(crate) mod page;
 pub(crate) mod progress;
 pub(crate) mod shown;
 pub(crate) mod table;

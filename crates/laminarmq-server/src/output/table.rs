@@ -81,7 +81,7 @@ impl Table {
 }
 
 /// Truncates `cell` to this width, with an ellipsis.
-fn cut_off(cell: &str, widest: usize) -> String {
+pub(crate) fn cut_off(cell: &str, widest: usize) -> String {
     if cell.width() <= widest {
         return cell.to_owned();
     }

@@ -4,24 +4,23 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::lag::{self, Logs, Row};
 use crate::cli::gaps::Gaps;
 use crate::cli::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
-use crate::output::{self, Out};
+use crate::output::{self, Out, human};
 use laminarmq_client::{Client, ClientError, Coordinator, ListedGroup};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq group list
   laminarmq group list --state empty
-  laminarmq group list --json | jq -r '.[].group'";
+  laminarmq group list --json | jq -r '.[].group'
 
-/// Maximum number of groups whose offsets are requested concurrently, each over its own connection.
-const ASKED_AT_ONCE: usize = 32;
+LAG is the number of unread records, also in partitions without a committed offset.";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ListArgs {
@@ -80,9 +79,9 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
         table.row([
             group.name,
             group.state.to_string(),
-            kind.unwrap_or_else(|| String::from("-")),
+            human::or_dash(kind),
             group.coordinator.to_string(),
-            lag.map_or_else(|| String::from("-"), |lag| lag.to_string()),
+            human::or_dash(lag),
         ]);
     }
     out.table(&table)?;
@@ -94,39 +93,34 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
 async fn lags(
     client: &Client,
     groups: &[ListedGroup],
-) -> Result<BTreeMap<String, u64>, ClientError> {
-    if groups.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let topics = client.topics().await?;
-    let bounds = client.all_bounds(&topics).await;
-    let mut lags = BTreeMap::new();
-    for some in groups.chunks(ASKED_AT_ONCE) {
-        let mut asking = JoinSet::new();
-        for group in some {
-            let (client, name) = (client.clone(), group.name.clone());
-            asking.spawn(async move {
-                let coordinator = Coordinator::of(&client, &name);
-                // A short timeout: the rest of the list is already there.
-                let patience = client.options().query_timeout;
-                let committed = timeout(patience, coordinator.committed(None)).await;
-                Some((name, committed.ok()?.ok()?))
-            });
-        }
-        for (name, committed) in asking.join_all().await.into_iter().flatten() {
-            let left = committed.iter().flat_map(|(topic, partitions)| {
-                let bounds = &bounds;
-                partitions.iter().map(move |(partition, offset)| {
-                    let (start, end) = bounds.get(&(topic.clone(), *partition))?;
-                    u64::try_from(end - offset.clamp(start, end)).ok()
-                })
-            });
-            if let Some(lag) = left.sum() {
-                lags.insert(name, lag);
-            }
-        }
-    }
-    Ok(lags)
+) -> Result<BTreeMap<String, i64>, ClientError> {
+    // A short timeout: the rest of the list is already there.
+    let patience = client.options().query_timeout;
+    let ask = |group: &ListedGroup| {
+        let coordinator = Coordinator::of(client, &group.name);
+        let has_members = group.has_members();
+        timeout(patience, async move {
+            let members = match has_members {
+                Some(false) => Vec::new(),
+                _ => coordinator.describe().await.ok()?.members,
+            };
+            Some((coordinator.committed(None).await.ok()?, members))
+        })
+    };
+    let responses = groups.iter().zip(lag::ask_each(groups, ask).await);
+    let known: Vec<_> = responses
+        .filter_map(|(group, response)| Some((group, response.ok()??)))
+        .collect();
+    let topics = known
+        .iter()
+        .flat_map(|(_, (committed, members))| lag::topics_of(committed, members));
+    let logs = Logs::fetch(client, topics.collect()).await?;
+    let lags = known.iter().filter_map(|(group, (committed, members))| {
+        let rows = logs.rows(committed, members);
+        let lag = rows.iter().filter_map(Row::lag).sum();
+        (!rows.iter().any(Row::is_unavailable)).then(|| (group.name.clone(), lag))
+    });
+    Ok(lags.collect())
 }
 
 /// Another node takes over the groups of a failed coordinator. After that the list is complete, and only
@@ -136,7 +130,7 @@ fn missing(gaps: Gaps, uncoordinated: usize) -> Result<(), Failure> {
         return gaps.report("the list is incomplete");
     }
     if !gaps.is_empty() {
-        output::warn(format_args!(
+        super::warn(format_args!(
             "the list is complete, but these nodes do not respond: {}",
             gaps.names()
         ));

@@ -3,12 +3,20 @@
 mod copy;
 mod delete;
 mod describe;
+mod lag;
 mod list;
 mod seek;
+mod to_group;
+
+use std::ffi::OsString;
+use std::fmt::Display;
 
 use clap::Subcommand;
 
+use super::spellings;
 use crate::failure::Failure;
+use crate::output;
+use crate::output::shown::{self, Keep};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GroupCommand {
@@ -18,7 +26,7 @@ pub(super) enum GroupCommand {
     /// Show groups: members, assigned partitions and lag
     #[command(after_help = describe::EXAMPLES, aliases = ["lag", "info", "show"])]
     Describe(describe::DescribeArgs),
-    /// Reset the committed offsets of a group without members
+    /// Reset the committed offsets of a group without members, or set them to those of another group
     #[command(after_help = seek::EXAMPLES, aliases = ["reset", "reset-offsets"])]
     Seek(seek::SeekArgs),
     /// Copy the committed offsets of groups to another cluster, which has copies of their topics
@@ -49,4 +57,30 @@ pub(super) async fn run(command: GroupCommand) -> Result<(), Failure> {
         GroupCommand::Copy(args) => copy::run(&args).await,
         GroupCommand::Delete(args) => delete::run(&args).await,
     }
+}
+
+/// Writes a warning on one line: the name of a group may contain line ends.
+fn warn(text: impl Display) {
+    output::warn(shown::text(&text.to_string(), Keep::Nothing));
+}
+
+/// Warns about `partitions` whose offsets are not set, because `group` has none there.
+fn warn_without_offset(group: &str, topic: &str, partitions: &[i32]) {
+    let noun = match partitions {
+        [] => return,
+        [_] => "partition",
+        _ => "partitions",
+    };
+    let numbers: Vec<String> = partitions.iter().map(i32::to_string).collect();
+    warn(format_args!(
+        "group `{group}` has no offset in {noun} {} of `{topic}`, so none is set there; \
+         `group seek` sets one with --to, --topic and --partition",
+        numbers.join(",")
+    ));
+}
+
+/// The hint for a group that lacks the requested offsets.
+fn describe_hint(group: &str) -> String {
+    let command = spellings::command_line(&["group", "describe", group].map(OsString::from));
+    format!("`{command}` shows those it has")
 }

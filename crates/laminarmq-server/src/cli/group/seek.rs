@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::to_group::{self, OffsetCopy};
+use crate::cli::confirm::ConfirmArgs;
 use crate::cli::gaps::Gaps;
 use crate::cli::offset_position::{self, OffsetPosition};
+use crate::cli::topic::existing;
 use crate::cli::{BrokerArgs, JsonArgs, names, partitions};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
-use crate::output::{self, Out};
+use crate::output::{self, Out, human};
 use laminarmq_client::{Client, ClientError, Committer, Coordinator, Missing, TopicOffsets};
 
 pub(super) const EXAMPLES: &str = "\
@@ -22,9 +25,11 @@ Examples:
   laminarmq group seek billing --to @2026-11-26T15:00:00Z       records since then
   laminarmq group seek billing --to @-1h --dry-run
   laminarmq group seek billing --by -100                        the last hundred that it has read
+  laminarmq group seek billing-v2 --to-group billing            continue where `billing` is
 
-Positions are those of `consume -o`. Without --topic the offsets of all topics are reset.
-The group must have no members: stop its readers first.";
+Positions are those of `consume -o`. Without --topic, all partitions of the group's topics are reset,
+also those without a committed offset. The group must have no members: stop its readers first.
+Only --to-group asks; it lists the offsets first.";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct SeekArgs {
@@ -36,7 +41,7 @@ pub(in crate::cli) struct SeekArgs {
         long,
         value_name = "PLACE",
         allow_hyphen_values = true,
-        required_unless_present = "by"
+        required_unless_present_any = ["by", "to_group"]
     )]
     to: Option<OffsetPosition>,
     /// Move the committed offsets by this number of records: -N back, N forward
@@ -47,6 +52,9 @@ pub(in crate::cli) struct SeekArgs {
         conflicts_with = "to"
     )]
     by: Option<i64>,
+    /// Copy the committed offsets of this group
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["to", "by"], value_parser = names::group)]
+    to_group: Option<String>,
     /// Only these topics; may be repeated or separated by commas
     #[arg(
         short,
@@ -59,9 +67,8 @@ pub(in crate::cli) struct SeekArgs {
     /// Only these partitions, with a single topic; may be repeated or separated by commas
     #[arg(short, long, value_name = "N", requires = "topic", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// Only show what would change
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
@@ -73,24 +80,42 @@ pub(super) async fn run(args: &SeekArgs) -> Result<(), Failure> {
         return Err(Failure::usage("--partition goes with one --topic only"));
     }
     let client = args.brokers.connect().await?;
-    let coordinator = Coordinator::of(&client, &args.name);
-    match coordinator.describe().await {
-        // The commit would be rejected; this reports it before any output.
-        Ok(group) if !group.members.is_empty() => {
-            return Err(ClientError::GroupInUse(group.name).into());
-        }
-        // A group is created by its first committed offset.
-        Ok(_) | Err(ClientError::NoSuchGroup(_)) => {}
-        Err(error) => return Err(error.into()),
+    if let Some(from) = &args.to_group {
+        let copy = OffsetCopy {
+            from,
+            to: &args.name,
+            topics: &args.topic,
+            partitions: &args.partition,
+            confirm: args.confirm,
+            json: args.json,
+        };
+        return to_group::copy_offsets(&client, &copy).await;
     }
+    let coordinator = Coordinator::of(&client, &args.name);
+    check_without_members(&coordinator).await?;
     let old = coordinator.committed(None).await?;
     let mut gaps = Gaps::default();
     let new = targets(&client, args, &old, &mut gaps).await?;
-    if !args.dry_run {
+    if !args.confirm.dry_run {
         coordinator.commit(&Committer::Outsider, &new).await?;
     }
-    report(args, &old, &new)?;
+    let moves = Moves {
+        group: &args.name,
+        old: &old,
+        new: &new,
+    };
+    report(args, &moves)?;
     gaps.report("the offsets were reset only partly")
+}
+
+/// Fails before any output if the coordinator would reject a commit.
+pub(super) async fn check_without_members(coordinator: &Coordinator) -> Result<(), ClientError> {
+    match coordinator.describe().await {
+        Ok(group) if !group.members.is_empty() => Err(ClientError::GroupInUse(group.name)),
+        // A group is created by its first committed offset.
+        Ok(_) | Err(ClientError::NoSuchGroup(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 /// The new offset of each selected partition.
@@ -119,12 +144,9 @@ async fn targets(
                 ));
                 continue;
             }
-            reported => reported?,
+            reported => reported.map_err(existing::failure)?,
         };
-        let mut chosen = partitions::choose(&topic, &args.partition)?;
-        if !named {
-            chosen.retain(|partition| old[name].contains_key(partition));
-        }
+        let chosen = partitions::choose(&topic, &args.partition)?;
         let committed = |partition: i32| old.get(name).and_then(|of| of.get(&partition)).copied();
         let mut to = args.to;
         let mut known = offset_position::look_up(client, name, &chosen, to, gaps).await?;
@@ -136,15 +158,17 @@ async fn targets(
             to = Some(time);
             known = offset_position::look_up(client, name, &chosen, to, gaps).await?;
         }
-        let mut offsets = BTreeMap::new();
+        let (mut offsets, mut skipped) = (BTreeMap::new(), Vec::new());
         for (partition, (bounds, found)) in known {
             let place = match (to, args.by, committed(partition)) {
                 (Some(to), _, _) => to,
                 (None, Some(by), Some(committed)) => {
                     OffsetPosition::At(committed.saturating_add(by).max(0))
                 }
-                // There is nothing to move.
-                (None, ..) => continue,
+                (None, ..) => {
+                    skipped.push(partition);
+                    continue;
+                }
             };
             let offset = place.resolve(bounds, &found);
             if let Some(asked) = place.outside(offset) {
@@ -158,21 +182,46 @@ async fn targets(
             let what = format_args!("group `{}` has no offsets in `{name}`", args.name);
             return Err(Failure::failed(what).hint("--to sets them, for example --to start"));
         }
+        super::warn_without_offset(&args.name, name, &skipped);
         targets.insert(name.clone(), offsets);
     }
     Ok(targets)
 }
 
-fn report(args: &SeekArgs, old: &TopicOffsets, new: &TopicOffsets) -> Result<(), Failure> {
-    let rows = new.iter().flat_map(|(topic, partitions)| {
-        partitions.iter().map(move |(&partition, &offset)| {
-            let before = old.get(topic).and_then(|of| of.get(&partition)).copied();
-            (topic, partition, before, offset)
-        })
-    });
+fn report(args: &SeekArgs, moves: &Moves<'_>) -> Result<(), Failure> {
+    let dry_run = args.confirm.dry_run;
     let mut out = Out::stdout();
     if args.json.json {
-        let partitions = rows.map(|(topic, partition, before, offset)| {
+        out.json(&moves.json(!dry_run))?;
+    } else {
+        let verb = if dry_run { "would move" } else { "moved" };
+        out.line(format_args!("{verb} group `{}`", args.name))?;
+        out.table(&moves.table())?;
+    }
+    out.flush()
+}
+
+/// The committed offsets of a group, and those that replace some of them.
+pub(super) struct Moves<'a> {
+    pub(super) group: &'a str,
+    pub(super) old: &'a TopicOffsets,
+    pub(super) new: &'a TopicOffsets,
+}
+
+impl Moves<'_> {
+    /// Topic, partition, old offset and new offset.
+    fn rows(&self) -> impl Iterator<Item = (&String, i32, Option<i64>, i64)> {
+        self.new.iter().flat_map(|(topic, partitions)| {
+            let old = self.old.get(topic);
+            partitions.iter().map(move |(&partition, &offset)| {
+                let before = old.and_then(|of| of.get(&partition)).copied();
+                (topic, partition, before, offset)
+            })
+        })
+    }
+
+    pub(super) fn json(&self, is_moved: bool) -> Value {
+        let partitions = self.rows().map(|(topic, partition, before, offset)| {
             json!({
                 "topic": topic,
                 "partition": partition,
@@ -180,29 +229,28 @@ fn report(args: &SeekArgs, old: &TopicOffsets, new: &TopicOffsets) -> Result<(),
                 "new_offset": offset,
             })
         });
-        out.json(&json!({
-            "group": args.name,
-            "moved": !args.dry_run,
+        json!({
+            "group": self.group,
+            "moved": is_moved,
             "partitions": partitions.collect::<Vec<_>>(),
-        }))?;
-        return out.flush();
+        })
     }
-    let verb = if args.dry_run { "would move" } else { "moved" };
-    out.line(format_args!("{verb} group `{}`", args.name))?;
-    let mut table = Table::new(&[
-        ("TOPIC", Align::Left),
-        ("PARTITION", Align::Right),
-        ("OLD", Align::Right),
-        ("NEW", Align::Right),
-    ]);
-    for (topic, partition, before, offset) in rows {
-        table.row([
-            topic.clone(),
-            partition.to_string(),
-            before.map_or_else(|| String::from("-"), |offset| offset.to_string()),
-            offset.to_string(),
+
+    pub(super) fn table(&self) -> Table {
+        let mut table = Table::new(&[
+            ("TOPIC", Align::Left),
+            ("PARTITION", Align::Right),
+            ("OLD", Align::Right),
+            ("NEW", Align::Right),
         ]);
+        for (topic, partition, before, offset) in self.rows() {
+            table.row([
+                topic.clone(),
+                partition.to_string(),
+                human::or_dash(before),
+                offset.to_string(),
+            ]);
+        }
+        table
     }
-    out.table(&table)?;
-    out.flush()
 }

@@ -3,11 +3,11 @@
 use clap::Args;
 use serde_json::json;
 
-use super::PARTITIONS_MAX;
+use super::{PARTITIONS_MAX, existing};
 use crate::cli::{BrokerArgs, JsonArgs, names};
 use crate::failure::Failure;
 use crate::output::{Out, human};
-use laminarmq_client::{Client, Missing};
+use laminarmq_client::Client;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -68,7 +68,7 @@ pub(super) async fn run(args: &AddArgs) -> Result<(), Failure> {
 
 /// Returns the number of partitions before and after the change.
 async fn add(client: &Client, name: &str, args: &AddArgs) -> Result<(usize, i32), Failure> {
-    let before = client.topic(name, Missing::Refuse).await?.partitions.len();
+    let before = existing::topic(client, name).await?.partitions.len();
     let known = i32::try_from(before).unwrap_or(i32::MAX);
     let more = known.saturating_add(args.num.unwrap_or(0));
     let total = args.partitions.unwrap_or(more);

@@ -4,7 +4,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::describe::value_text;
-use super::typed_setting;
+use super::{existing, typed_setting};
 use crate::cli::{BrokerArgs, JsonArgs, names};
 use crate::failure::Failure;
 use crate::output::Out;
@@ -132,7 +132,10 @@ async fn alter(
     changes: &[SettingChange],
     dry_run: bool,
 ) -> Result<(Settings, Settings), Failure> {
-    let before = client.topic_settings(topic).await?;
+    let before = client
+        .topic_settings(topic)
+        .await
+        .map_err(existing::failure)?;
     let altered = client.alter_topic(topic, changes, dry_run).await;
     altered.map_err(|error| typed_setting::refused_change(error, changes))?;
     let after = if dry_run {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::replicas;
+use super::{existing, replicas};
 use crate::cli::gaps::Gaps;
 use crate::cli::{BrokerArgs, JsonArgs, names};
 use crate::failure::Failure;
@@ -31,6 +31,7 @@ pub(in crate::cli) struct DescribeArgs {
 }
 
 pub(super) async fn run(args: &DescribeArgs) -> Result<(), Failure> {
+    existing::reject_patterns("list", &args.names)?;
     let client = args.brokers.connect().await?;
     let mut names = args.names.clone();
     if names.is_empty() {

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_broker::control::{self, ControlError, CorruptReplica, DISK_LEVEL, Request};
-use laminarmq_client::{Client, Missing, Node, Topic, clock};
+use laminarmq_client::{Client, Node, Topic, clock};
 use serde_json::json;
 
+use super::existing;
 use crate::cli::moves::{self, POLL_INTERVAL};
 use crate::cli::{BrokerArgs, JsonArgs, confirm, disks, partitions};
 use crate::failure::Failure;
@@ -67,7 +68,7 @@ pub(super) async fn run(args: &DiscardArgs) -> Result<(), Failure> {
         return Err(Failure::failed(what).hint("restore its files from a backup"));
     }
     check_level(&client).await?;
-    let topic = client.topic(&args.name, Missing::Refuse).await?;
+    let topic = existing::topic(&client, &args.name).await?;
     let subject = Subject::of(&client, &topic, &args.partition).await?;
     let listed = subject.list().await?;
     let mut out = Out::stdout();

@@ -1,12 +1,18 @@
 //! `laminarmq topic list`.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::cli::{BrokerArgs, JsonArgs, names};
+use super::existing;
+use super::sizes::{self, Place, Sizes};
+use crate::cli::pattern::Patterns;
+use crate::cli::watch::{self, Previous, Sample, WatchArgs};
+use crate::cli::{BrokerArgs, JsonArgs, names, rate};
 use crate::failure::Failure;
+use crate::output::page::Page;
 use crate::output::table::{Align, Table};
 use crate::output::{self, Out, human};
 use laminarmq_client::clock;
@@ -16,187 +22,247 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq topic list
   laminarmq topic list orders logs
+  laminarmq topic list --regex 'tmp-.*' --names
+  laminarmq topic list --watch
   laminarmq topic list -b 10.0.0.5:9092 --json
 
 SIZE is that of one replica. RATE is the number of records per second in the last minute, by their
-timestamps.";
+timestamps. With --watch, RATE and THROUGHPUT are the records and bytes per second that were written
+since the previous update.";
 
-/// The time for which the rate of a topic is measured.
+/// The time for which the rate of a topic is measured without `--watch`.
 const RATE_SECONDS: u32 = 60;
 
-/// Maximum number of partitions in a warning.
-const NAMED_MAX: usize = 10;
+const COLUMNS: [(&str, Align); 6] = [
+    ("TOPIC", Align::Left),
+    ("PARTITIONS", Align::Right),
+    ("REPLICAS", Align::Right),
+    ("RECORDS", Align::Right),
+    ("SIZE", Align::Right),
+    ("RATE", Align::Right),
+];
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ListArgs {
     /// Only these topics
     #[arg(value_name = "NAME", value_parser = names::topic)]
     names: Vec<String>,
+    /// Read the names as regular expressions, which must match the whole name of a topic
+    #[arg(short, long, requires = "names")]
+    regex: bool,
     /// Include internal topics of the broker
     #[arg(short = 'i', long)]
     internal: bool,
+    /// Print only the names, one per line; with --json, as an array
+    #[arg(long = "names", conflicts_with_all = ["watch", "interval"])]
+    only_names: bool,
+    #[command(flatten)]
+    watch: WatchArgs,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
     pub(in crate::cli) json: JsonArgs,
 }
 
-#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
+    let patterns = match args.regex {
+        true => Some(Patterns::parse(&args.names)?),
+        false => existing::reject_patterns("list", &args.names).map(|()| None)?,
+    };
     let client = args.brokers.connect().await?;
-    let mut topics = client.topics().await?;
-    for name in &args.names {
-        if !topics.iter().any(|topic| topic.name == *name) {
-            return Err(ClientError::NoSuchTopic(name.clone()).into());
-        }
+    let select = async || Selected::fetch(&client, args, patterns.as_ref()).await;
+    let selected = select().await?;
+    if let Some(error) = selected.missing.first() {
+        return Err(error.clone().into());
     }
-    topics.retain(|topic| match &args.names[..] {
-        [] => args.internal || !topic.internal,
-        names => names.contains(&topic.name),
-    });
-    let held = Held::of(&client, &topics).await;
+    if let Some(interval) = args.watch.interval() {
+        let first = Listing::fetch(&client, selected).await;
+        let next = async || Ok(Listing::fetch(&client, select().await?).await);
+        return watch::run(interval, args.json, first, next).await;
+    }
     let mut out = Out::stdout();
-    if args.json.json {
-        let topics = topics.iter().map(|topic| {
-            let (records, bytes) = held.of_topic(topic);
-            json!({
-                "topic": topic.name,
-                "id": topic.id.to_string(),
-                "internal": topic.internal,
-                "partitions": topic.partitions.len(),
-                "replicas": replicas(topic),
-                "records": records,
-                "bytes": bytes,
-                "records_per_second": held.rate(topic),
-            })
-        });
-        out.json(&Value::Array(topics.collect()))?;
-        out.flush()?;
-        held.warn();
-        return Ok(());
+    if !args.only_names {
+        return print(&client, &selected.topics, args, &mut out).await;
     }
-    if topics.is_empty() && out.is_terminal() {
+    let mut names = selected.topics.iter().map(|topic| topic.name.as_str());
+    match args.json.json {
+        true => out.json(&names.collect())?,
+        false => names.try_for_each(|name| out.line(name))?,
+    }
+    out.flush()
+}
+
+/// The topics that the arguments select, by name.
+struct Selected {
+    topics: Vec<Topic>,
+    /// One for each named topic that does not exist.
+    missing: Vec<ClientError>,
+}
+
+impl Selected {
+    async fn fetch(
+        client: &Client,
+        args: &ListArgs,
+        patterns: Option<&Patterns>,
+    ) -> Result<Self, ClientError> {
+        let mut topics = client.topics().await?;
+        let named = if args.regex { &[] } else { &args.names[..] };
+        topics.retain(|topic| match named {
+            [] if topic.internal && !args.internal => false,
+            [] => patterns.is_none_or(|patterns| patterns.matches(&topic.name)),
+            named => named.contains(&topic.name),
+        });
+        let is_missing = |name: &&String| !topics.iter().any(|topic| topic.name == **name);
+        let missing = named.iter().filter(is_missing).cloned();
+        let missing = missing.map(ClientError::NoSuchTopic).collect();
+        Ok(Self { topics, missing })
+    }
+}
+
+async fn print(
+    client: &Client,
+    topics: &[Topic],
+    args: &ListArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let since = clock::wall_ms() - i64::from(RATE_SECONDS) * 1000;
+    let (recent, sizes) = tokio::join!(
+        client.all_offsets_at(topics, since),
+        Sizes::fetch(client, topics)
+    );
+    let rate = |topic| recent_rate(topic, &sizes, &recent);
+    if args.json.json {
+        let topics = topics.iter().map(|it| object(it, &sizes, rate(it)));
+        out.json(&topics.collect())?;
+    } else if topics.is_empty() && out.is_terminal() && !args.regex {
         output::note("no topics yet: `laminarmq topic create NAME` creates one");
         return Ok(());
+    } else {
+        let mut table = Table::new(&COLUMNS);
+        for topic in topics {
+            table.row(cells(topic, &sizes, rate(topic)));
+        }
+        out.table(&table)?;
     }
-    let mut table = Table::new(&[
-        ("TOPIC", Align::Left),
-        ("PARTITIONS", Align::Right),
-        ("REPLICAS", Align::Right),
-        ("RECORDS", Align::Right),
-        ("SIZE", Align::Right),
-        ("RATE", Align::Right),
-    ]);
-    let mut sums = (0, 0);
-    let dash = || String::from("-");
-    for topic in &topics {
-        let (records, bytes) = held.of_topic(topic);
-        sums = (sums.0 + records.unwrap_or(0), sums.1 + bytes.unwrap_or(0));
-        table.row([
-            topic.name.clone(),
-            topic.partitions.len().to_string(),
-            replicas(topic).to_string(),
-            records.map_or_else(dash, |records| records.to_string()),
-            // Without a space, for `awk`.
-            bytes.map_or_else(dash, |bytes| human::bytes(bytes).replace(' ', "")),
-            held.rate(topic).map_or_else(dash, rate_text),
-        ]);
-    }
-    out.table(&table)?;
     out.flush()?;
-    if out.is_terminal() {
+    if out.is_terminal() && !args.json.json {
         output::note(format_args!(
             "{}: {}, {} without replicas",
             human::plural(topics.len() as u64, "topic"),
-            human::plural(sums.0, "record"),
-            human::bytes(sums.1)
+            human::plural(
+                topics.iter().filter_map(|it| sizes.records(it)).sum(),
+                "record"
+            ),
+            human::bytes(topics.iter().filter_map(|it| sizes.bytes(it)).sum())
         ));
     }
-    held.warn();
+    sizes.warning(topics).into_iter().for_each(output::warn);
     Ok(())
 }
 
-/// Records and bytes in partitions whose leaders respond.
-struct Held {
-    bounds: BTreeMap<(String, i32), (i64, i64)>,
-    /// The first offset of the last [`RATE_SECONDS`]; `None`: there were no records.
-    recent: BTreeMap<(String, i32), Option<i64>>,
-    bytes: BTreeMap<(String, i32), u64>,
-    /// Partitions with an unknown number of records.
-    unknown: Vec<String>,
+/// Records per second; `None` if it is unknown for one of the partitions. `recent` has the first offset of the last
+/// [`RATE_SECONDS`], or `None` if there were no records.
+fn recent_rate(topic: &Topic, sizes: &Sizes, recent: &BTreeMap<Place, Option<i64>>) -> Option<f64> {
+    let counts = sizes::places(topic).map(|place| {
+        let end = sizes.end(&place)?;
+        let first = recent.get(&place)?.unwrap_or(end);
+        // The two requests are concurrent, so the first record may be newer than the end.
+        Some(end.saturating_sub(first).max(0))
+    });
+    let count = counts.sum::<Option<i64>>()?;
+    rate::per_second(count, Duration::from_secs(RATE_SECONDS.into()))
 }
 
-impl Held {
-    async fn of(client: &Client, topics: &[Topic]) -> Self {
-        let since = clock::wall_ms() - i64::from(RATE_SECONDS) * 1000;
-        let (recent, bounds, bytes) = tokio::join!(
-            client.all_offsets_at(topics, since),
-            client.all_bounds(topics),
-            client.all_bytes(topics)
-        );
-        let places = topics.iter().flat_map(|topic| {
-            let numbers = topic.partitions.iter().map(|partition| partition.index);
-            numbers.map(|number| (topic.name.clone(), number))
-        });
-        let unknown = places.filter(|place| !bounds.contains_key(place));
-        let unknown = unknown.map(|(topic, partition)| format!("{topic}/{partition}"));
+fn cells(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> [String; COLUMNS.len()] {
+    // Without a space, for `awk`.
+    let size = sizes
+        .bytes(topic)
+        .map(|it| human::bytes(it).replace(' ', ""));
+    [
+        topic.name.clone(),
+        topic.partitions.len().to_string(),
+        replicas(topic).to_string(),
+        human::or_dash(sizes.records(topic)),
+        human::or_dash(size),
+        rate::text(rate),
+    ]
+}
+
+fn object(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> Value {
+    json!({
+        "topic": topic.name,
+        "id": topic.id.to_string(),
+        "internal": topic.internal,
+        "partitions": topic.partitions.len(),
+        "replicas": replicas(topic),
+        "records": sizes.records(topic),
+        "bytes": sizes.bytes(topic),
+        "records_per_second": rate,
+    })
+}
+
+/// A sample of `--watch`.
+struct Listing {
+    selected: Selected,
+    taken_at: Instant,
+    sizes: Sizes,
+}
+
+impl Listing {
+    async fn fetch(client: &Client, selected: Selected) -> Self {
         Self {
-            unknown: unknown.collect(),
-            recent,
-            bounds,
-            bytes,
+            taken_at: clock::now(),
+            sizes: Sizes::fetch(client, &selected.topics).await,
+            selected,
         }
     }
 
-    /// Records and bytes of a topic; `None` if one of its partitions is unknown.
-    fn of_topic(&self, topic: &Topic) -> (Option<u64>, Option<u64>) {
-        let places = || {
-            let numbers = topic.partitions.iter().map(|partition| partition.index);
-            numbers.map(|number| (topic.name.clone(), number))
-        };
-        let records = places().map(|place| {
-            let (start, end) = self.bounds.get(&place)?;
-            u64::try_from(end - start).ok()
+    /// Records and bytes per second. They are unknown for a topic that was created since the previous sample.
+    fn rates(&self, topic: &Topic, previous: Previous<'_, Self>) -> (Option<f64>, Option<u64>) {
+        let rates = previous.and_then(|(before, elapsed)| {
+            let topics = &before.selected.topics;
+            let at = topics.binary_search_by(|it| it.name.cmp(&topic.name));
+            at.ok().filter(|at| topics[*at].id == topic.id)?;
+            let growth = self.sizes.growth(&before.sizes, sizes::places(topic))?;
+            let bytes = growth.bytes.map(|it| human::per_second(it, elapsed));
+            Some((rate::per_second(growth.records, elapsed), bytes))
         });
-        let bytes = places().map(|place| self.bytes.get(&place).copied());
-        (records.sum(), bytes.sum())
-    }
-
-    /// Records per second; `None` if it is unknown for one of the partitions.
-    fn rate(&self, topic: &Topic) -> Option<f64> {
-        let counts = topic.partitions.iter().map(|partition| {
-            let place = (topic.name.clone(), partition.index);
-            let (_, end) = self.bounds.get(&place)?;
-            let first = self.recent.get(&place)?.unwrap_or(*end);
-            // The two requests are concurrent, so the first record may be newer than the end.
-            u32::try_from(end.saturating_sub(first).max(0)).ok()
-        });
-        let count: u32 = counts.sum::<Option<u32>>()?;
-        Some(f64::from(count) / f64::from(RATE_SECONDS))
-    }
-
-    fn warn(&self) {
-        let named = &self.unknown[..self.unknown.len().min(NAMED_MAX)];
-        if !named.is_empty() {
-            let more = match self.unknown.len() - named.len() {
-                0 => String::new(),
-                more => format!(" and {more} more"),
-            };
-            output::warn(format_args!(
-                "the size of {}{more} is unknown: no response from the leader; see `laminarmq cluster health`",
-                named.join(", ")
-            ));
-        }
+        rates.unwrap_or_default()
     }
 }
 
-/// `0.2/s`, `1500/s`: without a space, for `awk`.
-fn rate_text(rate: f64) -> String {
-    match rate {
-        0.0 => String::from("0/s"),
-        ..0.1 => format!("{rate:.2}/s"),
-        ..10.0 => format!("{rate:.1}/s"),
-        _ => format!("{rate:.0}/s"),
+impl Sample for Listing {
+    fn taken_at(&self) -> Instant {
+        self.taken_at
+    }
+
+    fn page(&self, previous: Previous<'_, Self>) -> Page {
+        let mut table = Table::new(&[&COLUMNS[..], &[("THROUGHPUT", Align::Right)]].concat());
+        for topic in &self.selected.topics {
+            let (records, bytes) = self.rates(topic, previous);
+            let cells = cells(topic, &self.sizes, records).into_iter();
+            table.row(cells.chain([rate::bytes_text(bytes)]));
+        }
+        let mut page = Page::default();
+        page.table(table);
+        page
+    }
+
+    fn documents(&self, previous: Previous<'_, Self>, timestamp: i64) -> Vec<Value> {
+        let topics = self.selected.topics.iter().map(|topic| {
+            let (records, bytes) = self.rates(topic, previous);
+            let mut object = object(topic, &self.sizes, records);
+            object["bytes_per_second"] = bytes.into();
+            object["timestamp"] = timestamp.into();
+            object
+        });
+        vec![topics.collect()]
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let missing = self.selected.missing.iter().map(ToString::to_string);
+        let unknown = self.sizes.warning(&self.selected.topics);
+        missing.chain(unknown).collect()
     }
 }
 

@@ -7,8 +7,11 @@ mod create;
 mod delete;
 mod describe;
 mod discard_corrupt;
+mod empty;
+pub(super) mod existing;
 mod list;
 mod reassign;
+mod sizes;
 mod trim;
 mod typed_setting;
 
@@ -58,6 +61,9 @@ pub(super) enum TopicCommand {
     /// Delete the oldest records of a topic
     #[command(after_help = trim::EXAMPLES, alias = "trim-prefix")]
     Trim(trim::TrimArgs),
+    /// Delete all records of topics, and keep the topics
+    #[command(after_help = empty::EXAMPLES, aliases = ["truncate", "purge", "clear"])]
+    Empty(empty::EmptyArgs),
     /// Discard corrupt records of which no replica has a copy
     #[command(after_help = discard_corrupt::EXAMPLES)]
     DiscardCorrupt(discard_corrupt::DiscardArgs),
@@ -79,6 +85,7 @@ impl TopicCommand {
             Self::Export(args) => args.json.json,
             Self::Import(args) => args.json.json,
             Self::Trim(args) => args.json.json,
+            Self::Empty(args) => args.json.json,
             Self::DiscardCorrupt(args) => args.json.json,
             Self::Describe(args) => args.json.json,
             Self::Delete(args) => args.json.json,
@@ -99,6 +106,7 @@ pub(super) async fn run(command: TopicCommand) -> Result<(), Failure> {
         TopicCommand::Export(args) => export::run(&args).await,
         TopicCommand::Import(args) => import::run(&args).await,
         TopicCommand::Trim(args) => trim::run(&args).await,
+        TopicCommand::Empty(args) => empty::run(&args).await,
         TopicCommand::DiscardCorrupt(args) => discard_corrupt::run(&args).await,
         TopicCommand::Delete(args) => delete::run(&args).await,
     }

@@ -4,11 +4,12 @@ use clap::Args;
 use laminarmq_broker::control::{PartitionMove, Request, Subject};
 use serde_json::json;
 
+use super::existing;
 use crate::cli::moves::{self, Control, MoveArgs};
 use crate::cli::{names, partitions};
 use crate::failure::Failure;
 use crate::output::human;
-use laminarmq_client::{Client, Missing};
+use laminarmq_client::Client;
 
 pub(super) const MOVE_EXAMPLES: &str = "\
 Examples:
@@ -74,10 +75,7 @@ async fn wait(
     is_done: impl Fn(i32, &[i32]) -> bool,
 ) -> Result<(), Failure> {
     control.wait(Subject::Topic(name.to_owned())).await?;
-    let (topic, moving) = (
-        client.topic(name, Missing::Refuse).await?,
-        client.moves().await?,
-    );
+    let (topic, moving) = (existing::topic(client, name).await?, client.moves().await?);
     let mut settled = topic
         .partitions
         .iter()
@@ -96,8 +94,7 @@ async fn wait(
 pub(super) async fn run_move(args: &MoveTopicArgs) -> Result<(), Failure> {
     let (client, name) = (args.common.brokers.connect().await?, &args.name);
     let mut control = Control::open(&client).await?;
-    let mut numbers =
-        partitions::choose(&client.topic(name, Missing::Refuse).await?, &args.partition)?;
+    let mut numbers = partitions::choose(&existing::topic(&client, name).await?, &args.partition)?;
     if args.cancel && args.partition.is_empty() {
         let moving = client.moves().await?;
         numbers.retain(|number| moving.contains_key(&(name.clone(), *number)));
@@ -152,7 +149,7 @@ pub(super) async fn alter_replication(args: &ReplicationArgs) -> Result<(), Fail
     let client = args.common.brokers.connect().await?;
     let mut control = Control::open(&client).await?;
     for name in &args.names {
-        client.topic(name, Missing::Refuse).await?;
+        existing::topic(&client, name).await?;
         let plan: Vec<PartitionMove> = control
             .call(Request::AlterReplication {
                 topic: name.clone(),

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::existing;
 use crate::cli::gaps::Gaps;
 use crate::cli::offset_position::{self, Bounds, OffsetPosition};
 use crate::cli::{BrokerArgs, JsonArgs, partitions};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{Out, human};
-use laminarmq_client::Missing;
+use laminarmq_client::Client;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -22,7 +23,8 @@ Examples:
   laminarmq topic trim orders --to @-7d --dry-run       what would be deleted
 
 The record at this position and all later ones are kept. Deleted records cannot be recovered.
-In a compacted topic, this also deletes keys whose newest record is before the position.";
+In a compacted topic, this also deletes keys whose newest record is before the position.
+`laminarmq topic empty` deletes all records.";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct TrimArgs {
@@ -52,12 +54,12 @@ pub(in crate::cli) struct TrimArgs {
 
 pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    let topic = client.topic(&args.name, Missing::Refuse).await?;
+    let topic = existing::topic(&client, &args.name).await?;
     let chosen = partitions::choose(&topic, &args.partition)?;
     let mut gaps = Gaps::default();
     let known =
         offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await?;
-    let mut targets = BTreeMap::new();
+    let mut rows = Vec::new();
     for (&partition, (bounds, found)) in &known {
         let target = args.to.resolve(*bounds, found);
         // An offset after the end would silently delete everything.
@@ -69,43 +71,54 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
             return Err(Failure::failed(what)
                 .hint("name an offset that is there, or other partitions with --partition"));
         }
-        targets.insert(partition, target);
+        rows.push(Row {
+            partition,
+            before: *bounds,
+            start: target,
+        });
     }
-    let starts = if args.dry_run {
-        targets.clone()
-    } else {
-        let mut below = targets.clone();
-        below.retain(|partition, target| *target > known[partition].0.start);
-        let deleted = client.delete_records(&topic.name, &below).await;
-        let mut starts = deleted.found;
-        for (partition, target) in &targets {
-            if !deleted.missing.contains_key(partition) {
-                starts.entry(*partition).or_insert(*target);
-            }
-        }
-        if starts.is_empty()
-            && let Some(error) = deleted.missing.values().next()
-        {
-            return Err(error.clone().into());
-        }
-        gaps.partitions(&topic.name, deleted.missing);
-        starts
-    };
-    let rows = starts.iter().map(|(&partition, &start)| Row {
-        partition,
-        before: known[&partition].0,
-        start,
-    });
-    report(args, &rows.collect::<Vec<_>>())?;
+    if !args.dry_run {
+        rows = apply(&client, &topic.name, rows, &mut gaps).await?;
+    }
+    report(args, &rows)?;
     gaps.report("only some partitions were trimmed")
 }
 
+/// Deletes the records before the start of each row. Returns the rows of the partitions that have this start or a later
+/// one now, and adds the others to `gaps`. Fails if there are none.
+pub(super) async fn apply(
+    client: &Client,
+    topic: &str,
+    mut rows: Vec<Row>,
+    gaps: &mut Gaps,
+) -> Result<Vec<Row>, Failure> {
+    let changed = rows.iter().filter(|row| row.deleted() > 0);
+    let below: BTreeMap<i32, i64> = changed.map(|row| (row.partition, row.start)).collect();
+    let deleted = client.delete_records(topic, &below).await;
+    rows.retain(|row| !deleted.missing.contains_key(&row.partition));
+    if rows.is_empty()
+        && let Some(error) = deleted.missing.values().next()
+    {
+        return Err(existing::failure(error.clone()));
+    }
+    for row in &mut rows {
+        row.start = *deleted.found.get(&row.partition).unwrap_or(&row.start);
+    }
+    gaps.partitions(topic, deleted.missing);
+    Ok(rows)
+}
+
+/// Number of deleted offsets in all these partitions.
+pub(super) fn deleted(rows: &[Row]) -> u64 {
+    rows.iter().map(Row::deleted).sum()
+}
+
 /// A trimmed partition.
-struct Row {
-    partition: i32,
-    before: Bounds,
+pub(super) struct Row {
+    pub(super) partition: i32,
+    pub(super) before: Bounds,
     /// The new log start offset.
-    start: i64,
+    pub(super) start: i64,
 }
 
 impl Row {
@@ -113,24 +126,25 @@ impl Row {
     fn deleted(&self) -> u64 {
         u64::try_from(self.start - self.before.start).unwrap_or(0)
     }
+
+    pub(super) fn json(&self) -> Value {
+        json!({
+            "partition": self.partition,
+            "old_start_offset": self.before.start,
+            "new_start_offset": self.start,
+            "end_offset": self.before.end,
+            "deleted": self.deleted(),
+        })
+    }
 }
 
 fn report(args: &TrimArgs, rows: &[Row]) -> Result<(), Failure> {
     let mut out = Out::stdout();
     if args.json.json {
-        let partitions = rows.iter().map(|row| {
-            json!({
-                "partition": row.partition,
-                "old_start_offset": row.before.start,
-                "new_start_offset": row.start,
-                "end_offset": row.before.end,
-                "deleted": row.deleted(),
-            })
-        });
         out.json(&json!({
             "topic": args.name,
             "trimmed": !args.dry_run,
-            "partitions": partitions.collect::<Vec<_>>(),
+            "partitions": rows.iter().map(Row::json).collect::<Value>(),
         }))?;
         return out.flush();
     }
@@ -139,8 +153,7 @@ fn report(args: &TrimArgs, rows: &[Row]) -> Result<(), Failure> {
     } else {
         "deleted"
     };
-    let deleted = rows.iter().map(Row::deleted).sum();
-    let deleted = human::plural(deleted, "record");
+    let deleted = human::plural(deleted(rows), "record");
     out.line(format_args!("{verb} {deleted} of topic `{}`", args.name))?;
     let mut table = Table::new(&[
         ("PARTITION", Align::Right),

@@ -1,0 +1,150 @@
+//! The records and bytes in topics, and their growth between two times.
+
+use std::collections::BTreeMap;
+
+use laminarmq_client::{Client, Topic};
+
+/// Maximum number of partitions in a warning.
+const NAMED_MAX: usize = 10;
+
+/// A topic and the index of a partition.
+pub(super) type Place = (String, i32);
+
+/// The offsets and bytes of the partitions whose leaders respond.
+#[derive(Debug, Default)]
+pub(super) struct Sizes {
+    bounds: BTreeMap<Place, (i64, i64)>,
+    bytes: BTreeMap<Place, u64>,
+}
+
+/// The records that were written to a topic, and their bytes in one replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Growth {
+    pub(super) records: i64,
+    /// `None`: old data was deleted in all partitions that were written to.
+    pub(super) bytes: Option<u64>,
+}
+
+pub(super) fn places(topic: &Topic) -> impl Iterator<Item = Place> {
+    let partitions = topic.partitions.iter();
+    partitions.map(|partition| (topic.name.clone(), partition.index))
+}
+
+impl Sizes {
+    pub(super) async fn fetch(client: &Client, topics: &[Topic]) -> Self {
+        let (bounds, bytes) = tokio::join!(client.all_bounds(topics), client.all_bytes(topics));
+        Self { bounds, bytes }
+    }
+
+    pub(super) fn end(&self, place: &Place) -> Option<i64> {
+        self.bounds.get(place).map(|(_, end)| *end)
+    }
+
+    /// `None` if one of the partitions is unknown.
+    pub(super) fn records(&self, topic: &Topic) -> Option<u64> {
+        let records = places(topic).map(|place| {
+            let (start, end) = self.bounds.get(&place)?;
+            u64::try_from(end - start).ok()
+        });
+        records.sum()
+    }
+
+    /// `None` if one of the partitions is unknown.
+    pub(super) fn bytes(&self, topic: &Topic) -> Option<u64> {
+        places(topic)
+            .map(|place| self.bytes.get(&place).copied())
+            .sum()
+    }
+
+    /// The growth of these partitions since `before`; `None` if the end of one is unknown, or has decreased.
+    ///
+    /// If old data of a partition was deleted, its size does not show the bytes that were written. Its new records then
+    /// count with the mean size of those in the other partitions.
+    pub(super) fn growth(
+        &self,
+        before: &Self,
+        places: impl Iterator<Item = Place>,
+    ) -> Option<Growth> {
+        let (mut records, mut measured_records, mut measured_bytes) = (0_u64, 0_u64, 0_u64);
+        for place in places {
+            let (start, end) = self.bounds.get(&place)?;
+            let (old_start, old_end) = before.bounds.get(&place)?;
+            let written = u64::try_from(end - old_end).ok()?;
+            records = records.saturating_add(written);
+            let sizes = self.bytes.get(&place).zip(before.bytes.get(&place));
+            let grown = sizes.and_then(|(now, old)| now.checked_sub(*old));
+            if let Some(grown) = grown.filter(|_| start == old_start && written > 0) {
+                measured_records = measured_records.saturating_add(written);
+                measured_bytes = measured_bytes.saturating_add(grown);
+            }
+        }
+        let scaled = u128::from(measured_bytes) * u128::from(records);
+        let bytes = match records {
+            0 => Some(0),
+            _ => scaled.checked_div(measured_records.into()),
+        };
+        Some(Growth {
+            records: i64::try_from(records).ok()?,
+            bytes: bytes.and_then(|bytes| u64::try_from(bytes).ok()),
+        })
+    }
+
+    /// Names the partitions whose leaders did not respond, if there are any.
+    pub(super) fn warning(&self, topics: &[Topic]) -> Option<String> {
+        let all = topics.iter().flat_map(places);
+        let mut unknown = all.filter(|place| !self.bounds.contains_key(place));
+        let named = unknown.by_ref().take(NAMED_MAX);
+        let named: Vec<_> = named.map(|(topic, it)| format!("{topic}/{it}")).collect();
+        let more = match unknown.count() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        (!named.is_empty()).then(|| {
+            format!(
+                "the size of {}{more} is unknown: no response from the leader; see `laminarmq cluster health`",
+                named.join(", ")
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The start offset, end offset and bytes of each partition.
+    fn sizes(partitions: &[(i64, i64, u64)]) -> Sizes {
+        let mut sizes = Sizes::default();
+        for (partition, &(start, end, bytes)) in (0..).zip(partitions) {
+            let place = (String::from("t"), partition);
+            sizes.bounds.insert(place.clone(), (start, end));
+            sizes.bytes.insert(place, bytes);
+        }
+        sizes
+    }
+
+    #[test]
+    fn deleted_data_does_not_reduce_the_growth() {
+        let before = sizes(&[(0, 10, 1000), (0, 10, 1000)]);
+        for (case, now, want) in [
+            (
+                "written",
+                &[(0, 15, 1500), (0, 11, 1200)][..],
+                Some((6, Some(700))),
+            ),
+            ("emptied", &[(10, 10, 0), (10, 10, 0)], Some((0, Some(0)))),
+            (
+                "one trimmed",
+                &[(0, 15, 1500), (8, 20, 1200)],
+                Some((15, Some(1500))),
+            ),
+            ("compacted", &[(0, 15, 300), (0, 10, 1000)], Some((5, None))),
+            ("truncated", &[(0, 3, 300), (0, 30, 3000)], None),
+            ("no leader", &[(0, 15, 1500)], None),
+        ] {
+            let places = (0..2).map(|partition| (String::from("t"), partition));
+            let growth = sizes(now).growth(&before, places);
+            assert_eq!(growth.map(|it| (it.records, it.bytes)), want, "{case}");
+        }
+    }
+}
