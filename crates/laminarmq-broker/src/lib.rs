@@ -59,4 +59,6 @@ pub use disk::recover::{
 };
 pub use engine::controller::{ControllerError, OpenError};
 pub use limits::Limits;
+#[doc(hidden)]
+pub use net::local_brokers;
 pub use startup::{Broker, Running, StartError};

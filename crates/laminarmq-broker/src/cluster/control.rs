@@ -1,5 +1,5 @@
-//! Requests about the membership of a cluster and the disks of its nodes, for which Kafka's protocol has none. Nodes accept them on the ports for clients
-//! and for nodes. This module is for the `laminarmq` command, and no part of the stable interface.
+//! Requests about the membership of a cluster and the disks and clients of its nodes, for which Kafka's protocol has none. Nodes accept them on the
+//! ports for clients and for nodes. This module is for the `laminarmq` command, and no part of the stable interface.
 //!
 //! ```text
 //! request   u32 length (big-endian), "LMQC", JSON
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -72,6 +72,41 @@ pub enum Request {
         /// From the [`CorruptReplica`] that lists the records.
         fingerprint: u64,
     },
+    /// Returns a [`ConnectionPage`] of the node that responds, at any feature level. A single node responds too.
+    Connections {
+        /// [`ConnectionPage::next`] of the previous page.
+        before: Option<u64>,
+    },
+}
+
+/// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ConnectionPage {
+    pub node: i32,
+    pub connections: Vec<ClientConnection>,
+    /// `None` on the last page.
+    pub next: Option<u64>,
+}
+
+/// A connection to a listener for clients. The client chooses its id and the name and version of its software: they are
+/// truncated, but neither verified nor escaped.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ClientConnection {
+    pub peer: SocketAddr,
+    /// The address of the node that the client connected to.
+    pub local: SocketAddr,
+    /// The name of the listener, if it has one.
+    pub listener: Option<String>,
+    /// From the first request.
+    pub client_id: Option<String>,
+    pub software_name: Option<String>,
+    pub software_version: Option<String>,
+    pub age_seconds: u64,
+    /// 0 while a request is in progress.
+    pub idle_seconds: u64,
+    pub requests: u64,
+    pub bytes_in: u64,
+    pub bytes_out: u64,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

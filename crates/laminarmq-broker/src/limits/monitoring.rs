@@ -1,4 +1,5 @@
-//! Limits of what a node asks the others for its metrics and probes, and about the metadata quorum.
+//! Limits of what a node asks the others for its metrics and probes, and about the metadata quorum, and of its list of
+//! connections.
 
 use std::time::Duration;
 
@@ -16,3 +17,18 @@ pub(crate) const CATCH_UP_ELECTION_CHECKS: u32 = 60;
 
 /// Maximum time that a request for the state of the metadata quorum waits for its leader.
 pub(crate) const QUORUM_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Maximum number of client connections in one response.
+pub(crate) const CONNECTIONS_PER_PAGE: usize = 500;
+
+/// Maximum length of the client id in the list of connections, in bytes.
+pub(crate) const CLIENT_ID_BYTES_KEPT: usize = 255;
+
+/// Maximum length of the name, and of the version, of a client's software in that list, in bytes.
+pub(crate) const CLIENT_SOFTWARE_BYTES_KEPT: usize = 64;
+
+// JSON needs at most 6 bytes for a byte of text. The other fields of a connection need less than 1 KiB.
+const _: () = assert!(
+    CONNECTIONS_PER_PAGE * (6 * (CLIENT_ID_BYTES_KEPT + 2 * CLIENT_SOFTWARE_BYTES_KEPT) + 1024)
+        <= super::CONTROL_RESPONSE_BYTES_MAX as usize
+);

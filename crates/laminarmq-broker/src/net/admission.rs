@@ -4,17 +4,20 @@
 //! A connection that has a request in progress, or was used within the last two seconds, is not closed: the new client
 //! waits.
 
+use super::ClientInfo;
 use crate::base::env::pause;
 use crate::limits::{ADMISSION_ROUND, IDLE_ROUNDS_MIN};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 /// Request activity of a connection, from which its idle time is derived. Updated by the connection's own tasks.
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
+    pub(crate) client: ClientInfo,
     /// Requests of which at least the first byte was received.
     begun: AtomicU64,
     /// Requests that are complete: their response was written, or they have none.
@@ -43,6 +46,24 @@ impl Activity {
         self.leave.notified().await;
     }
 
+    /// The number of requests that have begun.
+    pub(crate) fn requests(&self) -> u64 {
+        self.begun.load(Ordering::Relaxed)
+    }
+
+    /// The time since the last request ended, in whole rounds; zero while one is in progress.
+    pub(crate) fn idle_time(&self) -> Duration {
+        if self.was_used() {
+            return Duration::ZERO;
+        }
+        ADMISSION_ROUND * self.idle_rounds.load(Ordering::Relaxed)
+    }
+
+    /// Whether a request has begun since the last check, or is still in progress.
+    fn was_used(&self) -> bool {
+        self.requests() != self.seen.load(Ordering::Relaxed) || self.is_busy()
+    }
+
     fn is_busy(&self) -> bool {
         self.begun.load(Ordering::Relaxed) != self.ended.load(Ordering::Relaxed)
     }
@@ -59,11 +80,10 @@ impl Activity {
 
     /// Sort key for closing idle connections: the highest is closed first. `None` if the connection must not be closed.
     fn idleness(&self) -> Option<(bool, u32)> {
-        let begun = self.begun.load(Ordering::Relaxed);
         let rounds = self.idle_rounds.load(Ordering::Relaxed);
-        let was_used = begun != self.seen.load(Ordering::Relaxed) || self.is_busy();
-        let stays = was_used || rounds < IDLE_ROUNDS_MIN || self.leaving.load(Ordering::Relaxed);
-        (!stays).then_some((begun == 0, rounds))
+        let stays =
+            self.was_used() || rounds < IDLE_ROUNDS_MIN || self.leaving.load(Ordering::Relaxed);
+        (!stays).then_some((self.requests() == 0, rounds))
     }
 }
 
@@ -151,6 +171,13 @@ impl Admission {
         idle.leaving.store(true, Ordering::Relaxed);
         idle.leave.notify_one();
         true
+    }
+
+    /// Returns at most `count` connections whose numbers are below `before`, with their numbers, newest first.
+    pub(crate) fn newest(&self, before: u64, count: usize) -> Vec<(u64, Arc<Activity>)> {
+        let served = self.served();
+        let page = served.connections.range(..before).rev().take(count);
+        page.map(|(number, it)| (*number, Arc::clone(it))).collect()
     }
 
     fn served(&self) -> MutexGuard<'_, Served> {

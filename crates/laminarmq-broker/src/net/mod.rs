@@ -2,15 +2,20 @@
 
 mod admission;
 mod buf_list;
+mod client_info;
 mod listen;
 pub(crate) mod listeners;
+mod local_brokers;
 mod names;
 mod same_network;
 mod timer;
 
 pub(crate) use admission::{Activity, Admission, Place};
 pub(crate) use buf_list::BufList;
+pub(crate) use client_info::{ClientInfo, Opening};
 pub(crate) use listen::{ListenError, OpenForNow, Port, Sockets};
+pub(crate) use local_brokers::LocalName;
+pub use local_brokers::local_brokers;
 pub(crate) use names::resolve;
 pub(crate) use same_network::is_neighbour;
 pub(crate) use timer::Timer;

@@ -10,6 +10,7 @@ use crate::disk::timekeeping::Timekeeper;
 use crate::engine::controller::{ControllerHandle, ProducerIds};
 use crate::engine::groups::GroupsHandle;
 use crate::metrics::Metrics;
+use crate::net::Admission;
 use crate::net::listeners::{Listener, Listeners};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
@@ -36,6 +37,8 @@ pub(crate) struct NodeContext {
     /// The connections to the other nodes. `None` for a single-node broker.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) listeners: Listeners,
+    /// The connections of clients.
+    pub(crate) admission: Arc<Admission>,
     /// The unused part of `limits.bytes_in_flight`.
     pub(crate) frame_bytes: Arc<Semaphore>,
     /// The unused part of `limits.fetch_bytes_in_flight`.

@@ -1,6 +1,6 @@
 //! Requested changes of the nodes and of the places of partitions: the requests of [`control`].
 
-use super::{Caller, NodeContext, Origin, RequestContext, disk};
+use super::{Caller, NodeContext, Origin, RequestContext, connections, disk};
 use crate::cluster::control::{
     self, BlockedNode, ControlError, Description, Location, PartitionMove, Remaining, Request,
     Subject,
@@ -88,6 +88,7 @@ async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
             partition,
             fingerprint,
         } => json!(disk::discard(context, &topic, partition, fingerprint).await?),
+        Request::Connections { before } => json!(connections::list(context, before)),
     })
 }
 

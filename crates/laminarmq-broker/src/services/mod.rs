@@ -5,6 +5,7 @@
 
 mod change;
 pub(crate) mod configs;
+mod connections;
 mod context;
 mod disk;
 pub(crate) mod groups;

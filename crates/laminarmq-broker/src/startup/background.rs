@@ -8,7 +8,7 @@ use crate::disk::data_dir::DataDir;
 use crate::kafka::connections::Listener;
 use crate::kafka::forwarded_responder;
 use crate::limits::DRAIN_WAIT_MAX;
-use crate::net::{Admission, Sockets};
+use crate::net::Sockets;
 use crate::services::monitoring::Monitoring;
 use crate::services::{NodeContext, RequestContext, membership};
 use crate::tasks::{
@@ -121,16 +121,10 @@ pub(super) async fn start_membership(
     tasks.spawn("balancer", balancer::run(Arc::clone(node), cluster, space));
 }
 
-/// Starts to accept at most this many Kafka clients.
-pub(super) fn start_listener(
-    tasks: &mut Supervisor,
-    node: &Arc<NodeContext>,
-    sockets: Sockets,
-    connections: usize,
-) {
-    let admission = Admission::new(connections);
-    tasks.spawn("idle connections", Arc::clone(&admission).watch());
-    let listener = Listener::new(sockets, Arc::clone(node), admission);
+/// Starts to accept Kafka clients.
+pub(super) fn start_listener(tasks: &mut Supervisor, node: &Arc<NodeContext>, sockets: Sockets) {
+    tasks.spawn("idle connections", Arc::clone(&node.admission).watch());
+    let listener = Listener::new(sockets, Arc::clone(node));
     tasks.spawn_graceful("Kafka port", listener.run(DRAIN_WAIT_MAX));
 }
 

@@ -18,7 +18,7 @@ use crate::engine::controller::ProducerIds;
 use crate::http::{AppState, Health, HttpServer, Phase, Serving};
 use crate::metrics::Metrics;
 use crate::net::listeners::Listeners;
-use crate::net::{ListenError, Port, Sockets};
+use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::NodeContext;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
@@ -57,6 +57,7 @@ impl Broker {
         let mut start = Start::new(config, env, discovery.as_ref())?;
         let Ports { kafka, http, peers } =
             Ports::reserve(&start.config, &start.http, start.descriptors.http).await?;
+        let local_name = LocalName::bind(kafka[0].addresses()[0]);
         if let (Some(discovery), Some(cluster), Some(port)) =
             (&mut discovery, &mut start.config.cluster, &peers)
         {
@@ -72,6 +73,7 @@ impl Broker {
             tasks: Supervisor::new(start.failure.clone()),
             engine: None,
             cluster,
+            _local_name: local_name,
         };
         match start.serve(&mut workers, &dir, listeners, kafka).await {
             Ok((node, kafka_addrs)) => Ok(start.finish(&node, workers, dir, kafka_addrs, http)),
@@ -224,7 +226,7 @@ impl Start {
             background::start_membership(tasks, &node, handle, dir).await;
         }
         let addresses = sockets.addresses().to_vec();
-        background::start_listener(tasks, &node, sockets, self.descriptors.connections);
+        background::start_listener(tasks, &node, sockets);
         Ok((node, addresses))
     }
 
@@ -279,6 +281,7 @@ impl Start {
             producer_ids: ProducerIds::default(),
             cluster,
             listeners,
+            admission: Admission::new(self.descriptors.connections),
             stopping: tasks.stopping(),
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),

@@ -9,6 +9,7 @@ use crate::cluster::ClusterHandle;
 use crate::disk::data_dir::DataDir;
 use crate::http::{Health, HttpServer, Phase};
 use crate::limits::FAILED_SYNC_MARK_WAIT_MAX;
+use crate::net::LocalName;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ pub(super) struct Workers {
     /// `None` before its start and after its stop.
     pub(super) engine: Option<Engine>,
     pub(super) cluster: Option<ClusterHandle>,
+    pub(super) _local_name: Option<LocalName>,
 }
 
 impl Workers {

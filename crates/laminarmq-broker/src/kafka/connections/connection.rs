@@ -13,7 +13,7 @@ use crate::cluster::control;
 use crate::kafka::handlers::{
     self, Answer, HeaderCheck, Peer, Started, forwarding, produce_single,
 };
-use crate::net::Activity;
+use crate::net::{Activity, Opening};
 use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
 use bytes::Bytes;
 use laminarmq_kafka::single_produce::SingleProduce;
@@ -61,6 +61,12 @@ pub(super) async fn serve(
 ) -> Result<(), CloseReason> {
     stream.set_nodelay(true)?;
     let (remote, local) = (stream.peer_addr()?, stream.local_addr()?);
+    let time = context.env.monotonic();
+    activity.client.record_opening(Opening {
+        remote,
+        local,
+        time,
+    });
     let (read, write) = stream.into_split();
     let (queue, queued) = mpsc::channel(context.config.limits.requests_in_flight);
     let (hangup, gone) = watch::channel(false);
@@ -156,10 +162,13 @@ async fn start(
     frame: Bytes,
 ) -> Result<(ApiKey, Work), CloseReason> {
     let frame_length = frame.len();
+    let client = &peer.activity.client;
+    client.record_received((size_of::<i32>() + frame_length) as u64);
     if let Some(request) = SingleProduce::parse(&frame) {
         context.metrics.requests.received(ApiKey::Produce);
-        let context = RequestContext::new(context, &peer.caller)
-            .with_client_id(SingleProduce::client_id(&frame));
+        let client_id = SingleProduce::client_id(&frame);
+        client.record_id(client_id);
+        let context = RequestContext::new(context, &peer.caller).with_client_id(client_id);
         let started = produce_single::start(context, request, frame_length).await;
         return Ok((ApiKey::Produce, Work::SingleProduce(started)));
     }
@@ -181,6 +190,7 @@ async fn start_other(
     let frame_length = frame.len();
     let mut reader = Reader::new(frame.clone());
     let header = RequestHeader::decode(&mut reader)?;
+    peer.activity.client.record_id(header.client_id.as_deref());
     let api = header.api_key;
     context.metrics.requests.received(api);
     let started = match handlers::check_header(&header, &reader) {

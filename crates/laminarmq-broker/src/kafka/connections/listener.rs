@@ -1,7 +1,7 @@
 //! Accepts client connections, up to the connection limit.
 
 use super::connection;
-use crate::net::{Admission, Place, Sockets};
+use crate::net::{Place, Sockets};
 use crate::services::NodeContext;
 use std::io;
 use std::net::SocketAddr;
@@ -18,20 +18,11 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 pub(crate) struct Listener {
     sockets: Sockets,
     context: Arc<NodeContext>,
-    admission: Arc<Admission>,
 }
 
 impl Listener {
-    pub(crate) fn new(
-        sockets: Sockets,
-        context: Arc<NodeContext>,
-        admission: Arc<Admission>,
-    ) -> Self {
-        Self {
-            sockets,
-            context,
-            admission,
-        }
+    pub(crate) fn new(sockets: Sockets, context: Arc<NodeContext>) -> Self {
+        Self { sockets, context }
     }
 
     /// Accepts connections until the broker stops, then waits up to `drain` for the open ones to finish.
@@ -64,7 +55,7 @@ impl Listener {
             let place = tokio::select! {
                 biased;
                 _ = stopping.wait_for(|stop| *stop) => break,
-                place = self.admission.enter() => place,
+                place = self.context.admission.enter() => place,
             };
             connections.spawn(serve(stream, peer, Arc::clone(&self.context), place));
         }
@@ -98,7 +89,7 @@ impl Listener {
             );
         }
         // The process or the system may be out of file descriptors.
-        self.admission.make_room();
+        self.context.admission.make_room();
         let mut stopping = self.context.stopping.clone();
         let _ = timeout(ACCEPT_RETRY, stopping.wait_for(|stop| *stop)).await;
     }

@@ -11,7 +11,7 @@ use crate::limits::{
     JOINED_SHARE_MAX, WRITE_STALL_MAX,
 };
 use crate::metrics::{Metrics, Moment};
-use crate::net::{BufList, Timer};
+use crate::net::{Activity, BufList, Timer};
 use bytes::{Buf, Bytes};
 use laminarmq::FileSlice;
 use laminarmq_kafka::ApiKey;
@@ -37,6 +37,8 @@ pub(super) struct Outgoing<W> {
     /// Timeout of the writes.
     timer: Timer,
     metrics: Arc<Metrics>,
+    /// Counts bytes before they are written, so it includes every response that the client has received.
+    activity: Arc<Activity>,
     /// Small responses, in order.
     joined: Vec<u8>,
     /// The requests whose responses are in `joined`, and requests without a response.
@@ -46,11 +48,12 @@ pub(super) struct Outgoing<W> {
 }
 
 impl<W: AsyncWrite + Unpin> Outgoing<W> {
-    pub(super) fn new(socket: W, metrics: Arc<Metrics>) -> Self {
+    pub(super) fn new(socket: W, metrics: Arc<Metrics>, activity: Arc<Activity>) -> Self {
         Self {
             socket,
             timer: Timer::default(),
             metrics,
+            activity,
             joined: Vec::new(),
             answered: Vec::new(),
             share: None,
@@ -90,6 +93,7 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
                 Sendable::File(slice) => slice,
             };
             self.write_now(std::mem::take(&mut pieces)).await?;
+            self.activity.client.record_sent(slice.len());
             send(&mut self.socket, &mut self.timer, &slice).await?;
         }
         self.write_now(pieces).await
@@ -98,6 +102,7 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     /// Writes the buffered responses, and `pieces` after them.
     async fn write_now(&mut self, pieces: Vec<Bytes>) -> Result<(), WriteError> {
         let all = self.joined.as_slice().chain(BufList::new(pieces));
+        self.activity.client.record_sent(all.remaining() as u64);
         write(&mut self.socket, &mut self.timer, all).await?;
         self.joined.clear();
         Ok(())
@@ -125,6 +130,7 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     /// Writes all buffered responses.
     pub(super) async fn flush(&mut self) -> Result<(), WriteError> {
         if !self.joined.is_empty() {
+            self.activity.client.record_sent(self.joined.len() as u64);
             write(&mut self.socket, &mut self.timer, self.joined.as_slice()).await?;
             self.joined.clear();
             self.joined.shrink_to(JOINED_BYTES_KEPT);

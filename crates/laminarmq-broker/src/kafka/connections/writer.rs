@@ -70,7 +70,11 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
     peer: Peer,
     request_pending: watch::Sender<bool>,
 ) -> Result<(), WriteError> {
-    let mut out = Outgoing::new(socket, Arc::clone(&context.metrics));
+    let mut out = Outgoing::new(
+        socket,
+        Arc::clone(&context.metrics),
+        Arc::clone(&peer.activity),
+    );
     let mut timer = Timer::default();
     let mut next = None;
     loop {

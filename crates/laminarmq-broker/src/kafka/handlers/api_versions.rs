@@ -1,19 +1,30 @@
 //! ApiVersions: returns the supported versions of each API, and the feature levels. A request with an unsupported version gets a
 //! version 0 response, which every client can read.
 
+use super::Peer;
 use super::response::{Answer, Respond, Response};
 use crate::services::RequestContext;
 use bytes::Bytes;
 use laminarmq_core::features::{self, FeatureLevel};
 use laminarmq_kafka::api::api_versions_answer;
 use laminarmq_kafka::frame::encode_response_as;
+use laminarmq_kafka::messages::ApiVersionsRequest;
 use laminarmq_kafka::messages::api_versions::{FinalizedFeatureKey, SupportedFeatureKey};
 use laminarmq_kafka::{EncodeError, RequestHeader};
 
 /// The response has a version of its own, so it is encoded here.
 pub(super) struct Versions(FeatureLevel);
 
-pub(super) fn handle(context: RequestContext<'_>) -> Versions {
+pub(super) fn handle(
+    context: RequestContext<'_>,
+    peer: &Peer,
+    request: &ApiVersionsRequest,
+) -> Versions {
+    let (name, version) = (
+        &request.client_software_name,
+        &request.client_software_version,
+    );
+    peer.activity.client.record_software(name, version);
     Versions(context.node.image().level())
 }
 

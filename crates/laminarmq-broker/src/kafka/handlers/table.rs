@@ -71,7 +71,7 @@ requests! {
     DescribeProducers(it), Request => producers::describe(context, it).await;
 
     // Cluster
-    ApiVersions(_), Request => api_versions::handle(context);
+    ApiVersions(it), Request => api_versions::handle(context, peer, &it);
     Metadata(it), Request => metadata::handle(context, it, version).await;
     DescribeCluster(it), Request => describe_cluster::handle(context, &it);
     DescribeQuorum(it), Request => quorum::describe(context, it).await;

@@ -1,5 +1,4 @@
 use super::*;
-use std::time::Duration;
 
 async fn is_notified(place: &Place) -> bool {
     timeout(Duration::from_millis(1), place.activity.must_leave())
@@ -50,4 +49,19 @@ async fn connection_beyond_limit_waits_for_idle_one() {
     first.activity.must_leave().await;
     drop(first);
     second.await.expect("it got the place");
+}
+
+#[tokio::test]
+async fn idle_time_counts_the_rounds_since_the_last_request() {
+    let admission = Admission::new(1);
+    let place = admission.enter().await;
+    let idle_after = |rounds| {
+        (0..rounds).for_each(|_| admission.look());
+        place.activity.idle_time()
+    };
+    assert_eq!(idle_after(3), 3 * ADMISSION_ROUND);
+    place.activity.begin();
+    assert_eq!([idle_after(0), idle_after(3)], [Duration::ZERO; 2]);
+    place.activity.end();
+    assert_eq!(idle_after(2), 2 * ADMISSION_ROUND);
 }

@@ -63,7 +63,7 @@ impl Fixture {
         let writes = Recorder::default();
         let metrics = Arc::new(Metrics::new(&Env::system(), BuildInfo::default()));
         Self {
-            out: Outgoing::new(writes.clone(), metrics),
+            out: Outgoing::new(writes.clone(), metrics, Arc::default()),
             writes,
             in_flight: Arc::new(Semaphore::new(SHARES)),
         }
@@ -96,6 +96,7 @@ async fn small_responses_are_batched_and_hold_their_bytes() {
     assert_eq!(fixture.in_flight.available_permits(), SHARES - 3);
     fixture.out.flush().await.unwrap();
     assert_eq!(fixture.writes.take(), [b"onetwothree"]);
+    assert_eq!(fixture.out.activity.client.bytes_sent(), 11);
     assert_eq!(fixture.in_flight.available_permits(), SHARES);
 }
 

@@ -1,0 +1,100 @@
+//! The description of a client connection: its addresses, the names that the client reports, and its traffic.
+
+use crate::limits::{CLIENT_ID_BYTES_KEPT, CLIENT_SOFTWARE_BYTES_KEPT};
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+/// Updated by the connection's own tasks. Each name is set once, so later requests take no lock and do not allocate.
+#[derive(Debug, Default)]
+pub(crate) struct ClientInfo {
+    opening: OnceLock<Opening>,
+    id: OnceLock<String>,
+    software: OnceLock<Software>,
+    bytes_received: AtomicU64,
+    bytes_sent: AtomicU64,
+}
+
+/// The addresses of a connection, and the time at which it was admitted.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Opening {
+    pub(crate) remote: SocketAddr,
+    pub(crate) local: SocketAddr,
+    /// By the monotonic clock.
+    pub(crate) time: Duration,
+}
+
+/// The library of a client, from its ApiVersions request.
+#[derive(Debug)]
+pub(crate) struct Software {
+    pub(crate) name: String,
+    pub(crate) version: String,
+}
+
+impl ClientInfo {
+    pub(crate) fn record_opening(&self, opening: Opening) {
+        self.opening.set(opening).expect("a connection opens once");
+    }
+
+    /// Keeps the client id of the first request.
+    pub(crate) fn record_id(&self, id: Option<&str>) {
+        self.id
+            .get_or_init(|| truncated(id.unwrap_or_default(), CLIENT_ID_BYTES_KEPT));
+    }
+
+    /// Keeps the first name that is not empty. ApiVersions has none before version 3.
+    pub(crate) fn record_software(&self, name: &str, version: &str) {
+        if !name.is_empty() {
+            self.software.get_or_init(|| Software {
+                name: truncated(name, CLIENT_SOFTWARE_BYTES_KEPT),
+                version: truncated(version, CLIENT_SOFTWARE_BYTES_KEPT),
+            });
+        }
+    }
+
+    pub(crate) fn record_received(&self, bytes: u64) {
+        self.bytes_received.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn record_sent(&self, bytes: u64) {
+        self.bytes_sent.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// `None` until the task of the connection has started.
+    pub(crate) fn opening(&self) -> Option<Opening> {
+        self.opening.get().copied()
+    }
+
+    pub(crate) fn id(&self) -> Option<&str> {
+        self.id
+            .get()
+            .map(String::as_str)
+            .filter(|id| !id.is_empty())
+    }
+
+    pub(crate) fn software(&self) -> Option<&Software> {
+        self.software.get()
+    }
+
+    pub(crate) fn bytes_received(&self) -> u64 {
+        self.bytes_received.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn bytes_sent(&self) -> u64 {
+        self.bytes_sent.load(Ordering::Relaxed)
+    }
+}
+
+/// Returns at most `bytes_max` bytes. Text that was longer ends in `...`.
+fn truncated(text: &str, bytes_max: usize) -> String {
+    const MARK: &str = "...";
+    if text.len() <= bytes_max {
+        return text.to_owned();
+    }
+    [
+        &text[..text.floor_char_boundary(bytes_max - MARK.len())],
+        MARK,
+    ]
+    .concat()
+}
