@@ -140,13 +140,8 @@ impl ClientError {
     /// The hint: what to do next.
     pub fn hint(&self) -> Option<String> {
         Some(match self {
-            Self::Unreachable { broker, reason } => {
-                let started = "is the broker running? start one with `laminarmq serve`";
-                if broker.host == "127.0.0.1" || broker.host == "localhost" {
-                    String::from(started)
-                } else {
-                    format!("{reason}; {started}, or name another with -b HOST:PORT")
-                }
+            Self::Unreachable { reason, .. } => {
+                format!("{reason}; check that the broker is running, and reachable at this address")
             }
             Self::Lost { reason, .. } if reason == HTTP => {
                 String::from("-b needs the port for Kafka clients, usually 9092")

@@ -30,6 +30,7 @@ mod cluster;
 mod configs;
 mod connection;
 mod consumer;
+mod disk_usage;
 mod error;
 #[cfg(test)]
 mod fake_broker;
@@ -58,6 +59,7 @@ pub use admin::NewTopic;
 pub use cluster::{Client, Missing, Topic};
 pub use configs::{Setting, SettingChange, SettingSource};
 pub use consumer::{Assignment, Consumer, Delivery};
+pub use disk_usage::{DiskSpace, DiskUsage};
 pub use error::ClientError;
 pub use features::FeatureLevels;
 pub use group::{

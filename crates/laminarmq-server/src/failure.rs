@@ -39,15 +39,17 @@ pub(crate) struct Report {
     /// The failure was already reported.
     reported: bool,
     is_failed_sync: bool,
+    cause: Option<Box<ClientError>>,
 }
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        let failure = Self::failed(&error);
-        match error.hint() {
-            Some(hint) => failure.hint(hint),
-            None => failure,
-        }
+        let report = Report::new(&error);
+        Self::Failed(Report {
+            hint: error.hint(),
+            cause: Some(Box::new(error)),
+            ..report
+        })
     }
 }
 
@@ -65,6 +67,14 @@ impl Failure {
 
     pub(crate) fn usage(what: impl Display) -> Self {
         Self::Usage(Report::new(what))
+    }
+
+    /// The error of the client, if the failure was converted from one.
+    pub(crate) fn cause(&self) -> Option<&ClientError> {
+        match self {
+            Self::Usage(report) | Self::Failed(report) => report.cause.as_deref(),
+            Self::ClosedPipe => None,
+        }
     }
 
     /// Sets the hint: what to do next.
@@ -161,6 +171,7 @@ impl Report {
             details: Map::new(),
             reported: false,
             is_failed_sync: false,
+            cause: None,
         }
     }
 }
@@ -234,7 +245,7 @@ mod client_error_tests {
     }
 
     #[test]
-    fn unreachable_broker_error_has_a_start_hint() {
+    fn unreachable_broker_error_has_the_reason() {
         let error = ClientError::Unreachable {
             broker: broker(),
             reason: String::from("connection refused"),
@@ -242,8 +253,8 @@ mod client_error_tests {
         assert!(error.retriable());
         assert_eq!(
             text(error),
-            "error: cannot reach 127.0.0.1:9092: is the broker running? \
-             start one with `laminarmq serve`"
+            "error: cannot reach 127.0.0.1:9092: connection refused; \
+             check that the broker is running, and reachable at this address"
         );
     }
 

@@ -220,7 +220,8 @@ pub(super) fn run(args: BenchArgs) -> Result<(), Failure> {
         announce: args.announce,
         json: args.json.json,
     };
-    bench::run(&plan, &args.brokers.addresses()?)
+    let bootstrap = args.brokers.bootstrap()?;
+    bench::run(&plan, &bootstrap.addresses).map_err(|failure| bootstrap.explain(failure))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! the missing parts.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use serde_json::{Value, json};
 
@@ -29,8 +30,8 @@ impl Gaps {
         }
     }
 
-    pub(super) fn node(&mut self, node: i32, error: &ClientError) {
-        self.nodes.insert(node, error.to_string());
+    pub(super) fn node(&mut self, node: i32, reason: &impl Display) {
+        self.nodes.insert(node, reason.to_string());
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -1,11 +1,13 @@
 //! The command line: parses arguments and runs the commands.
 
 mod bench;
+mod bootstrap;
 mod brokers;
 mod cluster;
 mod completion;
 mod config;
 mod confirm;
+mod connections;
 mod consume;
 mod demo;
 mod disks;
@@ -22,6 +24,7 @@ mod names;
 mod offset_position;
 mod partitions;
 mod produce;
+mod profile;
 mod recover;
 mod spellings;
 mod time;
@@ -61,7 +64,7 @@ Examples:
   laminarmq topic list                         list all topics
 
 `laminarmq COMMAND --help` shows the flags of a command and examples.
-Commands of kcat, rpk and Kafka's scripts work too: `laminarmq kafka-topics --list`.
+Everyday commands of kcat, rpk and Kafka's scripts work too: `laminarmq kafka-topics --list`.
 Exit codes: 0 success, 1 failed or incomplete, 2 usage error. If nodes are down, commands show the
 data of the others, and name the missing parts on stderr.";
 
@@ -91,7 +94,7 @@ enum Command {
     /// List, describe, reset and delete consumer groups
     #[command(subcommand, visible_alias = "groups")]
     Group(group::GroupCommand),
-    /// Show the nodes of the cluster and its health
+    /// Show the nodes of the cluster, its health, disks and clients
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Write records: one per line of standard input or a file
@@ -100,6 +103,9 @@ enum Command {
     /// Read records, and follow new ones until Ctrl-C
     #[command(after_help = consume::EXAMPLES)]
     Consume(consume::ConsumeArgs),
+    /// Save the brokers of clusters under names, and switch between them
+    #[command(subcommand, alias = "profiles")]
+    Profile(profile::ProfileCommand),
     /// Show the settings of `serve` and the source of each value
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -143,6 +149,7 @@ impl Command {
             Self::Cluster(command) => command.json(),
             Self::Produce(args) => args.json.json,
             Self::Consume(args) => args.json.json,
+            Self::Profile(command) => command.json(),
             Self::Config(command) => command.json(),
             Self::Bench(args) => args.json.json,
             Self::Log(command) => command.json(),
@@ -158,6 +165,7 @@ impl Command {
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),
+            Self::Profile(command) => profile::run(&command),
             Self::Config(command) => config::run(&command),
             Self::Bench(args) => bench::run(*args),
             Self::Log(command) => log::run(&command),

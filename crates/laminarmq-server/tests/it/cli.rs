@@ -237,7 +237,10 @@ fn unreachable_broker_exits_with_1_and_a_hint() {
     let failed = said(&mut command);
     assert_eq!(failed.code, Some(1));
     let error: serde_json::Value = serde_json::from_str(&failed.stderr).expect("JSON");
-    assert_eq!(error["error"], format!("cannot reach {brokers}"));
+    assert_eq!(
+        error["error"],
+        format!("cannot reach {brokers} (from LAMINARMQ_BROKERS)")
+    );
 }
 
 #[test]

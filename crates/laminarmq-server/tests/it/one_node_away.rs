@@ -73,6 +73,7 @@ fn commands_show_available_data_and_name_missing_nodes() {
         describe,
         list,
         info,
+        connections,
         health,
         read,
         trim,
@@ -86,6 +87,7 @@ fn commands_show_available_data_and_name_missing_nodes() {
             (1, &["topic", "describe", "one"]),
             (ATTEMPTS_MAX, &["topic", "list"]),
             (1, &["cluster", "info", "--json"]),
+            (1, &["cluster", "connections"]),
             (1, &["cluster", "health", "--json"]),
             (1, &["consume", "one", "-o", "start", "-e"]),
             (1, &["topic", "trim", "one", "--to", "+1", "--dry-run"]),
@@ -118,6 +120,15 @@ fn commands_show_available_data_and_name_missing_nodes() {
     );
     let info: Value = serde_json::from_str(&info.stdout).expect("JSON");
     assert_eq!(info["nodes"][down - 1]["up"], false);
+    let has_size = |node: usize| info["nodes"][node - 1]["bytes"].is_u64();
+    assert_eq!([1, 2, 3].map(has_size), [1, 2, 3].map(|node| node != down));
+    assert!(
+        connections.stdout.contains("laminarmq")
+            && connections
+                .stderr
+                .contains(&format!("without node {down} ")),
+        "{connections:?}"
+    );
     assert_eq!(health.code, Some(1));
     let health: Value = serde_json::from_str(&health.stdout).expect("JSON");
     let leaderless = health["leaderless_partitions"].as_array().expect("a list");

@@ -6,7 +6,7 @@ pub(crate) mod demo;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-/// Returns a command for the binary under test, without settings from the environment.
+/// Returns a command for the binary under test, without settings from the environment and without profiles.
 pub(crate) fn laminarmq(directory: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_laminarmq"));
     for (name, _) in std::env::vars_os() {
@@ -19,6 +19,8 @@ pub(crate) fn laminarmq(directory: &Path) -> Command {
         .stdin(Stdio::null())
         // Tests run concurrently: a test that needs HTTP requests a free port.
         .env("LAMINARMQ_HTTP", "off")
+        // No file of profiles can exist below it, or be created there.
+        .env("XDG_CONFIG_HOME", "/dev/null")
         .env_remove("NO_COLOR");
     command
 }

@@ -1,0 +1,225 @@
+//! The bootstrap brokers of a command with their source, and the error if none of them can be reached.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+
+use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions};
+
+use crate::config::address::KAFKA_PORT;
+use crate::failure::Failure;
+
+/// Maximum number of brokers of this machine that an error names.
+const LOCAL_BROKERS_SHOWN: usize = 5;
+
+#[derive(Debug)]
+pub(super) struct Bootstrap {
+    /// Never empty.
+    pub(super) addresses: Vec<BrokerAddress>,
+    pub(super) source: Source,
+}
+
+#[derive(Debug)]
+pub(super) enum Source {
+    /// The flag or variable of this name.
+    Addresses(&'static str),
+    Profile {
+        name: String,
+        /// A flag or variable. `None`: it is the current profile.
+        selected_by: Option<&'static str>,
+    },
+    Default,
+}
+
+impl Bootstrap {
+    /// Creates a client; at least one of the brokers has responded.
+    pub(super) async fn connect(&self, options: ClientOptions) -> Result<Client, Failure> {
+        let connected = Client::connect(&self.addresses, options).await;
+        connected.map_err(|error| self.explain(error.into()))
+    }
+
+    /// Whether all brokers of `other` are among these, so that both lead to the same cluster.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        other.addresses.iter().all(|it| self.addresses.contains(it))
+    }
+
+    /// Adds the source of the address and the next step, if `failure` is that one of these brokers cannot be reached.
+    pub(super) fn explain(&self, failure: Failure) -> Failure {
+        match failure.cause() {
+            Some(ClientError::Unreachable { broker, reason })
+                if self.addresses.contains(broker) =>
+            {
+                self.unreachable(broker, reason, &laminarmq_broker::local_brokers())
+            }
+            _ => failure,
+        }
+    }
+
+    /// `local` has the brokers of this machine. They are only named: a command never turns to a broker that the user has not chosen.
+    fn unreachable(&self, broker: &BrokerAddress, reason: &str, local: &[SocketAddr]) -> Failure {
+        let failure = Failure::failed(format_args!(
+            "cannot reach {broker}{}",
+            self.source.suffix()
+        ));
+        let flag = self.source.flag();
+        if local.iter().any(|it| is_same(broker, *it)) {
+            return failure.hint(format_args!(
+                "{reason}; the broker with this address is still starting, or does not respond: check its log"
+            ));
+        }
+        if let Source::Profile { name, .. } = &self.source {
+            let hint = format_args!(
+                "{reason}; check that the cluster is running, or name another with {flag} HOST:PORT; \
+                 `laminarmq profile list` lists all profiles"
+            );
+            return failure.hint(hint).detail("profile", name.as_str().into());
+        }
+        if !is_this_machine(broker) {
+            return failure.hint(format_args!(
+                "{reason}; check that the broker is running, or name another with {flag} HOST:PORT"
+            ));
+        }
+        // The usual port may be a guess. Any other port was chosen, so only the host can be wrong.
+        let is_candidate = |it: &&SocketAddr| [KAFKA_PORT, it.port()].contains(&broker.port);
+        let candidates = local.iter().filter(is_candidate).take(LOCAL_BROKERS_SHOWN);
+        let candidates: Vec<_> = candidates.map(SocketAddr::to_string).collect();
+        failure.hint(match (&candidates[..], &self.source) {
+            ([], Source::Default) => String::from(
+                "is the broker running? start one with `laminarmq serve`, or name its address with -b HOST:PORT",
+            ),
+            ([], _) => String::from("is the broker running? start one with `laminarmq serve`"),
+            ([one], Source::Default) => format!(
+                "a broker of this machine has the address {one}; add `-b {one}`, or save it for all commands with \
+                 `laminarmq profile create local -b {one} --use`"
+            ),
+            ([one], _) => format!("a broker of this machine has the address {one}; use `{flag} {one}`"),
+            (all, _) => format!(
+                "brokers of this machine have the addresses {}; name one, as in `{flag} {}`",
+                all.join(", "),
+                all[0]
+            ),
+        })
+    }
+}
+
+impl fmt::Display for Bootstrap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", join(&self.addresses), self.source.suffix())
+    }
+}
+
+impl Source {
+    /// The text after an address in messages. It is empty if the command line shows the source.
+    fn suffix(&self) -> String {
+        match self {
+            Self::Profile { name, selected_by } => match selected_by {
+                None => format!(" (the current profile `{name}`)"),
+                Some(flag) if flag.starts_with('-') => format!(" (profile `{name}`)"),
+                Some(variable) => format!(" (profile `{name}`, from {variable})"),
+            },
+            Self::Addresses(name) if !name.starts_with('-') => format!(" (from {name})"),
+            Self::Addresses(_) | Self::Default => String::new(),
+        }
+    }
+
+    /// The flag for other addresses.
+    fn flag(&self) -> &'static str {
+        match self {
+            Self::Addresses(name)
+            | Self::Profile {
+                selected_by: Some(name),
+                ..
+            } if name.starts_with("--to-") => "--to-brokers",
+            _ => "-b",
+        }
+    }
+}
+
+/// Formats addresses as `-b` takes them.
+pub(super) fn join(addresses: &[BrokerAddress]) -> String {
+    let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
+    addresses.join(",")
+}
+
+fn is_this_machine(broker: &BrokerAddress) -> bool {
+    let is_own = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
+    broker.host.eq_ignore_ascii_case("localhost") || broker.host.parse().is_ok_and(is_own)
+}
+
+fn is_same(broker: &BrokerAddress, local: SocketAddr) -> bool {
+    let is_same_host = match broker.host.parse::<IpAddr>() {
+        Ok(ip) => ip == local.ip(),
+        Err(_) => is_this_machine(broker) && local.ip() == IpAddr::from([127, 0, 0, 1]),
+    };
+    is_same_host && broker.port == local.port()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::address;
+
+    fn error(broker: &str, source: Source, local: &[&str]) -> String {
+        let addresses = vec![address::parse_for_client(broker).unwrap()];
+        let local: Vec<_> = local.iter().map(|it| it.parse().unwrap()).collect();
+        let bootstrap = Bootstrap { addresses, source };
+        let failure = bootstrap.unreachable(&bootstrap.addresses[0], "refused", &local);
+        failure.render(false).unwrap()
+    }
+
+    #[test]
+    fn starting_a_broker_is_advised_only_if_none_can_be_meant() {
+        let flag = || Source::Addresses("-b");
+        let (node, other_port) = ("10.0.0.1:9092", "127.0.0.1:19092");
+        for (broker, source, local, says) in [
+            (
+                "127.0.0.1:9092",
+                Source::Default,
+                &[][..],
+                "`laminarmq serve`, or name its address with -b",
+            ),
+            (
+                "127.0.0.1:9092",
+                Source::Default,
+                &[node],
+                "profile create local -b 10.0.0.1:9092 --use",
+            ),
+            (
+                "127.0.0.1:9092",
+                Source::Default,
+                &[other_port],
+                "add `-b 127.0.0.1:19092`",
+            ),
+            (
+                "127.0.0.1:9092",
+                Source::Default,
+                &[node, other_port],
+                "10.0.0.1:9092, 127.0.0.1:19092; name one",
+            ),
+            (
+                "127.0.0.1:9092",
+                Source::Default,
+                &["127.0.0.1:9092"],
+                "still starting",
+            ),
+            ("localhost:19092", flag(), &[other_port], "still starting"),
+            ("localhost:9092", flag(), &[node], "use `-b 10.0.0.1:9092`"),
+            (
+                "localhost:9092",
+                Source::Addresses("--to-brokers"),
+                &[node],
+                "use `--to-brokers 10.0.0.1:9092`",
+            ),
+            ("localhost:7", flag(), &[node], "`laminarmq serve`"),
+            (
+                "kafka:9092",
+                flag(),
+                &[node],
+                "refused; check that the broker is running",
+            ),
+        ] {
+            let error = error(broker, source, local);
+            assert!(error.contains(says), "{error}");
+            assert_eq!(error.contains("serve"), says.contains("serve"), "{error}");
+        }
+    }
+}
