@@ -60,5 +60,5 @@ pub use disk::recover::{
 pub use engine::controller::{ControllerError, OpenError};
 pub use limits::Limits;
 #[doc(hidden)]
-pub use net::local_brokers;
+pub use net::LocalBrokers;
 pub use startup::{Broker, Running, StartError};

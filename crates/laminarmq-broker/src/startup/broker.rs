@@ -53,11 +53,13 @@ impl Broker {
     }
 
     async fn attempt(mut config: BrokerConfig, env: Env) -> Result<Running, StartError> {
+        let starting = LocalName::starting();
         let mut discovery = Discovery::begin(&mut config, &env).await?;
         let mut start = Start::new(config, env, discovery.as_ref())?;
         let Ports { kafka, http, peers } =
             Ports::reserve(&start.config, &start.http, start.descriptors.http).await?;
-        let local_name = LocalName::bind(kafka[0].addresses()[0]);
+        let local_name = LocalName::of_listener(kafka[0].addresses()[0]);
+        drop(starting);
         if let (Some(discovery), Some(cluster), Some(port)) =
             (&mut discovery, &mut start.config.cluster, &peers)
         {

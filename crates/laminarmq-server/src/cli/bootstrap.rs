@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
+use laminarmq_broker::LocalBrokers;
 use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions};
 
 use crate::config::address::KAFKA_PORT;
@@ -48,20 +49,20 @@ impl Bootstrap {
             Some(ClientError::Unreachable { broker, reason })
                 if self.addresses.contains(broker) =>
             {
-                self.unreachable(broker, reason, &laminarmq_broker::local_brokers())
+                self.unreachable(broker, reason, &LocalBrokers::find())
             }
             _ => failure,
         }
     }
 
-    /// `local` has the brokers of this machine. They are only named: a command never turns to a broker that the user has not chosen.
-    fn unreachable(&self, broker: &BrokerAddress, reason: &str, local: &[SocketAddr]) -> Failure {
+    /// The brokers of this machine are only named: a command never turns to a broker that the user has not chosen.
+    fn unreachable(&self, broker: &BrokerAddress, reason: &str, local: &LocalBrokers) -> Failure {
         let failure = Failure::failed(format_args!(
             "cannot reach {broker}{}",
             self.source.suffix()
         ));
         let flag = self.source.flag();
-        if local.iter().any(|it| is_same(broker, *it)) {
+        if local.addresses.iter().any(|it| is_same(broker, *it)) {
             return failure.hint(format_args!(
                 "{reason}; the broker with this address is still starting, or does not respond: check its log"
             ));
@@ -80,9 +81,16 @@ impl Bootstrap {
         }
         // The usual port may be a guess. Any other port was chosen, so only the host can be wrong.
         let is_candidate = |it: &&SocketAddr| [KAFKA_PORT, it.port()].contains(&broker.port);
-        let candidates = local.iter().filter(is_candidate).take(LOCAL_BROKERS_SHOWN);
+        let candidates = local
+            .addresses
+            .iter()
+            .filter(is_candidate)
+            .take(LOCAL_BROKERS_SHOWN);
         let candidates: Vec<_> = candidates.map(SocketAddr::to_string).collect();
         failure.hint(match (&candidates[..], &self.source) {
+            ([], _) if local.has_unbound && broker.port == KAFKA_PORT => format!(
+                "a broker of this machine is still starting; check its log, then name its address with {flag} HOST:PORT"
+            ),
             ([], Source::Default) => String::from(
                 "is the broker running? start one with `laminarmq serve`, or name its address with -b HOST:PORT",
             ),
@@ -158,9 +166,13 @@ mod tests {
     use super::*;
     use crate::config::address;
 
+    /// In `local`, `?` stands for a broker without an address.
     fn error(broker: &str, source: Source, local: &[&str]) -> String {
         let addresses = vec![address::parse_for_client(broker).unwrap()];
-        let local: Vec<_> = local.iter().map(|it| it.parse().unwrap()).collect();
+        let local = LocalBrokers {
+            addresses: local.iter().filter_map(|it| it.parse().ok()).collect(),
+            has_unbound: local.contains(&"?"),
+        };
         let bootstrap = Bootstrap { addresses, source };
         let failure = bootstrap.unreachable(&bootstrap.addresses[0], "refused", &local);
         failure.render(false).unwrap()
@@ -209,6 +221,7 @@ mod tests {
                 &[node],
                 "use `--to-brokers 10.0.0.1:9092`",
             ),
+            ("localhost:9092", flag(), &["?"], "still starting"),
             ("localhost:7", flag(), &[node], "`laminarmq serve`"),
             (
                 "kafka:9092",
