@@ -1,13 +1,13 @@
-//! `laminarmq config show`.
+//! `laminarmq config`: the settings of `serve`.
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::JsonArgs;
-use crate::config::{Resolved, ServeFlags};
+use crate::config::{Resolved, ServeFlags, reference};
 use crate::failure::Failure;
-use crate::output::Out;
 use crate::output::table::{Align, Table};
+use crate::output::{self, Out};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -18,11 +18,19 @@ Examples:
 A value comes from a flag, else the environment, else the file, else the default.
 The file is flat TOML: `listen = \"localhost:9092\"`.";
 
+const EXAMPLE_EXAMPLES: &str = "\
+Examples:
+  laminarmq config example > laminarmq.toml      the file that `serve` reads in this directory
+  laminarmq config show                          check it after a change";
+
 #[derive(Debug, Subcommand)]
 pub(super) enum ConfigCommand {
     /// Print every setting, its value and the source of the value
     #[command(after_help = EXAMPLES)]
     Show(ShowArgs),
+    /// Print a settings file with every setting as a comment
+    #[command(after_help = EXAMPLE_EXAMPLES)]
+    Example(JsonArgs),
 }
 
 #[derive(Debug, Args)]
@@ -35,13 +43,32 @@ pub(super) struct ShowArgs {
 
 impl ConfigCommand {
     pub(super) fn json(&self) -> bool {
-        let Self::Show(args) = self;
-        args.json.json
+        match self {
+            Self::Show(args) => args.json.json,
+            Self::Example(args) => args.json,
+        }
     }
 }
 
 pub(super) fn run(command: &ConfigCommand) -> Result<(), Failure> {
-    let ConfigCommand::Show(args) = command;
+    match command {
+        ConfigCommand::Show(args) => show(args),
+        ConfigCommand::Example(args) => example(*args),
+    }
+}
+
+fn example(args: JsonArgs) -> Result<(), Failure> {
+    let file = reference::example_file();
+    let mut out = Out::stdout();
+    if args.json {
+        out.json(&json!({ "toml": file }))?;
+    } else {
+        out.bytes(file.as_bytes())?;
+    }
+    out.flush()
+}
+
+fn show(args: &ShowArgs) -> Result<(), Failure> {
     let resolved = Resolved::load(&args.flags)?;
     let mut out = Out::stdout();
     if args.json.json {
@@ -49,7 +76,10 @@ pub(super) fn run(command: &ConfigCommand) -> Result<(), Failure> {
     } else {
         out.table(&as_table(&resolved))?;
     }
-    out.flush()
+    let flushed = out.flush();
+    // After the table, which is longer than a screen.
+    resolved.warnings.iter().for_each(output::warn);
+    flushed
 }
 
 fn as_table(resolved: &Resolved) -> Table {

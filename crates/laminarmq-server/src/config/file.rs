@@ -1,9 +1,10 @@
 //! The TOML file: flat keys, each the name of a setting.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use toml::{Table, Value};
+use toml::{Spanned, Table, Value};
 
 use super::settings::SETTINGS;
 use super::suggest;
@@ -14,6 +15,27 @@ use crate::failure::Failure;
 pub(crate) const DEFAULT_FILE: &str = "laminarmq.toml";
 /// Limit of a settings file. A larger one was probably named by mistake.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// Kafka's names of the settings that a first `server.properties` has.
+const KAFKA_NAMES: [(&str, &str); 17] = [
+    ("listeners", "listen"),
+    ("advertised.listeners", "advertise"),
+    ("log.dir", "data-dir"),
+    ("log.dirs", "data-dir"),
+    ("broker.id", "node-id"),
+    ("broker.rack", "rack"),
+    ("num.partitions", "default-partitions"),
+    ("default.replication.factor", "default-replication"),
+    ("min.insync.replicas", "default-min-insync-replicas"),
+    ("auto.create.topics.enable", "auto-create-topics"),
+    ("log.retention.hours", "default-retention"),
+    ("log.retention.minutes", "default-retention"),
+    ("log.retention.ms", "default-retention"),
+    ("offsets.retention.minutes", "offsets-retention"),
+    ("connections.max.idle.ms", "idle-timeout"),
+    ("controller.quorum.voters", "cluster"),
+    ("retention.ms", "default-retention"),
+];
 
 /// A settings file without unknown keys.
 #[derive(Debug)]
@@ -46,7 +68,7 @@ impl SettingsFile {
     /// Parses `text`, the content of `path`.
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
         let shown = path.display();
-        let values: Table = text.parse().map_err(|error: toml::de::Error| {
+        let mut values: Table = text.parse().map_err(|error: toml::de::Error| {
             let at = error.span().map_or(0, |span| span.start.min(text.len()));
             let line = text[..at].matches('\n').count() + 1;
             let failure = Failure::usage(format_args!(
@@ -58,16 +80,18 @@ impl SettingsFile {
                 None => failure,
             }
         })?;
-        for key in values.keys() {
-            if SETTINGS.iter().any(|setting| setting.name == key) {
-                continue;
+        if let Some((key, value)) = values.iter().find(|(key, _)| !is_setting(key)) {
+            return Err(unknown(path, key, value));
+        }
+        // The digits of a float are kept as they were written: `10.000` may be meant as ten thousand.
+        let spanned: BTreeMap<String, Spanned<Value>> = toml::from_str(text).unwrap_or_default();
+        for (key, value) in spanned {
+            let written = text
+                .get(value.span())
+                .filter(|_| value.get_ref().is_float());
+            if let Some(written) = written {
+                values.insert(key, Value::from(written.trim_start_matches('+')));
             }
-            let failure = Failure::usage(format_args!("{shown}: unknown setting `{key}`"));
-            let names = SETTINGS.iter().map(|setting| setting.name);
-            return Err(match suggest::nearest(key, names) {
-                Some(name) => failure.hint(format_args!("did you mean `{name}`?")),
-                None => failure.hint("`laminarmq config show` lists every setting"),
-            });
         }
         Ok(Self {
             path: path.to_owned(),
@@ -81,7 +105,6 @@ impl SettingsFile {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
             Some(Value::Integer(number)) => Ok(Some(number.to_string())),
-            Some(Value::Float(number)) => Ok(Some(number.to_string())),
             Some(Value::Boolean(on)) => Ok(Some(on.to_string())),
             Some(Value::Array(items)) if is_list(name) && items.iter().all(Value::is_str) => {
                 let items: Vec<_> = items.iter().filter_map(Value::as_str).collect();
@@ -94,6 +117,38 @@ impl SettingsFile {
             ))
             .hint("want a string, a whole number, true or false")),
         }
+    }
+}
+
+fn is_setting(name: &str) -> bool {
+    SETTINGS.iter().any(|setting| setting.name == name)
+}
+
+/// The setting that an unknown name stands for.
+pub(crate) fn meant_setting(name: &str) -> Option<&'static str> {
+    let names = || SETTINGS.iter().map(|setting| setting.name);
+    let dotted = name.replace(['-', '_'], ".");
+    let of_kafka = KAFKA_NAMES.iter().find(|(known, _)| *known == dotted);
+    (of_kafka.map(|(_, ours)| *ours))
+        .or_else(|| suggest::nearest(name, names()))
+        .or_else(|| suggest::nearest(dotted.strip_suffix(".ms")?, names()))
+        .or_else(|| names().find(|known| known.strip_prefix("default-") == Some(name)))
+}
+
+fn unknown(path: &Path, key: &str, mut value: &Value) -> Failure {
+    // TOML reads `log.retention.hours` and `[log]` as tables.
+    let (mut name, mut last) = (key.to_owned(), key);
+    while let Some((key, inner)) = value.as_table().and_then(|table| table.iter().next()) {
+        name = format!("{name}.{key}");
+        (last, value) = (key, inner);
+    }
+    let failure = Failure::usage(format_args!("{}: unknown setting `{name}`", path.display()));
+    match meant_setting(&name) {
+        Some(meant) => failure.hint(format_args!("did you mean `{meant}`?")),
+        None if is_setting(last) || value.is_table() => failure.hint(format_args!(
+            "the file has no sections; remove the line `[{key}]`"
+        )),
+        None => failure.hint("`laminarmq config example` prints a file with every setting"),
     }
 }
 
@@ -111,8 +166,10 @@ fn hint(line: &str) -> Option<String> {
     }
     let (name, value) = line.split_once(['=', ':'])?;
     let (name, value) = (name.trim(), value.trim());
-    let known = SETTINGS.iter().any(|setting| setting.name == name);
-    (known && !value.is_empty() && !value.contains(['"', '\'', '[', '=']))
+    if !is_setting(name) {
+        return meant_setting(name).map(|meant| format!("write the setting as {meant} = \"...\""));
+    }
+    (!value.is_empty() && !value.contains(['"', '\'', '[', '=']))
         .then(|| format!("text needs quotes: {name} = \"{value}\""))
 }
 
@@ -174,7 +231,23 @@ mod tests {
             parse("data_dir = 'x'").expect_err("an unknown key"),
             "error: x.toml: unknown setting `data_dir`: did you mean `data-dir`?"
         );
-        assert!(parse("[serve]\nlisten = 'x'").is_err());
+        for (text, says) in [
+            ("[serve]\nlisten = 'x'", "remove the line `[serve]`"),
+            (
+                "log.retention.hours = 168",
+                "`log.retention.hours`: did you mean `default-retention`?",
+            ),
+            (
+                "group.min.session.timeout.ms = 1",
+                "`group-min-session-timeout`",
+            ),
+            ("partitions = 3", "`default-partitions`"),
+            ("log.dirs=/var/lib/kafka", "data-dir = "),
+            ("colour = true", "config example"),
+        ] {
+            let error = parse(text).expect_err(text);
+            assert!(error.contains(says), "{error}");
+        }
     }
 
     #[test]

@@ -58,13 +58,8 @@ fn argument(setting: &'static Setting) -> Arg {
         let mut scratch = ServeSettings::default();
         setting.store(&mut scratch, text).map(|()| text.to_owned())
     };
-    // These depend on the machine, so neither the help nor the man page shows a default.
-    let default = match setting.text(&ServeSettings::default()) {
-        Some(text) if !["shards", "memory"].contains(&setting.name) => {
-            format!(" [default: {text}]")
-        }
-        _ => String::new(),
-    };
+    let default = setting.fixed_default();
+    let default = default.map_or_else(String::new, |text| format!(" [default: {text}]"));
     let argument = Arg::new(setting.name)
         .long(setting.name)
         .value_name(setting.value_name())

@@ -1,13 +1,13 @@
 //! Merges flags, environment, file and defaults, and records the source of each value.
 
 use std::fmt::{self, Display};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::file::SettingsFile;
 use super::flags::ServeFlags;
-use super::setting::Setting;
+use super::setting::{Kind, Setting};
 use super::settings::{SETTINGS, ServeSettings};
-use super::{suggest, typed};
+use super::{home, suggest, typed};
 use crate::failure::Failure;
 
 /// The source of a value.
@@ -55,35 +55,49 @@ pub(crate) struct Resolved {
     pub(crate) settings: ServeSettings,
     /// In the order of the settings table.
     pub(crate) entries: Vec<Entry>,
+    /// About values that are valid, but may have been meant otherwise.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Resolved {
     /// Reads all sources of this process.
     pub(crate) fn load(flags: &ServeFlags) -> Result<Self, Failure> {
-        let file = SettingsFile::find(flags.config.as_deref())?;
+        let named = flags.config.as_deref().map(home::expand).transpose();
+        let named = named.map_err(|why| Failure::usage(format_args!("--config: {why}")))?;
+        let file = SettingsFile::find(named.as_ref().map(|named| named.path.as_path()))?;
         let environment = |name: &str| {
             // A value that is not valid UTF-8 must fail its check instead of being ignored.
             let value = std::env::var_os(name)?;
             Some(value.to_string_lossy().into_owned())
         };
-        Self::from_layers(flags, &environment, file.as_ref())
+        let mut resolved = Self::from_layers(flags, &environment, file.as_ref())?;
+        let warnings = &mut resolved.warnings;
+        warnings.extend(named.and_then(|named| Some(format!("--config: {}", named.warning?))));
+        let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        for (name, meant) in misspelt_variables(names) {
+            warnings.push(format!(
+                "unknown environment variable {name}; did you mean {meant}?"
+            ));
+        }
+        Ok(resolved)
     }
 
     /// Merges the sources; `environment` looks up a variable.
-    fn from_layers(
+    pub(super) fn from_layers(
         flags: &ServeFlags,
         environment: &dyn Fn(&str) -> Option<String>,
         file: Option<&SettingsFile>,
     ) -> Result<Self, Failure> {
         let mut settings = ServeSettings::default();
         let mut entries = Vec::with_capacity(SETTINGS.len());
+        let mut warnings = Vec::new();
         for setting in SETTINGS {
             let source = match pick(setting, flags, environment, file)? {
                 None => Source::Default,
                 Some((text, source)) => {
-                    setting.store(&mut settings, &text).map_err(|reason| {
-                        Failure::usage(format_args!("`{}` from {source}: {reason}", setting.name))
-                    })?;
+                    let about = |what| format!("`{}` from {source}: {what}", setting.name);
+                    let stored = store(setting, &mut settings, &text);
+                    warnings.extend(stored.map_err(about).map_err(Failure::usage)?.map(about));
                     source
                 }
             };
@@ -97,8 +111,27 @@ impl Resolved {
         let listeners = settings.listeners.clone();
         let assembled = listeners.assemble(&mut settings.broker);
         assembled.map_err(Failure::usage)?;
-        Ok(Self { settings, entries })
+        Ok(Self {
+            settings,
+            entries,
+            warnings,
+        })
     }
+}
+
+/// Stores a value, and returns the warning about it.
+fn store(
+    setting: &Setting,
+    settings: &mut ServeSettings,
+    text: &str,
+) -> Result<Option<String>, String> {
+    setting.store(settings, text)?;
+    let Kind::Path(set) = setting.kind else {
+        return Ok(setting.warning(text));
+    };
+    let expanded = home::expand(Path::new(typed::clean(text)))?;
+    set(settings, expanded.path);
+    Ok(expanded.warning)
 }
 
 /// The value from the source with the highest precedence.
@@ -128,7 +161,7 @@ fn pick(
 ///
 /// They only cause a warning: other programs may own such names (an orchestrator sets
 /// `LAMINARMQ_SERVICE_HOST` and the like for a service of that name).
-pub(crate) fn misspelt_variables(names: impl Iterator<Item = String>) -> Vec<(String, String)> {
+fn misspelt_variables(names: impl Iterator<Item = String>) -> Vec<(String, String)> {
     const PREFIX: &str = "LAMINARMQ_";
     let known: Vec<String> = SETTINGS.iter().map(Setting::environment).collect();
     let others = [
@@ -137,6 +170,7 @@ pub(crate) fn misspelt_variables(names: impl Iterator<Item = String>) -> Vec<(St
         "LAMINARMQ_COMMIT",
         "LAMINARMQ_BIN",
         "LAMINARMQ_LONG",
+        "LAMINARMQ_PROFILE",
     ];
     names
         .filter(|name| name.starts_with(PREFIX))
@@ -153,8 +187,6 @@ pub(crate) fn misspelt_variables(names: impl Iterator<Item = String>) -> Vec<(St
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
 
     fn file(text: &str) -> SettingsFile {
@@ -189,6 +221,33 @@ mod tests {
             Path::new("./laminarmq-data")
         );
         assert_eq!(source(&resolved, "data-dir"), "default");
+    }
+
+    #[test]
+    fn bare_numbers_keep_their_meaning_with_a_warning_in_every_layer() {
+        let flags = ServeFlags::from([("idle-timeout", "600000")]);
+        let environment =
+            |name: &str| (name == "LAMINARMQ_TAIL_CACHE").then(|| String::from("512"));
+        let file = file(
+            "default-retention = 7\nmax-connections = 10.000\ngroup-initial-rebalance-delay = 0\n\
+             node-timeout = -1\noffsets-retention = '7d'\nmemory = 1073741824\nshards = 2\n",
+        );
+        let resolved = Resolved::from_layers(&flags, &environment, Some(&file)).expect("resolves");
+        let retention = resolved.settings.broker.default_retention;
+        assert_eq!(retention.map(|time| time.as_secs()), Some(7));
+        assert_eq!(resolved.settings.broker.limits.tail_cache_bytes, 512);
+        assert_eq!(
+            resolved.warnings,
+            [
+                "`default-retention` from file x.toml: `7` has no unit, and is read as seconds; write 7s for that, or \
+                 7ms, 7m, 7h or 7d",
+                "`max-connections` from file x.toml: `10.000` is read as 10; write 10 for that, or 10000",
+                "`idle-timeout` from flag --idle-timeout: `600000` has no unit, and is read as seconds; write 600000s \
+                 for that, or 600000ms, 600000m, 600000h or 600000d",
+                "`tail-cache` from environment LAMINARMQ_TAIL_CACHE: `512` has no unit, and is read as bytes; write \
+                 512B for that, or 512KiB, 512MiB or 512GiB",
+            ]
+        );
     }
 
     #[test]

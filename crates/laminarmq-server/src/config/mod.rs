@@ -1,18 +1,20 @@
 //! The settings of `serve`, from flags, environment, file and defaults, in this order of precedence.
 //!
 //! One table ([`settings::SETTINGS`]) defines the flags and their help, the names of the environment
-//! variables, the keys of the file, the types and bounds, and the output of `config show`. A value
-//! is validated where it is read, and an error names its source. An unknown key is an error.
+//! variables, the keys of the file, the types and bounds, the output of `config show`, and the
+//! documentation. A value is validated where it is read, and an error names its source. An unknown key is an error.
 
 pub(crate) mod address;
 mod cluster;
 pub(crate) mod file;
 pub(crate) mod flags;
+mod home;
 pub(crate) mod layers;
 mod listeners;
 pub(crate) mod log_filter;
 mod memory;
 pub(crate) mod quantity;
+pub(crate) mod reference;
 pub(crate) mod setting;
 pub(crate) mod settings;
 pub(crate) mod suggest;

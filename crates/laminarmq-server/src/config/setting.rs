@@ -69,6 +69,8 @@ pub(crate) enum Kind {
 pub(super) const OFF: &str = "off";
 /// The value for no limit.
 pub(super) const NONE: &str = "none";
+/// A size without a unit below this was probably meant in a larger unit.
+const BARE_BYTES_MIN: u64 = 1 << 20;
 
 impl Setting {
     /// `LAMINARMQ_DATA_DIR` for `data-dir`.
@@ -126,7 +128,9 @@ impl Setting {
                 let bytes = quantity::parse_bytes(text)?;
                 if !(min..=max).contains(&bytes) {
                     let (min, max) = (quantity::exact_bytes(min), quantity::exact_bytes(max));
-                    return Err(format!("`{text}` is not between {min} and {max}"));
+                    let unit =
+                        typed::whole(text).map_or("", |_| " (without a unit it is in bytes)");
+                    return Err(format!("`{text}` is not between {min} and {max}{unit}"));
                 }
                 set(settings, bytes);
             }
@@ -157,6 +161,32 @@ impl Setting {
             }
         }
         Ok(())
+    }
+
+    /// A warning if `text`, which [`Setting::store`] has accepted, may have been meant otherwise.
+    pub(super) fn warning(&self, text: &str) -> Option<String> {
+        let text = typed::clean(text);
+        let number = typed::whole(text).filter(|number| *number > 0)?;
+        match self.kind {
+            Kind::Period(_) | Kind::Delay(_) | Kind::PeriodOrNone(_) => Some(format!(
+                "`{text}` has no unit, and is read as seconds; write {number}s for that, or {number}ms, {number}m, \
+                     {number}h or {number}d"
+            )),
+            Kind::Bytes { .. } if number < BARE_BYTES_MIN => Some(format!(
+                "`{text}` has no unit, and is read as bytes; write {number}B for that, or {number}KiB, {number}MiB or \
+                 {number}GiB"
+            )),
+            Kind::Count { .. } | Kind::Bytes { .. } if text.ends_with(".000") => Some(format!(
+                "`{text}` is read as {number}; write {number} for that, or {number}000"
+            )),
+            _ => None,
+        }
+    }
+
+    /// The default as text, if there is one and it is the same on every machine.
+    pub(super) fn fixed_default(&self) -> Option<String> {
+        let is_fixed = !["shards", "memory"].contains(&self.name);
+        is_fixed.then(|| self.text(&ServeSettings::default()))?
     }
 
     /// The value in `settings` as text; `None` where the setting has none.

@@ -1,35 +1,37 @@
-//! "Did you mean": finds the known name that is closest to a misspelt one.
+//! "Did you mean": finds the known name of which a typed one is a misspelling.
+//!
+//! A wrong suggestion is worse than none, because it is followed: `rename` is three edits from `create`, and `grep` two
+//! from `group`.
 
-/// Maximum edit distance of a misspelt name.
-const DISTANCE_MAX: usize = 3;
+/// Names from this length on may have two mistakes, shorter ones one.
+const LONG_NAME: usize = 9;
+/// In a shorter name, one edit makes another word.
+const NAME_MIN: usize = 3;
 
-/// The candidate with the smallest edit distance from `typed`, if it is within the maximum.
+/// The candidate that differs from `typed` only in case and separators, or by a slip of the fingers: a letter that is
+/// missing, added, wrong, or swapped with the next one.
 pub(crate) fn nearest<'a>(
     typed: &str,
     candidates: impl IntoIterator<Item = &'a str>,
 ) -> Option<&'a str> {
-    candidates
-        .into_iter()
-        .map(|candidate| (distance(typed, candidate), candidate))
-        .filter(|(distance, candidate)| *distance <= DISTANCE_MAX.min(candidate.len() / 2))
-        .min()
-        .map(|(_, candidate)| candidate)
+    let typed = letters(typed);
+    let misspelt = candidates.into_iter().filter_map(|candidate| {
+        let known = letters(candidate);
+        let edits_max = match known.len() {
+            ..NAME_MIN => 0,
+            NAME_MIN..LONG_NAME => 1,
+            _ => 2,
+        };
+        // The comparison takes quadratic time, and the typed text may be long.
+        let is_comparable = typed.len().abs_diff(known.len()) <= edits_max;
+        let edits = is_comparable.then(|| strsim::osa_distance(&typed, &known))?;
+        (edits <= edits_max).then_some((edits, candidate))
+    });
+    misspelt.min().map(|(_, candidate)| candidate)
 }
 
-/// The edit distance: the number of insertions, removals and replacements between two texts.
-fn distance(from: &str, to: &str) -> usize {
-    let to: Vec<char> = to.chars().collect();
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for (removed, have) in from.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = removed + 1;
-        for (at, want) in to.iter().enumerate() {
-            let replaced = diagonal + usize::from(have != *want);
-            diagonal = row[at + 1];
-            row[at + 1] = replaced.min(diagonal + 1).min(row[at] + 1);
-        }
-    }
-    row[to.len()]
+fn letters(name: &str) -> String {
+    name.to_lowercase().replace(['-', '_', '.', ' '], "")
 }
 
 #[cfg(test)]
@@ -37,17 +39,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_edits() {
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("kitten", "sitting"), 3);
-        assert_eq!(distance("listen", "listen"), 0);
-    }
-
-    #[test]
     fn suggests_a_misspelling_and_nothing_else() {
-        let names = ["listen", "data-dir", "shards"];
-        assert_eq!(nearest("lissten", names), Some("listen"));
-        assert_eq!(nearest("data_dir", names), Some("data-dir"));
-        assert_eq!(nearest("retention", names), None);
+        let names = ["listen", "data-dir", "create", "group", "partitions", "ls"];
+        for (typed, meant) in [
+            ("lissten", Some("listen")),
+            ("craete", Some("create")),
+            ("DATA_DIR", Some("data-dir")),
+            ("dataDir", Some("data-dir")),
+            ("partions", Some("partitions")),
+            ("retention", None),
+            ("rename", None),
+            ("grep", None),
+            ("ps", None),
+            ("", None),
+        ] {
+            assert_eq!(nearest(typed, names), meant, "{typed}");
+        }
     }
 }

@@ -18,7 +18,6 @@ use std::net::SocketAddr;
 use laminarmq_broker::{Broker, Running};
 use tracing::{info, warn};
 
-use crate::config::layers::misspelt_variables;
 use crate::config::{LogFormat, Resolved, ServeFlags, ServeSettings};
 use crate::failure::Failure;
 use crate::output;
@@ -35,7 +34,8 @@ Examples:
   laminarmq serve --config broker.toml
 
 Every flag is also an environment variable (--data-dir: LAMINARMQ_DATA_DIR) and a key in the file
-(data-dir = \"...\"). `laminarmq config show` prints the effective values and their sources.
+(data-dir = \"...\"). `laminarmq config show` prints the effective values and their sources,
+`laminarmq config example` a file with all of them. Times and sizes have units: 30s, 7d, 64MiB.
 
 Ctrl-C or SIGTERM: finishes requests, syncs to disk and exits with 0.
 Other exit codes: 2 wrong settings, 74 a sync failed (check the disk before a restart), 1 any other failure.";
@@ -45,9 +45,8 @@ pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {
     let mut resolved = Resolved::load(flags)?;
     let format = resolved.settings.log_format;
     logging::start(&resolved.settings.log_filter, format);
-    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for (name, meant) in misspelt_variables(names) {
-        warn!("unknown environment variable {name}; did you mean {meant}?");
+    for warning in &resolved.warnings {
+        warn!("{warning}");
     }
     resolved.settings.broker.limits.descriptors = open_files::raise_limit();
     allocator::tune(resolved.settings.broker.limits.memory);
@@ -113,11 +112,15 @@ fn warn_if_open_to_all(broker: &Running, format: LogFormat) {
     let open = |address: &&SocketAddr| !address.ip().to_canonical().is_loopback();
     if let Some(address) = broker.kafka_addrs().iter().find(open) {
         match format {
-            LogFormat::Text => output::warn(format_args!(
-                "{address} is open to the network WITHOUT AUTHENTICATION.\n         \
-                 Anyone who can connect to it can read, write and delete everything.\n         \
-                 Keep it behind a firewall, or listen on 127.0.0.1."
-            )),
+            LogFormat::Text => {
+                output::warn(format_args!(
+                    "{address} is open to the network WITHOUT AUTHENTICATION."
+                ));
+                output::note(
+                    "         Anyone who can connect to it can read, write and delete everything.",
+                );
+                output::note("         Keep it behind a firewall, or listen on 127.0.0.1.");
+            }
             LogFormat::Json => warn!(
                 %address,
                 "open to the network WITHOUT AUTHENTICATION: anyone who can connect can read, write and \
