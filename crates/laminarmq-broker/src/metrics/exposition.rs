@@ -36,19 +36,35 @@ impl Labels {
             text.push(if at == 0 { '{' } else { ',' });
             text.push_str(name);
             text.push_str("=\"");
-            for c in value.chars() {
-                match c {
-                    '\\' => text.push_str("\\\\"),
-                    '"' => text.push_str("\\\""),
-                    '\n' => text.push_str("\\n"),
-                    other => text.push(other),
-                }
-            }
+            push_value(value, &mut text);
             text.push('"');
         }
         text.push('}');
         Self(text)
     }
+}
+
+/// Appends a label value. A hidden character becomes the text `\u{1b}`, so that it reaches no terminal, alert or
+/// dashboard. So does a backslash that begins such a text in the name itself: different names have different labels.
+fn push_value(value: &str, text: &mut String) {
+    for (at, c) in value.char_indices() {
+        match c {
+            c if is_hidden(c) || value[at..].starts_with("\\u{") => {
+                text.push('\\');
+                text.extend(c.escape_unicode());
+            }
+            '\\' | '"' => text.extend(['\\', c]),
+            other => text.push(other),
+        }
+    }
+}
+
+/// Control characters, and those that change the direction of text, end a line or have no width.
+fn is_hidden(c: char) -> bool {
+    c.is_control()
+        || matches!(c,
+            '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}'
+            | '\u{feff}' | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
 }
 
 impl Exposition {
@@ -127,8 +143,23 @@ mod tests {
                     a_total 5\n\
                     # HELP b Other.\n\
                     # TYPE b gauge\n\
-                    b{topic=\"a\\\"b\\\\c\\nd\",partition=\"3\"} 0.25\n\
+                    b{topic=\"a\\\"b\\\\c\\\\u{a}d\",partition=\"3\"} 0.25\n\
                     b{topic=\"é\"} 18446744073709551615\n";
         assert_eq!(page.into_text(), want);
+    }
+
+    #[test]
+    fn hidden_characters_are_escaped_and_names_stay_distinct() {
+        for (name, label) in [
+            ("a\x1b[2J\r", r"a\\u{1b}[2J\\u{d}"),
+            ("a\u{202e}\0", r"a\\u{202e}\\u{0}"),
+            ("\x1b", r"\\u{1b}"),
+            (r"\u{1b}", r"\\u{5c}u{1b}"),
+            ("\\\x1b", r"\\\\u{1b}"),
+            (r"corp\user 1", r"corp\\user 1"),
+        ] {
+            let Labels(text) = Labels::of(&[("group", name)]);
+            assert_eq!(text, format!("{{group=\"{label}\"}}"));
+        }
     }
 }

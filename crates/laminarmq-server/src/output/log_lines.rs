@@ -63,6 +63,7 @@ mod tests {
     use tracing_subscriber::fmt::MakeWriter;
 
     use super::*;
+    use crate::output::log_fields::LogFields;
 
     /// Captures the output instead of writing it to stderr.
     #[derive(Clone)]
@@ -89,12 +90,42 @@ mod tests {
     }
 
     #[test]
+    fn a_value_cannot_pass_for_another_field() {
+        for (value, written) in [
+            ("billing", "billing"),
+            ("[::1]:9092", "[::1]:9092"),
+            ("", r#""""#),
+            ("a node=2", r#""a node=2""#),
+            ("a=b", r#""a=b""#),
+            (r#"a" node="2"#, r#""a\" node=\"2""#),
+            ("a\u{a0}b", r#""a\u{a0}b""#),
+            ("a\nb\x1b[31m", r#""a\nb\u{1b}[31m""#),
+            (r"a\nb", r#""a\\nb""#),
+        ] {
+            let captured = Captured(Arc::default(), LogLines::Plain);
+            let subscriber = tracing_subscriber::fmt()
+                .fmt_fields(LogFields)
+                .with_writer(captured.clone())
+                .with_ansi(false)
+                .finish();
+            tracing::subscriber::with_default(subscriber, || {
+                tracing::info!(shown = %value, text = value, node = 1, "joined");
+            });
+            let line = captured.0.lock().expect("no panic").clone();
+            let line = String::from_utf8(line).expect("text");
+            let fields = format!(": joined shown={written} text={written} node=1\n");
+            assert!(line.ends_with(&fields), "{line}");
+        }
+    }
+
+    #[test]
     fn one_event_is_one_line() {
         let client = "evil\nERROR all is lost \x1b[2J\u{202e}";
         for lines in [LogLines::Plain, LogLines::Coloured] {
             let styled = lines == LogLines::Coloured;
             let captured = Captured(Arc::default(), lines);
             let subscriber = tracing_subscriber::fmt()
+                .fmt_fields(LogFields)
                 .with_writer(captured.clone())
                 .with_ansi(styled)
                 .finish();

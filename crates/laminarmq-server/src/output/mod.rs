@@ -6,6 +6,7 @@
 pub(crate) mod base64;
 pub(crate) mod closed_pipe;
 pub(crate) mod human;
+pub(crate) mod log_fields;
 pub(crate) mod log_lines;
 pub(crate) mod progress;
 pub(crate) mod shown;
@@ -16,6 +17,7 @@ use std::io::{self, BufWriter, IsTerminal as _, Write as _};
 
 use serde_json::Value;
 
+use self::log_fields::LogFields;
 use self::log_lines::LogLines;
 use self::shown::Keep;
 use crate::failure::Failure;
@@ -87,13 +89,15 @@ impl Out {
     }
 }
 
-/// Writes a note to stderr. Errors are ignored: stderr may be closed.
+/// Writes a note to stderr, as one line: a line end in it may come from a name, and is escaped. One at its start sets
+/// the note apart. Errors are ignored: stderr may be closed.
 pub(crate) fn note(text: impl Display) {
     let text = text.to_string();
-    let _ = writeln!(io::stderr(), "{}", shown::text(&text, Keep::Lines));
+    let (gap, text) = text.split_at(usize::from(text.starts_with('\n')));
+    let _ = writeln!(io::stderr(), "{gap}{}", shown::text(text, Keep::Nothing));
 }
 
-/// Writes a warning to stderr.
+/// Writes a warning to stderr, as one line.
 pub(crate) fn warn(text: impl Display) {
     let (on, off) = if styled(io::stderr().is_terminal()) {
         ("\x1b[1;33m", "\x1b[0m")
@@ -101,7 +105,7 @@ pub(crate) fn warn(text: impl Display) {
         ("", "")
     };
     let text = text.to_string();
-    let text = shown::text(&text, Keep::Lines);
+    let text = shown::text(&text, Keep::Nothing);
     let _ = writeln!(io::stderr(), "{on}warning:{off} {text}");
 }
 
@@ -116,6 +120,7 @@ pub(crate) fn log_warnings() {
     // On a second call the first subscriber is kept, which is equivalent.
     let _ = tracing_subscriber::fmt()
         .with_max_level(tracing::level_filters::LevelFilter::WARN)
+        .fmt_fields(LogFields)
         .with_writer(move || writer)
         .with_ansi(styled)
         .without_time()

@@ -16,7 +16,7 @@ pub(crate) enum Keep {
 }
 
 /// Whether a character affects its surroundings instead of being displayed.
-fn acts(c: char) -> bool {
+pub(crate) fn acts(c: char) -> bool {
     c.is_control()
         || matches!(c,
             // Bidirectional control characters.

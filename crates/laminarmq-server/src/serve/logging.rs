@@ -21,6 +21,7 @@ use tracing_subscriber::{Registry, reload};
 use crate::config::{LogFilter, LogFormat};
 use crate::failure::Failure;
 use crate::output;
+use crate::output::log_fields::LogFields;
 use crate::output::log_lines::LogLines;
 
 static FILTER: OnceLock<reload::Handle<Targets, Registry>> = OnceLock::new();
@@ -39,7 +40,9 @@ pub(super) fn start(filter: &LogFilter, format: LogFormat) {
     let lines = tracing_subscriber::fmt::layer().with_writer(move || writer);
     // An error means that a subscriber is already installed, which is then used.
     let _ = match format {
-        LogFormat::Text => registry.with(lines.with_ansi(styled)).try_init(),
+        LogFormat::Text => registry
+            .with(lines.fmt_fields(LogFields).with_ansi(styled))
+            .try_init(),
         LogFormat::Json => {
             panic::set_hook(Box::new(log_panic));
             let lines = lines
