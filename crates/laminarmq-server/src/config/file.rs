@@ -10,6 +10,7 @@ use super::settings::SETTINGS;
 use super::suggest;
 use crate::encoding;
 use crate::failure::Failure;
+use crate::output::shown;
 
 /// The settings file in the working directory that is read by default.
 pub(crate) const DEFAULT_FILE: &str = "laminarmq.toml";
@@ -62,7 +63,8 @@ impl SettingsFile {
     fn decode(path: &Path, bytes: &[u8]) -> Result<Self, Failure> {
         let text = encoding::decode_file(bytes)
             .map_err(|why| Failure::usage(format_args!("cannot read {}: {why}", path.display())))?;
-        Self::parse(path, &text)
+        // TOML has no line end of a single carriage return, and none within a string.
+        Self::parse(path, &text.replace("\r\n", "\n").replace('\r', "\n"))
     }
 
     /// Parses `text`, the content of `path`.
@@ -164,6 +166,18 @@ fn hint(line: &str) -> Option<String> {
             "the quotes must be straight ones (\"), as a plain text editor writes them",
         ));
     }
+    if line.trim_start().starts_with("```") {
+        return Some(String::from(
+            "remove this line and the closing one: they mark a code block in Markdown",
+        ));
+    }
+    let is_odd_space = |c: &char| !c.is_ascii() && (c.is_whitespace() || shown::acts(*c));
+    if let Some(space) = line.chars().find(is_odd_space) {
+        let code = u32::from(space);
+        return Some(format!(
+            "the line has the invisible character U+{code:04X}, as copied text may; type the line again"
+        ));
+    }
     let (name, value) = line.split_once(['=', ':'])?;
     let (name, value) = (name.trim(), value.trim());
     if !is_setting(name) {
@@ -217,6 +231,7 @@ mod tests {
             [b"\xef\xbb\xbf", text.as_bytes()].concat(),
             [b"\xff\xfe", &utf16[..]].concat(),
             utf16,
+            text.replace('\n', "").into_bytes(),
         ] {
             let file = SettingsFile::decode(Path::new("x.toml"), &bytes).expect("a good file");
             let text = |name| file.text(name).expect("a plain value");
@@ -257,6 +272,8 @@ mod tests {
         for (text, says) in [
             ("listen = \u{201c}a:1\u{201d}", "straight"),
             ("\r\nlisten = 0.0.0.0:9092\r\n", "listen = \"0.0.0.0:9092\""),
+            ("```toml\nshards = 1", "Markdown"),
+            ("shards =\u{a0}1", "U+00A0"),
             ("idle-timeout: 10m", "idle-timeout = \"10m\""),
         ] {
             let error = parse(text).expect_err("no TOML");
