@@ -30,6 +30,7 @@ mod cluster;
 mod configs;
 mod connection;
 mod consumer;
+mod direct;
 mod error;
 #[cfg(test)]
 mod fake_broker;

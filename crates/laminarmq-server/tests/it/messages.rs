@@ -1,1 +1,68 @@
-//! Messages lead to what the user wanted.
+//! Warnings about settings, and text from users in notes.
+
+use std::path::Path;
+
+use crate::common::broker::{Broker, Running};
+use crate::common::{laminarmq, run, said};
+
+/// Starts and stops a broker with `data-dir = "~/queue"`. Returns its log.
+fn serve(working: &Path, home: &Path) -> String {
+    let settings = "data-dir = '~/queue'\ndefault-retention = 7\nlisten = '127.0.0.1:0'\n";
+    std::fs::write(working.join("laminarmq.toml"), settings).expect("written");
+    let mut process = Running::start(laminarmq(working).arg("serve").env("HOME", home));
+    while !process.line().expect("it starts").starts_with("ready") {}
+    process.signal(rustix::process::Signal::TERM);
+    process.end().2
+}
+
+#[test]
+fn serve_warns_about_bare_numbers_and_keeps_a_directory_below_a_literal_tilde() {
+    let [working, home] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+    let (working, home) = (working.path(), home.path());
+    let log = serve(working, home);
+    assert!(
+        log.contains("`7` has no unit, and is read as seconds"),
+        "{log}"
+    );
+    assert!(home.join("queue").is_dir() && !working.join("~").exists());
+
+    std::fs::create_dir(working.join("~")).expect("created");
+    std::fs::rename(home.join("queue"), working.join("~/queue")).expect("moved");
+    let log = serve(working, home);
+    assert!(log.contains("`./~/queue` exists"), "{log}");
+    assert!(!home.join("queue").exists());
+}
+
+#[test]
+fn config_show_reads_the_example_from_the_home_directory_and_warns() {
+    let home = tempfile::tempdir().expect("a directory");
+    let example = run(home.path(), &["config", "example"]).stdout;
+    let changed = example.replace("#idle-timeout = \"10m\"", "idle-timeout = 600");
+    std::fs::write(home.path().join("a.toml"), changed).expect("written");
+    let mut command = laminarmq(Path::new("/"));
+    let shown = said(
+        command
+            .args(["config", "show", "--config=~/a.toml"])
+            .env("HOME", home.path()),
+    );
+    assert_eq!(shown.code, Some(0), "{shown:?}");
+    assert!(
+        shown
+            .stderr
+            .starts_with("warning: `idle-timeout` from file "),
+        "{shown:?}"
+    );
+    assert_eq!(shown.stderr.lines().count(), 1, "{shown:?}");
+}
+
+#[test]
+fn a_name_cannot_add_a_line_to_a_note() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let broker = Broker::start(dir.path());
+    broker.produce(&["t", "-q"], b"a\n");
+    let group = "g\nerror: forged";
+    let read = said(&mut broker.command(&["consume", "t", "-g", group, "-e"]));
+    assert_eq!(read.code, Some(0), "{read:?}");
+    assert!(read.stderr.contains(r"g\nerror: forged"), "{read:?}");
+    assert!(!read.stderr.contains(group), "{read:?}");
+}

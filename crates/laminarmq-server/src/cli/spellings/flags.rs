@@ -1,14 +1,13 @@
 //! Replaces flags of other tools by those of this program, at any position of a command.
 //!
-//! A value never begins with `--`, so a word that does is a flag.
+//! A word that looks like a known flag is one, unless it follows one of [`VERBATIM`].
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
 
 use super::layout::Layout;
-use super::tables;
+use super::{Tool, VERBATIM, kafka, kcat, rpk, tables};
 use crate::failure::Failure;
-use crate::output;
 
 /// What a flag of another tool stands for.
 pub(super) enum Means {
@@ -39,6 +38,7 @@ pub(super) type Table = &'static [(&'static [&'static str], Means)];
 pub(super) struct Rewritten {
     pub(super) command: Vec<OsString>,
     pub(super) rest: Vec<OsString>,
+    pub(super) notes: Vec<String>,
 }
 
 /// A command while its flags are replaced.
@@ -46,13 +46,18 @@ pub(super) struct Rewritten {
 pub(super) struct Command {
     names: Vec<OsString>,
     rest: Vec<OsString>,
-    /// Flags that apply unless the same one is given explicitly.
-    defaults: Vec<(&'static str, String)>,
+    /// Words that are added unless the command has one of the flags. The first entry for a flag counts.
+    defaults: Vec<(&'static [&'static str], Vec<OsString>)>,
+    notes: Vec<String>,
+    /// A setting forbids commits.
+    pub(super) never_commits: bool,
     /// The parts of the output or input lines, as Kafka's scripts and kcat describe them.
     pub(super) layout: Layout,
     /// Kafka's script is a dry run unless `--execute` is given.
     pub(super) is_dry: bool,
     pub(super) executes: bool,
+    /// Kafka's script resets the offsets of all topics only if it is asked to.
+    pub(super) all_topics: bool,
 }
 
 impl Command {
@@ -63,19 +68,73 @@ impl Command {
         Ok(())
     }
 
-    pub(super) fn unless_given(&mut self, flag: &'static str, value: &str) {
-        self.defaults.push((flag, value.to_owned()));
+    pub(super) fn unless_given(&mut self, flags: &'static [&'static str], words: &[&str]) {
+        self.defaults
+            .push((flags, words.iter().map(OsString::from).collect()));
     }
 
-    fn has(&self, flag: &str) -> bool {
-        self.rest.iter().any(|word| word == flag)
+    /// Adds a note about a difference from the other tool.
+    pub(super) fn note(&mut self, text: impl Into<String>) {
+        self.notes.push(text.into());
+    }
+
+    /// Whether one of these flags is among the words so far.
+    pub(super) fn has(&self, flags: &[&str]) -> bool {
+        let mut words = self.rest.iter().filter_map(|word| word.to_str());
+        words.any(|word| flags.contains(&split(word).0))
+    }
+
+    /// The word after this flag.
+    pub(super) fn value(&self, flag: &str) -> Option<&str> {
+        let at = self.rest.iter().position(|word| word == flag)?;
+        self.rest.get(at + 1)?.to_str()
+    }
+
+    /// Adds what follows from all flags together.
+    fn finish(&mut self, tool: Tool, first: &str, second: &str) -> Result<(), String> {
+        let layout = self.layout.words();
+        self.rest.extend(layout.into_iter().map(OsString::from));
+        match tool {
+            Tool::Own => {}
+            Tool::Rpk => rpk::finish(self, first, second)?,
+            Tool::Kcat => kcat::finish(self, first),
+            Tool::Kafka => kafka::finish(self, first, second)?,
+        }
+        if self.never_commits && self.has(&["-g", "--group"]) {
+            return Err(String::from(
+                "enable.auto.commit=false has no counterpart: a member of a group commits what it has printed",
+            ));
+        }
+        if self.is_dry && !self.executes && !self.has(&["--dry-run"]) {
+            self.rest.insert(0, OsString::from("--dry-run"));
+            self.note("this is a plan, as with Kafka's script; --execute resets the offsets");
+        }
+        for (flags, words) in std::mem::take(&mut self.defaults) {
+            if !self.has(flags) {
+                self.rest.extend(words);
+            }
+        }
+        Ok(())
     }
 }
 
 /// Replaces the flags of `words`, which start with the command.
-pub(super) fn rewrite(mut words: Vec<OsString>) -> Result<Rewritten, Failure> {
-    let word = |at: usize| words.get(at).and_then(|word| word.to_str()).unwrap_or("");
-    let (length, table) = tables::of(word(0), word(1));
+pub(super) fn rewrite(mut words: Vec<OsString>, tool: Tool) -> Result<Rewritten, Failure> {
+    let word = |at: usize| {
+        words
+            .get(at)
+            .and_then(|word| word.to_str())
+            .unwrap_or("")
+            .to_owned()
+    };
+    let (first, second) = (word(0), word(1));
+    let (length, common) = tables::of(&first, &second);
+    let special = match tool {
+        Tool::Own => &[],
+        Tool::Kcat => kcat::table(&first),
+        Tool::Rpk => rpk::table(&first, &second),
+        Tool::Kafka => kafka::table(&first, &second),
+    };
     let rest = words.split_off(length.min(words.len()));
     let mut command = Command::default();
     let mut left = VecDeque::from(rest);
@@ -86,27 +145,20 @@ pub(super) fn rewrite(mut words: Vec<OsString>) -> Result<Rewritten, Failure> {
             left.push_front(word);
             break;
         }
-        one(&mut command, word, &mut left, table)
+        one(&mut command, word, &mut left, [special, common])
             .map_err(|failure| failure.or_hint(format_args!("`{help}` shows the flags")))?;
     }
-    if command.is_dry && !command.executes && !command.has("--dry-run") {
-        command.rest.insert(0, OsString::from("--dry-run"));
-        output::note("this is a plan, as with Kafka's script; --execute resets the offsets");
-    }
-    let layout = command.layout.words();
-    command.rest.extend(layout.into_iter().map(OsString::from));
-    for (flag, value) in std::mem::take(&mut command.defaults) {
-        if !command.has(flag) {
-            command
-                .rest
-                .extend([OsString::from(flag), OsString::from(value)]);
-        }
+    if !command.has(&["--help", "-h"]) {
+        command
+            .finish(tool, &first, &second)
+            .map_err(Failure::usage)?;
     }
     command.rest.extend(left);
     words.append(&mut command.names);
     Ok(Rewritten {
         command: words,
         rest: command.rest,
+        notes: command.notes,
     })
 }
 
@@ -115,13 +167,18 @@ fn one(
     command: &mut Command,
     word: OsString,
     left: &mut VecDeque<OsString>,
-    table: Table,
+    tables: [Table; 2],
 ) -> Result<(), Failure> {
     let text = word.to_str().unwrap_or("");
     let (flag, attached) = split(text);
-    let known = table.iter().find(|(names, _)| names.contains(&flag));
+    let known = tables
+        .into_iter()
+        .flatten()
+        .find(|(names, _)| names.contains(&flag));
     let Some((_, means)) = known else {
+        let value = left.pop_front_if(|_| VERBATIM.contains(&text));
         command.rest.push(word);
+        command.rest.extend(value);
         return Ok(());
     };
     let mut value = || {

@@ -3,7 +3,12 @@
 //! The flag that names the action selects the command. All other flags are those of [`super::tables`].
 
 use std::ffi::OsString;
+use std::ops::Range;
 
+use super::flags::Means::{Do, With};
+use super::flags::{Command, Table};
+use super::native;
+use super::tables::{self, Added};
 use crate::failure::Failure;
 
 type Words = &'static [&'static str];
@@ -45,19 +50,23 @@ const SCRIPTS: [Script; 3] = [
 ];
 
 /// Scripts with a single action.
-const SINGLE: [(&str, Words); 7] = [
+const SINGLE: [(&str, Words); 6] = [
     ("console-producer", &["produce"]),
     // The script prints `null` for tombstones.
     ("console-consumer", &["consume", "--null", "null"]),
-    ("get-offsets", &["topic", "describe"]),
-    ("log-dirs", &["topic", "list"]),
+    ("get-offsets", &["kafka-get-offsets"]),
+    ("log-dirs", &["kafka-log-dirs"]),
     ("broker-api-versions", &["cluster", "info"]),
     ("producer-perf-test", &["bench"]),
-    ("consumer-perf-test", &["bench", "--mode", "consume"]),
 ];
 
 /// Scripts that need another command here, and what to type.
-const OTHER: [(&str, &str); 8] = [
+const OTHER: [(&str, &str); 9] = [
+    // The script only reads, and ours would write to its topic.
+    (
+        "consumer-perf-test",
+        "`laminarmq bench --mode consume` fills a new topic, and measures how fast it is read",
+    ),
     ("server-start", "`laminarmq serve` starts a broker"),
     ("server-stop", "Ctrl-C or SIGTERM stops a broker"),
     ("storage", "`laminarmq serve` creates its data directory"),
@@ -90,6 +99,77 @@ const PROBLEMS: [&str; 4] = [
     "--under-min-isr-partitions",
     "--at-min-isr-partitions",
 ];
+
+/// Kafka's scripts take no escapes in separators.
+const CONSUME: Table = &[(
+    &["--property", "--formatter-property"],
+    With(|to, text| tables::printed(to, &without_escapes(text))),
+)];
+const PRODUCE: Table = &[(
+    &["--property", "--reader-property"],
+    With(|to, text| to.layout.parsed(&without_escapes(text))),
+)];
+
+const SEEK: Table = &[(&["--all-topics"], Do(all_topics))];
+
+/// Records per batch of `bench`, unless it is given.
+const BENCH_BATCH_RECORDS: u64 = 1000;
+
+/// The flags that mean something else in Kafka's scripts than in our command.
+pub(super) fn table(first: &str, second: &str) -> Table {
+    match (first, second) {
+        ("consume", _) => CONSUME,
+        ("produce", _) => PRODUCE,
+        ("group", "seek") => SEEK,
+        _ => &[],
+    }
+}
+
+fn without_escapes(property: &str) -> String {
+    match property.contains(".separator=") {
+        true => property.replace('\\', r"\\"),
+        false => property.to_owned(),
+    }
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "the tables return it")]
+fn all_topics(to: &mut Command) -> Added {
+    to.all_topics = true;
+    Ok(())
+}
+
+/// Adds the defaults of Kafka's scripts.
+pub(super) fn finish(command: &mut Command, first: &str, second: &str) -> Added {
+    match (first, second) {
+        ("consume", _) => command.unless_given(
+            tables::ISOLATION,
+            &["--isolation-level", "read_uncommitted"],
+        ),
+        ("produce", _) => {
+            command.unless_given(&["--input"], &["--input", "text"]);
+            command.unless_given(&["-q", "--quiet", "--json"], &["-q"]);
+        }
+        ("group", "seek") if !command.all_topics && !command.has(&["--topic"]) => {
+            return Err(String::from(
+                "--reset-offsets needs --topic or --all-topics",
+            ));
+        }
+        ("group", "seek") => command.is_dry = true,
+        // `bench` writes whole batches.
+        ("bench", _) => {
+            let records = command
+                .value("--records")
+                .and_then(|text| text.parse::<u64>().ok());
+            let divides =
+                |batch: &u64| records.is_some_and(|records| records.is_multiple_of(*batch));
+            if let Some(batch) = (1..=BENCH_BATCH_RECORDS).rfind(divides) {
+                command.unless_given(&["--batch-size"], &["--batch-size", &batch.to_string()]);
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
 
 /// Translates a script and its action; `None`: the command is not a script of Kafka.
 pub(super) fn translate(words: &[OsString]) -> Result<Option<Vec<OsString>>, Failure> {
@@ -135,6 +215,12 @@ pub(super) fn translate(words: &[OsString]) -> Result<Option<Vec<OsString>>, Fai
         };
     }
     if let Some((_, ours)) = SINGLE.iter().find(|(known, _)| *known == name) {
+        // `--json` is a flag of ours, and asks for our output.
+        let ours: Words = match (name, find("--json")) {
+            ("get-offsets", Some(_)) => &["topic", "describe"],
+            ("log-dirs", Some(_)) => &["topic", "list"],
+            _ => ours,
+        };
         let ours = ours.iter().map(OsString::from);
         return Ok(Some(ours.chain(rest.iter().cloned()).collect()));
     }
@@ -183,15 +269,22 @@ fn action(
     rest: &[OsString],
     at: usize,
 ) -> Result<Vec<OsString>, Failure> {
-    let has = |name: &str| {
-        rest.iter().any(|word| {
-            let word = word.to_string_lossy();
-            word.strip_prefix(name)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('='))
-        })
+    let has = |name: &str| value_at(rest, name).is_some();
+    let entity_type = value_at(rest, "--entity-type").map(|(_, value)| value);
+    let is_of_topics = entity_type.is_none_or(|kind| matches!(kind, "topic" | "topics"));
+    // `--json` is a flag of ours, and asks for our output.
+    let is_native = match (script, flag) {
+        ("configs", _) if !is_of_topics => true,
+        ("topics", "--list" | "--describe") | ("configs", "--describe") => !has("--json"),
+        ("consumer-groups", "--list") => !has("--json") && !has("--state"),
+        _ => false,
     };
-    let mut rest = rest.to_vec();
-    rest.remove(at);
+    if is_native {
+        let name = OsString::from(format!("kafka-{script}"));
+        return Ok([name].into_iter().chain(rest.iter().cloned()).collect());
+    }
+    let mut words = rest.to_vec();
+    words.remove(at);
     let ours: Words = match (script, flag) {
         // Without a topic, ours deletes the whole group.
         ("consumer-groups", "--delete-offsets") if !has("--topic") => {
@@ -200,12 +293,39 @@ fn action(
                 .hint("`laminarmq group describe NAME` shows the topics of a group"));
         }
         ("topics", "--alter") if !has("--partitions") => &["topic", "alter-config"],
+        ("topics", "--delete") => {
+            by_pattern(&mut words);
+            ours
+        }
         ("topics", "--describe") if PROBLEMS.iter().any(|flag| has(flag)) => {
-            rest.retain(|word| !PROBLEMS.iter().any(|flag| word == flag));
+            words.retain(|word| !PROBLEMS.iter().any(|flag| word == flag));
             &["cluster", "health"]
         }
         _ => ours,
     };
     let ours = ours.iter().map(OsString::from);
-    Ok(ours.chain(rest).collect())
+    Ok(ours.chain(words).collect())
+}
+
+/// The script deletes all topics that match a regular expression, and does not ask. A name stands for itself here,
+/// although a dot in it would match any character.
+fn by_pattern(words: &mut Vec<OsString>) {
+    if let Some((at, value)) =
+        value_at(words, "--topic").filter(|(_, value)| native::is_pattern(value))
+    {
+        let pattern = native::whole_names(value);
+        words.splice(
+            at,
+            [pattern.as_str(), "--regex", "--yes"].map(OsString::from),
+        );
+    }
+}
+
+/// The positions of `--flag VALUE` or `--flag=VALUE`, and the value.
+fn value_at<'a>(words: &'a [OsString], flag: &str) -> Option<(Range<usize>, &'a str)> {
+    let text = |at: usize| words.get(at).and_then(|word| word.to_str()).unwrap_or("");
+    (0..words.len()).find_map(|at| match text(at).strip_prefix(flag)? {
+        "" => Some((at..at + 2, text(at + 1))),
+        attached => Some((at..at + 1, attached.strip_prefix('=')?)),
+    })
 }

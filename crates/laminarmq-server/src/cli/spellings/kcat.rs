@@ -6,7 +6,10 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
-use super::BROKERS;
+use super::flags::Means::Flag;
+use super::flags::{Command, Table};
+use super::native::KCAT_GROUP;
+use super::{BROKERS, tables};
 use crate::failure::Failure;
 
 /// Letters with a value.
@@ -108,6 +111,13 @@ fn command(mode: u8, parsed: Parsed) -> Result<Vec<OsString>, Failure> {
         ..
     } = parsed;
     flags.retain(|(letter, _)| !(MODES[..4].contains(letter) || WITHOUT_EFFECT.contains(letter)));
+    // -1 stands for any partition, or all; a count of 0 for no limit.
+    flags.retain(|(letter, value)| {
+        !((*letter == b'p' && value == "-1") || (*letter == b'c' && value == "0"))
+    });
+    if mode == b'Q' {
+        return query(flags);
+    }
     let topic = flags
         .iter()
         .position(|(letter, _)| *letter == b't')
@@ -118,7 +128,6 @@ fn command(mode: u8, parsed: Parsed) -> Result<Vec<OsString>, Failure> {
             None => own(&["cluster", "info", "--topics"]),
         },
         b'P' => own(&["produce"]),
-        b'Q' => return query(topic, flags),
         _ => own(&["consume"]),
     };
     let topic = match (topic, mode) {
@@ -150,8 +159,24 @@ fn produce(
     words: &mut Vec<OsString>,
 ) -> Result<(), Failure> {
     let lines = flags.iter().position(|(letter, _)| *letter == b'l');
-    // -1: any partition.
-    flags.retain(|(letter, value)| !(*letter == b'l' || (*letter == b'p' && value == "-1")));
+    flags.retain(|(letter, _)| *letter != b'l');
+    let has_colon_in_name = |header: &OsString| {
+        header
+            .to_string_lossy()
+            .split('=')
+            .next()
+            .is_some_and(|name| name.contains(':'))
+    };
+    if let Some((_, header)) = flags
+        .iter()
+        .find(|(letter, value)| *letter == b'H' && has_colon_in_name(value))
+    {
+        let what = format_args!(
+            "-H {}: the name of a header cannot contain a colon here",
+            header.display()
+        );
+        return Err(Failure::usage(what).hint("kcat takes -H NAME=VALUE"));
+    }
     if let Some((letter, _)) = flags.iter().find(|(letter, _)| b"cT".contains(letter)) {
         let what = format_args!(
             "`-{}` of kcat -P has no counterpart in laminarmq",
@@ -189,18 +214,35 @@ fn consume(
         let what = format_args!("`{}`: laminarmq reads one topic at a time", other.display());
         return Err(Failure::usage(what).hint("start the command once for each topic"));
     }
-    let (mut from, mut to) = (None, None);
+    let (mut from, mut to, mut is_stored) = (None, None, false);
     for (_, value) in flags.extract_if(.., |(letter, _)| *letter == b'o') {
         let text = value.to_string_lossy().into_owned();
         match (text.strip_prefix("s@"), text.strip_prefix("e@")) {
             (Some(time), _) => from = Some(millis(time)),
             (_, Some(time)) => to = Some(millis(time)),
-            _ if text == "stored" => {}
+            _ if text == "stored" => is_stored = true,
             _ => from = Some(text),
         }
     }
-    // kcat reads from the beginning; as a member of a group, new records.
-    let from = from.or_else(|| (mode == b'C').then(|| String::from("start")));
+    let names_group = |(letter, value): &(u8, OsString)| {
+        *letter == b'X' && value.as_bytes().starts_with(b"group.id=")
+    };
+    match (mode, is_stored) {
+        (b'G', _) if from.is_some() => words[0] = OsString::from(KCAT_GROUP),
+        (b'G', _) => {}
+        (_, true) if flags.iter().any(names_group) => {}
+        (_, true) => {
+            return Err(Failure::usage("-o stored needs a group").hint("-X group.id=NAME names it"));
+        }
+        // Without `-o stored`, kcat -C reads from the beginning and ignores the offsets of a group.
+        (_, false) => {
+            flags.retain(|flag| !names_group(flag));
+            from.get_or_insert_with(|| String::from("start"));
+        }
+    }
+    if flags.iter().any(|(letter, _)| b"fJ".contains(letter)) {
+        flags.retain(|(letter, _)| !b"KDO".contains(letter));
+    }
     let place = match (from, to) {
         (Some(from), Some(to)) => Some(format!("{from}:{to}")),
         (None, Some(to)) => Some(format!("start:{to}")),
@@ -219,34 +261,52 @@ fn consume(
 }
 
 /// `-Q -t TOPIC:PARTITION:TIMESTAMP`: the offset of a time.
-fn query(topic: Option<OsString>, flags: Vec<(u8, OsString)>) -> Result<Vec<OsString>, Failure> {
-    let asked = topic.unwrap_or_default().to_string_lossy().into_owned();
-    let parts: Vec<&str> = asked.split(':').collect();
-    let [topic, partition, time] = parts[..] else {
+fn query(flags: Vec<(u8, OsString)>) -> Result<Vec<OsString>, Failure> {
+    if flags.iter().all(|(letter, _)| *letter != b't') {
         let what = "kcat -Q needs -t TOPIC:PARTITION:TIMESTAMP";
         return Err(Failure::usage(what)
             .hint("`laminarmq topic describe TOPIC` shows the first and last offsets"));
-    };
-    let place = millis(time);
-    let format = "%t [%p] offset %o\\n";
-    let mut words = match time {
-        // The end and the start of the partition.
-        "-1" | "-2" => own(&["topic", "describe", topic]),
-        _ => own(&[
-            "consume", topic, "-p", partition, "-o", &place, "-n", "1", "-e", "-f", format,
-        ]),
-    };
-    for (_, brokers) in flags.into_iter().filter(|(letter, _)| *letter == b'b') {
-        words.extend([OsString::from("-b"), brokers]);
+    }
+    let mut words = own(&["kcat-query"]);
+    for (letter, value) in flags
+        .into_iter()
+        .filter(|(letter, _)| b"tbX".contains(letter))
+    {
+        words.extend([OsString::from(format!("-{}", char::from(letter))), value]);
     }
     Ok(words)
 }
 
+/// The flags that mean something else in kcat than in our command.
+pub(super) fn table(first: &str) -> Table {
+    match first {
+        "produce" => &[(&["-k"], Flag("--literal-key"))],
+        _ => &[],
+    }
+}
+
+/// Adds the defaults of kcat.
+pub(super) fn finish(command: &mut Command, first: &str) {
+    if first == "produce" {
+        command.unless_given(tables::DECODING, &["--raw"]);
+        command.unless_given(&["-q"], &["-q"]);
+        if command.has(&["-K", "--literal-key"]) && !command.has(&["-p"]) {
+            command.note("keys select partitions as in Kafka's Java client; kcat selects others");
+        }
+    } else if command.has(&["--json"]) {
+        command.note("the JSON is that of `laminarmq consume --json`: `value` for kcat's `payload`, `timestamp` for `ts`");
+    }
+}
+
 /// A position for a time in milliseconds. Ours takes small numbers for seconds.
 fn millis(text: &str) -> String {
-    match text.parse::<u64>() {
-        Ok(number) if number < 100_000_000_000 => format!("@{}", number / 1000),
-        _ => format!("@{text}"),
+    let small = text
+        .parse()
+        .ok()
+        .filter(|millis| (0..100_000_000_000).contains(millis));
+    match small.and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok()) {
+        Some(time) => format!("@{time}"),
+        None => format!("@{text}"),
     }
 }
 

@@ -5,9 +5,11 @@
 //! | `consume --topic orders --from-beginning` | `consume orders -o start` | flags at the place of ours: [`flags`] |
 //! | `kafka-topics --create --topic orders` | `topic create orders` | whole commands of Kafka: [`kafka`] |
 //! | `-C -t orders -e`, `kcat -C -t orders -e` | `consume orders -o start -e` | whole commands of kcat: [`kcat`] |
-//! | `rpk topic consume orders` | `consume orders` | |
+//! | `rpk topic consume orders` | `consume orders -o start --json` | whole commands of `rpk`: [`rpk`] |
+//! | `kafka-topics --list` | itself | commands with the output of the original: [`native`] |
 //! | `describe orders`, `describe topic orders` | `topic describe orders` | the noun is missing, or after the verb |
 //!
+//! A whole command of another tool has that tool's defaults and result. Where only the output differs, a note says so.
 //! Flags that only have another name are aliases where the flag is defined. What has no counterpart is an error that
 //! names the command to type. No word is ever read as a command that deletes something, unless it names the deletion.
 
@@ -15,16 +17,19 @@ mod flags;
 mod kafka;
 mod kcat;
 mod layout;
+pub(super) mod native;
 mod properties;
+mod rpk;
 mod tables;
 
 use std::ffi::{OsStr, OsString};
 
-use self::flags::Rewritten;
+use self::flags::{Means, Rewritten};
 use crate::failure::Failure;
+use crate::output;
 
 /// Commands that are complete without their noun, and those of other tools.
-const SHORT: [(&str, &[&str]); 23] = [
+const SHORT: [(&str, &[&str]); 22] = [
     ("create", &["topic", "create"]),
     ("list", &["topic", "list"]),
     ("ls", &["topic", "list"]),
@@ -47,7 +52,6 @@ const SHORT: [(&str, &[&str]); 23] = [
     ("write", &["produce"]),
     ("read", &["consume"]),
     ("subscribe", &["consume"]),
-    ("tail", &["consume"]),
 ];
 
 /// Commands of topics and groups that other tools write before their noun.
@@ -56,13 +60,37 @@ const VERBS: [&str; 7] = [
 ];
 
 /// The flags that name brokers.
-const BROKERS: [&str; 5] = [
+const BROKERS: [&str; 6] = [
+    "--profile",
     "-b",
     "--brokers",
     "--bootstrap-server",
     "--bootstrap-servers",
     "--broker-list",
 ];
+
+/// Flags whose value is text of the user, also if it looks like a flag.
+const VERBATIM: [&str; 9] = [
+    "--value",
+    "--message",
+    "--key",
+    "--literal-key",
+    "-k",
+    "--grep",
+    "--header",
+    "-H",
+    "--null",
+];
+
+/// The program of which a whole command was typed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Tool {
+    #[default]
+    Own,
+    Rpk,
+    Kcat,
+    Kafka,
+}
 
 /// A command line in the syntax of this program.
 #[derive(Debug, PartialEq, Eq)]
@@ -71,45 +99,102 @@ pub(super) struct Translated {
     pub(super) words: Vec<OsString>,
     /// Whether a whole command of another tool was typed. Errors then show the translation.
     pub(super) is_foreign: bool,
+    /// What differs from the result of that tool.
+    notes: Vec<String>,
 }
 
-/// Translates `arguments` (starting with the program name) to the syntax of this program.
+/// Translates `arguments` (starting with the program name) to the syntax of this program, and prints the notes.
 pub(super) fn translate(
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Result<Translated, Failure> {
+    let translated = read(arguments)?;
+    for note in &translated.notes {
+        output::note(format_args!("note: {note}"));
+    }
+    Ok(translated)
+}
+
+fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Translated, Failure> {
     let mut arguments = arguments.into_iter();
     let program: Vec<OsString> = arguments.next().into_iter().collect();
-    let mut words: Vec<OsString> = arguments.map(plain_dashes).collect();
-    let first = words.first().and_then(|word| word.to_str()).unwrap_or("");
-    let mut is_foreign = true;
-    if first == "rpk" {
-        words.remove(0);
-        words = rpk(words)?;
-    } else if let Some(translated) = kcat::translate(&words)? {
-        words = translated;
-    } else {
-        is_foreign = false;
+    let mut words: Vec<OsString> = Vec::new();
+    for word in arguments {
+        let is_text = words
+            .last()
+            .is_some_and(|last| VERBATIM.iter().any(|flag| last == flag));
+        words.push(if is_text { word } else { plain_dashes(word) });
     }
-    // `kcat -b a:9092 ...`: the brokers come first.
-    let has_brokers = words.len() > 2 && BROKERS.iter().any(|name| words[0] == *name);
-    let brokers: Vec<OsString> = match has_brokers {
-        true => words.drain(..2).collect(),
-        false => Vec::new(),
+    let has = |names: &[&str]| {
+        words
+            .iter()
+            .any(|word| names.iter().any(|name| word == name))
     };
+    let (asks_for_help, asks_for_json) = (has(&["--help", "-h"]), has(&["--json"]));
+    let mut tool = Tool::Own;
+    if let Some(translated) = kcat::translate(&words)? {
+        (words, tool) = (translated, Tool::Kcat);
+    }
+    let brokers = leading_brokers(&mut words);
+    if words.first().is_some_and(|first| first == "rpk") {
+        (words, tool) = (rpk::translate(words.split_off(1))?, Tool::Rpk);
+    }
+    let brokers = [brokers, leading_brokers(&mut words)].concat();
     if let Some(translated) = kafka::translate(&words)? {
-        words = translated;
-        is_foreign = true;
+        (words, tool) = (translated, Tool::Kafka);
     }
     if let Some(translated) = kafka::delete_offsets(&words)? {
         words = translated;
     }
-    let words = complete(words);
-    let Rewritten { command, mut rest } = flags::rewrite(words)?;
+    let Rewritten {
+        command,
+        mut rest,
+        mut notes,
+    } = flags::rewrite(complete(words), tool)?;
+    // `--json` is a flag of ours, so its output is expected.
+    notes.extend(other_output(tool, &command).filter(|_| !asks_for_json));
+    if asks_for_help {
+        notes.clear();
+    }
     // There are no flags after `--`.
     let end = rest.iter().position(|word| word == "--");
     let after = rest.split_off(end.unwrap_or(rest.len()));
     let words = [program, command, rest, brokers, after].concat();
-    Ok(Translated { words, is_foreign })
+    Ok(Translated {
+        words,
+        is_foreign: tool != Tool::Own,
+        notes,
+    })
+}
+
+/// Removes the flag from `-b a:9092 topic list`.
+fn leading_brokers(words: &mut Vec<OsString>) -> Vec<OsString> {
+    let first = words.first().and_then(|word| word.to_str()).unwrap_or("");
+    let (flag, length) = first
+        .split_once('=')
+        .map_or((first, 2), |(flag, _)| (flag, 1));
+    match BROKERS.contains(&flag) && words.len() > length {
+        true => words.drain(..length).collect(),
+        false => Vec::new(),
+    }
+}
+
+/// The note for a command of another tool that prints a table or a message of ours, which a script may try to parse.
+fn other_output(tool: Tool, command: &[OsString]) -> Option<String> {
+    let original = match tool {
+        Tool::Own => return None,
+        Tool::Rpk => "rpk",
+        Tool::Kcat => "kcat",
+        Tool::Kafka => "Kafka's script",
+    };
+    let length = match command.first()?.to_str()? {
+        "topic" | "group" | "cluster" => 2,
+        "bench" | "version" => 1,
+        _ => return None,
+    };
+    let ours = command_line(command.get(..length)?);
+    Some(format!(
+        "the output is that of `{ours}`, and differs from that of {original}"
+    ))
 }
 
 /// Adds the noun to a command without one, and removes one that is too many.
@@ -136,6 +221,7 @@ fn complete(mut words: Vec<OsString>) -> Vec<OsString> {
         ("bench", "produce" | "consume" | "both") => {
             words.insert(1, OsString::from("--mode"));
         }
+        ("tail", _) => return tail(words),
         // `help topic create`
         ("help", next) => {
             let is_known = !next.is_empty();
@@ -154,6 +240,41 @@ fn complete(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
+/// `-n` and `-f` of `tail`: the last records instead of the next ones, and new ones after them.
+fn tail(mut words: Vec<OsString>) -> Vec<OsString> {
+    words[0] = OsString::from("consume");
+    let text = |words: &[OsString], at: usize| {
+        words
+            .get(at)
+            .map(|word| word.to_string_lossy().into_owned())
+    };
+    let is_format = |text: String| text.contains('%') || text == "json";
+    let follow = words.iter().position(|word| word == "-f");
+    let follow = follow.filter(|at| !text(&words, at + 1).is_some_and(is_format));
+    if let Some(at) = follow {
+        words.remove(at);
+    }
+    let has_start = words.iter().any(|word| {
+        let flags = ["-o", "--offset", "-g", "--group", "--from", "--since"];
+        flags
+            .iter()
+            .any(|flag| word.to_string_lossy().starts_with(flag))
+    });
+    let count = words
+        .iter()
+        .position(|word| word == "-n")
+        .filter(|_| !has_start);
+    if let Some((at, count)) = count.and_then(|at| Some((at, text(&words, at + 1)?))) {
+        let ours = match (follow, words.iter().any(|word| word == "-e")) {
+            (Some(_), _) => vec![String::from("-o"), format!("-{count}")],
+            (None, true) => vec![String::from("--tail"), count],
+            (None, false) => vec![String::from("--tail"), count, String::from("-e")],
+        };
+        words.splice(at..at + 2, ours.into_iter().map(OsString::from));
+    }
+    words
+}
+
 /// The noun of a command, as `kafkactl` and others write it after the verb.
 fn noun_of(word: &str) -> Option<&'static str> {
     match word {
@@ -161,22 +282,6 @@ fn noun_of(word: &str) -> Option<&'static str> {
         "group" | "groups" | "consumer-group" | "consumer-groups" => Some("group"),
         _ => None,
     }
-}
-
-/// Commands that `rpk` has beyond those for topics, groups and the cluster.
-fn rpk(mut words: Vec<OsString>) -> Result<Vec<OsString>, Failure> {
-    let word = |at: usize| words.get(at).and_then(|word| word.to_str()).unwrap_or("");
-    let ours: &[&str] = match (word(0), word(1)) {
-        ("redpanda", "start") => &["serve"],
-        ("container", "start") => &["cluster", "demo"],
-        ("redpanda" | "container" | "security" | "acl" | "registry" | "cloud" | "profile", _) => {
-            let what = format_args!("`rpk {}` has no counterpart in laminarmq", word(0));
-            return Err(Failure::usage(what).hint("`laminarmq --help` lists all commands"));
-        }
-        _ => return Ok(words),
-    };
-    words.splice(..2, ours.iter().map(OsString::from));
-    Ok(words)
 }
 
 /// Word processors and web pages turn `--topic` into `—topic`, and `-p` into `–p`.
@@ -200,7 +305,10 @@ fn plain_dashes(word: OsString) -> OsString {
 /// The flags of other tools that a command knows.
 pub(super) fn flags_of(first: &str, second: &str) -> impl Iterator<Item = &'static str> {
     let (_, table) = tables::of(first, second);
-    let names = table.iter().flat_map(|(names, _)| names.iter().copied());
+    let accepted = table
+        .iter()
+        .filter(|(_, means)| !matches!(means, Means::Missing(_)));
+    let names = accepted.flat_map(|(names, _)| names.iter().copied());
     names.filter(|name| name.starts_with("--"))
 }
 

@@ -1,6 +1,7 @@
 //! Settings of Kafka clients that are given as `KEY=VALUE`: `-X` of kcat, `--producer-property` of Kafka's scripts.
 
 use super::flags::Command;
+use super::tables::{ISOLATION, OFFSET};
 
 /// The beginnings of names that only tune a client, or name it.
 const TUNING: [&str; 14] = [
@@ -30,7 +31,15 @@ pub(super) fn consumer(to: &mut Command, text: &str) -> Result<(), String> {
                 "latest" | "largest" | "end" => "end",
                 _ => return Err(format!("`{value}` is neither earliest nor latest")),
             };
-            to.unless_given("-o", place);
+            to.unless_given(OFFSET, &["-o", place]);
+            Ok(())
+        }
+        "isolation.level" => {
+            to.unless_given(ISOLATION, &["--isolation-level", value]);
+            Ok(())
+        }
+        "enable.auto.commit" => {
+            to.never_commits = value.eq_ignore_ascii_case("false");
             Ok(())
         }
         "group.id" => to.push(["-g", value]),

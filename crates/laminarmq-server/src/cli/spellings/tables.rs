@@ -4,7 +4,13 @@ use super::flags::Means::{
     Do, Flag, Missing, Name, Nothing, NothingWithValue, With, WithEach, Words,
 };
 use super::flags::{Command, Means, Table};
+use super::native::KCAT_GROUP;
 use super::properties;
+
+/// Names of flags of ours, for which other tools have other defaults.
+pub(super) const OFFSET: &[&str] = &["-o", "--offset"];
+pub(super) const ISOLATION: &[&str] = &["--isolation-level"];
+pub(super) const DECODING: &[&str] = &["--raw", "--encoding", "--input"];
 
 const NO_FILE: &str = "leave it out, and give the settings as flags";
 const NO_CONFIG: (&[&str], Means) = (&["--command-config"], Missing(NO_FILE));
@@ -36,10 +42,7 @@ const CONSUME: Table = &[
     ),
     (&["--format", "-f"], With(format)),
     (&["-J"], Words(&["--json"])),
-    (
-        &["--property", "--formatter-property"],
-        With(|to, text| to.layout.printed(text)),
-    ),
+    (&["--property", "--formatter-property"], With(printed)),
     (
         &["--consumer-property", "--command-property", "-X"],
         With(properties::consumer),
@@ -53,13 +56,16 @@ const CONSUME: Table = &[
     (&["-O"], Do(|to| to.layout.offset_before())),
     (&["-Z"], Words(&["--null", "NULL"])),
     (
-        &["--include", "--whitelist", "--regex"],
+        &["--include", "--whitelist"],
         Missing("`laminarmq topic list` shows the topics; read one at a time"),
+    ),
+    (
+        &["--regex"],
+        Missing("--grep REGEX finds records by their value; topics are read one at a time"),
     ),
     (&["--consumer.config"], Missing(NO_FILE)),
     (
         &[
-            "--isolation-level",
             "--fetch-max-bytes",
             "--fetch-max-wait",
             "--balancer",
@@ -68,13 +74,15 @@ const CONSUME: Table = &[
         NothingWithValue,
     ),
     (
-        &[
-            "--skip-message-on-error",
-            "--read-committed",
-            "--pretty-print",
-            "--print-control-records",
-            "-u",
-        ],
+        &["--read-committed"],
+        Words(&["--isolation-level", "read_committed"]),
+    ),
+    (
+        &["--print-control-records"],
+        Missing("leave it out; the markers of transactions are never printed"),
+    ),
+    (
+        &["--skip-message-on-error", "--pretty-print", "-u"],
         Nothing,
     ),
     NO_CONFIG,
@@ -110,7 +118,6 @@ const PRODUCE: Table = &[
         &["--timeout"],
         With(|to, time| to.push(["--linger", &format!("{time}ms")])),
     ),
-    (&["--tombstone"], Words(&["--null-empty"])),
     (&["--headers"], Flag("--header")),
     (&["--key-separator", "--separator"], Flag("--key-delimiter")),
     (&["--reader-config", "--producer.config"], Missing(NO_FILE)),
@@ -137,11 +144,11 @@ const CREATE: Table = &[
     // -1 stands for the broker's default.
     (
         &["--partitions", "--num-partitions", "-p"],
-        With(|to, count| unless_default(to, "--partitions", count)),
+        With(|to, count| unless(to, "-1", "--partitions", count)),
     ),
     (
         &["--replicas", "--replication-factor", "--replication", "-r"],
-        With(|to, count| unless_default(to, "--replicas", count)),
+        With(|to, count| unless(to, "-1", "--replicas", count)),
     ),
     (&["--compact"], Words(&["-c", "cleanup.policy=compact"])),
     (
@@ -226,10 +233,9 @@ const TRIM: Table = &[
     DRY,
 ];
 
-/// The name of the command is the confirmation.
-const CONFIRMED: (&[&str], Means) = (&["--yes", "--force", "-y"], Nothing);
+const FORCE: (&[&str], Means) = (&["--force"], Words(&["--yes"]));
 
-const DELETE: Table = &[TOPIC, CONFIRMED, SETTING, NO_CONFIG];
+const DELETE: Table = &[TOPIC, FORCE, DRY, SETTING, NO_CONFIG];
 
 const OTHER_OF_TOPICS: Table = &[TOPIC, DRY, SETTING, NO_CONFIG];
 
@@ -271,7 +277,20 @@ const SEEK: Table = &[
     (&["--to-current"], Do(|to| reset(to, ["--by", "0"]))),
     (
         &["--to-offset"],
-        With(|to, offset| reset(to, ["--to", offset])),
+        // An offset below the start stands for the start; -N of ours counts from the end.
+        With(|to, offset| {
+            reset(
+                to,
+                [
+                    "--to",
+                    if offset.starts_with('-') {
+                        "start"
+                    } else {
+                        offset
+                    },
+                ],
+            )
+        }),
     ),
     (
         &["--to-datetime"],
@@ -297,7 +316,42 @@ const SEEK: Table = &[
     NO_CONFIG,
 ];
 
-const DELETE_GROUP: Table = &[GROUP, CONFIRMED, SETTING, NO_CONFIG];
+const DELETE_GROUP: Table = &[GROUP, FORCE, DRY, SETTING, NO_CONFIG];
+
+// The command does not ask.
+const COPY_GROUP: Table = &[
+    GROUP,
+    (&["--yes", "--force", "-y"], Nothing),
+    SETTING,
+    NO_CONFIG,
+];
+
+const KAFKA_TOPICS: Table = &[
+    (&["--topics", "--name", "-t"], Flag("--topic")),
+    SETTING,
+    NO_CONFIG,
+];
+
+const KAFKA_CONFIGS: Table = &[
+    (&["--add-config"], With(add_configs)),
+    (
+        &["--broker"],
+        Missing("--entity-type brokers --entity-name ID names a node"),
+    ),
+    (
+        &["--add-config-file"],
+        Missing("--add-config KEY=VALUE,KEY=VALUE sets several"),
+    ),
+    SETTING,
+    NO_CONFIG,
+];
+
+// In the other scripts it names addresses.
+const KAFKA_LOG_DIRS: Table = &[
+    (&["--broker-list"], Flag("--node-list")),
+    SETTING,
+    NO_CONFIG,
+];
 
 const CLUSTER: Table = &[
     (&["--print-topics", "-t"], Words(&["--topics"])),
@@ -322,7 +376,7 @@ const BENCH: Table = &[
     (&["--num-records", "--messages"], Flag("--records")),
     (
         &["--throughput"],
-        With(|to, rate| unless_default(to, "--rate", rate)),
+        With(|to, rate| unless(to, "-1", "--rate", rate)),
     ),
     (
         &["--producer-props", "--command-property"],
@@ -340,7 +394,12 @@ const BENCH: Table = &[
 /// The number of words that name the command, and the flags that it knows beyond its own.
 pub(super) fn of(first: &str, second: &str) -> (usize, Table) {
     match (first, second) {
-        ("consume", _) => (1, CONSUME),
+        ("consume" | KCAT_GROUP, _) => (1, CONSUME),
+        ("kafka-topics" | "kafka-get-offsets" | "kafka-consumer-groups" | "kcat-query", _) => {
+            (1, KAFKA_TOPICS)
+        }
+        ("kafka-configs", _) => (1, KAFKA_CONFIGS),
+        ("kafka-log-dirs", _) => (1, KAFKA_LOG_DIRS),
         ("produce", _) => (1, PRODUCE),
         ("bench", _) => (1, BENCH),
         ("serve", _) => (1, SERVE),
@@ -351,18 +410,31 @@ pub(super) fn of(first: &str, second: &str) -> (usize, Table) {
             (2, ALTER_CONFIG)
         }
         ("topic" | "topics", "trim" | "trim-prefix") => (2, TRIM),
-        ("topic" | "topics", "delete" | "rm") => (2, DELETE),
+        ("topic" | "topics", "delete" | "rm" | "empty" | "truncate" | "purge" | "clear") => {
+            (2, DELETE)
+        }
         ("topic" | "topics", _) => (2, OTHER_OF_TOPICS),
         ("group" | "groups", "list" | "ls") => (2, LIST_GROUPS),
         ("group" | "groups", "describe" | "info" | "show" | "lag") => (2, DESCRIBE_GROUP),
         ("group" | "groups", "seek" | "reset" | "reset-offsets") => (2, SEEK),
+        ("group" | "groups", "copy") => (2, COPY_GROUP),
         ("group" | "groups", _) => (2, DELETE_GROUP),
         ("cluster", _) => (2, CLUSTER),
         _ => (1, &[]),
     }
 }
 
-type Added = Result<(), String>;
+pub(super) type Added = Result<(), String>;
+
+/// A property of Kafka's console consumer.
+pub(super) fn printed(to: &mut Command, text: &str) -> Added {
+    if text.eq_ignore_ascii_case("print.headers=true") {
+        to.note(
+            "headers are printed as NAME=VALUE; Kafka's script prints NAME:VALUE, or NO_HEADERS",
+        );
+    }
+    to.layout.printed(text)
+}
 
 fn output(to: &mut Command, name: &str) -> Added {
     match name {
@@ -373,7 +445,7 @@ fn output(to: &mut Command, name: &str) -> Added {
 }
 
 /// `json` is no format of ours: each record would be printed as that word.
-fn format(to: &mut Command, text: &str) -> Added {
+pub(super) fn format(to: &mut Command, text: &str) -> Added {
     match text {
         "json" => to.push(["--json"]),
         _ => to.push(["-f", text]),
@@ -414,21 +486,19 @@ fn text_only(_: &mut Command, class: &str) -> Added {
     ))
 }
 
-fn unless_default(to: &mut Command, flag: &str, count: &str) -> Added {
-    match count {
-        "-1" => Ok(()),
-        _ => to.push([flag, count]),
+/// Adds the flag, unless its value is the one that stands for the default.
+pub(super) fn unless(to: &mut Command, default: &str, flag: &str, value: &str) -> Added {
+    match value == default {
+        true => Ok(()),
+        false => to.push([flag, value]),
     }
 }
 
 fn topics_only(_: &mut Command, kind: &str) -> Added {
     match kind {
         "topic" | "topics" => Ok(()),
-        "broker" | "brokers" => Err(String::from(
-            "the settings of a broker are flags of `laminarmq serve`; `laminarmq config show` prints them",
-        )),
         _ => Err(format!(
-            "laminarmq has no settings for {kind}, only for topics"
+            "this command is for topics; `laminarmq kafka-configs --entity-type {kind}` is for others"
         )),
     }
 }
@@ -456,7 +526,7 @@ fn reset<const N: usize>(to: &mut Command, words: [&str; N]) -> Added {
     to.push(words)
 }
 
-fn execute(to: &mut Command) -> Added {
+pub(super) fn execute(to: &mut Command) -> Added {
     to.executes = true;
     Ok(())
 }

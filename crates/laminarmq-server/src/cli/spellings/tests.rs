@@ -1,12 +1,27 @@
+use clap::CommandFactory as _;
+
 use super::*;
 
 fn translated(typed: &str) -> Result<String, String> {
     let words = ["laminarmq"].into_iter().chain(typed.split(' '));
-    let translated = translate(words.map(OsString::from));
+    let translated = read(words.map(OsString::from));
     let Translated { words, .. } =
         translated.map_err(|failure| failure.render(false).unwrap_or_default())?;
     let words: Vec<_> = words.iter().map(|word| word.to_string_lossy()).collect();
     Ok(words[1..].join(" "))
+}
+
+fn notes(typed: &str) -> String {
+    let words = ["laminarmq"].into_iter().chain(typed.split(' '));
+    let translated = read(words.map(OsString::from)).expect(typed);
+    translated.notes.join("\n")
+}
+
+fn check_errors(cases: &[(&str, &str)]) {
+    for (typed, says) in cases {
+        let error = translated(typed).expect_err(typed);
+        assert!(error.contains(says), "{typed}: {error}");
+    }
 }
 
 fn check(cases: &[(&str, &str)]) {
@@ -97,13 +112,17 @@ fn flags_of_other_tools() {
             "topic create t --replicas 1",
         ),
         ("serve --port 9093", "serve --listen localhost:9093"),
+        ("tail -n 5 t", "consume -o -5 -n 5 -e t"),
+        ("tail -f t -n 5", "consume t -o -5"),
+        ("tail t -f %k", "consume t -f %k"),
+        ("--profile=prod topic list", "topic list --profile=prod"),
         ("bench consume", "bench --mode consume"),
         ("produce t --value -Xmx", "produce t --value -Xmx"),
         (
             "topic create t --retention 7d",
             "topic create t -c retention=7d",
         ),
-        ("kcat -P -t t -K=", "produce t -K ="),
+        ("kcat -P -t t -K=", "produce t -K = --raw -q"),
         ("consume t -K=", "consume t -f %k=%s\\n"),
     ]);
 }
@@ -113,28 +132,28 @@ fn whole_commands_of_kafka() {
     check(&[
         (
             "kafka-topics.sh --bootstrap-server a:1 --list",
-            "topic list --bootstrap-server a:1",
+            "kafka-topics --bootstrap-server a:1 --list",
         ),
         (
             "topics --create --topic t --partitions 3",
             "topic create t --partitions 3",
         ),
-        ("topic --describe --topic t", "topic describe t"),
+        (
+            "topic --describe --topic t",
+            "kafka-topics --describe --topic t",
+        ),
         (
             "kafka-topics --alter --topic t --partitions 6",
             "topic add-partitions t --partitions 6",
         ),
-        (
-            "kafka-topics --describe --under-replicated-partitions",
-            "cluster health",
-        ),
+        ("kafka-topics --list --json", "topic list --json"),
         (
             "kafka-configs --alter --entity-type topics --entity-name t --delete-config retention.ms",
             "topic alter-config t --delete-config retention.ms",
         ),
         (
             "kafka-console-consumer --topic t --from-beginning",
-            "consume t --null null -o start",
+            "consume t --null null -o start --isolation-level read_uncommitted",
         ),
         (
             "kafka-consumer-groups --describe --all-groups",
@@ -149,14 +168,10 @@ fn whole_commands_of_kafka() {
             "group delete g --topic t",
         ),
     ]);
-    for (typed, says) in [
+    check_errors(&[
         ("kafka-topics --topic t", "needs one of --create --list"),
         ("kafka-server-start server.properties", "laminarmq serve"),
         ("kafka-acls --list", "no counterpart"),
-        (
-            "kafka-configs --describe --entity-type brokers",
-            "laminarmq config show",
-        ),
         // Ours would delete the whole group.
         (
             "kafka-consumer-groups --delete-offsets --group g",
@@ -165,9 +180,202 @@ fn whole_commands_of_kafka() {
         ("consume t --property print.colour=true", "print.colour"),
         ("consume t --topic", "has no value"),
         ("group offset-delete g", "needs --topic"),
+    ]);
+}
+
+#[test]
+fn scripts_of_kafka_keep_their_defaults() {
+    check(&[
+        ("kafka-topics --delete --topic a.b", "topic delete a.b"),
+        (
+            "kafka-topics --delete --topic=tmp-.*,x",
+            "topic delete ^(?:tmp-.*|x)$ --regex --yes",
+        ),
+        (
+            "kafka-log-dirs --describe --broker-list 1,2",
+            "kafka-log-dirs --describe --node-list 1,2",
+        ),
+        (
+            "kafka-configs --alter --entity-type brokers --entity-default --add-config a=1,b=[2,3]",
+            "kafka-configs --alter --entity-type brokers --entity-default -c a=1 -c b=2,3",
+        ),
+        (
+            "kafka-consumer-groups --reset-offsets --group g --topic t --to-offset -5 --execute",
+            "group seek g --topic t --to start",
+        ),
+        (
+            r"kafka-console-producer --topic t --property parse.key=true --property key.separator=\t",
+            r"produce t -K \\t --input text -q",
+        ),
+        (
+            "kafka-producer-perf-test --topic t --num-records 1500",
+            "bench --topic t --records 1500 --batch-size 750",
+        ),
+    ]);
+    check_errors(&[
+        (
+            "kafka-consumer-groups --reset-offsets --group g --to-latest --execute",
+            "--all-topics",
+        ),
+        (
+            "kafka-consumer-perf-test --topic t --messages 5",
+            "bench --mode consume",
+        ),
+        (
+            "kafka-console-consumer --topic t --group g --consumer-property enable.auto.commit=false",
+            "commits",
+        ),
+    ]);
+}
+
+#[test]
+fn whole_commands_of_rpk() {
+    let uncommitted = "--isolation-level read_uncommitted";
+    for (typed, ours) in [
+        ("t -n 1", format!("t -n 1 -o start {uncommitted} --json")),
+        (
+            "t -n 0 --offset=end -f %v",
+            format!("t -o end -f %v {uncommitted}"),
+        ),
+        (
+            "t -g g -b range -f json",
+            format!("t -g g --json -o start {uncommitted}"),
+        ),
+        (
+            "t -o @1700000000:1700000100 -f %v",
+            format!("t -o @1700000000:@1700000100 -f %v {uncommitted}"),
+        ),
+        (
+            "t -o @:1700000100 -f %v",
+            format!("t -o start:@1700000100 -f %v {uncommitted}"),
+        ),
+        (
+            "t -o @-1h:end -f %%T",
+            format!("t -o @-1h:end -f %%T {uncommitted}"),
+        ),
     ] {
-        let error = translated(typed).expect_err(typed);
-        assert!(error.contains(says), "{typed}: {error}");
+        check(&[(
+            &format!("rpk topic consume {typed}"),
+            &format!("consume {ours}"),
+        )]);
+    }
+    check(&[
+        (
+            "rpk topic produce t -p -1 -k .id --tombstone",
+            "produce t --literal-key .id -Z --raw",
+        ),
+        (
+            "kcat -P -t t -k .id",
+            "produce t --literal-key .id --raw -q",
+        ),
+        (
+            "rpk group seek g --to 1700000000123456789",
+            "group seek g --to @1700000000123",
+        ),
+        (
+            "rpk topic trim-prefix t -o 5 --no-confirm",
+            "topic trim-prefix t -o 5",
+        ),
+        ("-b a:1 rpk topic list", "topic list -b a:1"),
+    ]);
+    check_errors(&[
+        ("rpk topic consume t -f %v{base64}", "no counterpart"),
+        ("rpk topic consume t -f %T", "no counterpart"),
+        ("rpk topic trim-prefix t -o 5", "--no-confirm"),
+        ("rpk group seek g --to 5", "not a Unix time"),
+    ]);
+}
+
+#[test]
+fn the_isolation_level_is_that_of_the_tool_unless_it_is_given() {
+    for (typed, level) in [
+        ("consume t", None),
+        (
+            "consume t --isolation-level read_uncommitted",
+            Some("read_uncommitted"),
+        ),
+        ("kcat -C -t t", None),
+        (
+            "kcat -C -t t -X isolation.level=read_uncommitted",
+            Some("read_uncommitted"),
+        ),
+        ("rpk topic consume t", Some("read_uncommitted")),
+        (
+            "rpk topic consume t --read-committed",
+            Some("read_committed"),
+        ),
+        ("kafka-console-consumer --topic t", Some("read_uncommitted")),
+        (
+            "kafka-console-consumer --topic t --isolation-level=read_committed",
+            Some("read_committed"),
+        ),
+        (
+            "kafka-console-consumer --topic t --consumer-property isolation.level=read_committed",
+            Some("read_committed"),
+        ),
+    ] {
+        let ours = translated(typed).expect(typed);
+        let levels: Vec<_> = ours
+            .split([' ', '='])
+            .filter(|word| word.starts_with("read_"))
+            .collect();
+        assert_eq!(levels, Vec::from_iter(level), "{typed}");
+    }
+}
+
+#[test]
+fn output_of_another_shape_gets_a_note() {
+    for (typed, says) in [
+        ("kcat -C -t t -J", "`payload`"),
+        ("kcat -L", "`laminarmq cluster info`"),
+        ("rpk topic list --format json", "differs from that of rpk"),
+        ("rpk topic consume t", "one line of JSON"),
+        (
+            "kafka-consumer-groups --describe --group g",
+            "`laminarmq group describe`",
+        ),
+        (
+            "kafka-console-consumer --topic t --property print.headers=true",
+            "NO_HEADERS",
+        ),
+    ] {
+        assert!(notes(typed).contains(says), "{typed}: {}", notes(typed));
+    }
+    for typed in [
+        "topic list",
+        "kcat -C -t t",
+        "kafka-topics --list",
+        "rpk topic list --json",
+        "rpk topic list --help",
+    ] {
+        assert_eq!(notes(typed), "", "{typed}");
+    }
+}
+
+#[test]
+fn no_flag_of_a_command_is_ignored_or_rejected() {
+    let root = crate::cli::Cli::command();
+    for outer in root.get_subcommands() {
+        for command in outer
+            .get_subcommands()
+            .chain((!outer.has_subcommands()).then_some(outer))
+        {
+            let (_, table) = tables::of(outer.get_name(), command.get_name());
+            let lost = table.iter().filter(|(_, means)| {
+                matches!(
+                    means,
+                    Means::Nothing | Means::NothingWithValue | Means::Missing(_)
+                )
+            });
+            let lost: Vec<&str> = lost.flat_map(|(names, _)| names.iter().copied()).collect();
+            for argument in command.get_arguments() {
+                let long = argument.get_long().map(|name| format!("--{name}"));
+                let short = argument.get_short().map(|letter| format!("-{letter}"));
+                for flag in long.into_iter().chain(short) {
+                    assert!(!lost.contains(&flag.as_str()), "{outer} {command} {flag}");
+                }
+            }
+        }
     }
 }
 
@@ -185,17 +393,31 @@ fn whole_commands_of_kcat() {
             "consume t -o @1700000000000:@1800000000000 --json",
         ),
         ("-G g t", "consume t -g g"),
-        ("-P -t t -K : -H a=b -l file", "produce t file -K : -H a=b"),
-        ("-P -t t file", "produce t file --input whole"),
+        ("-G g -o beginning t", "kcat-group t -o beginning -g g"),
+        ("-C -t t -p -1 -c 0 -X group.id=g", "consume t -o start"),
+        ("-C -t t -o stored -X group.id=g", "consume t -g g"),
+        ("-C -t t -K: -f %s", "consume t -o start -f %s"),
+        ("-C -t t -o s@1500", "consume t -o @1970-01-01T00:00:01.5Z"),
+        (
+            "-P -t t -K : -H a=b -l file",
+            "produce t file -K : -H a=b --raw -q",
+        ),
+        ("-P -t t file", "produce t file --input whole -q"),
         ("-L", "cluster info --topics"),
         ("-L -t t", "topic describe t"),
-        ("-Q -t t:0:-1", "topic describe t"),
         (
-            "-Q -t t:0:1700000000000",
-            "consume t -p 0 -o @1700000000000 -n 1 -e -f %t [%p] offset %o\\n",
+            "-Q -t t:0:-1 -t u:1:5",
+            "kcat-query --topic t:0:-1 --topic u:1:5",
         ),
     ]);
-    for typed in ["kcat -t t", "-C", "-P -t t -T", "-C -t t other"] {
+    for typed in [
+        "kcat -t t",
+        "-C",
+        "-P -t t -T",
+        "-C -t t other",
+        "-C -t t -o stored",
+        "-P -t t -H a:b=c",
+    ] {
         assert!(translated(typed).is_err(), "{typed}");
     }
 }
@@ -216,6 +438,11 @@ fn our_own_spelling_stays() {
         "topic delete t",
         "topic alter-config t --unset retention.ms",
         "log verify dir",
+        "consume t --grep --all --key -t --header -K=1 --last-per-key",
+        "produce t --value \u{2014}dash -k \u{2013}p",
+        "produce t --file f --encoding latin1 -k k --tombstone",
+        "topic delete t --regex --yes",
+        "group seek g --to-group h -y",
     ] {
         assert_eq!(translated(typed).as_deref(), Ok(typed));
     }
