@@ -1,7 +1,7 @@
 //! Formats the fields of a log line so that each value has a visible end.
 //!
-//! A value is bare only if it is one word without `=`, quotes, backslashes or hidden characters. Any other is quoted and
-//! escaped, so that text from a client cannot pass for a further field.
+//! Strings are quoted and escaped. So is any other value unless it is one word without `=`, quotes, backslashes or hidden
+//! characters, so that text from a client cannot pass for a further field.
 
 use std::fmt::{self, Debug};
 
@@ -31,17 +31,24 @@ impl<'writer> FormatFields<'writer> for LogFields {
 #[derive(Default)]
 struct Parts(Vec<String>);
 
-impl Visit for Parts {
-    fn record_str(&mut self, field: &Field, value: &str) {
+impl Parts {
+    fn push(&mut self, field: &Field, value: &str, is_bare: bool) {
         self.0.push(match field.name() {
             "message" => shown::text(value, Keep::Nothing).into_owned(),
-            name if is_word(value) => format!("{name}={value}"),
+            name if is_bare => format!("{name}={value}"),
             name => format!("{name}={value:?}"),
         });
     }
+}
+
+impl Visit for Parts {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.push(field, value, false);
+    }
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.record_str(field, &format!("{value:?}"));
+        let value = format!("{value:?}");
+        self.push(field, &value, is_word(&value));
     }
 }
 

@@ -113,7 +113,7 @@ mod tests {
             });
             let line = captured.0.lock().expect("no panic").clone();
             let line = String::from_utf8(line).expect("text");
-            let fields = format!(": joined shown={written} text={written} node=1\n");
+            let fields = format!(": joined shown={written} text={value:?} node=1\n");
             assert!(line.ends_with(&fields), "{line}");
         }
     }

@@ -22,7 +22,7 @@ const STOP: &str = "Ctrl-C or SIGTERM stops a broker; a service with `systemctl 
 const SEEK: &str =
     "`laminarmq group seek GROUP --to start` moves a group; also to end, an offset or @TIME";
 const MEMBERS: &str = "`laminarmq group describe GROUP` shows members, offsets and lag";
-const NO_SECURITY: &str = "laminarmq has no TLS, authentication or ACLs";
+const NO_SECURITY: &str = "TLS, authentication and ACLs are not supported";
 const JOIN: &str = "`laminarmq serve --join HOST:PORT` on the new machine adds a node";
 
 /// The command, the guessed words after it, and the lead.

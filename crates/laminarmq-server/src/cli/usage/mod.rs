@@ -298,7 +298,7 @@ mod tests {
         }
         for typed in [
             "consume t --grab x",
-            "produce t --fine x",
+            "produce t --frame x",
             "consume t -Y",
             "produce t -z lzma",
         ] {
