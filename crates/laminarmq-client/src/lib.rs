@@ -30,6 +30,7 @@ mod cluster;
 mod configs;
 mod connection;
 mod consumer;
+mod direct;
 mod disk_usage;
 mod error;
 #[cfg(test)]
