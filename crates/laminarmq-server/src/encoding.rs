@@ -1,35 +1,36 @@
-//! Decodes text files as Windows, spreadsheets and shells write them: with a byte-order mark (BOM), or in UTF-16.
+//! Decodes text files as Windows, spreadsheets and shells write them: with a byte-order mark (BOM), in UTF-16, or in a
+//! code page.
 //!
-//! A byte-order mark determines the encoding and is not part of the text. UTF-16 is converted to UTF-8. Everything else
-//! is passed through unchanged, valid UTF-8 or not. UTF-16 without a mark can only be guessed; the caller lets the user
-//! decide.
+//! A byte-order mark determines the encoding and is not part of the text. UTF-16 without a mark can only be guessed; the
+//! caller decides whether to trust the guess. A code page must be named by the user.
 
-/// Encoding of a text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Encoding {
-    /// UTF-8, or arbitrary bytes, which are passed through unchanged.
-    Utf8,
-    Utf16Le,
-    Utf16Be,
-}
+use encoding_rs::{DecoderResult, UTF_8, UTF_16BE, UTF_16LE};
 
-impl Encoding {
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Utf8 => "utf-8",
-            Self::Utf16Le => "utf-16le",
-            Self::Utf16Be => "utf-16be",
-        }
-    }
+pub(crate) type Encoding = &'static encoding_rs::Encoding;
 
-    /// The byte-order mark of this encoding.
-    const fn mark(self) -> &'static [u8] {
-        match self {
-            Self::Utf8 => b"\xef\xbb\xbf",
-            Self::Utf16Le => b"\xff\xfe",
-            Self::Utf16Be => b"\xfe\xff",
-        }
-    }
+/// Parses a label of the WHATWG Encoding Standard, or a name that Python, PowerShell or iconv has for it.
+pub(crate) fn parse(label: &str) -> Result<Encoding, String> {
+    let letters = label.to_ascii_lowercase().replace(['-', '_', ' '], "");
+    let standard = match letters.as_str() {
+        "utf8sig" | "utf8bom" => "utf-8",
+        "utf16" | "utf16le" => "utf-16le",
+        "utf16be" => "utf-16be",
+        "windows1252" | "win1252" | "1252" => "windows-1252",
+        "latin9" => "iso-8859-15",
+        "macroman" => "macintosh",
+        "shiftjis" | "cp932" => "shift_jis",
+        "cp936" => "gbk",
+        "cp949" => "euc-kr",
+        "cp950" => "big5",
+        letters => letters,
+    };
+    let find = |label: &str| encoding_rs::Encoding::for_label_no_replacement(label.as_bytes());
+    find(label).or_else(|| find(standard)).ok_or_else(|| {
+        format!(
+            "`{label}` is not a supported encoding (want e.g. utf-8, utf-16le, windows-1252, \
+             iso-8859-2, shift_jis, gbk); `iconv -f ENCODING -t UTF-8` converts others"
+        )
+    })
 }
 
 /// Result of detecting the encoding from the first bytes of a text.
@@ -37,8 +38,10 @@ impl Encoding {
 pub(crate) enum Start {
     /// More bytes are needed: these may be the start of a byte-order mark.
     Short,
-    /// A byte-order mark of this length, or no mark (length 0) and UTF-8.
-    Known { encoding: Encoding, mark: usize },
+    /// A byte-order mark of this length.
+    Marked { encoding: Encoding, mark: usize },
+    /// No mark, and no sign of UTF-16.
+    Unmarked,
     /// No mark, but the text looks like UTF-16.
     Likely(Encoding),
     /// The byte-order mark of UTF-32, which is not supported.
@@ -59,24 +62,13 @@ pub(crate) fn detect(start: &[u8], whole: bool) -> Start {
     if begins_mark && !whole {
         return Start::Short;
     }
-    for encoding in [Encoding::Utf8, Encoding::Utf16Le, Encoding::Utf16Be] {
-        let mark = encoding.mark();
-        if start.starts_with(mark) {
-            let mark = mark.len();
-            return Start::Known { encoding, mark };
-        }
+    if let Some((encoding, mark)) = encoding_rs::Encoding::for_bom(start) {
+        return Start::Marked { encoding, mark };
     }
     let window = &start[..start.len().min(WINDOW_BYTES)];
-    match [Encoding::Utf16Le, Encoding::Utf16Be]
-        .into_iter()
-        .find(|encoding| looks_like(window, *encoding))
-    {
-        Some(encoding) => Start::Likely(encoding),
-        None => Start::Known {
-            encoding: Encoding::Utf8,
-            mark: 0,
-        },
-    }
+    let mut encodings = [UTF_16LE, UTF_16BE].into_iter();
+    let likely = encodings.find(|encoding| looks_like(window, encoding));
+    likely.map_or(Start::Unmarked, Start::Likely)
 }
 
 /// Whether `window` looks like UTF-16: three of four units are below U+0100 and hardly any ends in a zero byte, or (for
@@ -98,9 +90,10 @@ fn looks_like(window: &[u8], encoding: Encoding) -> bool {
 }
 
 fn unit(pair: [u8; 2], encoding: Encoding) -> u16 {
-    match encoding {
-        Encoding::Utf16Be => u16::from_be_bytes(pair),
-        Encoding::Utf8 | Encoding::Utf16Le => u16::from_le_bytes(pair),
+    if encoding == UTF_16BE {
+        u16::from_be_bytes(pair)
+    } else {
+        u16::from_le_bytes(pair)
     }
 }
 
@@ -109,60 +102,35 @@ fn unit(pair: [u8; 2], encoding: Encoding) -> u16 {
 pub(crate) struct Malformed;
 
 /// Converts a text that arrives in chunks to UTF-8.
-#[derive(Debug)]
-pub(crate) struct Decoder {
-    encoding: Encoding,
-    /// The first byte of an incomplete UTF-16 unit.
-    odd: Option<u8>,
-    /// The first half of a surrogate pair.
-    high: Option<u16>,
-}
+pub(crate) struct Decoder(encoding_rs::Decoder);
 
 impl Decoder {
     pub(crate) fn new(encoding: Encoding) -> Self {
-        Self {
-            encoding,
-            odd: None,
-            high: None,
-        }
+        Self(encoding.new_decoder_without_bom_handling())
     }
 
-    /// Decodes `bytes` and appends the text to `out`.
-    pub(crate) fn decode(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Malformed> {
-        if self.encoding == Encoding::Utf8 {
-            out.extend_from_slice(bytes);
-            return Ok(());
-        }
-        let mut bytes = bytes.iter().copied();
-        while let Some(first) = self.odd.take().or_else(|| bytes.next()) {
-            let Some(second) = bytes.next() else {
-                self.odd = Some(first);
-                break;
-            };
-            self.push(unit([first, second], self.encoding), out)?;
-        }
-        Ok(())
+    pub(crate) fn encoding(&self) -> Encoding {
+        self.0.encoding()
     }
 
-    fn push(&mut self, unit: u16, out: &mut Vec<u8>) -> Result<(), Malformed> {
-        let decoded = match self.high.take() {
-            Some(high) => char::decode_utf16([high, unit]).next(),
-            None if (0xd800..0xdc00).contains(&unit) => {
-                self.high = Some(unit);
-                return Ok(());
-            }
-            None => char::decode_utf16([unit]).next(),
-        };
-        let decoded = decoded.and_then(Result::ok).ok_or(Malformed)?;
-        out.extend_from_slice(decoded.encode_utf8(&mut [0; 4]).as_bytes());
-        Ok(())
-    }
-
-    /// Checks that the text does not end inside a character.
-    pub(crate) fn finish(&self) -> Result<(), Malformed> {
-        match (self.odd, self.high) {
-            (None, None) => Ok(()),
-            _ => Err(Malformed),
+    /// Appends the text of `bytes` to `out`, up to the first error. `is_last`: the text ends with them.
+    pub(crate) fn decode(
+        &mut self,
+        bytes: &[u8],
+        is_last: bool,
+        out: &mut String,
+    ) -> Result<(), Malformed> {
+        let needed = self
+            .0
+            .max_utf8_buffer_length_without_replacement(bytes.len());
+        out.reserve(needed.expect("a small multiple of a length in memory"));
+        match self
+            .0
+            .decode_to_string_without_replacement(bytes, out, is_last)
+        {
+            (DecoderResult::InputEmpty, _) => Ok(()),
+            (DecoderResult::Malformed(..), _) => Err(Malformed),
+            (DecoderResult::OutputFull, _) => unreachable!("space for the worst case is reserved"),
         }
     }
 }
@@ -174,27 +142,22 @@ impl Decoder {
 /// Describes the problem and how to fix it.
 pub(crate) fn decode_file(bytes: &[u8]) -> Result<String, String> {
     let (encoding, mark) = match detect(bytes, true) {
-        Start::Known { encoding, mark } => (encoding, mark),
+        Start::Marked { encoding, mark } => (encoding, mark),
+        Start::Unmarked => (UTF_8, 0),
         // A settings file is always text, so the guess is safe.
         Start::Likely(encoding) => (encoding, 0),
         Start::Utf32 | Start::Short => {
             return Err(String::from("it is UTF-32; save it as UTF-8"));
         }
     };
-    let mut decoder = Decoder::new(encoding);
-    let mut text = Vec::with_capacity(bytes.len());
-    let decoded = decoder.decode(&bytes[mark..], &mut text);
-    if decoded.and_then(|()| decoder.finish()).is_err() {
-        return Err(format!(
-            "it is not valid {}; save it as UTF-8",
-            encoding.name()
-        ));
+    let mut text = String::new();
+    match Decoder::new(encoding).decode(&bytes[mark..], true, &mut text) {
+        Ok(()) => Ok(text),
+        Err(Malformed) => {
+            let (line, name) = (text.matches('\n').count() + 1, encoding.name());
+            Err(format!("line {line} is not {name}; save the file as UTF-8"))
+        }
     }
-    String::from_utf8(text).map_err(|error| {
-        let good = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        let line = good.iter().filter(|byte| **byte == b'\n').count() + 1;
-        format!("line {line} is not UTF-8; save the file as UTF-8")
-    })
 }
 
 #[cfg(test)]
@@ -202,23 +165,42 @@ mod tests {
     use super::*;
 
     fn utf16(text: &str, encoding: Encoding) -> Vec<u8> {
-        let bytes = |unit: u16| match encoding {
-            Encoding::Utf16Be => unit.to_be_bytes(),
-            _ => unit.to_le_bytes(),
+        let bytes = |unit: u16| match encoding == UTF_16BE {
+            true => unit.to_be_bytes(),
+            false => unit.to_le_bytes(),
         };
         text.encode_utf16().flat_map(bytes).collect()
     }
 
     #[test]
+    fn encodings_have_several_names() {
+        for (name, labels) in [
+            ("UTF-8", &["utf8", "UTF_8", "utf-8-sig"][..]),
+            ("UTF-16LE", &["utf16le", "Unicode", "UTF-16"]),
+            ("UTF-16BE", &["utf_16_be"]),
+            ("windows-1252", &["Windows-1252", "cp1252", "latin-1"]),
+            ("Shift_JIS", &["shift-jis", "cp932"]),
+        ] {
+            for label in labels {
+                assert_eq!(parse(label).map(|found| found.name()), Ok(name));
+            }
+        }
+        assert!(parse("utf-32").is_err() && parse("iso-2022-kr").is_err());
+    }
+
+    #[test]
     fn byte_order_mark_determines_the_encoding() {
-        for encoding in [Encoding::Utf8, Encoding::Utf16Le, Encoding::Utf16Be] {
-            let mark = encoding.mark();
+        for (encoding, mark) in [
+            (UTF_8, &b"\xef\xbb\xbf"[..]),
+            (UTF_16LE, b"\xff\xfe"),
+            (UTF_16BE, b"\xfe\xff"),
+        ] {
             let text = [mark, b"a\0"].concat();
-            let known = Start::Known {
+            let marked = Start::Marked {
                 encoding,
                 mark: mark.len(),
             };
-            assert_eq!(detect(&text, false), known);
+            assert_eq!(detect(&text, false), marked);
             assert_eq!(detect(&mark[..1], false), Start::Short);
         }
         assert_eq!(detect(b"\xff\xfe", false), Start::Short);
@@ -227,7 +209,7 @@ mod tests {
 
     #[test]
     fn utf_16_without_a_mark_is_likely_and_other_bytes_are_not() {
-        for encoding in [Encoding::Utf16Le, Encoding::Utf16Be] {
+        for encoding in [UTF_16LE, UTF_16BE] {
             for text in ["k=v\r\n", "{\"a\": \"\u{4e16}\u{754c}\"}\n", "ok"] {
                 let start = detect(&utf16(text, encoding), false);
                 assert_eq!(start, Start::Likely(encoding), "{text:?}");
@@ -238,10 +220,6 @@ mod tests {
                 Start::Likely(encoding)
             );
         }
-        let plain = Start::Known {
-            encoding: Encoding::Utf8,
-            mark: 0,
-        };
         for bytes in [
             &b""[..],
             b"a",
@@ -253,38 +231,14 @@ mod tests {
             b"latin \xf6\n",
             b"\0\0\0\0",
         ] {
-            assert_eq!(detect(bytes, true), plain, "{bytes:?}");
+            assert_eq!(detect(bytes, true), Start::Unmarked, "{bytes:?}");
         }
-    }
-
-    #[test]
-    fn utf_16_is_decoded_in_pieces_of_every_size() {
-        let text = "a\r\n\u{f6}\u{4e16}\u{1f600}\n";
-        for encoding in [Encoding::Utf16Le, Encoding::Utf16Be] {
-            let bytes = utf16(text, encoding);
-            for size in 1..=bytes.len() {
-                let mut decoder = Decoder::new(encoding);
-                let mut out = Vec::new();
-                for piece in bytes.chunks(size) {
-                    assert_eq!(decoder.decode(piece, &mut out), Ok(()));
-                }
-                assert_eq!(decoder.finish(), Ok(()));
-                assert_eq!(out, text.as_bytes());
-            }
-            let mut decoder = Decoder::new(encoding);
-            let half = &bytes[..bytes.len() - 3];
-            assert_eq!(decoder.decode(half, &mut Vec::new()), Ok(()));
-            assert_eq!(decoder.finish(), Err(Malformed));
-        }
-        let mut decoder = Decoder::new(Encoding::Utf16Le);
-        let alone = decoder.decode(b"\x00\xdca\0", &mut Vec::new());
-        assert_eq!(alone, Err(Malformed));
     }
 
     #[test]
     fn files_of_text() {
         assert_eq!(decode_file(b"\xef\xbb\xbfa\r\n"), Ok(String::from("a\r\n")));
-        let le = [b"\xff\xfe", &utf16("a = 1\n", Encoding::Utf16Le)[..]].concat();
+        let le = [b"\xff\xfe", &utf16("a = 1\n", UTF_16LE)[..]].concat();
         assert_eq!(decode_file(&le), Ok(String::from("a = 1\n")));
         assert_eq!(decode_file(&le[2..]), Ok(String::from("a = 1\n")));
         let latin = decode_file(b"a = 1\nb = '\xf6'\n").expect_err("latin-1");

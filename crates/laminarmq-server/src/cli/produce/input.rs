@@ -1,23 +1,34 @@
 //! Reads records from a file or standard input.
 //!
-//! A separate thread reads (standard input may block indefinitely), converts UTF-16 to UTF-8 and splits the input into
-//! records. A bounded channel passes them on, so a slow broker slows down the reader (backpressure). Records are slices
-//! of the read buffer and are not copied before they are added to a batch. A last record without a delimiter is
-//! accepted; an empty one is not.
+//! A separate thread reads, since standard input may block indefinitely. It decompresses (`compressed`), converts to
+//! UTF-8 (`transcoder`) and splits the text into records (`framer`). A bounded channel passes them on, so a slow broker
+//! slows down the reader (backpressure). Lines and JSON documents are slices of the read buffer and are not copied before
+//! they are added to a batch.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use rustix::fs::FileType;
 use tokio::sync::mpsc;
 
-use super::splitter::{Line, Splitter};
-use crate::encoding::{Decoder, Encoding, Start, detect};
+pub(super) use super::chunk::Chunk;
+use super::chunk::Chunks;
+use super::compressed::{self, Binary, Codec};
+use super::csv::CsvOptions;
+use super::framer::Framer;
+use super::guess::Expected;
+use super::splitter::Line;
+use super::transcoder::Transcoder;
+use super::warnings::Warnings;
+use crate::encoding::Encoding;
 use crate::failure::Failure;
 
 /// Maximum size of one read.
 const READ_BYTES: usize = 256 * 1024;
-/// Number of reads that can be queued for the sender.
+/// Number of chunks that can be queued for the sender.
 const AHEAD: usize = 4;
 
 /// How the bytes of the input are interpreted.
@@ -25,10 +36,22 @@ const AHEAD: usize = 4;
 pub(super) enum Text {
     /// Text: a byte-order mark determines the encoding, and lines may end in `\r\n`.
     Marked,
-    /// Text in this encoding, with or without a byte-order mark.
+    /// Text in this encoding, unless it has a byte-order mark.
     In(Encoding),
     /// Bytes that are sent unchanged.
     Raw,
+}
+
+/// What a record is in the text.
+#[derive(Debug, Clone)]
+pub(super) enum Syntax {
+    /// The text up to the delimiter.
+    Delimited,
+    /// A line, but the user has not said so: content that suggests another format gets a warning.
+    Unspecified(Expected),
+    /// A JSON document, or an element of an array.
+    Json,
+    Csv(CsvOptions),
 }
 
 /// How the input is split into records.
@@ -37,16 +60,31 @@ pub(super) struct InputOptions {
     /// The record delimiter. Empty: the whole input is one record.
     pub(super) delimiter: Vec<u8>,
     pub(super) text: Text,
+    pub(super) syntax: Syntax,
+    /// Decompress even if the records may be binary.
+    pub(super) decompress: bool,
+    pub(super) warnings: Warnings,
 }
 
-/// The records that were completed by one read.
-#[derive(Debug)]
-pub(super) struct Chunk {
-    /// Number of the first record, counted from 1.
-    pub(super) first: u64,
-    pub(super) lines: Vec<Line>,
-    /// Total bytes read.
-    pub(super) position: u64,
+impl InputOptions {
+    /// Whether the input must be text. Messages then advise no flag for binary data, which `topic import` lacks.
+    pub(super) fn is_structured(&self) -> bool {
+        matches!(self.syntax, Syntax::Json | Syntax::Csv(_))
+    }
+
+    /// Whether any bytes survive the splitting, so that compressed data may be meant as records.
+    fn allows_binary(&self) -> bool {
+        !self.is_structured() && (self.text == Text::Raw || self.delimiter != b"\n")
+    }
+}
+
+/// Where the input comes from.
+#[derive(Debug, Clone)]
+pub(super) struct Origin {
+    /// For messages.
+    pub(super) name: String,
+    /// A regular file: reading ahead delays no record.
+    pub(super) is_file: bool,
 }
 
 /// The source of the records.
@@ -54,46 +92,63 @@ pub(super) struct Chunk {
 pub(super) struct Input {
     chunks: mpsc::Receiver<Result<Chunk, Failure>>,
     length: Option<u64>,
-    terminal: bool,
+    is_terminal: bool,
+    is_compressed: bool,
 }
 
 impl Input {
     /// Opens `file`, or standard input, and starts to read.
     pub(super) fn open(file: Option<&Path>, options: InputOptions) -> Result<Self, Failure> {
-        let (send, chunks) = mpsc::channel(AHEAD);
         let Some(path) = file.filter(|path| *path != Path::new("-")) else {
-            let terminal = io::stdin().is_terminal();
-            std::thread::spawn(move || {
-                read_all(&mut io::stdin().lock(), options, "standard input", &send);
-            });
+            let stat = rustix::fs::fstat(io::stdin());
+            let origin = Origin {
+                name: String::from("standard input"),
+                is_file: stat.is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file()),
+            };
             return Ok(Self {
-                chunks,
-                length: None,
-                terminal,
+                is_terminal: io::stdin().is_terminal(),
+                ..Self::read(io::stdin(), origin, options)
             });
         };
         let cannot = |error: io::Error| {
             let failure = Failure::failed(format_args!("cannot read {}: {error}", path.display()));
             match error.kind() {
-                io::ErrorKind::NotFound => failure.hint(format_args!(
+                io::ErrorKind::NotFound if !options.is_structured() => failure.hint(format_args!(
                     "give a readable file, or nothing for standard input; `--value {}` writes this text",
                     path.display()
                 )),
                 _ => failure.hint("give a readable file, or nothing for standard input"),
             }
         };
-        let mut file = File::open(path).map_err(cannot)?;
+        let file = File::open(path).map_err(cannot)?;
         let metadata = file.metadata().map_err(cannot)?;
         if metadata.is_dir() {
             return Err(cannot(io::ErrorKind::IsADirectory.into()));
         }
-        let name = path.display().to_string();
-        std::thread::spawn(move || read_all(&mut file, options, &name, &send));
+        let mut head = [0; compressed::HEAD_BYTES];
+        // A pipe has no positions, and the thread reports other errors.
+        let count = file.read_at(&mut head, 0).unwrap_or(0);
+        let origin = Origin {
+            name: path.display().to_string(),
+            is_file: metadata.is_file(),
+        };
         Ok(Self {
-            chunks,
             length: metadata.is_file().then_some(metadata.len()),
-            terminal: false,
+            is_compressed: matches!(Binary::of(&head[..count]), Some(Binary::Compressed(_))),
+            ..Self::read(file, origin, options)
         })
+    }
+
+    /// The input that `--value` gives: one record, unless it is JSON or CSV.
+    pub(super) fn value(text: String, options: InputOptions) -> Self {
+        if options.is_structured() {
+            let origin = Origin {
+                name: String::from("--value"),
+                is_file: true,
+            };
+            return Self::read(io::Cursor::new(text), origin, options);
+        }
+        Self::one(text)
     }
 
     /// An input with a single record.
@@ -103,24 +158,50 @@ impl Input {
             first: 1,
             position: record.len() as u64,
             lines: vec![Line::Record(record.into())],
+            form: None,
         };
         // The channel has space for it.
         let _ = send.try_send(Ok(chunk));
+        Self::of(chunks)
+    }
+
+    pub(super) fn read(
+        source: impl Read + Send + 'static,
+        origin: Origin,
+        options: InputOptions,
+    ) -> Self {
+        let (send, chunks) = mpsc::channel(AHEAD);
+        std::thread::spawn(move || {
+            if let Err(failure) = read_all(source, &origin, &options, &send) {
+                // Fails only if the records are no longer wanted.
+                let _ = send.blocking_send(Err(failure));
+            }
+        });
+        Self::of(chunks)
+    }
+
+    fn of(chunks: mpsc::Receiver<Result<Chunk, Failure>>) -> Self {
         Self {
             chunks,
             length: None,
-            terminal: false,
+            is_terminal: false,
+            is_compressed: false,
         }
     }
 
-    /// Total size in bytes, if it is known.
+    /// Size in bytes of a named, regular file. Only such an input can be read again.
     pub(super) fn length(&self) -> Option<u64> {
         self.length
     }
 
     /// Whether the records are typed on a terminal.
     pub(super) fn is_terminal(&self) -> bool {
-        self.terminal
+        self.is_terminal
+    }
+
+    /// Whether it is a named file that is compressed.
+    pub(super) fn is_compressed(&self) -> bool {
+        self.is_compressed
     }
 
     /// Returns the next records; `None` at the end.
@@ -135,250 +216,113 @@ impl Input {
     }
 }
 
+/// Counts the bytes that are read from a source.
+struct Counted<'a, R>(R, &'a Cell<u64>);
+
+impl<R: Read> Read for Counted<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(buffer)?;
+        self.1.set(self.1.get() + count as u64);
+        Ok(count)
+    }
+}
+
+/// Sends all records of `source`. After an error, an incomplete last record is not sent.
 fn read_all(
-    source: &mut impl Read,
-    options: InputOptions,
-    name: &str,
-    chunks: &mpsc::Sender<Result<Chunk, Failure>>,
-) {
-    let mut lines = Lines::new(options, name);
+    source: impl Read,
+    origin: &Origin,
+    options: &InputOptions,
+    send: &mpsc::Sender<Result<Chunk, Failure>>,
+) -> Result<(), Failure> {
+    let position = Cell::new(0);
+    let (codec, mut source) = unpack(Counted(source, &position), &origin.name, options)?;
+    let mut transcoder = Transcoder::new(&origin.name, options);
+    let mut framer = Framer::new(origin, options);
+    let mut chunks = Chunks::default();
     let mut buffer = vec![0; READ_BYTES];
-    let mut position = 0;
-    let mut first = 1;
     loop {
-        let (read, at_end) = match source.read(&mut buffer) {
+        let count = match source.read(&mut buffer) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(error) => {
-                let failure = Failure::failed(format_args!("cannot read {name}: {error}"));
-                (Err(failure), true)
-            }
-            Ok(0) => (lines.finish(), true),
-            Ok(count) => {
-                position += count as u64;
-                (lines.push(&buffer[..count]), false)
-            }
+            read => read.map_err(|error| unreadable(&origin.name, codec, &error))?,
         };
-        let failed = read.is_err();
-        let chunk = read.map(|lines| Chunk {
-            first,
-            lines,
-            position,
-        });
-        first += chunk.as_ref().map_or(0, |chunk| chunk.lines.len() as u64);
-        if chunks.blocking_send(chunk).is_err() || failed || at_end {
-            return;
+        let is_last = count == 0;
+        let split = |text: &[u8]| framer.push(text, &mut chunks);
+        let mut result = transcoder.push(&buffer[..count], is_last, split);
+        if is_last {
+            result = result.and_then(|()| framer.finish(&mut chunks));
+        }
+        let mut complete = chunks.take(position.get());
+        let is_wanted = complete.all(|chunk| send.blocking_send(Ok(chunk)).is_ok());
+        if is_last || !is_wanted || result.is_err() {
+            return result;
         }
     }
 }
 
-/// Decodes the input and splits it into records.
-#[derive(Debug)]
-struct Lines<'a> {
-    name: &'a str,
-    text: Text,
-    /// Whether UTF-16 without a byte-order mark is detected. It contains zeros, and so does an input with zeros as
-    /// delimiters.
-    may_guess: bool,
-    stage: Stage,
-    splitter: Splitter,
-    /// Number of records found so far.
-    found: u64,
+/// Returns the content of `source`, and the codec with which it is decompressed.
+fn unpack<'a>(
+    source: impl Read + 'a,
+    name: &str,
+    options: &InputOptions,
+) -> Result<(Option<Codec>, Box<dyn Read + 'a>), Failure> {
+    let peeked = compressed::peek(source, READ_BYTES);
+    let (binary, source) = peeked.map_err(|error| unreadable(name, None, &error))?;
+    let is_decompressed = options.decompress || !options.allows_binary();
+    let (codec, binary, source): (_, _, Box<dyn Read>) = match binary {
+        Some(Binary::Compressed(codec)) if is_decompressed => {
+            let content = codec.decoder(source);
+            let peeked = content.and_then(|content| compressed::peek(content, READ_BYTES));
+            let (inner, content) = peeked.map_err(|error| unreadable(name, Some(codec), &error))?;
+            (Some(codec), inner, Box::new(content))
+        }
+        _ => (None, binary, Box::new(source)),
+    };
+    let (what, advice) = match binary {
+        Some(Binary::Compressed(codec)) if !is_decompressed && !options.delimiter.is_empty() => {
+            options.warnings.once(
+                "compressed",
+                format_args!(
+                    "{name} is compressed with {}, and is split into records as it is: \
+                 --decompress splits its content",
+                    codec.name()
+                ),
+            );
+            return Ok((None, source));
+        }
+        None => return Ok((codec, source)),
+        Some(_) if options.allows_binary() => return Ok((codec, source)),
+        Some(Binary::Compressed(_)) => ("compressed twice", "decompress it once"),
+        Some(Binary::Unsupported { name, advice }) => (name, advice),
+    };
+    let failure = Failure::failed(format_args!("{name} is {what}, which cannot be read"));
+    let failure = match (codec, binary) {
+        (Some(codec), Some(Binary::Unsupported { .. })) => failure.hint(format_args!(
+            "decompress it (`{} -dc`), then {advice}",
+            codec.name()
+        )),
+        _ => failure.hint(advice),
+    };
+    Err(match options.is_structured() {
+        true => failure,
+        false => failure.also("--input whole writes it as one record"),
+    })
 }
 
-#[derive(Debug)]
-enum Stage {
-    /// Too few bytes to detect the encoding.
-    Start(Vec<u8>),
-    Plain,
-    Decoded(Decoder),
-}
-
-impl<'a> Lines<'a> {
-    fn new(options: InputOptions, name: &'a str) -> Self {
-        let InputOptions { delimiter, text } = options;
-        let carriage_returns = text != Text::Raw && delimiter == b"\n";
-        Self {
-            name,
-            text,
-            may_guess: !delimiter.contains(&0),
-            stage: match text {
-                Text::Raw => Stage::Plain,
-                Text::Marked | Text::In(_) => Stage::Start(Vec::new()),
-            },
-            splitter: Splitter::new(delimiter, carriage_returns),
-            found: 0,
+fn unreadable(name: &str, codec: Option<Codec>, error: &io::Error) -> Failure {
+    let Some(codec) = codec.filter(|_| error.raw_os_error().is_none()) else {
+        return Failure::failed(format_args!("cannot read {name}: {error}"));
+    };
+    let codec = codec.name();
+    let what = match error.kind() {
+        io::ErrorKind::UnexpectedEof => format!("{name} is truncated: its {codec} data ends early"),
+        // A checksum follows the data that it covers.
+        _ => {
+            format!("{name} has corrupt {codec} data ({error}), so earlier lines may be wrong too")
         }
-    }
-
-    fn push(&mut self, bytes: &[u8]) -> Result<Vec<Line>, Failure> {
-        let lines = match &mut self.stage {
-            Stage::Plain => self.splitter.push(bytes),
-            Stage::Decoded(decoder) => {
-                let mut text = Vec::with_capacity(bytes.len());
-                let decoded = decoder.decode(bytes, &mut text);
-                let lines = self.splitter.push(&text);
-                decoded.map_err(|_| self.malformed(lines.len()))?;
-                lines
-            }
-            Stage::Start(start) => {
-                start.extend_from_slice(bytes);
-                let start = std::mem::take(start);
-                return self.begin(start, false);
-            }
-        };
-        self.found += lines.len() as u64;
-        Ok(lines)
-    }
-
-    /// Continues with the encoding that is detected from `start`; `whole`: `start` is the complete input.
-    fn begin(&mut self, start: Vec<u8>, whole: bool) -> Result<Vec<Line>, Failure> {
-        let name = self.name;
-        let (encoding, mark) = match (detect(&start, whole), self.text) {
-            (Start::Short, _) => {
-                self.stage = Stage::Start(start);
-                return Ok(Vec::new());
-            }
-            (Start::Known { encoding, mark }, Text::In(wanted)) => {
-                (wanted, if encoding == wanted { mark } else { 0 })
-            }
-            (Start::Known { encoding, mark }, _) => (encoding, mark),
-            (_, Text::In(wanted)) => (wanted, 0),
-            (Start::Likely(encoding), _) if self.may_guess => {
-                let encoding = encoding.name();
-                let what = format_args!("{name} looks like {encoding} without a byte-order mark");
-                return Err(Failure::failed(what).hint(format_args!(
-                    "--encoding {encoding} reads it as such, --raw writes its bytes as they are"
-                )));
-            }
-            (Start::Likely(_), _) => (Encoding::Utf8, 0),
-            (Start::Utf32, _) => {
-                return Err(Failure::failed(format_args!("{name} is UTF-32")).hint(
-                    "convert it (`iconv -f UTF-32 -t UTF-8`), or write its bytes as they are with --raw",
-                ));
-            }
-        };
-        self.stage = match encoding {
-            Encoding::Utf8 => Stage::Plain,
-            Encoding::Utf16Le | Encoding::Utf16Be => Stage::Decoded(Decoder::new(encoding)),
-        };
-        self.push(&start[mark..])
-    }
-
-    /// The text after the last delimiter.
-    fn finish(&mut self) -> Result<Vec<Line>, Failure> {
-        let mut lines = Vec::new();
-        if let Stage::Start(start) = &mut self.stage {
-            let start = std::mem::take(start);
-            lines = self.begin(start, true)?;
-        }
-        if let Stage::Decoded(decoder) = &self.stage {
-            decoder.finish().map_err(|_| self.malformed(0))?;
-        }
-        let last = self.splitter.finish();
-        if let Some(Line::Record(last)) = &last
-            && self.found == 0
-            && self.splitter.takes_carriage_returns()
-            && last.contains(&b'\r')
-        {
-            let what = format_args!("{} has no line ends but \\r", self.name);
-            return Err(Failure::failed(what)
-                .hint("-D '\\r' splits it there, --raw writes it as one record"));
-        }
-        lines.extend(last);
-        Ok(lines)
-    }
-
-    fn malformed(&self, complete: usize) -> Failure {
-        let line = self.found + complete as u64 + 1;
-        let what = format_args!("line {line} of {} is not valid UTF-16", self.name);
-        Failure::failed(what).hint("fix the file, or write its bytes unchanged with --raw")
-    }
+    };
+    Failure::failed(what).hint("get an intact copy of the file")
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(bytes: &[u8], text: Text, delimiter: &str) -> Result<Vec<String>, String> {
-        let options = InputOptions {
-            delimiter: delimiter.as_bytes().to_vec(),
-            text,
-        };
-        let mut of_sizes = [1, 2, 3, 7, bytes.len().max(1)].map(|size| {
-            let mut lines = Lines::new(options.clone(), "x");
-            let mut found = Vec::new();
-            for piece in bytes.chunks(size) {
-                found.extend(lines.push(piece)?);
-            }
-            found.extend(lines.finish()?);
-            Ok(found)
-        });
-        // The detection needs more than a few bytes; the larger read sizes agree.
-        let whole = std::mem::replace(&mut of_sizes[4], Ok(Vec::new()));
-        let whole = whole.map_err(|failure: Failure| failure.render(false).unwrap_or_default())?;
-        for found in of_sizes.into_iter().take(4).flatten() {
-            assert_eq!(found, whole, "{bytes:?}");
-        }
-        let texts = whole.iter().map(|line| match line {
-            Line::Record(line) => String::from_utf8_lossy(line).into_owned(),
-            Line::TooLong => panic!("short records"),
-        });
-        Ok(texts.collect())
-    }
-
-    fn utf16(text: &str) -> Vec<u8> {
-        text.encode_utf16().flat_map(u16::to_le_bytes).collect()
-    }
-
-    #[test]
-    fn every_form_of_a_text_file_has_the_same_lines() {
-        let text = "k1=v1\r\n\r\nk2=w\u{f6}\u{1f600}";
-        let marked = |mark: &[u8], text: &[u8]| [mark, text].concat();
-        let be: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for bytes in [
-            text.as_bytes().to_vec(),
-            text.replace('\r', "").into_bytes(),
-            marked(b"\xef\xbb\xbf", text.as_bytes()),
-            marked(b"\xff\xfe", &utf16(text)),
-            marked(b"\xfe\xff", &be),
-        ] {
-            let lines = read(&bytes, Text::Marked, "\n").expect("text");
-            assert_eq!(lines, ["k1=v1", "", "k2=w\u{f6}\u{1f600}"], "{bytes:?}");
-        }
-        let named = read(&utf16(text), Text::In(Encoding::Utf16Le), "\n").expect("text");
-        assert_eq!(named, ["k1=v1", "", "k2=w\u{f6}\u{1f600}"]);
-    }
-
-    #[test]
-    fn raw_bytes_stay() {
-        let lines = read(b"\xef\xbb\xbfa\r\nb\r", Text::Raw, "\n");
-        assert_eq!(
-            lines,
-            Ok(vec![String::from("\u{feff}a\r"), String::from("b\r")])
-        );
-        let zeros = read(b"a\0b\0c\0", Text::Marked, "\0").expect("records");
-        assert_eq!(zeros, ["a", "b", "c"]);
-        assert_eq!(
-            read(b"\xef", Text::Marked, "\n").map(|lines| lines.len()),
-            Ok(1)
-        );
-        assert_eq!(read(b"", Text::Marked, "\n"), Ok(Vec::new()));
-        assert_eq!(read(b"\xef\xbb\xbf", Text::Marked, "\n"), Ok(Vec::new()));
-    }
-
-    #[test]
-    fn ambiguous_input_is_rejected_with_advice() {
-        for (bytes, says) in [
-            (utf16("a=b\r\n"), "--encoding utf-16le"),
-            (b"a\rb\r".to_vec(), "-D '\\r'"),
-            (b"\xff\xfe\0\0a\0\0\0".to_vec(), "iconv"),
-            (
-                b"\xff\xfea\0\n\0b\0\x00\xdcc\0".to_vec(),
-                "line 2 of x is not valid",
-            ),
-        ] {
-            let error = read(&bytes, Text::Marked, "\n").expect_err("ambiguous");
-            assert!(error.contains(says), "{error}");
-        }
-    }
-}
+#[path = "input_tests.rs"]
+pub(super) mod tests;

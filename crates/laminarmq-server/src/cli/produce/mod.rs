@@ -1,33 +1,48 @@
 //! `laminarmq produce`: reads lines and writes them as records.
 
+mod check;
+mod chunk;
+mod compressed;
 mod csv;
+mod documents;
+mod envelope;
+mod field_path;
+mod framer;
+mod guess;
 pub(super) mod import;
 mod input;
+mod json;
 mod outcome;
+mod reading;
 mod record;
 mod splitter;
+mod transcoder;
+mod warnings;
 mod writer;
 
-use std::path::PathBuf;
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use laminarmq_kafka::batch::Compression;
 
-use self::input::{Input, InputOptions, Text};
+use self::csv::CsvOptions;
+use self::input::{Chunk, Input};
 use self::outcome::{End, Outcome};
-use self::record::{Form, Key, Parser};
+use self::reading::Reading;
+use self::record::Form;
 use self::writer::Writer;
 use super::consume::format::parse_delimiter;
 use super::interrupt::Interrupt;
 use super::{BrokerArgs, JsonArgs, names};
 use crate::config::quantity;
-use crate::encoding::Encoding;
+use crate::encoding::{self, Encoding};
 use crate::failure::Failure;
 use crate::output;
 use crate::output::progress::{Progress, Unit};
 use laminarmq_client::clock;
-use laminarmq_client::{Acks, ClientError, Missing, Producer, ProducerOptions, Topic};
+use laminarmq_client::{Acks, Client, ClientError, Missing, Producer, ProducerOptions, Topic};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -39,13 +54,18 @@ Examples:
   find . -print0 | laminarmq produce files -D '\\0' -p 0
   laminarmq produce orders -k .customer.id orders.ndjson     the key is a field of the JSON in each line
   laminarmq produce orders --input csv -k .id orders.csv     rows become JSON objects
+  laminarmq produce orders --input json-values all.json.gz   an array, or indented JSON
+  laminarmq produce orders -k customer-7 --tombstone
   laminarmq consume orders -o start -e --json > orders.json
   laminarmq produce copy --input json orders.json            keeps partitions, timestamps, keys and headers
 
 Each line is a record. With -K a line is split at the delimiter into key and value.
-Text files from Windows are supported: a byte-order mark determines the encoding and is not part of
-the first record, UTF-16 is converted to UTF-8, and lines may end in \\r\\n. --raw disables all of this.
+A key that starts with a dot is a field: .id, '.Order ID', '.items[0].id', '.\"a.b\"'.
+Input that is compressed with gzip or zstd is decompressed. Text files from Windows are supported:
+a byte-order mark determines the encoding and is not part of the first record, UTF-16 is converted
+to UTF-8, and lines may end in \\r\\n. --raw disables all of this.
 
+A JSON, CSV or compressed file is checked first: if it has an invalid line, nothing is written.
 A record that the broker rejects stops the import: the error names its line, and the line to
 continue with (--from-line). With --on-error skip all others are written. Exit code 0: all records
 are written.
@@ -62,6 +82,9 @@ pub(super) struct ProduceArgs {
     topic: String,
     /// File with the records [default: standard input]
     file: Option<PathBuf>,
+    /// The same as the argument FILE
+    #[arg(long = "file", alias = "from-file", value_name = "FILE", conflicts_with_all = ["file", "value"])]
+    named_file: Option<PathBuf>,
     /// Write one record with this value
     #[arg(
         long,
@@ -73,11 +96,15 @@ pub(super) struct ProduceArgs {
     /// Key of every record; `.id` uses that field of the value, which must be JSON
     #[arg(short, long, conflicts_with = "key_delimiter")]
     key: Option<String>,
-    /// Input format: `text`, `json` (records as printed by `consume --json`), `csv` (the first line has the
-    /// column names), or `whole` (all of the input is one record) [default: text]
+    /// Key of every record, even if it starts with a dot
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["key", "key_delimiter"])]
+    literal_key: Option<String>,
+    /// Input format: `text`, `json` (records as printed by `consume --json`), `json-values` (each JSON document or
+    /// array element is a value), `csv` (a header has the column names), or `whole` (all of the input is one record)
+    /// [default: text]
     #[arg(
         long,
-        value_name = "text|json|csv|whole",
+        value_name = "text|json|json-values|csv|whole",
         hide_possible_values = true,
         ignore_case = true
     )]
@@ -103,19 +130,30 @@ pub(super) struct ProduceArgs {
     /// Send an empty value as null (a tombstone), and with -K an empty key as null
     #[arg(short = 'Z', long)]
     null_empty: bool,
+    /// Without input, write one record with the key and a null value; with input, the same as -Z
+    #[arg(long, alias = "null-value")]
+    tombstone: bool,
+    /// Skip lines that are empty or have only spaces
+    #[arg(long, alias = "skip-empty")]
+    skip_blank: bool,
     /// Maximum time that a record waits for others to fill its batch
     #[arg(long, value_name = "TIME", default_value = "5ms", value_parser = quantity::parse_duration)]
     linger: Duration,
     /// Maximum size of a batch
     #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = parse_batch_bytes)]
     batch_bytes: usize,
-    /// Send the bytes unchanged: do not interpret byte-order marks, UTF-16 or \r\n
+    /// Send the bytes unchanged: do not decompress, or interpret byte-order marks, UTF-16 or \r\n
     #[arg(long, conflicts_with = "encoding")]
     raw: bool,
-    /// Encoding of text without a byte-order mark [default: utf-8]
-    #[arg(long, value_name = "utf-8|utf-16le|utf-16be", value_parser = parse_encoding)]
+    /// Decompress gzip and zstd input also with --raw, -D or --input whole
+    #[arg(long)]
+    decompress: bool,
+    /// Encoding of text without a byte-order mark, e.g. windows-1252 or utf-16le [default: utf-8]
+    #[arg(long, value_name = "NAME", value_parser = encoding::parse)]
     encoding: Option<Encoding>,
-    /// What to do when the broker rejects a record: `stop` there, or `skip` it and write the others
+    #[command(flatten)]
+    csv: CsvOptions,
+    /// What to do when a line is invalid or the broker rejects it: `stop` there, or `skip` it and write the others
     #[arg(
         long,
         value_name = "stop|skip",
@@ -189,17 +227,6 @@ pub(super) fn parse_acks(text: &str) -> Result<Acks, String> {
     }
 }
 
-fn parse_encoding(text: &str) -> Result<Encoding, String> {
-    match text.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
-        "utf8" => Ok(Encoding::Utf8),
-        "utf16le" | "unicode" => Ok(Encoding::Utf16Le),
-        "utf16be" => Ok(Encoding::Utf16Be),
-        _ => Err(format!(
-            "`{text}` is none of `utf-8`, `utf-16le` or `utf-16be`; `iconv -f {text} -t UTF-8` converts others"
-        )),
-    }
-}
-
 fn parse_batch_bytes(text: &str) -> Result<usize, String> {
     let bytes = quantity::parse_bytes(text)?;
     let bytes = Some(bytes).filter(|bytes| (1..=BATCH_BYTES_MAX).contains(bytes));
@@ -211,56 +238,10 @@ fn parse_batch_bytes(text: &str) -> Result<usize, String> {
 }
 
 impl ProduceArgs {
-    fn input(&self) -> InputOptions {
-        let is_whole = self.input == Some(Form::Whole);
-        InputOptions {
-            delimiter: match is_whole {
-                true => Vec::new(),
-                false => self.delimiter.0.clone(),
-            },
-            text: match self.encoding {
-                _ if self.raw || is_whole => Text::Raw,
-                Some(encoding) => Text::In(encoding),
-                None => Text::Marked,
-            },
-        }
-    }
-
-    /// The source of record keys.
-    fn key(&self) -> Key {
-        match (&self.key, &self.key_delimiter) {
-            (Some(key), _) => Key::typed(key),
-            (None, Some(Delimiter(delimiter))) => Key::Before(delimiter.clone()),
-            (None, None) => Key::None,
-        }
-    }
-
-    /// The format of the input, detected from the first line if it was not given.
-    fn form(&self, first: &[u8]) -> Form {
-        if let Some(form) = self.input {
-            return form;
-        }
-        let plain = self.key.is_none() && self.key_delimiter.is_none();
-        if plain && !self.raw && record::is_exported(first) {
-            if self.json.json {
-                return Form::Json;
-            }
-            output::warn(
-                "the lines look like records of `consume --json`, and are written as text: \
-                 --input json restores their keys, headers, times and partitions",
-            );
-        }
-        let is_table = self.file.as_ref().is_some_and(|file| {
-            let extension = file.extension().and_then(|extension| extension.to_str());
-            extension.is_some_and(|extension| extension.eq_ignore_ascii_case("csv"))
-        });
-        if is_table {
-            output::warn(
-                "the rows are written as text, the first line too: --input csv makes JSON of them, \
-                 --input text disables this warning",
-            );
-        }
-        Form::Text
+    /// `None`: standard input.
+    fn file(&self) -> Option<&Path> {
+        let file = self.file.as_deref().or(self.named_file.as_deref());
+        file.filter(|file| *file != Path::new("-"))
     }
 
     /// The partition of every record, if one was given; an error if it does not exist.
@@ -280,20 +261,55 @@ impl ProduceArgs {
     }
 }
 
-#[expect(clippy::too_many_lines, reason = "older than the limit")]
-pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
+pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
     // Before anything is read: all records that were read are sent, also after Ctrl-C.
     let mut interrupt = Interrupt::listen()?;
-    // Before the connection to the broker: a wrong file name must not create a topic.
+    let mut reading = Reading::new(&args);
+    args.from_line = reading.first_line;
+    // Before the connection to the broker: a wrong file must not create a topic.
     let mut input = match &args.value {
-        Some(value) => Input::one(value.clone()),
-        None => Input::open(args.file.as_deref(), args.input())?,
+        Some(value) => Input::value(value.clone(), reading.options.clone()),
+        None if reading.deletes_key && io::stdin().is_terminal() => Input::one(String::new()),
+        None => Input::open(args.file(), reading.options.clone())?,
     };
     let mut first = match input.length() {
-        Some(_) => Some(input.next().await?),
+        Some(_) => input.next().await?,
         None => None,
     };
     let client = args.brokers.connect().await?;
+    if args.on_error == OnError::Stop
+        && input.length().is_some()
+        && (reading.can_reject() || input.is_compressed())
+    {
+        if let Err(outcome) = check::run(input, first.take(), &mut reading, &mut interrupt).await {
+            return outcome.report(&args, true);
+        }
+        input = Input::open(args.file(), reading.options.clone())?;
+    }
+    let mut writer = open_writer(&args, reading, &client).await?;
+    if input.is_terminal() {
+        output::note("one record per line; Ctrl-D ends");
+    }
+    let progress = match input.length() {
+        Some(length) => Progress::new("writing", Unit::Bytes, length),
+        None => Progress::hidden(),
+    };
+    let end = write_all(&mut writer, &mut input, first, &mut interrupt, &progress).await;
+    let outcome = Outcome {
+        end,
+        next_line: writer.next_line,
+        summary: writer.producer.finish().await,
+    };
+    progress.finish();
+    outcome.report(&args, input.length().is_some())
+}
+
+/// Creates the topic if it is missing.
+async fn open_writer<'a>(
+    args: &'a ProduceArgs,
+    reading: Reading,
+    client: &Client,
+) -> Result<Writer<'a>, Failure> {
     let topic = client.topic(&args.topic, Missing::Create).await?;
     let partition = args.partition(&topic)?;
     let options = ProducerOptions {
@@ -305,71 +321,54 @@ pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
             .min(client.batch_bytes_max(&args.topic).await),
         first_partition: clock::wall_ms().unsigned_abs(),
     };
-    let producer = Producer::open(&client, &topic, options).await?;
-    if input.is_terminal() {
-        output::note("one record per line; Ctrl-D ends");
-    }
-    let progress = match input.length() {
-        Some(length) => Progress::new("writing", Unit::Bytes, length),
-        None => Progress::hidden(),
-    };
     let headers = args.headers.iter();
     let headers = headers.map(|(name, value)| (name.as_str(), Some(value.as_bytes())));
-    let mut writer = Writer {
-        args: &args,
+    Ok(Writer {
+        args,
         headers: headers.collect(),
         partition,
         partitions: topic.partitions.len(),
-        parser: None,
-        producer,
+        reading,
+        producer: Producer::open(client, &topic, options).await?,
         next_line: 1,
-    };
+    })
+}
 
-    let mut end = loop {
+/// Writes `first`, which was read earlier, and the rest of `input`.
+async fn write_all(
+    writer: &mut Writer<'_>,
+    input: &mut Input,
+    mut first: Option<Chunk>,
+    interrupt: &mut Interrupt,
+    progress: &Progress,
+) -> End {
+    loop {
         let chunk = tokio::select! {
-            () = interrupt.wait() => break End::Interrupted,
-            chunk = writer.next_chunk(&mut input, &mut first) => chunk,
+            () = interrupt.wait() => break,
+            chunk = writer.next_chunk(input, &mut first) => chunk,
         };
         let written = match chunk {
             Ok(Some(chunk)) => {
                 progress.set(chunk.position);
                 writer.send(&chunk).await
             }
-            Ok(None) => break End::Input,
+            Ok(None) => writer.end_input().await.and(Err(End::Input)),
             Err(end) => Err(end),
         };
         if let Err(end) = written {
-            break end;
-        }
-    };
-    if matches!(end, End::Interrupted) {
-        for chunk in first
-            .into_iter()
-            .filter_map(|chunk| chunk.map(Ok))
-            .chain(input.already_read())
-        {
-            let sent = match chunk {
-                Ok(chunk) => writer.send(&chunk).await,
-                Err(failure) => Err(End::Unreadable(failure)),
-            };
-            if let Err(stopped) = sent {
-                end = stopped;
-                break;
-            }
+            return end;
         }
     }
-    if matches!(end, End::Input) && writer.parser.as_ref().is_some_and(Parser::is_inside) {
-        let why = String::from("a quote in this row is not closed");
-        let row = writer.next_line;
-        writer.producer.refuse(row, ClientError::NoRecord(why));
+    for chunk in first.map(Ok).into_iter().chain(input.already_read()) {
+        let sent = match chunk {
+            Ok(chunk) => writer.send(&chunk).await,
+            Err(failure) => Err(End::Unreadable(failure)),
+        };
+        if let Err(end) = sent {
+            return end;
+        }
     }
-    let outcome = Outcome {
-        end,
-        next_line: writer.next_line,
-        summary: writer.producer.finish().await,
-    };
-    progress.finish();
-    outcome.report(&args, input.length().is_some())
+    End::Interrupted
 }
 
 #[cfg(test)]

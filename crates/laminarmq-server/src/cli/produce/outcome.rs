@@ -23,6 +23,8 @@ pub(super) enum End {
     Broken,
     /// Reading the input failed.
     Unreadable(Failure),
+    /// The check before the import found invalid lines. `is_complete`: it has read all lines.
+    Invalid { is_complete: bool },
 }
 
 /// The result of an import.
@@ -103,11 +105,17 @@ impl Outcome {
         let refused = || format!("{} rejected: {}", count_refused(summary), name(summary));
         let up_to = next - 1;
         match self.end {
+            End::Invalid { is_complete } => {
+                let at_least = if is_complete { "" } else { "at least " };
+                Some(Failure::failed(format_args!("{at_least}{}", refused())).hint(
+                    "nothing was written; fix the file, or write the other lines with --on-error skip",
+                ))
+            }
             End::Unreadable(failure) if next > args.from_line => Some(failure.also(format_args!(
                 "all lines up to {up_to} are written{}; {go_on}",
                 except(summary)
             ))),
-            End::Unreadable(failure) => Some(failure),
+            End::Unreadable(failure) => Some(failure.also("nothing was written")),
             End::Interrupted if is_file => {
                 let what = format_args!("interrupted after line {up_to}");
                 let except = except(summary);

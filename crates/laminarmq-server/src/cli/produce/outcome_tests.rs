@@ -85,7 +85,10 @@ fn unreadable_input_keeps_its_own_hint() {
     let want = "error: broken: mend it; all lines up to 2 are written; continue with --from-line 3";
     assert_eq!(later.as_deref(), Some(want));
     let at_once = text(&[], broken(), 1, Summary::default());
-    assert_eq!(at_once.as_deref(), Some("error: broken: mend it"));
+    assert_eq!(
+        at_once.as_deref(),
+        Some("error: broken: mend it; nothing was written")
+    );
 }
 
 fn written(partition: i32, records: u64, offsets: Option<(i64, i64)>) -> Written {

@@ -5,12 +5,14 @@ use bytes::{Bytes, BytesMut};
 /// Limit of a record. A longer one is skipped, so that it does not exhaust the memory.
 pub(super) const RECORD_BYTES_MAX: usize = 64 << 20;
 
-/// A record, or the marker of one that is too long.
+/// A record, or the marker of one that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Line {
     Record(Bytes),
     /// Larger than [`RECORD_BYTES_MAX`]; its bytes were dropped.
     TooLong,
+    /// A CSV row that is not a record, with the reason.
+    Invalid(Box<str>),
 }
 
 /// Splits a stream at a delimiter.
@@ -117,7 +119,7 @@ mod tests {
                 .iter()
                 .map(|line| match line {
                     Line::Record(line) => String::from_utf8_lossy(line).into_owned(),
-                    Line::TooLong => panic!("short records"),
+                    other => panic!("{other:?}"),
                 })
                 .collect::<Vec<_>>()
         });

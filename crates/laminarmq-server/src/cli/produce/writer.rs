@@ -7,9 +7,10 @@ use tokio::time::timeout;
 
 use super::input::{Chunk, Input};
 use super::outcome::End;
-use super::record::{Parsed, Parser};
-use super::splitter::{Line, RECORD_BYTES_MAX};
+use super::reading::Reading;
+use super::record::Parsed;
 use super::{OnError, ProduceArgs};
+use crate::output;
 use laminarmq_client::clock;
 use laminarmq_client::{ClientError, Producer, Stopped};
 
@@ -20,8 +21,7 @@ pub(super) struct Writer<'a> {
     pub(super) partition: Option<usize>,
     /// Number of partitions of the topic.
     pub(super) partitions: usize,
-    /// `None` before the first line.
-    pub(super) parser: Option<Parser>,
+    pub(super) reading: Reading,
     pub(super) producer: Producer,
     /// The first line that was not processed.
     pub(super) next_line: u64,
@@ -33,10 +33,10 @@ impl Writer<'_> {
     pub(super) async fn next_chunk(
         &mut self,
         input: &mut Input,
-        first: &mut Option<Option<Chunk>>,
+        first: &mut Option<Chunk>,
     ) -> Result<Option<Chunk>, End> {
-        if let Some(first) = first.take() {
-            return Ok(first);
+        if first.is_some() {
+            return Ok(first.take());
         }
         loop {
             let next = match self.producer.due() {
@@ -61,37 +61,33 @@ impl Writer<'_> {
         let now = clock::now();
         let timestamp = clock::wall_ms();
         for (number, line) in (chunk.first..).zip(&chunk.lines) {
-            let args = self.args;
-            let bytes = match line {
-                Line::Record(line) => &line[..],
-                Line::TooLong => b"",
-            };
-            let parser = self
-                .parser
-                .get_or_insert_with(|| Parser::new(args.form(bytes), args.key()));
-            if number < args.from_line {
-                parser.skip(bytes);
-                self.next_line = number + 1;
-                continue;
-            }
-            if args.on_error == OnError::Stop && self.producer.has_refused() {
+            if self.args.on_error == OnError::Stop && self.producer.has_refused() {
                 return Err(End::Refused);
             }
-            let parsed = match line {
-                Line::Record(_) => parser.parse(bytes).map_err(ClientError::NoRecord),
-                Line::TooLong => Err(ClientError::RecordTooLarge {
-                    bytes: RECORD_BYTES_MAX,
-                }),
-            };
-            let is_inside = parser.is_inside();
-            match parsed {
+            match self.reading.parse(chunk, number, line) {
                 Ok(Some(parsed)) => self.push(parsed, number, now, timestamp).await?,
                 Ok(None) => {}
                 Err(error) => self.producer.refuse(number, error),
             }
-            if !is_inside {
-                self.next_line = number + 1;
-            }
+            self.next_line = number + 1;
+        }
+        Ok(())
+    }
+
+    /// Writes the tombstone of `--tombstone` if the input was empty.
+    pub(super) async fn end_input(&mut self) -> Result<(), End> {
+        if self.next_line > 1 {
+            return Ok(());
+        }
+        if self.reading.deletes_key {
+            return self
+                .push(Parsed::default(), 1, clock::now(), clock::wall_ms())
+                .await;
+        }
+        if self.args.tombstone || (self.args.null_empty && self.reading.fixed_key.is_some()) {
+            output::warn(
+                "the input is empty, so no tombstone is written: `-k KEY --tombstone` without a file writes one",
+            );
         }
         Ok(())
     }
@@ -103,7 +99,7 @@ impl Writer<'_> {
         now: Instant,
         timestamp: i64,
     ) -> Result<(), End> {
-        let null_empty = self.args.null_empty;
+        let null_empty = self.args.null_empty || self.args.tombstone;
         let partition = self.partition.or(parsed.partition);
         if let Some(partition) = partition.filter(|partition| *partition >= self.partitions) {
             let error = ClientError::NoSuchPartition {
@@ -123,9 +119,10 @@ impl Writer<'_> {
             all = own.chain(self.headers.iter().copied()).collect();
             &all
         };
+        let key = self.reading.fixed_key.as_deref().or(parsed.key.as_deref());
         let record = NewRecord {
             timestamp: parsed.timestamp.unwrap_or(timestamp),
-            key: (parsed.key.as_deref()).filter(|key| !(null_empty && key.is_empty())),
+            key: key.filter(|key| !(null_empty && key.is_empty())),
             value: (parsed.value.as_deref()).filter(|value| !(null_empty && value.is_empty())),
             headers,
         };
