@@ -8,8 +8,9 @@ use clap::Args;
 use laminarmq_kafka::batch::NewRecord;
 use serde_json::json;
 
-use super::input::{Chunk, Input, InputOptions, Text};
-use super::record::{Form, Key, Parsed, Parser};
+use super::input::{Chunk, Input};
+use super::reading::JsonInputArgs;
+use super::record::{Parsed, Parser};
 use super::splitter::Line;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::topic_config::TopicConfig;
@@ -25,7 +26,7 @@ pub(in crate::cli) const EXAMPLES: &str = "\
 Examples:
   laminarmq topic import orders orders.json
   laminarmq topic import orders-2 orders.json -b 10.0.0.5:9092
-  gunzip -c orders.json.gz | laminarmq topic import orders
+  laminarmq topic import orders orders.json.gz
 
 Reads the records that `topic export` and `consume --json` write: one JSON object per line. Keys,
 values, headers and timestamps are kept, and partitions where the topic has them. A missing topic is
@@ -43,6 +44,8 @@ pub(in crate::cli) struct ImportArgs {
     /// Import even if the topic already has other records
     #[arg(long)]
     append: bool,
+    #[command(flatten)]
+    reading: JsonInputArgs,
     #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
@@ -77,15 +80,11 @@ pub(in crate::cli) async fn run(args: &ImportArgs) -> Result<(), Failure> {
             "run `laminarmq topic export` again to complete it, or rename it to import a part",
         ));
     }
-    let options = InputOptions {
-        delimiter: b"\n".to_vec(),
-        text: Text::Marked,
-    };
-    let mut input = Input::open(file, options)?;
+    let mut input = Input::open(file, args.reading.options())?;
     // Before the connection to the broker: a wrong file must not create a topic.
     let mut first = input.next().await?;
     let line = first.as_ref().and_then(first_record);
-    let mut parser = Parser::new(Form::Json, Key::None);
+    let mut parser = args.reading.parser();
     let sample = line.map_or(Ok(None), |line| parser.parse(line));
     let sample = sample.map_err(|why| unreadable(&name, 1, &why))?;
 
@@ -98,7 +97,7 @@ pub(in crate::cli) async fn run(args: &ImportArgs) -> Result<(), Failure> {
         client: &client,
         topic: &topic,
         group: format!("laminarmq-import-{}-{}", topic.name, group_part(file)),
-        source: crc_fast::crc32_iscsi(line.unwrap_or_default()),
+        source: args.reading.checksum(line.unwrap_or_default()),
         starts: topic.numbers().into_iter().map(|p| (p, 0)).collect(),
         append: args.append,
     };
@@ -211,7 +210,7 @@ impl Import<'_> {
 fn first_record(chunk: &Chunk) -> Option<&[u8]> {
     let lines = chunk.lines.iter().map(|line| match line {
         Line::Record(line) => &line[..],
-        Line::TooLong => b"",
+        Line::TooLong | Line::Invalid(_) => b"",
     });
     lines.into_iter().find(|line| !line.trim_ascii().is_empty())
 }
