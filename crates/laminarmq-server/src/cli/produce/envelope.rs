@@ -7,14 +7,15 @@ use super::json;
 use super::record::{Headers, Parsed};
 use crate::output::base64;
 
-/// Fields that say where an exported record was. They are not part of it.
-const SOURCE_FIELDS: [&str; 6] = [
+/// Fields that say where and how an exported record was stored. They are not part of it.
+const SOURCE_FIELDS: [&str; 7] = [
     "topic",
     "offset",
     "tstype",
     "broker",
     "timestamp_type",
     "leader_epoch",
+    "compression",
 ];
 
 /// The fields of a document, as they are written there.

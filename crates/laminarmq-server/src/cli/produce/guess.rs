@@ -11,6 +11,8 @@ use super::splitter::Line;
 use super::warnings::Warnings;
 
 const SILENCE: &str = "--input text disables this warning";
+/// Number of lines of a JSON file that are parsed. Later ones are judged by their brackets, which takes no time.
+const PARSED_LINES_MAX: u64 = 10_000;
 
 /// What the other flags imply about the lines.
 #[derive(Debug, Clone, Copy)]
@@ -165,7 +167,7 @@ impl<'a> LineCheck<'a> {
                     "line {number} of {name} is not UTF-8, and its bytes are written unchanged: \
                      --encoding converts text (e.g. --encoding windows-1252), {SILENCE}"
                 ));
-            } else if self.json.is_violated_by(text) {
+            } else if self.json.is_violated_by(number, text) {
                 self.json = Json::No;
                 self.warnings.once("json", format_args!(
                     "line {number} of {name} is not a JSON document, and is written as a record: \
@@ -177,11 +179,11 @@ impl<'a> LineCheck<'a> {
 }
 
 impl Json {
-    /// Objects and arrays are judged by their brackets alone: parsing every line would slow down the import.
-    fn is_violated_by(self, line: &[u8]) -> bool {
+    fn is_violated_by(self, number: u64, line: &[u8]) -> bool {
         match (self, line) {
-            (Self::No, _) | (_, [b'{', .., b'}'] | [b'[', .., b']']) => false,
+            (Self::No, _) => false,
             (Self::Partly, _) => line == b"{",
+            (Self::All, [b'{', .., b'}'] | [b'[', .., b']']) if number > PARSED_LINES_MAX => false,
             (Self::All, _) => serde_json::from_slice::<IgnoredAny>(line).is_err(),
         }
     }

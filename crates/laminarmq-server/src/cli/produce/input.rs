@@ -148,16 +148,11 @@ impl Input {
             };
             return Self::read(io::Cursor::new(text), origin, options);
         }
-        Self::one(text)
-    }
-
-    /// An input with a single record.
-    pub(super) fn one(record: String) -> Self {
         let (send, chunks) = mpsc::channel(1);
         let chunk = Chunk {
             first: 1,
-            position: record.len() as u64,
-            lines: vec![Line::Record(record.into())],
+            position: text.len() as u64,
+            lines: vec![Line::Record(text.into())],
             form: None,
         };
         // The channel has space for it.
@@ -165,11 +160,11 @@ impl Input {
         Self::of(chunks)
     }
 
-    pub(super) fn read(
-        source: impl Read + Send + 'static,
-        origin: Origin,
-        options: InputOptions,
-    ) -> Self {
+    pub(super) fn empty() -> Self {
+        Self::of(mpsc::channel(1).1)
+    }
+
+    fn read(source: impl Read + Send + 'static, origin: Origin, options: InputOptions) -> Self {
         let (send, chunks) = mpsc::channel(AHEAD);
         std::thread::spawn(move || {
             if let Err(failure) = read_all(source, &origin, &options, &send) {

@@ -235,6 +235,8 @@ fn malformed_line_of_json_lines_does_not_affect_the_others() {
             "",
         );
     }
+    read("--input json", "{\n\"\u{e4}\": NaN\n}")
+        .is(&["1 ! it is not JSON: expected value at `NaN`"], "");
     read("--input json", b"\"\xfc\"").is(&["1 ! it is not UTF-8 (--encoding"], "");
 }
 
@@ -272,6 +274,7 @@ fn lines_that_suggest_another_format_are_written_with_a_warning() {
     read("", "[{},{}]\n").is(&["1 [{},{}]"], flag);
     read("", "{}{}").is(&["1 {}{}"], flag);
     read("a.jsonl.gz", "// note\n{}").is(&["1 // note", "2 {}"], flag);
+    read("a.ndjson", "{}\n{,}").is(&["1 {}", "2 {,}"], flag);
     read("", "{}\n\n").is(&["1 {}", "2 "], "--skip-blank");
     read("", b"\xfc").is(&["1 \u{fffd}"], "--encoding");
     read("a.TSV", "a").is(&["1 a"], "--input csv");

@@ -8,6 +8,8 @@ use serde::Deserialize;
 use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
+use super::warnings::quoted;
+
 /// The reason for rejecting text in another encoding.
 pub(super) const NOT_UTF_8: &str =
     "it is not UTF-8 (--encoding names another encoding, e.g. --encoding windows-1252)";
@@ -24,7 +26,7 @@ pub(super) fn text(bytes: &[u8]) -> Result<&str, String> {
 /// Checks that `text` is one document.
 pub(super) fn validate(text: &str) -> Result<(), String> {
     let parsed = serde_json::from_str::<&RawValue>(text);
-    parsed.map(drop).map_err(|error| describe(&error))
+    parsed.map(drop).map_err(|error| describe(&error, text))
 }
 
 /// Checks that `text` is one document, and passes each field to `visit` if it is an object.
@@ -56,7 +58,7 @@ pub(super) fn fields<'a>(
     let parsed = parser.deserialize_map(Fields(visit));
     parsed
         .and_then(|()| parser.end())
-        .map_err(|error| describe(&error))
+        .map_err(|error| describe(&error, text))
 }
 
 /// The value of the last field of this name.
@@ -72,7 +74,8 @@ pub(super) fn field<'a>(text: &'a str, wanted: &str) -> Result<Option<&'a str>, 
 
 /// The elements of an array.
 pub(super) fn elements(text: &str) -> Result<Vec<&str>, String> {
-    let elements: Vec<&RawValue> = serde_json::from_str(text).map_err(|error| describe(&error))?;
+    let elements: Vec<&RawValue> =
+        serde_json::from_str(text).map_err(|error| describe(&error, text))?;
     Ok(elements.into_iter().map(RawValue::get).collect())
 }
 
@@ -117,12 +120,19 @@ pub(super) fn compact(value: &str) -> Cow<'_, [u8]> {
     Cow::Owned(compact)
 }
 
-/// The position in the parser's message counts from the start of the document, not of the file.
-fn describe(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let why = text.rsplit_once(" at line ").map_or(&*text, |(why, _)| why);
-    match error.line() {
-        0 | 1 => format!("it is not JSON: {why} at column {}", error.column()),
-        line => format!("it is not JSON: {why} in line {line} of the document"),
+/// Shows the text at the error: the parser's position counts from the start of the document, not of the file.
+fn describe(error: &serde_json::Error, document: &str) -> String {
+    let message = error.to_string();
+    let why = message
+        .rsplit_once(" at line ")
+        .map_or(&*message, |(why, _)| why);
+    let line = document
+        .split('\n')
+        .nth(error.line().saturating_sub(1))
+        .unwrap_or("");
+    let rest = &line[line.floor_char_boundary(error.column().saturating_sub(1))..];
+    match error.is_eof() {
+        true => String::from("it is not JSON: it ends inside a value"),
+        false => format!("it is not JSON: {why} at {}", quoted(rest.trim_ascii_end())),
     }
 }

@@ -52,12 +52,12 @@ Examples:
   laminarmq produce events -z zstd --acks 1 < events.ndjson
   printf 'k1=v1\\nk2=v2\\n' | laminarmq produce pairs -K =
   find . -print0 | laminarmq produce files -D '\\0' -p 0
-  laminarmq produce orders -k .customer.id orders.ndjson     the key is a field of the JSON in each line
+  laminarmq produce orders -k .customer.id orders.ndjson     the key is a field of each line
   laminarmq produce orders --input csv -k .id orders.csv     rows become JSON objects
   laminarmq produce orders --input json-values all.json.gz   an array, or indented JSON
   laminarmq produce orders -k customer-7 --tombstone
   laminarmq consume orders -o start -e --json > orders.json
-  laminarmq produce copy --input json orders.json            keeps partitions, timestamps, keys and headers
+  laminarmq produce copy --input json orders.json            keeps partitions, times, keys, headers
 
 Each line is a record. With -K a line is split at the delimiter into key and value.
 A key that starts with a dot is a field: .id, '.Order ID', '.items[0].id', '.\"a.b\"'.
@@ -269,7 +269,7 @@ pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
     // Before the connection to the broker: a wrong file must not create a topic.
     let mut input = match &args.value {
         Some(value) => Input::value(value.clone(), reading.options.clone()),
-        None if reading.deletes_key && io::stdin().is_terminal() => Input::one(String::new()),
+        None if reading.deletes_key && io::stdin().is_terminal() => Input::empty(),
         None => Input::open(args.file(), reading.options.clone())?,
     };
     let mut first = match input.length() {

@@ -66,7 +66,7 @@ fn values_keep_their_digits_order_and_repeated_fields() {
 #[test]
 fn exported_records_come_back_whole() {
     let line = br#"{"topic":"t","partition":2,"offset":9,"timestamp":5,"key_base64":"//79","value":null,
-        "headers":[{"key":"a","value":"b"},{"key":"c","value_base64":"/w=="},{"key":"d","value":null}],"topic_config":{}}"#;
+        "headers":[{"key":"a","value":"b"},{"key":"c","value_base64":"/w=="},{"key":"d","value":null}],"topic_config":{},"compression":"zstd"}"#;
     assert!(is_exported(line));
     let want = Parsed {
         partition: Some(2),

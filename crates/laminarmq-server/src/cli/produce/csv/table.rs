@@ -26,6 +26,8 @@ struct Column {
     prefix: String,
     /// A column without a name is omitted where it is empty: spreadsheets also save unused columns.
     is_named: bool,
+    /// Its first value gets a warning. The first column is exempt: it often has row labels.
+    warns_of_value: bool,
 }
 
 #[derive(Debug)]
@@ -67,9 +69,10 @@ impl<'a> Table<'a> {
                  --skip-lines 1 --columns a,b,c gives other names"
             ));
         }
-        let columns = pairs().map(|(name, unique)| Column {
+        let columns = pairs().enumerate().map(|(at, (name, unique))| Column {
             prefix: format!("{}:", serde_json::Value::from(unique.as_str())),
             is_named: !name.is_empty(),
+            warns_of_value: name.is_empty() && at > 0,
         });
         Ok(Self {
             name,
@@ -125,8 +128,16 @@ impl<'a> Table<'a> {
             ));
         }
         let mut before = b'{';
-        for (column, field) in self.columns.iter().zip(fields) {
+        for (column, field) in self.columns.iter_mut().zip(fields) {
             if column.is_named || !field.is_empty() {
+                if std::mem::take(&mut column.warns_of_value) {
+                    self.warnings.once("unnamed", format_args!(
+                        "a column of {} has no name, and is written as {}: --skip-lines N skips \
+                         a title above the header, --columns a,b,c gives other names",
+                        self.name,
+                        column.prefix.trim_end_matches(':')
+                    ));
+                }
                 let field = str::from_utf8(field).map_err(|_| NOT_UTF_8)?;
                 self.buffer.put_u8(std::mem::replace(&mut before, b','));
                 self.buffer.extend_from_slice(column.prefix.as_bytes());

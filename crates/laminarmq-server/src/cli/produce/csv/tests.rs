@@ -63,6 +63,7 @@ fn doubtful_tables_get_a_warning() {
     );
     csv("", "a,b\n1, 2").is(&[r#"2 {"a":"1","b":" 2"}"#], "--csv-spaces trim");
     csv("", "1,a\n2,b").is(&[r#"2 {"1":"2","a":"b"}"#], "--columns");
+    csv("", "a,b,\n1,2,3").is(&[r#"2 {"a":"1","b":"2","column3":"3"}"#], "has no name");
     csv("", "a\nTotal").is(&[r#"2 {"a":"Total"}"#], "totals");
     csv("", "a\na").is(&[r#"2 {"a":"a"}"#], "repeats");
     csv("", "a,b\n").is(&[], "no rows");
