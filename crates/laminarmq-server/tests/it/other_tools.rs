@@ -120,3 +120,28 @@ fn kcat_starts_a_group_at_its_position_despite_committed_offsets() {
         "{read:?}"
     );
 }
+
+#[test]
+fn producers_write_the_records_of_the_original() {
+    let (dir, broker) = broker();
+    broker.ok(&words("topic create k -p 3"));
+    let file = dir.path().join("lines");
+    let file = file.to_str().expect("text");
+    // The partitions are those that kcat 1.7 selects.
+    std::fs::write(file, "k1:\nk2:\nk3:\nk4:\nk5:\nk6:\n").expect("written");
+    assert_eq!(broker.ok(&["kcat", "-P", "-t", "k", "-K:", "-l", file]), "");
+    let placed = broker.all("k", "%k %p\\n");
+    let mut placed: Vec<_> = placed.lines().collect();
+    placed.sort_unstable();
+    assert_eq!(placed, ["k1 1", "k2 0", "k3 2", "k4 2", "k5 1", "k6 0"]);
+
+    std::fs::write(file, "a\n\n \nb\r\n").expect("written");
+    broker.ok(&["kcat", "-P", "-t", "lines", "-k", ".id", "-l", file]);
+    assert_eq!(broker.all("lines", "%k=%s;"), ".id=a;.id= ;.id=b\r;");
+
+    let script = "kafka-console-producer --topic keyed --property parse.key=true";
+    let mut command = broker.command(&words(script));
+    let rejected = said(command.stdin(std::fs::File::open(file).expect("written")));
+    assert_eq!(rejected.code, Some(1), "{rejected:?}");
+    assert!(rejected.stderr.contains("no delimiter"), "{rejected:?}");
+}

@@ -3,6 +3,7 @@
 mod check;
 mod chunk;
 mod compressed;
+mod conventions;
 mod csv;
 mod documents;
 mod envelope;
@@ -27,6 +28,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use laminarmq_kafka::batch::Compression;
 
+use self::conventions::Conventions;
 use self::csv::CsvOptions;
 use self::input::{Chunk, Input};
 use self::outcome::{End, Outcome};
@@ -136,6 +138,8 @@ pub(super) struct ProduceArgs {
     /// Skip lines that are empty or have only spaces
     #[arg(long, alias = "skip-empty")]
     skip_blank: bool,
+    #[command(flatten)]
+    conventions: Conventions,
     /// Maximum time that a record waits for others to fill its batch
     #[arg(long, value_name = "TIME", default_value = "5ms", value_parser = quantity::parse_duration)]
     linger: Duration,

@@ -2,6 +2,7 @@
 
 use clap::{Args, ValueEnum};
 
+use super::conventions::Conventions;
 use super::csv::{CsvOptions, SEPARATORS};
 use super::field_path::FieldPath;
 use super::guess::{Expected, has_extension};
@@ -27,6 +28,7 @@ pub(super) struct Reading {
     form: Option<Form>,
     key: Key,
     skips_blank: bool,
+    conventions: Conventions,
     /// The format of lines that look like those of `consume --json`; `None`: other flags exclude them.
     form_of_exports: Option<Form>,
     /// The argument of `-k`, if it is taken literally.
@@ -63,6 +65,7 @@ impl Reading {
             form,
             key,
             skips_blank: args.skip_blank,
+            conventions: args.conventions,
             form_of_exports: is_plain.then_some(if args.json.json {
                 Form::Json
             } else {
@@ -76,6 +79,7 @@ impl Reading {
     /// Whether the content of a line can be invalid.
     pub(super) fn can_reject(&self) -> bool {
         self.options.is_structured()
+            || self.conventions.require_key
             || matches!(self.key, Key::Field(_))
             || matches!(self.options.text, Text::In(_))
     }
@@ -93,6 +97,9 @@ impl Reading {
             Line::Record(line) if self.skips_blank && line.trim_ascii().is_empty() => {
                 return Ok(None);
             }
+            Line::Record(line) if self.conventions.skip_zero_length && line.is_empty() => {
+                return Ok(None);
+            }
             Line::Record(line) => line,
             Line::TooLong => {
                 return Err(ClientError::RecordTooLarge {
@@ -105,7 +112,12 @@ impl Reading {
             Some(parser) => parser,
             None => self.parser.insert(self.parser_for(chunk.form, line)),
         };
-        parser.parse(line).map_err(ClientError::NoRecord)
+        match parser.parse(line).map_err(ClientError::NoRecord)? {
+            Some(parsed) if self.conventions.require_key && parsed.key.is_none() => Err(
+                ClientError::NoRecord(String::from("it has no delimiter between key and value")),
+            ),
+            parsed => Ok(parsed),
+        }
     }
 
     fn parser_for(&self, detected: Option<Form>, first: &[u8]) -> Parser {

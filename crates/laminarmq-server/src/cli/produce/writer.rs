@@ -126,6 +126,8 @@ impl Writer<'_> {
             value: (parsed.value.as_deref()).filter(|value| !(null_empty && value.is_empty())),
             headers,
         };
+        let partition =
+            partition.or_else(|| self.args.conventions.partition(record.key, self.partitions));
         let pushed = self.producer.push(&record, partition, number, now);
         pushed.await.map_err(|Stopped| End::Broken)
     }

@@ -290,9 +290,10 @@ pub(super) fn finish(command: &mut Command, first: &str) {
     if first == "produce" {
         command.unless_given(tables::DECODING, &["--raw"]);
         command.unless_given(&["-q"], &["-q"]);
-        if command.has(&["-K", "--literal-key"]) && !command.has(&["-p"]) {
-            command.note("keys select partitions as in Kafka's Java client; kcat selects others");
-        }
+        command.unless_given(
+            &["--partitioner"],
+            &["--partitioner", "crc32", "--skip-zero-length"],
+        );
     } else if command.has(&["--json"]) {
         command.note("the JSON is that of `laminarmq consume --json`: `value` for kcat's `payload`, `timestamp` for `ts`");
     }

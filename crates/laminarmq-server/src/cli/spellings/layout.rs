@@ -23,6 +23,8 @@ pub(super) struct Layout {
     to: Option<String>,
     /// Lines of the input begin with a key.
     parses_key: bool,
+    /// A line without a key is a record too.
+    allows_no_key: bool,
     /// Words that need no further part.
     words: Vec<String>,
 }
@@ -99,6 +101,7 @@ impl Layout {
             ("parse.key", _) => self.parses_key = value.eq_ignore_ascii_case("true"),
             ("key.separator", _) => self.separator = Some(value.to_owned()),
             ("ignore.error", "true") => {
+                self.allows_no_key = true;
                 self.words = ["--on-error", "skip"].map(String::from).to_vec();
             }
             ("ignore.error" | "parse.headers", "false") => {}
@@ -145,6 +148,7 @@ impl Layout {
         let separator = self.separator.as_deref().unwrap_or("\\t");
         if self.parses_key {
             words.extend([String::from("-K"), separator.to_owned()]);
+            words.extend((!self.allows_no_key).then(|| String::from("--require-key")));
         }
         let tokens = [
             (self.timestamp, "CreateTime:%T"),

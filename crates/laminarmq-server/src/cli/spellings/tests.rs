@@ -58,12 +58,15 @@ fn flags_of_other_tools() {
             "consume t -o 5 -X auto.offset.reset=earliest",
             "consume t -o 5",
         ),
-        ("produce t --property parse.key=true", "produce t -K \\t"),
+        (
+            "produce t --property parse.key=true",
+            "produce t -K \\t --require-key",
+        ),
         (
             "produce t --property key.separator=: --property parse.key=true",
-            "produce t -K :",
+            "produce t -K : --require-key",
         ),
-        ("produce t -f %k:%v\\n", "produce t -K :"),
+        ("produce t -f %k:%v\\n", "produce t -K : --require-key"),
         ("produce t -f %v;", "produce t -D ;"),
         ("produce t --producer-property acks=1", "produce t --acks 1"),
         (
@@ -122,7 +125,10 @@ fn flags_of_other_tools() {
             "topic create t --retention 7d",
             "topic create t -c retention=7d",
         ),
-        ("kcat -P -t t -K=", "produce t -K = --raw -q"),
+        (
+            "kcat -P -t t -K=",
+            "produce t -K = --raw -q --partitioner crc32 --skip-zero-length",
+        ),
         ("consume t -K=", "consume t -f %k=%s\\n"),
     ]);
 }
@@ -205,7 +211,7 @@ fn scripts_of_kafka_keep_their_defaults() {
         ),
         (
             r"kafka-console-producer --topic t --property parse.key=true --property key.separator=\t",
-            r"produce t -K \\t --input text -q",
+            r"produce t -K \\t --require-key --input text -q",
         ),
         (
             "kafka-producer-perf-test --topic t --num-records 1500",
@@ -266,7 +272,7 @@ fn whole_commands_of_rpk() {
         ),
         (
             "kcat -P -t t -k .id",
-            "produce t --literal-key .id --raw -q",
+            "produce t --literal-key .id --raw -q --partitioner crc32 --skip-zero-length",
         ),
         (
             "rpk group seek g --to 1700000000123456789",
@@ -400,9 +406,12 @@ fn whole_commands_of_kcat() {
         ("-C -t t -o s@1500", "consume t -o @1970-01-01T00:00:01.5Z"),
         (
             "-P -t t -K : -H a=b -l file",
-            "produce t file -K : -H a=b --raw -q",
+            "produce t file -K : -H a=b --raw -q --partitioner crc32 --skip-zero-length",
         ),
-        ("-P -t t file", "produce t file --input whole -q"),
+        (
+            "-P -t t file",
+            "produce t file --input whole -q --partitioner crc32 --skip-zero-length",
+        ),
         ("-L", "cluster info --topics"),
         ("-L -t t", "topic describe t"),
         (
