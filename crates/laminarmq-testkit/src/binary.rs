@@ -47,8 +47,9 @@ pub fn laminarmq() -> Command {
     command
 }
 
-/// Removes the variables from which `laminarmq` would read settings from the command's environment.
+/// Removes the variables from which `laminarmq` would read settings from the command's environment, and hides the user's profiles.
 pub(crate) fn remove_settings(command: &mut Command) {
+    command.env("XDG_CONFIG_HOME", "/dev/null");
     for (name, _) in std::env::vars_os() {
         if name.as_encoded_bytes().starts_with(b"LAMINARMQ_") {
             command.env_remove(name);

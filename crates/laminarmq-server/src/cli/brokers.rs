@@ -6,7 +6,7 @@
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
-use laminarmq_client::{BrokerAddress, Client, ClientOptions};
+use laminarmq_client::{Client, ClientOptions};
 
 use super::bootstrap::{Bootstrap, Source};
 use super::profile::Profiles;
@@ -76,12 +76,6 @@ impl BrokerArgs {
     /// Like [`Self::connect`], with other options.
     pub(crate) async fn connect_with(&self, options: ClientOptions) -> Result<Client, Failure> {
         self.bootstrap()?.connect(options).await
-    }
-
-    /// All selected addresses, in order.
-    #[expect(dead_code, reason = "for commands that create their own client")]
-    pub(crate) fn addresses(&self) -> Result<Vec<BrokerAddress>, Failure> {
-        Ok(self.bootstrap()?.addresses)
     }
 }
 
@@ -184,7 +178,6 @@ pub(super) fn overriding_variable() -> Option<&'static str> {
 }
 
 /// Whether a command without `-b` and `--profile` connects to the default address because nothing else is selected.
-#[expect(dead_code, reason = "for the banner of `serve`")]
 pub(crate) fn uses_default_address() -> bool {
     overriding_variable().is_none() && Profiles::load().is_ok_and(|it| it.current().is_none())
 }

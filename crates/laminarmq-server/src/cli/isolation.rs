@@ -27,7 +27,7 @@ impl IsolationArgs {
             isolation: self.isolation_level,
             ..ClientOptions::default()
         };
-        Ok(Client::connect(&brokers.addresses()?, options).await?)
+        brokers.connect_with(options).await
     }
 }
 

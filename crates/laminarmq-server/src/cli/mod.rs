@@ -45,9 +45,10 @@ use std::process::ExitCode;
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::{Args, Parser, Subcommand};
 
-pub(crate) use brokers::BrokerArgs;
+pub(crate) use brokers::{BrokerArgs, uses_default_address};
 pub(crate) use version::long_version;
 
+use self::spellings::native;
 use crate::config::ServeFlags;
 use crate::failure::{EXIT_FAILED, EXIT_USAGE, Failure};
 use crate::output;
@@ -184,25 +185,29 @@ impl Command {
 pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let typed = match spellings::translate(arguments) {
         Ok(typed) => typed,
-        Err(failure) => {
-            output::note(failure.render(false).unwrap_or_default());
-            return ExitCode::from(failure.exit_code());
-        }
+        Err(failure) => return exit_code(Err(failure), false),
     };
-    let cli = match Cli::try_parse_from(&typed.words) {
-        Ok(cli) => cli,
-        Err(error) => return usage::report(error, &typed),
-    };
-    let json = cli.command.json();
-    match cli.command.run() {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            if let Some(text) = failure.render(json) {
-                output::note(text);
-            }
-            ExitCode::from(failure.exit_code())
-        }
+    match native::run(&typed) {
+        Some(Ok(result)) => return exit_code(result, false),
+        Some(Err(error)) => return usage::report_native(error, &typed),
+        None => {}
     }
+    match Cli::try_parse_from(&typed.words) {
+        Ok(cli) => {
+            let json = cli.command.json();
+            exit_code(cli.command.run(), json)
+        }
+        Err(error) => usage::report(error, &typed),
+    }
+}
+
+/// Prints the failure, if there is one.
+fn exit_code(result: Result<(), Failure>, json: bool) -> ExitCode {
+    let Err(failure) = result else {
+        return ExitCode::SUCCESS;
+    };
+    failure.render(json).into_iter().for_each(output::note);
+    ExitCode::from(failure.exit_code())
 }
 
 /// Runs a command that connects to brokers, on a single-threaded runtime.

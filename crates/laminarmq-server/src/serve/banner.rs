@@ -25,6 +25,8 @@ struct Facts<'a> {
     flush: FlushMode,
     /// The path of this program as it was called, for commands that can be pasted.
     program: String,
+    /// No profile or variable sends commands without `-b` to another cluster.
+    is_default_selected: bool,
 }
 
 /// Prints the banner or one JSON line. Errors are ignored: stdout may be closed.
@@ -40,6 +42,7 @@ pub(super) fn print(settings: &ServeSettings, broker: &Running) {
         node: broker.node_id(),
         flush: settings.broker.default_flush,
         program: std::env::args().next().unwrap_or_default(),
+        is_default_selected: cli::uses_default_address(),
     };
     let styled = output::styled(io::stdout().is_terminal());
     let text = match settings.log_format {
@@ -152,7 +155,7 @@ impl Facts<'_> {
         }
     }
 
-    /// The `-b` flag for this broker, unless it has the default address.
+    /// The `-b` flag for this broker, unless commands find it without one.
     fn brokers(&self) -> String {
         let ip = match self.address().ip() {
             ip if !ip.is_unspecified() => ip,
@@ -160,7 +163,7 @@ impl Facts<'_> {
             IpAddr::V6(_) => IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1]),
         };
         let address = SocketAddr::new(ip, self.address().port());
-        if address == SocketAddr::from(([127, 0, 0, 1], KAFKA_PORT)) {
+        if self.is_default_selected && address == SocketAddr::from(([127, 0, 0, 1], KAFKA_PORT)) {
             String::new()
         } else {
             format!(" -b {address}")
@@ -183,6 +186,7 @@ mod tests {
             node: 1,
             flush: FlushMode::Sync,
             program: program.to_owned(),
+            is_default_selected: true,
         }
     }
 
@@ -198,6 +202,11 @@ mod tests {
         );
         assert_eq!(facts("0.0.0.0:9092", "laminarmq").brokers(), "");
         assert_eq!(facts("[::]:9092", "laminarmq").brokers(), " -b [::1]:9092");
+        let with_profile = Facts {
+            is_default_selected: false,
+            ..usual
+        };
+        assert_eq!(with_profile.brokers(), " -b 127.0.0.1:9092");
     }
 
     #[test]

@@ -99,9 +99,9 @@ fn invalid_row_is_found_before_anything_is_written() {
 fn tombstone_needs_no_input() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let broker = Broker::start(dir.path());
-    broker.ok(&["produce", "t", "-k", "device", "--null-value"]);
-    broker.produce(&["t", "-k", "pipe", "--null-value"], b"");
-    broker.produce(&["t", "--literal-key", ".line", "--null-value"], b"\nv\n");
+    broker.ok(&["produce", "t", "-k", "device", "--tombstone"]);
+    broker.produce(&["t", "-k", "pipe", "--tombstone"], b"");
+    broker.produce(&["t", "--literal-key", ".line", "--tombstone"], b"\nv\n");
     // A filter that finds nothing must not delete the key.
     let empty = said(&mut broker.command(&["produce", "t", "-k", "kept", "-Z"]));
     assert!(

@@ -54,7 +54,7 @@ pub(super) async fn run(args: &ConsumeArgs, group: &str) -> Result<(), Failure> 
                 .hint("-o is only the start position in partitions without a committed offset; -n or -e stop the reading"),
         );
     };
-    let client = args.brokers.connect().await?;
+    let client = args.isolation.connect(&args.brokers).await?;
     let topic = client.topic(&args.topic, Missing::Refuse).await?;
     let mut gaps = Gaps::default();
     let ends = if args.exit_at_end {

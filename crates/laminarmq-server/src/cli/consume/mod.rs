@@ -24,6 +24,7 @@ use self::offsets::OffsetSpec;
 use self::render::Renderer;
 use self::stop::StopSignal;
 use super::gaps::Gaps;
+use super::isolation::{self, IsolationArgs};
 use super::{BrokerArgs, JsonArgs, names, offset_position, partitions};
 use crate::config::quantity;
 use crate::failure::Failure;
@@ -103,6 +104,8 @@ pub(super) struct ConsumeArgs {
     #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
     timeout: Option<Duration>,
     #[command(flatten)]
+    isolation: IsolationArgs,
+    #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
     pub(super) json: JsonArgs,
@@ -141,7 +144,7 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
         return group::run(&args, group).await;
     }
     let filter = args.filter.compile()?;
-    let client = args.brokers.connect().await?;
+    let client = args.isolation.connect(&args.brokers).await?;
     let topic = client.topic(&args.topic, Missing::Refuse).await?;
     let mut gaps = Gaps::default();
     let assignments = assign(&client, &topic, &args, &mut gaps).await?;
@@ -179,6 +182,9 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
     };
     if ended == Ended::Count {
         return Ok(());
+    }
+    if args.stops_at_end() && gaps.is_empty() {
+        isolation::warn_of_open_transactions(&client, &topic).await?;
     }
     if args.search_flag().is_some() && renderer.count == 0 {
         output::note(format_args!("no record of `{}` matches", topic.name));

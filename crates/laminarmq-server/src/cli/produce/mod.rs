@@ -133,7 +133,7 @@ pub(super) struct ProduceArgs {
     #[arg(short = 'Z', long)]
     null_empty: bool,
     /// Without input, write one record with the key and a null value; with input, the same as -Z
-    #[arg(long, alias = "null-value")]
+    #[arg(long)]
     tombstone: bool,
     /// Skip lines that are empty or have only spaces
     #[arg(long, alias = "skip-empty")]

@@ -240,37 +240,13 @@ fn complete(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
-/// `-n` and `-f` of `tail`: the last records instead of the next ones, and new ones after them.
+/// `tail` is `consume`, which follows new records with or without the flag `-f` of `tail`.
 fn tail(mut words: Vec<OsString>) -> Vec<OsString> {
     words[0] = OsString::from("consume");
-    let text = |words: &[OsString], at: usize| {
-        words
-            .get(at)
-            .map(|word| word.to_string_lossy().into_owned())
-    };
-    let is_format = |text: String| text.contains('%') || text == "json";
+    let is_format = |word: &OsString| word == "json" || word.as_encoded_bytes().contains(&b'%');
     let follow = words.iter().position(|word| word == "-f");
-    let follow = follow.filter(|at| !text(&words, at + 1).is_some_and(is_format));
-    if let Some(at) = follow {
+    if let Some(at) = follow.filter(|at| !words.get(at + 1).is_some_and(is_format)) {
         words.remove(at);
-    }
-    let has_start = words.iter().any(|word| {
-        let flags = ["-o", "--offset", "-g", "--group", "--from", "--since"];
-        flags
-            .iter()
-            .any(|flag| word.to_string_lossy().starts_with(flag))
-    });
-    let count = words
-        .iter()
-        .position(|word| word == "-n")
-        .filter(|_| !has_start);
-    if let Some((at, count)) = count.and_then(|at| Some((at, text(&words, at + 1)?))) {
-        let ours = match (follow, words.iter().any(|word| word == "-e")) {
-            (Some(_), _) => vec![String::from("-o"), format!("-{count}")],
-            (None, true) => vec![String::from("--tail"), count],
-            (None, false) => vec![String::from("--tail"), count, String::from("-e")],
-        };
-        words.splice(at..at + 2, ours.into_iter().map(OsString::from));
     }
     words
 }

@@ -14,7 +14,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory as _, Error};
 
 use super::Cli;
-use super::spellings::{self, Translated, native};
+use super::spellings::{self, Translated};
 use crate::config::{file, suggest};
 use crate::failure::EXIT_USAGE;
 use crate::output;
@@ -38,23 +38,14 @@ const DESTRUCTIVE: [&str; 11] = [
 /// The shortest beginning of a command that counts as its abbreviation.
 const ABBREVIATION_MIN: usize = 3;
 
-/// Handles words that are no command of ours: runs a [`native`] command of another tool, or prints clap's help
-/// (stdout, 0) or usage error (stderr, 2).
-pub(super) fn report(mut error: Error, typed: &Translated) -> ExitCode {
-    match typed
-        .is_foreign
-        .then(|| native::run(&typed.words))
-        .flatten()
-    {
-        Some(Ok(Ok(()))) => return ExitCode::SUCCESS,
-        Some(Ok(Err(failure))) => {
-            failure.render(false).into_iter().for_each(output::note);
-            return ExitCode::from(failure.exit_code());
-        }
-        Some(Err(error)) => return print(&without_suggestions(error), &typed.words),
-        None => {}
-    }
-    error = with_tip(error, &typed.words);
+/// Prints the help or usage error of a command that has the flags of another tool, for which there are no leads.
+pub(super) fn report_native(error: Error, typed: &Translated) -> ExitCode {
+    print(&without_suggestions(error), &typed.words)
+}
+
+/// Prints clap's help (stdout, 0) or usage error (stderr, 2).
+pub(super) fn report(error: Error, typed: &Translated) -> ExitCode {
+    let error = with_tip(error, &typed.words);
     let code = print(&error, &typed.words);
     if typed.is_foreign && error.use_stderr() {
         let words = typed.words.get(1..).unwrap_or_default();

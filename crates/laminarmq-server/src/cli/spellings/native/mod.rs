@@ -9,11 +9,10 @@ mod log_dirs;
 mod offsets;
 mod topics;
 
-use std::ffi::OsString;
-
 use clap::{Parser, Subcommand as _};
 use laminarmq_client::{Client, Node};
 
+use super::Translated;
 use crate::cli::on_client_runtime;
 use crate::failure::Failure;
 
@@ -42,9 +41,11 @@ pub(super) fn has(name: &str) -> bool {
     name == KCAT_GROUP || Native::has_subcommand(name)
 }
 
-/// Runs the command in `words`, which start with the program name. `None`: it is none of these.
-pub(in crate::cli) fn run(words: &[OsString]) -> Option<Result<Result<(), Failure>, clap::Error>> {
-    let name = words.get(1)?.to_str().filter(|name| has(name))?;
+/// Runs the command. `None`: it is none of these.
+pub(in crate::cli) fn run(typed: &Translated) -> Option<Result<Result<(), Failure>, clap::Error>> {
+    let words = &typed.words;
+    let name = words.get(1)?.to_str();
+    let name = name.filter(|name| typed.is_foreign && has(name))?;
     if name == KCAT_GROUP {
         return Some(groups::consume_from(words));
     }
