@@ -32,6 +32,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::fake_groups::{self, FakeGroup, Groups};
+use super::fake_transactions;
 
 /// A fault that is injected in place of a normal response.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,6 +68,8 @@ struct State {
     refused_values: Vec<String>,
     /// A node that accepts connections but does not respond.
     frozen: Option<i32>,
+    /// The number of batches that a fetch returns after the first one.
+    more_per_fetch: usize,
     groups: Groups,
     /// The coordinator of all groups.
     coordinator: i32,
@@ -168,6 +171,17 @@ impl FakeBroker {
     /// The stored batches of a partition.
     pub(crate) fn batches(&self, topic: &str, partition: usize) -> Vec<Bytes> {
         self.with(|state| state.topics[topic][partition].clone())
+    }
+
+    /// Appends batches to a partition. From now on a fetch returns up to `per_fetch` batches.
+    pub(crate) fn store(&self, topic: &str, partition: usize, batches: &[Bytes], per_fetch: usize) {
+        self.with(|state| {
+            state.more_per_fetch = per_fetch - 1;
+            let stored = &mut state.topics.get_mut(topic).expect("known")[partition];
+            for batch in batches {
+                append(stored, batch);
+            }
+        });
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
@@ -425,7 +439,7 @@ impl FakeBroker {
         })
     }
 
-    /// Returns one batch per partition, the one that contains the offset.
+    /// Returns a few batches per partition, from the one that contains the offset.
     fn fetch(&self, request: &FetchRequest, code: ErrorCode) -> FetchResponse {
         self.with(|state| {
             let topics = request.topics.iter().map(|topic| FetchableTopicResponse {
@@ -436,15 +450,21 @@ impl FakeBroker {
                     .map(|wanted| {
                         let at = usize::try_from(wanted.partition).expect("a known partition");
                         let stored = &state.topics[&topic.topic][at];
-                        let batch = stored
-                            .iter()
-                            .find(|batch| head(batch).next_offset() > wanted.fetch_offset);
-                        let data = batch.filter(|_| code.is_none()).cloned();
+                        let visible = visible_end(stored, request.isolation_level);
+                        let offsets = wanted.fetch_offset..visible;
+                        let batches = stored.iter().filter(|batch| {
+                            code.is_none() && offsets.contains(&head(batch).last_offset())
+                        });
+                        let batches = batches.take(1 + state.more_per_fetch).cloned();
+                        let data = Bytes::from(batches.collect::<Vec<_>>().concat());
+                        let aborted = (request.isolation_level == 1)
+                            .then(|| fake_transactions::aborted(stored, wanted.fetch_offset));
                         PartitionData {
                             partition_index: wanted.partition,
                             error_code: code,
                             high_watermark: end(stored),
-                            records: data.map_or_else(Records::empty, Records::from),
+                            aborted_transactions: aborted,
+                            records: Records::from(data),
                             ..PartitionData::default()
                         }
                     })
@@ -466,7 +486,8 @@ impl FakeBroker {
                     .iter()
                     .map(|wanted| {
                         let at = usize::try_from(wanted.partition_index).expect("known");
-                        let end = end(&state.topics[&topic.name][at]);
+                        let end =
+                            visible_end(&state.topics[&topic.name][at], request.isolation_level);
                         // All records are older than any requested time.
                         let offset = match wanted.timestamp {
                             EARLIEST_TIMESTAMP => 0,
@@ -535,6 +556,12 @@ fn end(stored: &[Bytes]) -> i64 {
     stored.last().map_or(0, |batch| head(batch).next_offset())
 }
 
+/// The end offset for a consumer with this isolation level.
+fn visible_end(stored: &[Bytes], isolation_level: i8) -> i64 {
+    let open = fake_transactions::first_open(stored).filter(|_| isolation_level == 1);
+    open.unwrap_or_else(|| end(stored))
+}
+
 /// Whether a record in `batch` has one of these values.
 fn holds(batch: &Bytes, values: &[String]) -> bool {
     let records = records(batch, &BatchLimits::default()).expect("our client's batch");
@@ -552,7 +579,7 @@ fn append(stored: &mut Vec<Bytes>, batch: &Bytes) -> i64 {
     let sent = verify(batch).expect("our client's batch");
     let same = |known: &&Bytes| {
         let known = head(known);
-        sent.producer_id >= 0
+        sent.base_sequence >= 0
             && known.producer_id == sent.producer_id
             && known.base_sequence == sent.base_sequence
     };

@@ -35,6 +35,8 @@ mod error;
 mod fake_broker;
 #[cfg(test)]
 mod fake_groups;
+#[cfg(test)]
+mod fake_transactions;
 mod features;
 mod frames;
 #[cfg(test)]
@@ -57,7 +59,7 @@ use std::time::Duration;
 pub use admin::NewTopic;
 pub use cluster::{Client, Missing, Topic};
 pub use configs::{Setting, SettingChange, SettingSource};
-pub use consumer::{Assignment, Consumer, Delivery};
+pub use consumer::{Assignment, Consumer, Delivery, Isolation};
 pub use error::ClientError;
 pub use features::FeatureLevels;
 pub use group::{
@@ -80,7 +82,7 @@ pub const CLIENT_ID: &str = "laminarmq";
 /// Maximum size of a response, in bytes.
 pub const FRAME_BYTES_MAX: usize = 128 << 20;
 
-/// Timeouts of a client.
+/// Timeouts and isolation level of a client.
 #[derive(Debug, Clone)]
 pub struct ClientOptions {
     /// For connecting, including the first response.
@@ -94,6 +96,8 @@ pub struct ClientOptions {
     pub election_timeout: Duration,
     /// For one operation with all its retries.
     pub delivery_timeout: Duration,
+    /// For fetches and end offsets.
+    pub isolation: Isolation,
 }
 
 impl Default for ClientOptions {
@@ -104,6 +108,7 @@ impl Default for ClientOptions {
             request_timeout: Duration::from_secs(30),
             election_timeout: Duration::from_secs(4),
             delivery_timeout: Duration::from_secs(30),
+            isolation: Isolation::default(),
         }
     }
 }

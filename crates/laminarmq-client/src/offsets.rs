@@ -1,7 +1,8 @@
 //! Queries the bounds of partitions (the first readable offset, and the offset after the last
-//! record), and offsets by time.
+//! record), and offsets by time. The end depends on the isolation level of the client.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use laminarmq_kafka::messages::ListOffsetsRequest;
 use laminarmq_kafka::messages::list_offsets::{
@@ -10,10 +11,17 @@ use laminarmq_kafka::messages::list_offsets::{
 
 use super::cluster::Purpose;
 use super::leaders::{Partial, Patience};
-use super::{Client, ClientError};
+use super::{Client, ClientError, Isolation};
 
 /// Start and end offset (exclusive) of a partition.
 pub(crate) type Span = (i64, i64);
+
+/// The offset that a request looks up in each partition.
+#[derive(Debug, Clone, Copy)]
+struct Query {
+    timestamp: i64,
+    isolation: Isolation,
+}
 
 impl Client {
     /// Fetches the start and end offset of each of `partitions`.
@@ -39,8 +47,8 @@ impl Client {
         patience: Patience,
     ) -> Partial<Span> {
         let (starts, mut ends) = tokio::join!(
-            self.offsets(topic, partitions, EARLIEST_TIMESTAMP, patience),
-            self.offsets(topic, partitions, LATEST_TIMESTAMP, patience),
+            self.offsets(topic, partitions, self.query(EARLIEST_TIMESTAMP), patience),
+            self.offsets(topic, partitions, self.query(LATEST_TIMESTAMP), patience),
         );
         let mut bounds = Partial {
             found: BTreeMap::new(),
@@ -65,24 +73,53 @@ impl Client {
         partitions: &[i32],
         timestamp: i64,
     ) -> Result<BTreeMap<i32, Option<i64>>, ClientError> {
-        let offsets = self.offsets(topic, partitions, timestamp.max(0), Patience::Full);
+        let query = self.query(timestamp.max(0));
+        let offsets = self.offsets(topic, partitions, query, Patience::Full);
         offsets.await.complete()
+    }
+
+    /// For each of `partitions` that has an open transaction, returns the offsets from its first record to the high
+    /// watermark. [`Isolation::ReadCommitted`] hides them.
+    pub async fn unstable_offsets(
+        &self,
+        topic: &str,
+        partitions: &[i32],
+    ) -> Result<BTreeMap<i32, Range<i64>>, ClientError> {
+        let ends = async |isolation| {
+            let query = Query {
+                timestamp: LATEST_TIMESTAMP,
+                isolation,
+            };
+            let ends = self.offsets(topic, partitions, query, Patience::Full);
+            ends.await.complete()
+        };
+        // In this order, records that are written between the requests do not look like a transaction.
+        let high = ends(Isolation::ReadUncommitted).await?;
+        let stable = ends(Isolation::ReadCommitted).await?;
+        let ranges = stable.into_iter().filter_map(|(partition, stable)| {
+            let range = stable?..(*high.get(&partition)?)?;
+            (!range.is_empty()).then_some((partition, range))
+        });
+        Ok(ranges.collect())
+    }
+
+    fn query(&self, timestamp: i64) -> Query {
+        Query {
+            timestamp,
+            isolation: self.options().isolation,
+        }
     }
 
     async fn offsets(
         &self,
         topic: &str,
         partitions: &[i32],
-        timestamp: i64,
+        query: Query,
         patience: Patience,
     ) -> Partial<Option<i64>> {
         let ask = |client: Self, leader, partitions: Vec<i32>| {
             let topic = topic.to_owned();
-            async move {
-                client
-                    .offsets_of(leader, &topic, &partitions, timestamp)
-                    .await
-            }
+            async move { client.offsets_of(leader, &topic, &partitions, query).await }
         };
         self.ask_leaders(topic, partitions, patience, ask).await
     }
@@ -93,17 +130,18 @@ impl Client {
         leader: i32,
         topic: &str,
         partitions: &[i32],
-        timestamp: i64,
+        query: Query,
     ) -> Result<Partial<Option<i64>>, ClientError> {
         let asked = partitions
             .iter()
             .map(|&partition_index| ListOffsetsPartition {
                 partition_index,
-                timestamp,
+                timestamp: query.timestamp,
                 ..ListOffsetsPartition::default()
             });
         let request = ListOffsetsRequest {
             replica_id: -1,
+            isolation_level: query.isolation.number(),
             topics: vec![ListOffsetsTopic {
                 name: topic.to_owned(),
                 partitions: asked.collect(),

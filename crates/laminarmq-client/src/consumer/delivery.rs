@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use laminarmq_kafka::batch::{BatchError, BatchLimits, Batches, Record, Records, batches};
 
+use super::isolation::Aborted;
 use crate::ClientError;
 
 /// Limit of the decompressed size of a batch: higher than any broker accepts, and low enough for
@@ -17,6 +18,7 @@ const LIMITS: BatchLimits = BatchLimits {
 pub struct Delivery {
     pub partition: i32,
     pub(super) data: Bytes,
+    pub(super) aborted: Aborted,
     pub(super) from: i64,
     /// Exclusive; `None`: all.
     pub(super) to: Option<i64>,
@@ -31,12 +33,13 @@ impl Delivery {
         batches(self.data.clone())
     }
 
-    /// Iterates over the records. The CRC of each batch is verified first. The iterator ends after
-    /// an error.
+    /// Iterates over the records, without control records and aborted transactions. The CRC of each
+    /// batch is verified first. The iterator ends after an error.
     pub fn records(&self) -> impl Iterator<Item = Result<Record, ClientError>> {
         let partition = self.partition;
         Wanted {
             batches: batches(self.data.clone()),
+            aborted: self.aborted.clone(),
             records: None,
             from: self.from,
             to: self.to,
@@ -56,6 +59,7 @@ pub(super) fn next_offset(data: &Bytes) -> Result<Option<i64>, BatchError> {
 
 struct Wanted {
     batches: Batches,
+    aborted: Aborted,
     /// The remaining records of the current batch.
     records: Option<Records>,
     from: i64,
@@ -70,11 +74,16 @@ impl Wanted {
                 Ok(batch) => batch,
                 Err(error) => return Some(Err(error)),
             };
+            match self.aborted.admits(&batch) {
+                Ok(true) => {}
+                Ok(false) => continue,
+                Err(error) => return Some(Err(error)),
+            }
             let header = batch.header();
             // A fetch may begin with a batch that ends before the requested offset.
             let before = header.next_offset() <= self.from;
             let behind = self.to.is_some_and(|to| header.base_offset >= to);
-            if before || behind || header.attributes.is_control() {
+            if before || behind {
                 continue;
             }
             return Some(batch.verify().and_then(|()| batch.records(&LIMITS)));
@@ -146,6 +155,7 @@ mod tests {
         let delivery = Delivery {
             partition: 0,
             data: Bytes::from(data.concat()),
+            aborted: Aborted::default(),
             from,
             to,
             next: 0,

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 
 use super::Assignment;
 use super::delivery::{Delivery, next_offset};
+use super::isolation::Aborted;
 use super::trouble::Trouble;
 use crate::clock;
 use crate::{Client, ClientError};
@@ -202,6 +203,7 @@ impl Fetcher {
             max_wait_ms: i32::try_from(WAIT.as_millis()).expect("a short wait"),
             min_bytes: 1,
             max_bytes: ANSWER_BYTES_MAX,
+            isolation_level: self.client.options().isolation.number(),
             topics: vec![FetchTopic {
                 topic: self.topic.clone(),
                 partitions: wanted.collect(),
@@ -281,6 +283,7 @@ impl Fetcher {
         let delivery = Delivery {
             partition,
             data,
+            aborted: Aborted::new(reported.aborted_transactions.unwrap_or_default()),
             from: slot.position,
             to: slot.to,
             next: slot.to.map_or(next, |to| next.min(to)),

@@ -2,6 +2,7 @@
 
 mod delivery;
 mod fetcher;
+mod isolation;
 mod trouble;
 
 use tokio::sync::mpsc;
@@ -9,6 +10,7 @@ use tokio::task::JoinHandle;
 
 pub use self::delivery::Delivery;
 use self::fetcher::Fetcher;
+pub use self::isolation::Isolation;
 use super::{Client, ClientError};
 
 /// Number of prefetched responses.

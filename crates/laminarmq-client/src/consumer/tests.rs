@@ -5,6 +5,7 @@ use super::super::fake_broker::{FakeBroker, Fault};
 use super::super::{Acks, ClientOptions, Missing, Producer, ProducerOptions};
 use super::*;
 use crate::clock;
+use crate::fake_transactions::{abort, commit, data, plain};
 
 const TOPIC: &str = "t";
 /// Records of each partition, in small batches, so that many fetches are needed.
@@ -185,4 +186,66 @@ async fn records_are_not_returned_twice() {
         broker.fault(ApiKey::Fetch, Fault::Stale);
     }
     assert_eq!(count, RECORDS);
+}
+
+/// Starts a broker whose partition 0 has overlapping transactions. The last stable offset is 13, after an abort marker.
+async fn with_transactions(isolation: Isolation, per_fetch: usize) -> Client {
+    let broker = FakeBroker::start(&[(TOPIC, 3)]).await;
+    let batches = [
+        data(1, "a"),
+        data(2, "aborted"),
+        commit(1),
+        data(1, "aborted"),
+        plain(-1, "b"),
+        abort(1),
+        data(1, "c"),
+        data(2, "aborted"),
+        abort(2),
+        plain(2, "d"),
+        commit(1),
+        data(1, "aborted"),
+        abort(1),
+        data(3, "open"),
+        plain(-1, "e"),
+    ];
+    broker.store(TOPIC, 0, &batches, per_fetch);
+    let options = ClientOptions {
+        isolation,
+        ..ClientOptions::default()
+    };
+    let client = Client::connect(&[broker.address()], options).await;
+    client.expect("connects")
+}
+
+async fn read_to_end(client: &Client, from: i64) -> String {
+    let bounds = client.bounds(TOPIC, &[0]).await.expect("bounds");
+    let assignment = Assignment {
+        partition: 0,
+        from,
+        to: Some(bounds[&0].1),
+    };
+    read(client, &[assignment]).await.expect("read")[0].join(" ")
+}
+
+#[tokio::test]
+async fn only_committed_records_are_read_by_default() {
+    for per_fetch in [1, 2, 3, 100] {
+        let client = with_transactions(Isolation::default(), per_fetch).await;
+        for (from, values) in [(0, "a b c d"), (3, "b c d"), (7, "d"), (11, "")] {
+            assert_eq!(read_to_end(&client, from).await, values, "{per_fetch}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn read_uncommitted_returns_all_records_but_no_markers() {
+    let client = with_transactions(Isolation::ReadUncommitted, 100).await;
+    assert_eq!(read_to_end(&client, 7).await, "aborted d aborted open e");
+}
+
+#[tokio::test]
+async fn open_transactions_are_found() {
+    let client = with_transactions(Isolation::default(), 1).await;
+    let unstable = client.unstable_offsets(TOPIC, &[0, 1]).await;
+    assert_eq!(Vec::from_iter(unstable.expect("offsets")), [(0, 13..15)]);
 }

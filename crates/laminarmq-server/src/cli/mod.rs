@@ -14,6 +14,7 @@ mod gaps;
 mod group;
 mod health;
 mod interrupt;
+mod isolation;
 mod log;
 mod man_pages;
 mod membership;

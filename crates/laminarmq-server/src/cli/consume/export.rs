@@ -9,6 +9,7 @@ use super::export_file::{Content, ExportFile};
 use super::format::{Fields, Printable};
 use super::json;
 use super::stop::StopSignal;
+use crate::cli::isolation::{IsolationArgs, warn_of_open_transactions};
 use crate::cli::topic_config::TopicConfig;
 use crate::cli::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
@@ -43,6 +44,8 @@ pub(in crate::cli) struct ExportArgs {
     #[arg(short, long, value_name = "FILE", conflicts_with = "file")]
     output: Option<PathBuf>,
     #[command(flatten)]
+    isolation: IsolationArgs,
+    #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
     pub(in crate::cli) json: JsonArgs,
@@ -71,7 +74,7 @@ struct Export {
 pub(in crate::cli) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     let start = clock::now();
     let mut stop = StopSignal::listen()?;
-    let client = args.brokers.connect().await?;
+    let client = args.isolation.connect(&args.brokers).await?;
     let topic = client.topic(&args.topic, Missing::Refuse).await?;
     let file = args.file.as_deref().or(args.output.as_deref());
     let file = file.filter(|file| *file != Path::new("-"));
@@ -84,6 +87,7 @@ pub(in crate::cli) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         None => (Sink::Stdout(Out::stdout()), Content::default()),
     };
     let assignments = assign(&client, &topic, &earlier).await?;
+    warn_of_open_transactions(&client, &topic).await?;
     let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
     let total = total.sum::<i64>().unsigned_abs();
     let progress = Progress::new("exporting", Unit::Records, total);

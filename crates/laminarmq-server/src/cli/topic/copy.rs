@@ -5,6 +5,7 @@ use laminarmq_kafka::batch::Record;
 use serde_json::json;
 
 use crate::cli::interrupt::Interrupt;
+use crate::cli::isolation::{IsolationArgs, warn_of_open_transactions};
 use crate::cli::topic_config::TopicConfig;
 use crate::cli::transfer::{Route, Transfer};
 use crate::cli::{BrokerArgs, JsonArgs};
@@ -46,6 +47,8 @@ pub(in crate::cli) struct CopyArgs {
     #[arg(long)]
     append: bool,
     #[command(flatten)]
+    isolation: IsolationArgs,
+    #[command(flatten)]
     brokers: BrokerArgs,
     #[command(flatten)]
     pub(in crate::cli) json: JsonArgs,
@@ -54,7 +57,7 @@ pub(in crate::cli) struct CopyArgs {
 #[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     let mut interrupt = Interrupt::listen()?;
-    let source = args.brokers.connect().await?;
+    let source = args.isolation.connect(&args.brokers).await?;
     let target = match &args.to_brokers {
         Some(Brokers(brokers)) => Client::connect(brokers, ClientOptions::default()).await?,
         None => source.clone(),
@@ -72,6 +75,7 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
         reported => reported?,
     };
     let ranges = source.bounds(&from.name, &from.numbers()).await?;
+    warn_of_open_transactions(&source, &from).await?;
     let mut transfer = if from.partitions.len() == to.partitions.len() {
         let route = Route {
             client: &target,
