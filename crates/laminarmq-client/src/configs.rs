@@ -1,13 +1,19 @@
 //! Topic configs: the source of each value, and changes.
 
+use std::collections::BTreeMap;
+
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_configs::{
     DescribeConfigsResource, DescribeConfigsResourceResult,
 };
 use laminarmq_kafka::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
-use laminarmq_kafka::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use laminarmq_kafka::messages::{
+    DescribeConfigsRequest, DescribeConfigsResponse, IncrementalAlterConfigsRequest,
+};
 
-use super::{Client, ClientError};
+use super::cluster::Purpose;
+use super::retry::Attempts;
+use super::{Client, ClientError, Missing, Topic};
 
 /// The resource type of topics in the protocol.
 const TOPIC: i8 = 2;
@@ -90,26 +96,51 @@ impl Client {
 
     /// The configs of a topic, by name. `None`: the broker is too old to return them.
     pub async fn topic_settings(&self, topic: &str) -> Result<Option<Vec<Setting>>, ClientError> {
-        let request = DescribeConfigsRequest {
-            resources: vec![DescribeConfigsResource {
-                resource_type: TOPIC,
-                resource_name: topic.to_owned(),
-                configuration_keys: None,
-            }],
-            ..DescribeConfigsRequest::default()
-        };
-        let response = match self.ask(&request).await {
-            Err(ClientError::Unsupported { .. }) => return Ok(None),
-            answer => answer?,
-        };
-        let what = || format!("cannot read the settings of topic `{topic}`");
-        let result = response.results.into_iter().next();
-        let result = result
-            .ok_or_else(|| ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
-        done(what, topic, result.error_code, result.error_message)?;
-        let mut settings: Vec<_> = result.configs.into_iter().map(setting).collect();
-        settings.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(Some(settings))
+        match self.ask(&describe(topic)).await {
+            Err(ClientError::Unsupported { .. }) => Ok(None),
+            response => settings(topic, response?).map(Some),
+        }
+    }
+
+    /// Waits until the leaders of all partitions know a topic, and have configs for which `is_current` is true. Brokers
+    /// learn of a new topic or a change some time after the request has succeeded.
+    pub async fn await_settings(
+        &self,
+        topic: &str,
+        is_current: impl Fn(&[Setting]) -> bool,
+    ) -> Result<Topic, ClientError> {
+        let mut attempts = Attempts::within(self.options().delivery_timeout);
+        loop {
+            match self.check_leaders(topic, &is_current).await {
+                Ok(topic) => return Ok(topic),
+                Err(error @ ClientError::NoSuchTopic(_)) => attempts.again(error).await?,
+                Err(error) => attempts.after(error).await?,
+            }
+        }
+    }
+
+    async fn check_leaders(
+        &self,
+        name: &str,
+        is_current: &impl Fn(&[Setting]) -> bool,
+    ) -> Result<Topic, ClientError> {
+        let topic = self.topic(name, Missing::Refuse).await?;
+        let mut leaders = BTreeMap::new();
+        for partition in topic.numbers() {
+            leaders.insert(self.leader_node(name, partition).await?, partition);
+        }
+        for (leader, partition) in leaders {
+            let connection = self.node(leader, name, partition, Purpose::Queries).await?;
+            if !is_current(&settings(name, connection.call(&describe(name)).await?)?) {
+                let what = format!("node {leader} does not have the new configs of `{name}`");
+                return Err(ClientError::refused(
+                    what,
+                    ErrorCode::REQUEST_TIMED_OUT,
+                    None,
+                ));
+            }
+        }
+        Ok(topic)
     }
 
     /// Changes configs of a topic atomically; others keep their values. With `dry_run` the broker
@@ -147,6 +178,28 @@ impl Client {
             .ok_or_else(|| ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
         done(what, topic, result.error_code, result.error_message)
     }
+}
+
+fn describe(topic: &str) -> DescribeConfigsRequest {
+    DescribeConfigsRequest {
+        resources: vec![DescribeConfigsResource {
+            resource_type: TOPIC,
+            resource_name: topic.to_owned(),
+            configuration_keys: None,
+        }],
+        ..DescribeConfigsRequest::default()
+    }
+}
+
+fn settings(topic: &str, response: DescribeConfigsResponse) -> Result<Vec<Setting>, ClientError> {
+    let what = || format!("cannot read the settings of topic `{topic}`");
+    let result = response.results.into_iter().next();
+    let result = result
+        .ok_or_else(|| ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
+    done(what, topic, result.error_code, result.error_message)?;
+    let mut settings: Vec<_> = result.configs.into_iter().map(setting).collect();
+    settings.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(settings)
 }
 
 fn done(

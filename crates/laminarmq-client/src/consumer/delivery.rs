@@ -1,7 +1,9 @@
 //! The batches of one partition in a fetch response, and the requested records in them.
 
 use bytes::Bytes;
-use laminarmq_kafka::batch::{BatchError, BatchLimits, Batches, Record, Records, batches};
+use laminarmq_kafka::batch::{
+    BatchError, BatchLimits, Batches, Compression, Record, Records, batches,
+};
 
 use super::isolation::Aborted;
 use crate::ClientError;
@@ -36,6 +38,14 @@ impl Delivery {
     /// Iterates over the records, without control records and aborted transactions. The CRC of each
     /// batch is verified first. The iterator ends after an error.
     pub fn records(&self) -> impl Iterator<Item = Result<Record, ClientError>> {
+        let records = self.records_with_codec();
+        records.map(|record| record.map(|(record, _)| record))
+    }
+
+    /// The same, with the codec of the batch of each record.
+    pub fn records_with_codec(
+        &self,
+    ) -> impl Iterator<Item = Result<(Record, Compression), ClientError>> {
         let partition = self.partition;
         Wanted {
             batches: batches(self.data.clone()),
@@ -45,6 +55,22 @@ impl Delivery {
             to: self.to,
         }
         .map(move |record| record.map_err(|source| ClientError::Batch { partition, source }))
+    }
+
+    /// Whether compaction has removed records from the offsets of this delivery, or from its first or last batch.
+    pub fn has_holes(&self) -> bool {
+        let mut expected = self.from;
+        let headers = self.batches().flatten().map(|batch| *batch.header());
+        for header in headers.filter(|header| header.next_offset() > self.from) {
+            if expected >= self.next {
+                break;
+            }
+            if header.base_offset > expected || header.record_count <= header.last_offset_delta {
+                return true;
+            }
+            expected = header.next_offset();
+        }
+        false
     }
 }
 
@@ -92,7 +118,7 @@ impl Wanted {
 }
 
 impl Iterator for Wanted {
-    type Item = Result<Record, BatchError>;
+    type Item = Result<(Record, Compression), BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
@@ -117,7 +143,8 @@ impl Iterator for Wanted {
                     let wanted =
                         record.offset >= self.from && self.to.is_none_or(|to| record.offset < to);
                     if wanted {
-                        return Some(Ok(record));
+                        let codec = records.header().attributes.codec();
+                        return Some(codec.map(|codec| (record, codec)));
                     }
                 }
             }
@@ -129,7 +156,7 @@ impl Iterator for Wanted {
 mod tests {
     use bytes::BytesMut;
     use laminarmq_kafka::batch::{
-        BatchBuilder, Compression, HEAD_BYTES, NewRecord, set_base_offset_and_epoch,
+        BatchBuilder, BatchHeader, HEAD_BYTES, NewRecord, set_base_offset_and_epoch,
     };
 
     use super::*;
@@ -190,6 +217,29 @@ mod tests {
             (5..10).collect::<Vec<_>>()
         );
         assert_eq!(read(&data, 15, None).expect("good"), Vec::<i64>::new());
+    }
+
+    #[test]
+    fn holes_are_found_within_the_requested_offsets() {
+        let emptied = Bytes::copy_from_slice(&BatchHeader::empty_batch(15, 4, 0));
+        let data = [
+            batch(Compression::None, 0, 5),
+            batch(Compression::None, 10, 5),
+            emptied,
+        ];
+        for (from, next, has_holes) in
+            [(2, 5, false), (2, 6, true), (10, 15, false), (10, 20, true)]
+        {
+            let delivery = Delivery {
+                partition: 0,
+                data: Bytes::from(data.concat()),
+                aborted: Aborted::default(),
+                from,
+                to: Some(next),
+                next,
+            };
+            assert_eq!(delivery.has_holes(), has_holes, "{from}..{next}");
+        }
     }
 
     #[test]

@@ -170,7 +170,7 @@ impl Producer {
                 client: client.clone(),
                 topic: topic.name.clone(),
                 acks: options.acks,
-                codec: options.codec,
+                keeps_timestamps: false,
                 identity,
                 sequences: sequences.map(Arc::new),
                 refusals: Arc::default(),
@@ -181,6 +181,18 @@ impl Producer {
             keyless,
             sticky: (first, 0),
         })
+    }
+
+    /// Makes it an error if the broker replaces the timestamps of a batch (`LogAppendTime`). That batch is written
+    /// nevertheless.
+    pub fn keep_timestamps(&mut self) {
+        assert!(self.queues.is_empty(), "no record was added yet");
+        self.target.keeps_timestamps = true;
+    }
+
+    /// Sets the codec for the following records. A batch is compressed if any of its records has a codec.
+    pub fn set_codec(&mut self, codec: Compression) {
+        self.options.codec = codec;
     }
 
     /// Adds a record to `partition`, or to the one that is selected by its key. Waits while the queue of that
@@ -211,7 +223,7 @@ impl Producer {
         if queue.is_full_for(record, self.options.batch_bytes) && !queue.send().await {
             return Err(Stopped);
         }
-        if let Err(error) = queue.push(record, tag, now) {
+        if let Err(error) = queue.push(record, self.options.codec, tag, now) {
             self.target.refusals.add(tag, error);
         }
         Ok(())

@@ -10,7 +10,8 @@ use std::time::Instant;
 use bytes::Bytes;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{
-    BatchBuilder, BatchLimits, Compression, HEAD_BYTES, NewRecord, ProducerStamp, Record, records,
+    BatchBuilder, BatchHeader, BatchLimits, Compression, HEAD_BYTES, NewRecord, ProducerStamp,
+    Record, records,
 };
 use laminarmq_kafka::messages::produce::{PartitionProduceData, TopicProduceData};
 use laminarmq_kafka::messages::{ApiVersionsRequest, ProduceRequest};
@@ -32,7 +33,8 @@ pub(super) struct Target {
     pub(super) client: Client,
     pub(super) topic: String,
     pub(super) acks: Acks,
-    pub(super) codec: Compression,
+    /// Whether it is an error if the broker replaces timestamps.
+    pub(super) keeps_timestamps: bool,
     pub(super) identity: Option<Identity>,
     /// Set if each partition must get a prefix of its records; has the first sequence numbers.
     pub(super) sequences: Option<Arc<Sequences>>,
@@ -61,7 +63,6 @@ type Spare = Arc<Mutex<Option<Batch>>>;
 #[derive(Debug)]
 pub(super) struct PartitionQueue {
     batch: Batch,
-    codec: Compression,
     spare: Spare,
     /// Time at which the first record was added to the open batch.
     opened: Option<Instant>,
@@ -70,9 +71,9 @@ pub(super) struct PartitionQueue {
 }
 
 impl Batch {
-    fn new(codec: Compression) -> Self {
+    fn new() -> Self {
         Self {
-            builder: BatchBuilder::new(codec),
+            builder: BatchBuilder::new(Compression::None),
             tags: Vec::new(),
         }
     }
@@ -93,8 +94,7 @@ impl PartitionQueue {
             },
         };
         Self {
-            batch: Batch::new(target.codec),
-            codec: target.codec,
+            batch: Batch::new(),
             opened: None,
             queue,
             task: tokio::spawn(sender.run(batches, Arc::clone(&spare))),
@@ -115,9 +115,13 @@ impl PartitionQueue {
     pub(super) fn push(
         &mut self,
         record: &NewRecord<'_>,
+        codec: Compression,
         tag: u64,
         now: Instant,
     ) -> Result<(), ClientError> {
+        if codec != Compression::None || self.batch.builder.is_empty() {
+            self.batch.builder.set_codec(codec);
+        }
         self.batch
             .builder
             .push(record)
@@ -139,7 +143,7 @@ impl PartitionQueue {
             return false;
         };
         let spare = lock(&self.spare).take();
-        let next = spare.unwrap_or_else(|| Batch::new(self.codec));
+        let next = spare.unwrap_or_else(Batch::new);
         place.send(std::mem::replace(&mut self.batch, next));
         self.opened = None;
         true
@@ -221,11 +225,13 @@ impl Sender {
         let records: Vec<Record> = records(batch, &LIMITS)
             .and_then(Iterator::collect)
             .expect("our own batch can be read");
+        let codec = BatchHeader::parse(batch).and_then(|header| header.attributes.codec());
+        let codec = codec.expect("our own batch has a codec");
         let half = records.len() / 2;
         // A stack: the last part is sent first.
         let mut parts = vec![half..records.len(), 0..half];
         while let Some(part) = parts.pop() {
-            let mut builder = BatchBuilder::new(self.target.codec);
+            let mut builder = BatchBuilder::new(codec);
             for record in &records[part.clone()] {
                 push_again(&mut builder, record);
             }
@@ -326,9 +332,13 @@ impl Target {
             }],
             ..ProduceRequest::default()
         };
+        let header = BatchHeader::parse(batch).expect("our own batch can be read");
         let mut attempts = Attempts::within(self.client.options().delivery_timeout);
         loop {
-            match self.attempt(partition, &request).await {
+            match self
+                .attempt(partition, &request, header.max_timestamp)
+                .await
+            {
                 Ok(base_offset) => return Ok(base_offset),
                 Err(error) => {
                     self.client.forget(&self.topic);
@@ -342,6 +352,7 @@ impl Target {
         &self,
         partition: i32,
         request: &ProduceRequest,
+        max_timestamp: i64,
     ) -> Result<Option<i64>, ClientError> {
         if self.acks == Acks::None {
             let leader = self.client.leader(&self.topic, partition).await?;
@@ -366,7 +377,18 @@ impl Target {
             let code = ErrorCode::UNKNOWN_SERVER_ERROR;
             return Err(ClientError::refused(what(), code, message));
         };
+        // For a duplicate, Kafka returns the largest timestamp of the batch, even with `CreateTime`.
+        let is_replaced = ![-1, max_timestamp].contains(&answer.log_append_time_ms);
         match answer.error_code {
+            ErrorCode::NONE if self.keeps_timestamps && is_replaced => {
+                let message = format!(
+                    "the broker replaced the timestamps from offset {} on, since the topic has \
+                     message.timestamp.type=LogAppendTime",
+                    answer.base_offset
+                );
+                let code = ErrorCode::INVALID_CONFIG;
+                Err(ClientError::refused(what(), code, Some(message)))
+            }
             ErrorCode::NONE => Ok(Some(answer.base_offset).filter(|offset| *offset >= 0)),
             // An earlier attempt was written, and only its response was lost.
             ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(None),

@@ -86,6 +86,12 @@ impl BatchBuilder {
         self
     }
 
+    /// Sets the codec of this batch, including the records that it already has, and of the following ones.
+    pub fn set_codec(&mut self, codec: Compression) -> &mut Self {
+        self.codec = codec;
+        self
+    }
+
     /// Number of records so far.
     #[must_use]
     pub fn record_count(&self) -> usize {
