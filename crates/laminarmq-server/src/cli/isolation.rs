@@ -5,7 +5,7 @@ use clap::Args;
 use crate::cli::BrokerArgs;
 use crate::failure::Failure;
 use crate::output;
-use laminarmq_client::{Client, ClientError, ClientOptions, Isolation, Topic};
+use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions, Isolation, Topic};
 
 /// The isolation level, for every command that reads records.
 #[derive(Debug, Clone, Args)]
@@ -23,12 +23,20 @@ pub(super) struct IsolationArgs {
 impl IsolationArgs {
     /// Creates a client for `brokers` that reads with this isolation level.
     pub(super) async fn connect(&self, brokers: &BrokerArgs) -> Result<Client, Failure> {
-        let options = ClientOptions {
-            isolation: self.isolation_level,
-            ..ClientOptions::default()
-        };
-        Ok(Client::connect(&brokers.addresses()?, options).await?)
+        connect(&brokers.addresses()?, self.isolation_level).await
     }
+}
+
+/// Creates a client that reads with this isolation level.
+pub(super) async fn connect(
+    brokers: &[BrokerAddress],
+    isolation: Isolation,
+) -> Result<Client, Failure> {
+    let options = ClientOptions {
+        isolation,
+        ..ClientOptions::default()
+    };
+    Ok(Client::connect(brokers, options).await?)
 }
 
 fn parse(text: &str) -> Result<Isolation, String> {

@@ -1,331 +1,345 @@
-//! Writes many records to a topic, so that the same command can continue after any interruption without losing or
-//! repeating a record: `topic import` and `topic copy`.
+//! Writes many records to a topic as they are, so that the same command can continue after any interruption without
+//! losing a record: `topic import` and `topic copy`.
 //!
 //! - Each partition gets the records of its source in order, and nothing after a record that was not written.
-//! - Before the first record, the positions in the source and the producer id are stored in the target cluster, as
-//!   committed offsets of a group that belongs to the source. A file would be missing on another machine, and would
-//!   need a writable directory.
-//! - The log of the target determines how much was written since then: its batches have the producer id and sequence
-//!   numbers. So nothing is saved while records are written, and a crash needs no special case.
-//! - The next process continues with the same producer id. If a batch of its predecessor arrives late, the broker
-//!   rejects one of the two.
+//! - A config that would reject, change or delete a record is overridden before that record is sent, and restored at
+//!   the end.
+
+pub(super) mod codec_field;
+mod losses;
+mod obstacles;
+mod overrides;
+mod positions;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use laminarmq_kafka::batch::{Compression, NewRecord};
-use serde::{Deserialize, Serialize};
 
+pub(super) use self::losses::Losses;
+use self::obstacles::{Obstacle, Obstacles};
+use self::overrides::Overrides;
+use self::positions::{Bounds, Positions};
+pub(super) use self::positions::{Reading, Source};
+use crate::cli::isolation;
+use crate::cli::topic_config::{Configs, TopicConfig, limit};
 use crate::failure::Failure;
-use crate::output::human;
+use crate::output::{self, human};
 use laminarmq_client::clock;
 use laminarmq_client::{
-    Acks, AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Identity, Producer,
-    ProducerOptions, Sequences, Stopped, Summary, Topic, identity, written_by,
+    Acks, BrokerAddress, Client, Isolation, Producer, ProducerOptions, Stopped, Summary, Topic,
 };
 
 /// Batch size in bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
+/// Creates a client for the cluster of a target. It reads the written batches even after an open transaction.
+pub(super) async fn connect(brokers: &[BrokerAddress]) -> Result<Client, Failure> {
+    isolation::connect(brokers, Isolation::ReadUncommitted).await
+}
+
+/// Where the records of a transfer come from.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Origin<'a> {
+    /// A topic, whose config is known unless they were printed by `consume`. It has accepted them once, so the target
+    /// accepts them too.
+    Topic(Option<&'a TopicConfig>),
+    /// Another program. The target validates them as usual.
+    Other,
+}
+
 /// A source of records and their target.
 #[derive(Debug)]
 pub(super) struct Route<'a> {
+    /// From [`connect`].
     pub(super) client: &'a Client,
     pub(super) topic: &'a Topic,
-    /// The group that stores the positions; its name describes the source.
-    pub(super) group: String,
-    /// Differs for another source of the same name.
-    pub(super) source: u32,
-    /// The first position in the source, for each partition of the target.
-    pub(super) starts: BTreeMap<i32, i64>,
+    /// If it has another number of partitions, keys select the partitions, and the transfer cannot be continued.
+    pub(super) source: Source,
+    pub(super) origin: Origin<'a>,
     /// Start a new transfer even if the target has records.
     pub(super) append: bool,
 }
 
-/// The metadata of a stored position.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Saved {
-    /// The id of the target topic: another topic of the same name has none of the records.
-    topic: String,
-    source: u32,
-    /// The producer that writes the records after the position; -1: none of them is written.
-    producer: i64,
-    epoch: i16,
-    /// The end offset of the partition before that producer wrote to it.
-    since: i64,
+/// A record with its place in the source.
+#[derive(Debug)]
+pub(super) struct Item<'a> {
+    pub(super) record: NewRecord<'a>,
+    pub(super) codec: Compression,
+    pub(super) partition: i32,
+    /// The position after the record.
+    pub(super) next: i64,
+    /// Increases from record to record, and identifies this one in the summary.
+    pub(super) tag: u64,
 }
 
-impl Saved {
-    fn new(topic: &Topic, source: u32) -> Self {
+/// A time on both clocks, which is read once for many records.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Now {
+    steady: Instant,
+    pub(super) wall_ms: i64,
+}
+
+impl Now {
+    pub(super) fn read() -> Self {
         Self {
-            topic: topic.id.to_string(),
-            source,
-            producer: -1,
-            epoch: -1,
-            since: 0,
+            steady: clock::now(),
+            wall_ms: clock::wall_ms(),
         }
     }
 }
 
-/// The progress of one partition.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Part {
-    /// The position in the source after the last record that was processed.
-    pub(super) position: i64,
-    /// The number of records from there on that are already in the target.
-    pub(super) written: u64,
+/// The result of a transfer.
+#[derive(Debug)]
+pub(super) struct Outcome {
+    pub(super) summary: Summary,
+    /// Set if configs could not be overridden or restored.
+    pub(super) failure: Option<Failure>,
 }
 
-/// A transfer in progress.
+impl Outcome {
+    /// Whether all processed records were written, and the topic has its configs.
+    pub(super) fn is_clean(&self) -> bool {
+        self.summary.failures.is_empty()
+            && self.summary.refused_count == 0
+            && self.failure.is_none()
+    }
+}
+
+/// A transfer in progress. It must end with [`Self::finish`].
 #[derive(Debug)]
 pub(super) struct Transfer {
-    /// `None`: the partition of a record depends on its key, so the transfer cannot be continued.
-    coordinator: Option<Coordinator>,
     topic: String,
-    /// Without a producer.
-    saved: Saved,
     producer: Producer,
-    pub(super) parts: BTreeMap<i32, Part>,
+    /// `None`: the partition of a record depends on its key.
+    positions: Option<Positions>,
+    obstacles: Obstacles,
+    overrides: Overrides,
+    failure: Option<Failure>,
 }
 
 impl Transfer {
     /// Starts a transfer, or continues an earlier one.
     pub(super) async fn open(route: Route<'_>) -> Result<Self, Failure> {
-        let Route { client, topic, .. } = route;
-        let new = Saved::new(topic, route.source);
-        let coordinator = Coordinator::of(client, &route.group);
-        let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
-        let known = coordinator.committed_with_metadata(None).await?;
-        let known = read(known.get(&topic.name), &new);
-        if known.is_empty() && !route.append {
-            refuse_records(&topic.name, &bounds)?;
-        }
-        let positions = route.starts.into_iter().map(|(partition, start)| {
-            let known = known.get(&partition);
-            let position = known.map_or(start, |(position, _)| *position);
-            let written = 0;
-            (partition, Part { position, written })
-        });
-        let mut parts: BTreeMap<i32, Part> = positions.collect();
-
-        let writers = known.values().map(|(_, saved)| saved);
-        let (producer, sequences) = match writers
-            .filter(|saved| saved.producer >= 0)
-            .max_by_key(|saved| saved.producer)
-        {
-            Some(saved) => {
-                let producer = Identity {
-                    id: saved.producer,
-                    epoch: saved.epoch,
-                };
-                let since = known
-                    .iter()
-                    .map(|(partition, (_, saved))| (*partition, saved.since));
-                let since: BTreeMap<i32, i64> = since.collect();
-                let written = written_by(client, &topic.name, producer, &since).await?;
-                for (partition, sequence) in &written {
-                    if let (Some(part), Some((_, end))) =
-                        (parts.get_mut(partition), bounds.get(partition))
-                    {
-                        part.written = records_before(*sequence, end - since[partition]);
-                    }
-                }
-                (producer, written)
-            }
-            None => {
-                let Some(producer) = identity(client).await? else {
-                    let what = "the broker does not support idempotent producers";
-                    return Err(Failure::failed(what).hint("update it to Kafka 0.11 or later"));
-                };
-                let saved = |partition| Saved {
-                    producer: producer.id,
-                    epoch: producer.epoch,
-                    since: bounds.get(&partition).map_or(0, |(_, end)| *end),
-                    ..new.clone()
-                };
-                save(&coordinator, &topic.name, &parts, saved).await?;
-                (producer, Sequences::new())
+        let mut overrides = Overrides::open(route.client, route.topic).await?;
+        let configs = overrides.originals();
+        let (mut producer, positions) = match start(&route, &configs).await {
+            Ok(started) => started,
+            Err(failure) => {
+                // Those of a transfer that was killed. If this fails too, the next one tries again.
+                let _ = overrides.restore().await;
+                return Err(failure);
             }
         };
-        Ok(Self {
-            coordinator: Some(coordinator),
-            topic: topic.name.clone(),
-            saved: new,
-            producer: {
-                let options = options(client, topic).await;
-                Producer::resume(client, topic, options, producer, sequences).await?
-            },
-            parts,
-        })
-    }
-
-    /// Starts a transfer that selects partitions by key. It continues after rejected records.
-    pub(super) async fn by_key(
-        client: &Client,
-        topic: &Topic,
-        append: bool,
-    ) -> Result<Self, Failure> {
-        let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
-        if !append {
-            refuse_records(&topic.name, &bounds)?;
+        producer.keep_timestamps();
+        let mut obstacles = Obstacles::of(&configs);
+        match route.origin {
+            Origin::Topic(Some(config)) => warn_of_losses(config, &route.topic.name, &configs),
+            Origin::Topic(None) => {}
+            Origin::Other => {
+                for rejection in [Obstacle::Timestamp, Obstacle::NoKey, Obstacle::Size] {
+                    obstacles.forget(rejection);
+                }
+            }
         }
         Ok(Self {
-            coordinator: None,
-            topic: topic.name.clone(),
-            saved: Saved::new(topic, 0),
-            producer: Producer::open(client, topic, options(client, topic).await).await?,
-            parts: BTreeMap::new(),
+            topic: route.topic.name.clone(),
+            producer,
+            positions,
+            obstacles,
+            overrides,
+            failure: None,
         })
-    }
-
-    /// Writes all records after the stored positions, even if earlier runs have written some of them. For a source that may
-    /// have fewer records than before, so that their number does not determine where to continue.
-    pub(super) fn repeat(&mut self) {
-        for part in self.parts.values_mut() {
-            part.written = 0;
-        }
     }
 
     /// Whether the same command can continue the transfer.
     pub(super) fn is_resumable(&self) -> bool {
-        self.coordinator.is_some()
+        self.positions.is_some()
+    }
+
+    /// The time since which earlier runs have not read the source completely; `None`: there were none.
+    pub(super) fn read_ms(&self) -> Option<i64> {
+        self.positions.as_ref()?.read_ms()
+    }
+
+    /// The offsets that the source has lost since the last run, by partition.
+    pub(super) fn gaps(&self) -> BTreeMap<i32, Range<i64>> {
+        let positions = self.positions.as_ref();
+        positions.map(|it| it.gaps.clone()).unwrap_or_default()
+    }
+
+    /// Whether earlier runs have written records that were not read again yet.
+    pub(super) fn is_behind(&self) -> bool {
+        self.positions.as_ref().is_some_and(Positions::is_behind)
     }
 
     /// The number of records at the start of the source that earlier runs have written, if it is read from position 0
     /// again.
     pub(super) fn rewind(&mut self) -> u64 {
-        for part in self.parts.values_mut() {
+        let parts = self
+            .positions
+            .iter_mut()
+            .flat_map(|it| it.parts.values_mut());
+        let written = parts.map(|part| {
             part.written += u64::try_from(part.position).unwrap_or(0);
             part.position = 0;
-        }
-        self.parts.values().map(|part| part.written).sum()
+            part.written
+        });
+        written.sum()
     }
 
-    /// Returns the offset from which the source topic is read, and where a partition begins if `start` is its first
-    /// offset.
-    pub(super) fn start_at(&mut self, partition: i32, start: i64) -> i64 {
-        let Some(part) = self.parts.get_mut(&partition) else {
-            return start;
-        };
-        if part.position < start {
-            // The records since the position were deleted in the source. Without them, the others are found by their
-            // offsets, which are contiguous unless there were transactions.
-            let written = i64::try_from(part.written).unwrap_or(0);
-            let position = start.max(part.position + written);
-            *part = Part {
-                position,
-                written: 0,
-            };
-        }
-        part.position
+    /// The position after the last processed record of `partition`, if the transfer has positions.
+    pub(super) fn position(&self, partition: i32) -> Option<i64> {
+        Some(self.positions.as_ref()?.parts.get(&partition)?.position)
     }
 
-    /// The position after the last processed record of `partition`.
-    pub(super) fn position(&self, partition: i32) -> i64 {
-        self.parts.get(&partition).map_or(0, |part| part.position)
+    /// Moves the position of `partition` past offsets without records.
+    pub(super) fn skip_to(&mut self, partition: i32, next: i64) {
+        if let Some(positions) = &mut self.positions {
+            positions.parts.entry(partition).or_default().position = next;
+        }
     }
 
-    /// Writes the next record of `partition`, unless it is already there. `next` is the position in the source after
-    /// it. Cancel safe: the record is either processed or not.
-    pub(super) async fn push(
-        &mut self,
-        partition: i32,
-        next: i64,
-        record: &NewRecord<'_>,
-        tag: u64,
-        now: Instant,
-    ) -> Result<(), Stopped> {
-        if self.coordinator.is_none() {
-            return self.producer.push(record, None, tag, now).await;
-        }
-        let part = self.parts.entry(partition).or_default();
-        if part.written > 0 {
+    /// Writes the next record of a partition, unless it is already there. After an error, [`Self::finish`] returns the
+    /// reason.
+    pub(super) async fn push(&mut self, item: &Item<'_>, now: Now) -> Result<(), Stopped> {
+        if let Some(positions) = &mut self.positions
+            && let Some(part) = positions.parts.get_mut(&item.partition)
+            && part.written > 0
+        {
             part.written -= 1;
-        } else {
-            let partition = usize::try_from(partition).ok();
-            self.producer.push(record, partition, tag, now).await?;
-            if self.producer.has_refused() {
-                return Err(Stopped);
-            }
+            part.position = item.next;
+            return Ok(());
         }
-        part.position = next;
+        while let Some(obstacle) = self.obstacles.take(&item.record, now.wall_ms) {
+            self.remove(obstacle).await?;
+        }
+        let partition = usize::try_from(item.partition)
+            .ok()
+            .filter(|_| self.is_resumable());
+        self.producer.set_codec(item.codec);
+        self.producer
+            .push(&item.record, partition, item.tag, now.steady)
+            .await?;
+        if self.is_resumable() && self.producer.has_refused() {
+            return Err(Stopped);
+        }
+        self.skip_to(item.partition, item.next);
         Ok(())
     }
 
-    /// Waits until all records are acknowledged, and stores the positions. `is_complete`: there is nothing to continue.
-    pub(super) async fn finish(self, is_complete: bool) -> Summary {
+    async fn remove(&mut self, obstacle: Obstacle) -> Result<(), Stopped> {
+        let (topic, purpose) = (&self.topic, obstacle.purpose());
+        let applied = self.overrides.apply(obstacle.overrides()).await;
+        match (applied, obstacle) {
+            (_, Obstacle::Retention) => output::warn(format_args!(
+                "some records are older than the retention of `{topic}`, which may delete them after this command: \
+                 `laminarmq topic alter-config {topic} -c retention.ms=-1` keeps all records"
+            )),
+            (Ok(names), _) if names.is_empty() => {}
+            (Ok(names), _) => output::note(format_args!(
+                "changing {} of `{topic}` until this command ends, {purpose}",
+                names.join(", ")
+            )),
+            (Err(error), Obstacle::AppendTime) => {
+                let what =
+                    format_args!("`{topic}` would replace the timestamps of the records: {error}");
+                let hint = "set message.timestamp.type=CreateTime, then run the same command again";
+                self.failure = Some(Failure::failed(what).hint(hint));
+                return Err(Stopped);
+            }
+            // The broker may accept the record nevertheless, and reports it otherwise.
+            (Err(error), _) => output::warn(format_args!(
+                "cannot change the configs of `{topic}` {purpose}: {error}"
+            )),
+        }
+        Ok(())
+    }
+
+    /// Waits until all records are acknowledged, restores the configs, and stores the positions. `is_complete`: the
+    /// source was read to its end.
+    pub(super) async fn finish(mut self, is_complete: bool) -> Outcome {
         let summary = self.producer.finish().await;
-        let is_clean = summary.failures.is_empty() && summary.refused_count == 0;
+        if let Err(error) = self.overrides.restore().await {
+            let (topic, configs) = (&self.topic, self.overrides.pending().join(", "));
+            let what = format_args!("cannot restore {configs} of `{topic}`: {error}");
+            let failure = Failure::failed(what).hint("run the same command again to continue");
+            self.failure.get_or_insert(failure);
+        }
+        let outcome = Outcome {
+            summary,
+            failure: self.failure,
+        };
         // Otherwise the position of a partition is before records that are already written.
-        let is_past = self.parts.values().all(|part| part.written == 0);
-        if let Some(coordinator) = self.coordinator
-            && is_clean
-            && is_past
+        if let Some(positions) = self.positions.filter(|it| !it.is_behind())
+            && outcome.is_clean()
         {
             // If this fails, the earlier positions are still correct.
-            let _ = if is_complete {
-                coordinator.delete().await
-            } else {
-                save(&coordinator, &self.topic, &self.parts, |_| {
-                    self.saved.clone()
-                })
-                .await
-            };
+            let _ = positions.close(is_complete).await;
         }
-        summary
+        outcome
     }
 }
 
-async fn options(client: &Client, topic: &Topic) -> ProducerOptions {
-    ProducerOptions {
+/// Creates the producer for a target with these configs.
+async fn start(
+    route: &Route<'_>,
+    configs: &Configs,
+) -> Result<(Producer, Option<Positions>), Failure> {
+    let Route {
+        client,
+        topic,
+        source,
+        ..
+    } = route;
+    let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
+    let mut positions = Positions::load(client, topic, source).await?;
+    let is_continued = positions.read_ms().is_some();
+    let (count, target_count) = (source.starts.len(), topic.partitions.len());
+    let is_by_key = count != target_count;
+    if is_continued && is_by_key && !route.append {
+        let name = &topic.name;
+        let what = format_args!(
+            "the copy cannot continue: the source has {count} partitions now, and `{name}` has {target_count}"
+        );
+        return Err(Failure::failed(what).hint(
+            "give both the same number with `laminarmq topic add-partitions`, or copy to a new topic",
+        ));
+    }
+    if !is_continued && !route.append {
+        refuse_records(&topic.name, &bounds)?;
+    }
+    let batch_bytes = usize::try_from(limit(configs, "max.message.bytes"));
+    let options = ProducerOptions {
         acks: Acks::All,
         codec: Compression::None,
         linger: Duration::from_millis(5),
-        batch_bytes: BATCH_BYTES.min(client.batch_bytes_max(&topic.name).await),
+        batch_bytes: batch_bytes.map_or(BATCH_BYTES, |bytes| bytes.min(BATCH_BYTES)),
         first_partition: clock::wall_ms().unsigned_abs(),
+    };
+    if is_by_key {
+        return Ok((Producer::open(client, topic, options).await?, None));
+    }
+    let (identity, sequences) = positions.resume(client, source, &bounds).await?;
+    let producer = Producer::resume(client, topic, options, identity, sequences).await?;
+    Ok((producer, Some(positions)))
+}
+
+/// Warns if the target `topic`, which has these configs, will remove records that the source retains.
+fn warn_of_losses(source: &TopicConfig, topic: &str, configs: &Configs) {
+    let losses = source.losses(configs);
+    if !losses.is_empty() {
+        output::warn(format_args!(
+            "the configs of `{topic}` will remove records that the original topic retains: \
+             `laminarmq topic alter-config {topic} -c {}` keeps them",
+            losses.join(" -c ")
+        ));
     }
 }
 
-/// The number of records that a producer has written if `sequence` is its next sequence number. These numbers wrap after
-/// 2^31 records, so about as many records as were `appended` to the partition are assumed.
-fn records_before(sequence: i32, appended: i64) -> u64 {
-    let sequence = i64::from(sequence);
-    let wraps = (appended - sequence + (1 << 30)).max(0) >> 31;
-    (sequence + (wraps << 31)).unsigned_abs()
-}
-
-/// The stored positions that belong to the same source and target as `new`.
-fn read(
-    offsets: Option<&BTreeMap<i32, (i64, String)>>,
-    new: &Saved,
-) -> BTreeMap<i32, (i64, Saved)> {
-    let offsets = offsets.into_iter().flatten();
-    let saved = offsets.filter_map(|(partition, (position, text))| {
-        let saved: Saved = serde_json::from_str(text).ok()?;
-        let is_same = (&saved.topic, saved.source) == (&new.topic, new.source);
-        is_same.then_some((*partition, (*position, saved)))
-    });
-    saved.collect()
-}
-
-async fn save(
-    coordinator: &Coordinator,
-    topic: &str,
-    parts: &BTreeMap<i32, Part>,
-    saved: impl Fn(i32) -> Saved,
-) -> Result<(), ClientError> {
-    let positions = parts.iter().map(|(&partition, part)| {
-        let text = serde_json::to_string(&saved(partition)).expect("numbers and text become JSON");
-        (partition, (part.position, text))
-    });
-    let positions = AnnotatedOffsets::from([(topic.to_owned(), positions.collect())]);
-    coordinator
-        .commit_with_metadata(&Committer::Outsider, &positions)
-        .await
-}
-
 /// Rejects a topic that has records, since they are not from this source.
-fn refuse_records(topic: &str, bounds: &BTreeMap<i32, (i64, i64)>) -> Result<(), Failure> {
+fn refuse_records(topic: &str, bounds: &Bounds) -> Result<(), Failure> {
     let there: i64 = bounds.values().map(|(start, end)| end - start).sum();
     if there == 0 {
         return Ok(());
@@ -333,21 +347,4 @@ fn refuse_records(topic: &str, bounds: &BTreeMap<i32, (i64, i64)>) -> Result<(),
     let there = human::plural(there.unsigned_abs(), "record");
     let what = format_args!("topic `{topic}` has {there} already");
     Err(Failure::failed(what).hint("use a new topic, or add to this one with --append"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sequence_numbers_count_records_although_they_wrap() {
-        for records in [1_i64, 1000, (1 << 31) - 1, 1 << 31, (5 << 31) + 7] {
-            let sequence = i32::try_from(records % (1 << 31)).expect("31 bits");
-            // Another producer has written too, or the last batch arrived late.
-            for others in [0, 100_000, -records.min(5)] {
-                let found = records_before(sequence, records + others);
-                assert_eq!(found, records.unsigned_abs());
-            }
-        }
-    }
 }

@@ -139,8 +139,9 @@ fn exported_records_can_be_imported_and_copied() {
     broker.ok(&["produce", "b", "--json", file]);
     assert_eq!(all("a"), all("b"));
 
-    let copied = broker.ok(&words("topic copy a c"));
-    assert_eq!(copied, "copied 3 records of `a` to `c`\n");
+    let copied = said(&mut broker.command(&words("topic copy a c")));
+    assert!(copied.stderr.contains("older than the retention"));
+    assert_eq!(copied.stdout, "copied 3 records of `a` to `c`\n");
     assert_eq!(all("a"), all("c"));
     let described = broker.ok(&words("topic describe c --json"));
     let described: Value = serde_json::from_str(&described).expect("JSON");

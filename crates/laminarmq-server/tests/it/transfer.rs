@@ -225,36 +225,6 @@ fn a_copy_continues_with_new_records() {
 }
 
 #[test]
-fn a_copy_of_a_compacted_topic_does_not_count_records() {
-    let (_dir, broker) = broker();
-    let record = |n: u32, bytes| json!({ "partition": 0, "key": format!("k{n}"), "value": "x".repeat(bytes) });
-    let lines: String = (0..100)
-        .map(|n| format!("{}\n", record(n, if n == 60 { 5000 } else { 50 })))
-        .collect();
-    // From a compacted topic all records are copied again, because some of the first ones may be gone by then.
-    for (policy, again) in [("delete", 40), ("compact", 100)] {
-        let (from, to) = (&format!("{policy}-1")[..], &format!("{policy}-2")[..]);
-        broker.ok(&[
-            "topic",
-            "create",
-            from,
-            "-c",
-            &format!("cleanup.policy={policy}"),
-        ]);
-        broker.ok(&["topic", "create", to, "-c", "max.message.bytes=2000"]);
-        broker.produce(&[from, "-q", "--input", "json"], lines.as_bytes());
-        let stopped = broker.fails(&["topic", "copy", from, to]);
-        assert!(stopped.contains("run the same command again"), "{stopped}");
-        let larger = "max.message.bytes=1000000";
-        broker.ok(&["topic", "alter-config", to, "-c", larger]);
-        assert_eq!(
-            broker.ok(&["topic", "copy", from, to]),
-            format!("copied {again} records of `{from}` to `{to}`\n")
-        );
-    }
-}
-
-#[test]
 fn offsets_of_groups_follow_their_records_to_another_cluster() {
     let ((_dir, source), (_other_dir, target)) = (broker(), broker());
     source.ok(&["topic", "create", "t", "-p", "3", "-c", RETENTION]);

@@ -1,8 +1,11 @@
 //! `laminarmq topic export`: writes all records of a topic to a file.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
+use laminarmq_kafka::batch::Compression;
 use serde_json::json;
 
 use super::export_file::{Content, ExportFile};
@@ -11,21 +14,23 @@ use super::json;
 use super::stop::StopSignal;
 use crate::cli::isolation::{IsolationArgs, warn_of_open_transactions};
 use crate::cli::topic_config::TopicConfig;
+use crate::cli::transfer::{Losses, codec_field};
 use crate::cli::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::{self, Out, human};
 use laminarmq_client::clock;
-use laminarmq_client::{Assignment, Client, Consumer, Delivery, Missing, Topic};
+use laminarmq_client::{Assignment, Consumer, Delivery, Missing};
 
 pub(in crate::cli) const EXAMPLES: &str = "\
 Examples:
   laminarmq topic export orders orders.json
-  laminarmq topic export orders | gzip > orders.json.gz
+  laminarmq topic export orders orders.json.gz
   laminarmq topic import orders orders.json -b 10.0.0.5:9092
 
-Writes the records that exist at the start of the command, one JSON object per line, as
-`consume --json` does. `topic import` writes them to a topic again.
+Writes the committed records that exist at the start of the command, one JSON object per line, as
+`consume --json` does. A FILE that ends in .gz or .zst is compressed. `topic import` writes the
+records to a topic again.
 
 After Ctrl-C or any failure, run the same command again to continue: the records so far are in
 FILE.part. If FILE is complete, the records that are new since then are added to it. Exports to
@@ -65,154 +70,202 @@ struct Export {
     buffer: Vec<u8>,
     /// Written with the first record.
     config: Option<TopicConfig>,
+    /// The codec that a line named last.
+    codec: Compression,
+    losses: Losses,
     records: u64,
     /// The size of the whole output.
     bytes: u64,
 }
 
-#[expect(clippy::too_many_lines, reason = "older than the limit")]
+/// The result of an export to a file.
+struct Exported {
+    /// Number of records of this run.
+    records: u64,
+    file_records: u64,
+    file_bytes: u64,
+    losses: Losses,
+    open_transactions: Vec<i32>,
+}
+
 pub(in crate::cli) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     let start = clock::now();
     let mut stop = StopSignal::listen()?;
     let client = args.isolation.connect(&args.brokers).await?;
     let topic = client.topic(&args.topic, Missing::Refuse).await?;
-    let file = args.file.as_deref().or(args.output.as_deref());
-    let file = file.filter(|file| *file != Path::new("-"));
-    let config = TopicConfig::of(&client, &topic).await?;
-    let (sink, earlier) = match file {
-        Some(file) => {
-            let (file, content) = ExportFile::open(file, &topic.name, &config)?;
+    let path = args.file.as_deref().or(args.output.as_deref());
+    let path = path.filter(|file| *file != Path::new("-"));
+    let mut config = TopicConfig::of(&client, &topic).await?;
+    let (sink, earlier) = match path {
+        Some(path) => {
+            let (file, content) = ExportFile::open(path, &topic.name, &config)?;
             (Sink::File(file), content)
         }
         None => (Sink::Stdout(Out::stdout()), Content::default()),
     };
-    let assignments = assign(&client, &topic, &earlier).await?;
-    warn_of_open_transactions(&client, &topic).await?;
+    let open_transactions = warn_of_open_transactions(&client, &topic).await?;
+    let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
+    config.start_offsets = bounds.values().map(|(start, _)| *start).collect();
+    let mut export = Export::new(sink, &topic.name, config, &earlier);
+    let assignments = export.assign(bounds, &earlier)?;
     let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
-    let total = total.sum::<i64>().unsigned_abs();
-    let progress = Progress::new("exporting", Unit::Records, total);
-    let is_file = matches!(sink, Sink::File(_));
-    let mut export = Export {
-        fields: match &sink {
-            Sink::Stdout(out) if out.is_terminal() => Fields::Escaped,
-            _ => Fields::Raw,
-        },
-        sink,
-        topic: topic.name.clone(),
-        buffer: Vec::with_capacity(2 * OUTPUT_BYTES),
-        config: (earlier.records == 0).then_some(config),
-        records: 0,
-        bytes: earlier.bytes,
-    };
-    let mut consumer = Consumer::open(&client, &topic.name, &assignments);
-    let end = loop {
-        let stopped = async {
-            if is_file {
-                stop.signal().await;
-                return Ok(());
-            }
-            stop.wait().await
-        };
-        let delivery = tokio::select! {
-            stopped = stopped => break stopped.and(Err(Failure::failed("interrupted"))),
-            delivery = consumer.next() => delivery,
-        };
-        let written = match delivery {
-            None => break Ok(()),
-            Some(Ok(delivery)) => export.write(&delivery),
-            Some(Err(error)) => Err(error.into()),
-        };
-        if let Err(failure) = written {
-            break Err(failure);
-        }
-        progress.set(export.records);
-        progress.message(human::bytes(export.bytes));
-    };
+    let progress = Progress::new(
+        "exporting",
+        Unit::Records,
+        total.sum::<i64>().unsigned_abs(),
+    );
+    let consumer = Consumer::open(&client, &topic.name, &assignments);
+    let end = export.write_all(consumer, &mut stop, &progress).await;
     // After an interruption too: all records that were read are kept.
     let end = end.and(export.flush());
     progress.finish();
-    let (records, bytes) = (export.records, export.bytes);
-    let all = human::plural(earlier.records + records, "record");
-    let Sink::File(file) = export.sink else {
-        return match end {
-            Ok(()) => {
-                output::note(format_args!("exported {all} of `{}`", args.topic));
-                Ok(())
-            }
-            Err(failure) => {
-                let hint = "the output is incomplete; an export to a FILE can be continued";
-                Err(failure.also(hint))
-            }
-        };
+    if end.is_ok() && export.config.is_some() {
+        output::warn(format_args!(
+            "`{}` has no records, so the export lacks its partitions and configs: `laminarmq topic copy` keeps them",
+            topic.name
+        ));
+    }
+    let all = human::plural(earlier.records + export.records, "record");
+    let (Sink::File(file), Some(path)) = (export.sink, path) else {
+        let hint = "the output is incomplete; an export to a FILE can be continued";
+        end.map_err(|failure| failure.also(hint))?;
+        output::note(format_args!("exported {all} of `{}`", args.topic));
+        return Ok(());
     };
     let part = file.part().display().to_string();
     end.and_then(|()| file.finish()).map_err(|failure| {
         let again = "run the same command again to continue";
         failure.also(format_args!("{part} has {all}; {again}"))
     })?;
-    let name = args.file.as_ref().or(args.output.as_ref());
-    let name = name.map_or_else(String::new, |name| name.display().to_string());
+    let exported = Exported {
+        records: export.records,
+        file_records: earlier.records + export.records,
+        file_bytes: export.bytes,
+        losses: export.losses,
+        open_transactions,
+    };
+    report(args, path, &exported, clock::now() - start)
+}
+
+fn report(
+    args: &ExportArgs,
+    path: &Path,
+    exported: &Exported,
+    elapsed: Duration,
+) -> Result<(), Failure> {
+    let name = path.display().to_string();
     let mut out = Out::stdout();
     if args.json.json {
-        out.json(&json!({
+        let mut object = json!({
             "topic": args.topic,
             "file": name,
-            "records": records,
-            "file_records": earlier.records + records,
-            "file_bytes": bytes,
-        }))?;
+            "records": exported.records,
+            "file_records": exported.file_records,
+            "file_bytes": exported.file_bytes,
+            "open_transactions": exported.open_transactions,
+        });
+        exported.losses.add_to(&mut object);
+        out.json(&object)?;
     } else {
-        let new = human::plural(records, "record");
-        let size = human::bytes(bytes);
-        let seconds = human::duration(clock::now() - start);
-        let earlier = match earlier.records {
+        let new = human::plural(exported.records, "record");
+        let size = human::bytes(exported.file_bytes);
+        let seconds = human::duration(elapsed);
+        let all = match exported.file_records - exported.records {
             0 => String::new(),
-            _ => format!(", which has {all}"),
+            _ => format!(
+                ", which has {}",
+                human::plural(exported.file_records, "record")
+            ),
         };
         out.line(format_args!(
-            "exported {new} of `{}` to {name}{earlier} ({size}, {seconds})",
+            "exported {new} of `{}` to {name}{all} ({size}, {seconds})",
             args.topic
         ))?;
     }
     out.flush()
 }
 
-/// The records that exist now and that the file does not have.
-async fn assign(
-    client: &Client,
-    topic: &Topic,
-    earlier: &Content,
-) -> Result<Vec<Assignment>, Failure> {
-    let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
-    let mut assignments = Vec::new();
-    for (partition, (start, end)) in bounds {
-        let next = earlier.next.get(&partition).copied();
-        if next.is_some_and(|next| next > end) {
-            let what = format_args!(
-                "partition {partition} of `{}` has fewer records than the file",
-                topic.name
-            );
-            return Err(Failure::failed(what).hint("export to another file"));
-        }
-        if let Some(next) = next.filter(|next| *next < start) {
-            output::warn(format_args!(
-                "offsets {next} to {} of partition {partition} were deleted before they were exported",
-                start - 1
-            ));
-        }
-        assignments.push(Assignment {
-            partition,
-            from: next.unwrap_or(start).max(start),
-            to: Some(end),
-        });
-    }
-    Ok(assignments)
-}
-
 impl Export {
+    fn new(sink: Sink, topic: &str, config: TopicConfig, earlier: &Content) -> Self {
+        let is_new = earlier.records == 0;
+        let read_ms = (!is_new).then_some(earlier.modified_ms);
+        Self {
+            fields: match &sink {
+                Sink::Stdout(out) if out.is_terminal() => Fields::Escaped,
+                _ => Fields::Raw,
+            },
+            sink,
+            topic: topic.to_owned(),
+            buffer: Vec::with_capacity(2 * OUTPUT_BYTES),
+            losses: Losses::new(topic, "exported", config.cleanup(), read_ms),
+            config: is_new.then_some(config),
+            codec: Compression::None,
+            records: 0,
+            bytes: earlier.bytes,
+        }
+    }
+
+    /// The records within these `bounds` that the file does not have.
+    fn assign(
+        &mut self,
+        bounds: BTreeMap<i32, (i64, i64)>,
+        earlier: &Content,
+    ) -> Result<Vec<Assignment>, Failure> {
+        let mut assignments = Vec::new();
+        for (partition, (start, end)) in bounds {
+            let next = earlier.next.get(&partition).copied().unwrap_or(start);
+            if next > end {
+                let what = format_args!(
+                    "partition {partition} of `{}` has fewer records than the file",
+                    self.topic
+                );
+                return Err(Failure::failed(what).hint("export to another file"));
+            }
+            if next < start {
+                self.losses.gap(partition, next..start);
+            }
+            assignments.push(Assignment {
+                partition,
+                from: next.max(start),
+                to: Some(end),
+            });
+        }
+        Ok(assignments)
+    }
+
+    async fn write_all(
+        &mut self,
+        mut consumer: Consumer,
+        stop: &mut StopSignal,
+        progress: &Progress,
+    ) -> Result<(), Failure> {
+        let is_file = matches!(self.sink, Sink::File(_));
+        loop {
+            let stopped = async {
+                if is_file {
+                    stop.signal().await;
+                    return Ok(());
+                }
+                stop.wait().await
+            };
+            let delivery = tokio::select! {
+                stopped = stopped => return stopped.and(Err(Failure::failed("interrupted"))),
+                delivery = consumer.next() => delivery,
+            };
+            let Some(delivery) = delivery else {
+                return Ok(());
+            };
+            self.write(&delivery?)?;
+            progress.set(self.records);
+            progress.message(human::bytes(self.bytes));
+        }
+    }
+
     fn write(&mut self, delivery: &Delivery) -> Result<(), Failure> {
-        for record in delivery.records() {
-            let record = record?;
+        self.losses.check(delivery);
+        for record in delivery.records_with_codec() {
+            let (record, codec) = record?;
+            self.losses.check_headers(&record);
             let headers = record.headers.iter();
             let headers = headers
                 .map(|header| (header.key_text().into_owned(), header.value.clone()))
@@ -230,6 +283,10 @@ impl Export {
             if let Some(config) = self.config.take() {
                 config.add_to_line(&mut self.buffer);
             }
+            if ![Compression::None, self.codec].contains(&codec) {
+                self.codec = codec;
+                codec_field::add_to_line(codec, &mut self.buffer);
+            }
             self.records += 1;
             if self.buffer.len() >= OUTPUT_BYTES {
                 self.flush()?;
@@ -239,12 +296,15 @@ impl Export {
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        self.bytes += self.buffer.len() as u64;
         let written = match &mut self.sink {
-            Sink::Stdout(out) => out.bytes(&self.buffer).and_then(|()| out.flush()),
+            Sink::Stdout(out) => {
+                let written = out.bytes(&self.buffer).and_then(|()| out.flush());
+                written.map(|()| self.buffer.len())
+            }
             Sink::File(file) => file.write(&self.buffer),
         };
         self.buffer.clear();
-        written
+        self.bytes += written? as u64;
+        Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod export;
 mod export_file;
+mod export_format;
 pub(super) mod format;
 mod group;
 mod json;

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laminarmq_kafka::batch::NewRecord;
+use laminarmq_kafka::batch::{Compression, NewRecord};
+use serde::Deserialize;
 use serde_json::json;
 
 use super::input::{Chunk, Input, InputOptions, Text};
@@ -13,26 +14,29 @@ use super::record::{Form, Key, Parsed, Parser};
 use super::splitter::Line;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::topic_config::TopicConfig;
-use crate::cli::transfer::{Route, Transfer};
+use crate::cli::transfer::{
+    self, Item, Now, Origin, Reading, Route, Source, Transfer, codec_field,
+};
 use crate::cli::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::{self, Out, human};
-use laminarmq_client::clock;
 use laminarmq_client::{Client, ClientError, Missing, Stopped, Summary, Topic, partition_of_key};
 
 pub(in crate::cli) const EXAMPLES: &str = "\
 Examples:
   laminarmq topic import orders orders.json
   laminarmq topic import orders-2 orders.json -b 10.0.0.5:9092
-  gunzip -c orders.json.gz | laminarmq topic import orders
+  laminarmq topic import orders orders.json.gz
 
 Reads the records that `topic export` and `consume --json` write: one JSON object per line. Keys,
 values, headers and timestamps are kept, and partitions where the topic has them. A missing topic is
-created like the exported one.
+created like the exported one. Configs of the topic that would reject or change an exported record
+are suspended until the end.
 
 After Ctrl-C or any failure, run the same command again to continue: each record is written exactly
-once. The positions are stored in the cluster, as the offsets of a group, until the import is complete.";
+once. The positions are stored in the cluster, as the offsets of a group, until the import is
+complete.";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ImportArgs {
@@ -54,13 +58,12 @@ pub(in crate::cli) struct ImportArgs {
 enum End {
     Input,
     Interrupted,
-    /// Writing failed; the summary has the reason.
+    /// Writing failed; the outcome has the reason.
     Broken,
     /// The input cannot be read, or this line is no record.
     Unreadable(Failure),
 }
 
-#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(in crate::cli) async fn run(args: &ImportArgs) -> Result<(), Failure> {
     let mut interrupt = Interrupt::listen()?;
     let file = args.file.as_deref().filter(|file| *file != Path::new("-"));
@@ -68,41 +71,20 @@ pub(in crate::cli) async fn run(args: &ImportArgs) -> Result<(), Failure> {
         || String::from("standard input"),
         |file| file.display().to_string(),
     );
-    if file.is_some_and(|file| {
-        file.extension()
-            .is_some_and(|extension| extension == "part")
-    }) {
-        let what = format_args!("{name} is an incomplete export");
-        return Err(Failure::failed(what).hint(
-            "run `laminarmq topic export` again to complete it, or rename it to import a part",
-        ));
-    }
+    refuse_incomplete(file)?;
     let options = InputOptions {
         delimiter: b"\n".to_vec(),
         text: Text::Marked,
     };
     let mut input = Input::open(file, options)?;
     // Before the connection to the broker: a wrong file must not create a topic.
-    let mut first = input.next().await?;
+    let first = input.next().await?;
     let line = first.as_ref().and_then(first_record);
     let mut parser = Parser::new(Form::Json, Key::None);
     let sample = line.map_or(Ok(None), |line| parser.parse(line));
-    let sample = sample.map_err(|why| unreadable(&name, 1, &why))?;
+    sample.map_err(|why| unreadable(&name, 1, &why))?;
 
-    let client = args.brokers.connect().await?;
-    let topic = target(&client, &args.topic, line).await?;
-    if let Some(time) = sample.and_then(|record| record.timestamp) {
-        warn_of_retention(&client, &topic, time).await;
-    }
-    let route = Route {
-        client: &client,
-        topic: &topic,
-        group: format!("laminarmq-import-{}-{}", topic.name, group_part(file)),
-        source: crc_fast::crc32_iscsi(line.unwrap_or_default()),
-        starts: topic.numbers().into_iter().map(|p| (p, 0)).collect(),
-        append: args.append,
-    };
-    let mut transfer = Transfer::open(route).await?;
+    let (mut transfer, partitions) = open(args, file, line).await?;
     let earlier = transfer.rewind();
     if earlier > 0 {
         let earlier = human::plural(earlier, "record");
@@ -115,45 +97,78 @@ pub(in crate::cli) async fn run(args: &ImportArgs) -> Result<(), Failure> {
     let mut import = Import {
         name: &name,
         parser,
-        partitions: topic.partitions.len(),
+        partitions,
         transfer,
+        codec: Compression::None,
         records: 0,
     };
-    let end = loop {
-        let step = async {
-            let chunk = match first.take() {
-                Some(chunk) => Some(chunk),
-                None => input.next().await.map_err(End::Unreadable)?,
-            };
-            let chunk = chunk.ok_or(End::Input)?;
-            import.write(&chunk).await?;
-            progress.set(chunk.position);
-            progress.message(human::plural(import.records, "record"));
-            Ok(())
-        };
-        // A chunk may be abandoned in the middle: the positions are those of single records.
-        let step = tokio::select! {
-            () = interrupt.wait() => Err(End::Interrupted),
-            step = step => step,
-        };
-        if let Err(end) = step {
-            break end;
-        }
-    };
-    let transfer = import.transfer;
-    let is_shorter = transfer.parts.values().any(|part| part.written > 0);
-    let is_complete = matches!(end, End::Input) && !is_shorter;
-    let summary = transfer.finish(is_complete).await;
+    let end = import
+        .write_all(first, &mut input, &mut interrupt, &progress)
+        .await;
+    let is_complete = matches!(end, End::Input) && !import.transfer.is_behind();
+    let outcome = import.transfer.finish(is_complete).await;
     progress.finish();
-    let is_complete = is_complete && summary.failures.is_empty() && summary.refused_count == 0;
-    report(args, &summary, is_complete)?;
-    match failure(end, &summary, &name) {
+    let is_complete = is_complete && outcome.is_clean();
+    report(args, &outcome.summary, is_complete)?;
+    match outcome
+        .failure
+        .or_else(|| failure(end, &outcome.summary, &name))
+    {
         None if !is_complete => {
             let what = format_args!("{name} has fewer records than were imported from it");
             Err(Failure::failed(what).hint("it has changed: import it to a new topic"))
         }
         failure => failure.map_or(Ok(()), Err),
     }
+}
+
+fn refuse_incomplete(file: Option<&Path>) -> Result<(), Failure> {
+    let is_part = |file: &&Path| {
+        file.extension()
+            .is_some_and(|extension| extension == "part")
+    };
+    let Some(file) = file.filter(is_part) else {
+        return Ok(());
+    };
+    let what = format_args!("{} is an incomplete export", file.display());
+    Err(Failure::failed(what)
+        .hint("run `laminarmq topic export` again to complete it, or rename it to import a part"))
+}
+
+/// Starts or continues the transfer of a file with this `first` line. Also returns the number of partitions.
+async fn open(
+    args: &ImportArgs,
+    file: Option<&Path>,
+    first: Option<&[u8]>,
+) -> Result<(Transfer, usize), Failure> {
+    let client = transfer::connect(&args.brokers.addresses()?).await?;
+    let config = first.and_then(TopicConfig::from_line);
+    let topic = target(&client, &args.topic, config.as_ref()).await?;
+    let route = Route {
+        client: &client,
+        topic: &topic,
+        source: Source {
+            group: format!("laminarmq-import-{}-{}", topic.name, group_part(file)),
+            id: crc_fast::crc32_iscsi(first.unwrap_or_default()),
+            starts: topic.numbers().into_iter().map(|p| (p, 0)).collect(),
+            reading: Reading::File,
+        },
+        origin: match first.is_some_and(has_offset) {
+            true => Origin::Topic(config.as_ref()),
+            false => Origin::Other,
+        },
+        append: args.append,
+    };
+    Ok((Transfer::open(route).await?, topic.partitions.len()))
+}
+
+/// Whether a line is a record that was read from a topic.
+fn has_offset(line: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Fields {
+        offset: Option<i64>,
+    }
+    serde_json::from_slice(line).is_ok_and(|fields: Fields| fields.offset.is_some())
 }
 
 /// An import in progress.
@@ -163,13 +178,43 @@ struct Import<'a> {
     /// Number of partitions of the topic.
     partitions: usize,
     transfer: Transfer,
+    /// The codec that a line named last.
+    codec: Compression,
     /// Number of records that were read.
     records: u64,
 }
 
 impl Import<'_> {
+    /// Writes `first` and the rest of the input.
+    async fn write_all(
+        &mut self,
+        first: Option<Chunk>,
+        input: &mut Input,
+        interrupt: &mut Interrupt,
+        progress: &Progress,
+    ) -> End {
+        let mut next = first;
+        while let Some(chunk) = next {
+            if let Err(end) = self.write(&chunk).await {
+                return end;
+            }
+            progress.set(chunk.position);
+            progress.message(human::plural(self.records, "record"));
+            let read = tokio::select! {
+                biased;
+                () = interrupt.wait() => return End::Interrupted,
+                read = input.next() => read,
+            };
+            next = match read {
+                Ok(chunk) => chunk,
+                Err(failure) => return End::Unreadable(failure),
+            };
+        }
+        End::Input
+    }
+
     async fn write(&mut self, chunk: &Chunk) -> Result<(), End> {
-        let now = clock::now();
+        let now = Now::read();
         for (number, line) in (chunk.first..).zip(&chunk.lines) {
             let Line::Record(line) = line else {
                 return Err(End::Unreadable(unreadable(self.name, number, "too long")));
@@ -183,13 +228,20 @@ impl Import<'_> {
             let headers = headers.map(|(name, value)| (name.as_str(), value.as_deref()));
             let headers: Vec<_> = headers.collect();
             let record = NewRecord {
-                timestamp: parsed.timestamp.unwrap_or_else(clock::wall_ms),
+                timestamp: parsed.timestamp.unwrap_or(now.wall_ms),
                 key: parsed.key.as_deref(),
                 value: parsed.value.as_deref(),
                 headers: &headers,
             };
-            let next = self.transfer.position(partition) + 1;
-            let pushed = self.transfer.push(partition, next, &record, number, now);
+            self.codec = codec_field::of_line(line).unwrap_or(self.codec);
+            let item = Item {
+                record,
+                codec: self.codec,
+                partition,
+                next: self.transfer.position(partition).unwrap_or(0) + 1,
+                tag: number,
+            };
+            let pushed = self.transfer.push(&item, now);
             pushed.await.map_err(|Stopped| End::Broken)?;
             self.records += 1;
         }
@@ -228,34 +280,15 @@ fn group_part(file: Option<&Path>) -> Cow<'_, str> {
 }
 
 /// Returns the topic. A missing one is created like the exported one.
-async fn target(client: &Client, name: &str, first: Option<&[u8]>) -> Result<Topic, ClientError> {
-    match client.topic(name, Missing::Refuse).await {
-        Err(ClientError::NoSuchTopic(_)) => {}
-        reported => return reported,
-    }
-    match first.and_then(TopicConfig::from_line) {
-        Some(config) => config.create(client, name).await,
-        None => client.topic(name, Missing::Create).await,
-    }
-}
-
-/// Warns if the topic does not keep records that are as old as the first one.
-async fn warn_of_retention(client: &Client, topic: &Topic, timestamp: i64) {
-    let settings = client.topic_settings(&topic.name).await;
-    let settings = settings.ok().flatten().unwrap_or_default();
-    let retention = settings
-        .iter()
-        .find(|setting| setting.name == "retention.ms");
-    let retention = retention.and_then(|setting| setting.value.as_deref()?.parse::<i64>().ok());
-    let is_expired = |retention: &i64| {
-        *retention >= 0 && timestamp >= 0 && timestamp < clock::wall_ms().saturating_sub(*retention)
-    };
-    if retention.filter(is_expired).is_some() {
-        let name = &topic.name;
-        output::warn(format_args!(
-            "the first record is older than the retention of `{name}`, which will delete it: \
-             `laminarmq topic alter-config {name} -c retention.ms=-1` keeps all records"
-        ));
+async fn target(
+    client: &Client,
+    name: &str,
+    exported: Option<&TopicConfig>,
+) -> Result<Topic, Failure> {
+    match (client.topic(name, Missing::Refuse).await, exported) {
+        (Err(ClientError::NoSuchTopic(_)), Some(config)) => config.create(client, name).await,
+        (Err(ClientError::NoSuchTopic(_)), None) => Ok(client.topic(name, Missing::Create).await?),
+        (reported, _) => Ok(reported?),
     }
 }
 

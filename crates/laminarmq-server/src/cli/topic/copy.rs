@@ -1,21 +1,21 @@
 //! `laminarmq topic copy`.
 
 use clap::Args;
-use laminarmq_kafka::batch::Record;
 use serde_json::json;
 
 use crate::cli::interrupt::Interrupt;
 use crate::cli::isolation::{IsolationArgs, warn_of_open_transactions};
 use crate::cli::topic_config::TopicConfig;
-use crate::cli::transfer::{Route, Transfer};
+use crate::cli::transfer::{
+    self, Item, Losses, Now, Origin, Outcome, Reading, Route, Source, Transfer,
+};
 use crate::cli::{BrokerArgs, JsonArgs};
 use crate::config::address::{self, Brokers};
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::{Out, human};
-use laminarmq_client::clock;
 use laminarmq_client::{
-    Assignment, Client, ClientError, ClientOptions, Consumer, Missing, Stopped, Summary, copied,
+    Assignment, Client, ClientError, Consumer, Delivery, Isolation, Missing, Stopped, copied,
 };
 
 pub(super) const EXAMPLES: &str = "\
@@ -24,13 +24,15 @@ Examples:
   laminarmq topic copy orders orders --to-brokers 10.0.0.5:9092
   laminarmq topic copy orders orders -b kafka:9092 --to-brokers 127.0.0.1:9092     from Kafka
 
-Keys, values, headers and timestamps are kept. If both topics have the same number of partitions,
-each record keeps its partition; otherwise its key selects one. A missing target is created like the
-source. Records that exist at the start of the command are copied; they get new offsets.
+Keys, values, headers, timestamps and compression are kept. If both topics have the same number of
+partitions, each record keeps its partition; otherwise its key selects one. A missing target is
+created like the source. Committed records that exist at the start of the command are copied; they
+get new offsets. Configs of the target that would reject or change a record are suspended until the
+end.
 
 Run the same command again to continue after an interruption, or to copy the records that are new
 since then: none is lost or repeated. This needs the same number of partitions. From a compacted
-topic, records may be repeated after an interruption.";
+topic, records may be repeated after a crash.";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct CopyArgs {
@@ -54,98 +56,6 @@ pub(in crate::cli) struct CopyArgs {
     pub(in crate::cli) json: JsonArgs,
 }
 
-#[expect(clippy::too_many_lines, reason = "older than the limit")]
-pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
-    let mut interrupt = Interrupt::listen()?;
-    let source = args.isolation.connect(&args.brokers).await?;
-    let target = match &args.to_brokers {
-        Some(Brokers(brokers)) => Client::connect(brokers, ClientOptions::default()).await?,
-        None => source.clone(),
-    };
-    if args.to_brokers.is_none() && args.from == args.to {
-        let what = "a topic cannot be copied to itself";
-        return Err(Failure::usage(what).hint("name another, or another cluster with --to-brokers"));
-    }
-    let from = source.topic(&args.from, Missing::Refuse).await?;
-    let to = match target.topic(&args.to, Missing::Refuse).await {
-        Err(ClientError::NoSuchTopic(_)) => {
-            let config = TopicConfig::of(&source, &from).await?;
-            config.create(&target, &args.to).await?
-        }
-        reported => reported?,
-    };
-    let ranges = source.bounds(&from.name, &from.numbers()).await?;
-    warn_of_open_transactions(&source, &from).await?;
-    let mut transfer = if from.partitions.len() == to.partitions.len() {
-        let route = Route {
-            client: &target,
-            topic: &to,
-            group: format!("laminarmq-copy-{}", from.name),
-            source: crc_fast::crc32_iscsi(&from.id.0),
-            starts: ranges.iter().map(|(p, (start, _))| (*p, *start)).collect(),
-            append: args.append,
-        };
-        let mut transfer = Transfer::open(route).await?;
-        if is_compacted(&source, &from.name).await? {
-            transfer.repeat();
-        }
-        transfer
-    } else {
-        Transfer::by_key(&target, &to, args.append).await?
-    };
-    let assignments = ranges.iter().map(|(&partition, &(start, end))| {
-        let from = transfer.start_at(partition, start);
-        let to = Some(end);
-        Assignment {
-            partition,
-            from,
-            to,
-        }
-    });
-    let assignments: Vec<_> = assignments.collect();
-    let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
-    let total = total.filter(|count| *count > 0).sum::<i64>();
-    let progress = Progress::new("copying", Unit::Records, total.unsigned_abs());
-    let mut consumer = Consumer::open(&source, &from.name, &assignments);
-    let mut read = 0;
-    let end = loop {
-        let step = async {
-            let delivery = consumer.next().await.ok_or(End::Source)?;
-            let delivery = delivery.map_err(End::Unread)?;
-            for record in delivery.records() {
-                let record = record.map_err(End::Unread)?;
-                read += 1;
-                let pushed = push(&mut transfer, delivery.partition, &record, read).await;
-                pushed.map_err(|Stopped| End::Unwritten)?;
-            }
-            Ok(())
-        };
-        // A delivery may be abandoned in the middle: the positions are those of single records.
-        let step = tokio::select! {
-            () = interrupt.wait() => Err(End::Interrupted),
-            step = step => step,
-        };
-        if let Err(end) = step {
-            break end;
-        }
-        progress.set(read);
-    };
-    let is_resumable = transfer.is_resumable();
-    // The positions stay: the next copy continues with new records.
-    let summary = transfer.finish(false).await;
-    progress.finish();
-    report(args, &summary, end, is_resumable)
-}
-
-/// Whether superseded records of a topic are removed.
-async fn is_compacted(client: &Client, topic: &str) -> Result<bool, ClientError> {
-    let settings = client.topic_settings(topic).await?;
-    let mut settings = settings.into_iter().flatten();
-    let policy = settings.find(|setting| setting.name == "cleanup.policy");
-    let policy = policy.and_then(|setting| setting.value);
-    Ok(policy.is_some_and(|policy| policy.contains("compact")))
-}
-
 /// The reason why a copy ended.
 enum End {
     /// The end of the source topic.
@@ -153,42 +63,169 @@ enum End {
     Interrupted,
     /// Reading failed.
     Unread(ClientError),
-    /// Writing failed; the summary has the reason.
+    /// Writing failed; the outcome has the reason.
     Unwritten,
 }
 
-async fn push(
-    transfer: &mut Transfer,
-    partition: i32,
-    record: &Record,
-    tag: u64,
-) -> Result<(), Stopped> {
-    let names = copied::header_names(record);
-    let headers = copied::headers(record, &names);
-    let copied = copied::record(record, &headers);
-    let next = record.offset + 1;
-    let pushed = transfer.push(partition, next, &copied, tag, clock::now());
-    pushed.await
+/// A copy in progress.
+struct Copier {
+    transfer: Transfer,
+    losses: Losses,
+    /// Number of records that were read.
+    records: u64,
 }
 
-fn report(args: &CopyArgs, summary: &Summary, end: End, is_resumable: bool) -> Result<(), Failure> {
+pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
+    let mut interrupt = Interrupt::listen()?;
+    if args.to_brokers.is_none() && args.from == args.to {
+        let what = "a topic cannot be copied to itself";
+        return Err(Failure::usage(what).hint("name another, or another cluster with --to-brokers"));
+    }
+    let source = args.isolation.connect(&args.brokers).await?;
+    let target = match &args.to_brokers {
+        Some(Brokers(brokers)) => transfer::connect(brokers).await?,
+        None => transfer::connect(&args.brokers.addresses()?).await?,
+    };
+    let from = source.topic(&args.from, Missing::Refuse).await?;
+    let config = TopicConfig::of(&source, &from).await?;
+    let to = match target.topic(&args.to, Missing::Refuse).await {
+        Err(ClientError::NoSuchTopic(_)) => config.create(&target, &args.to).await?,
+        reported => reported?,
+    };
+    let open_transactions = warn_of_open_transactions(&source, &from).await?;
+    let bounds = source.bounds(&from.name, &from.numbers()).await?;
+    let route = Route {
+        client: &target,
+        topic: &to,
+        source: Source {
+            group: format!("laminarmq-copy-{}", from.name),
+            id: crc_fast::crc32_iscsi(&from.id.0),
+            starts: bounds.iter().map(|(p, (start, _))| (*p, *start)).collect(),
+            reading: reading(&source, &config),
+        },
+        origin: Origin::Topic(Some(&config)),
+        append: args.append,
+    };
+    let transfer = Transfer::open(route).await?;
+    let assignments = bounds.iter().map(|(&partition, &(start, end))| Assignment {
+        partition,
+        from: transfer.position(partition).unwrap_or(start),
+        to: Some(end),
+    });
+    let assignments: Vec<_> = assignments.collect();
+    let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
+    let total = total.filter(|count| *count > 0).sum::<i64>();
+    let mut copier = Copier::new(transfer, &from.name, &config);
+    let progress = Progress::new("copying", Unit::Records, total.unsigned_abs());
+    let consumer = Consumer::open(&source, &from.name, &assignments);
+    let end = copier.copy_all(consumer, &mut interrupt, &progress).await;
+    let is_resumable = copier.transfer.is_resumable();
+    let is_read = matches!(end, End::Source);
+    let outcome = copier.transfer.finish(is_read).await;
+    progress.finish();
+    let mut object = json!({
+        "from": args.from,
+        "to": args.to,
+        "records": outcome.summary.records(),
+        "refused": outcome.summary.refused_count,
+        "complete": is_read && outcome.is_clean(),
+        "open_transactions": open_transactions,
+    });
+    copier.losses.add_to(&mut object);
+    report(args, &outcome, &object)?;
+    failure(args, outcome, end, is_resumable).map_or(Ok(()), Err)
+}
+
+fn reading(source: &Client, config: &TopicConfig) -> Reading {
+    match source.options().isolation {
+        _ if config.cleanup().compacts => Reading::Compacted,
+        Isolation::ReadCommitted => Reading::Committed,
+        Isolation::ReadUncommitted => Reading::Uncommitted,
+    }
+}
+
+impl Copier {
+    fn new(transfer: Transfer, topic: &str, config: &TopicConfig) -> Self {
+        let mut losses = Losses::new(topic, "copied", config.cleanup(), transfer.read_ms());
+        for (partition, offsets) in transfer.gaps() {
+            losses.gap(partition, offsets);
+        }
+        Self {
+            transfer,
+            losses,
+            records: 0,
+        }
+    }
+
+    async fn copy_all(
+        &mut self,
+        mut consumer: Consumer,
+        interrupt: &mut Interrupt,
+        progress: &Progress,
+    ) -> End {
+        loop {
+            let delivery = tokio::select! {
+                biased;
+                () = interrupt.wait() => return End::Interrupted,
+                delivery = consumer.next() => delivery,
+            };
+            let written = match delivery {
+                None => Err(End::Source),
+                Some(Err(error)) => Err(End::Unread(error)),
+                Some(Ok(delivery)) => self.write(&delivery).await,
+            };
+            if let Err(end) = written {
+                return end;
+            }
+            progress.set(self.records);
+        }
+    }
+
+    async fn write(&mut self, delivery: &Delivery) -> Result<(), End> {
+        let now = Now::read();
+        self.losses.check(delivery);
+        for record in delivery.records_with_codec() {
+            let (record, codec) = record.map_err(End::Unread)?;
+            self.losses.check_headers(&record);
+            self.records += 1;
+            let names = copied::header_names(&record);
+            let headers = copied::headers(&record, &names);
+            let item = Item {
+                record: copied::record(&record, &headers),
+                codec,
+                partition: delivery.partition,
+                next: record.offset + 1,
+                tag: self.records,
+            };
+            let pushed = self.transfer.push(&item, now).await;
+            pushed.map_err(|Stopped| End::Unwritten)?;
+        }
+        // Markers and aborted records at the end would look like a gap once the source deletes them.
+        self.transfer.skip_to(delivery.partition, delivery.next);
+        Ok(())
+    }
+}
+
+fn report(args: &CopyArgs, outcome: &Outcome, object: &serde_json::Value) -> Result<(), Failure> {
     let mut out = Out::stdout();
     if args.json.json {
-        out.json(&json!({
-            "from": args.from,
-            "to": args.to,
-            "records": summary.records(),
-            "refused": summary.refused_count,
-            "complete": matches!(end, End::Source) && summary.failures.is_empty() && summary.refused_count == 0,
-        }))?;
+        out.json(object)?;
     } else {
-        let records = human::plural(summary.records(), "record");
+        let records = human::plural(outcome.summary.records(), "record");
         out.line(format_args!(
             "copied {records} of `{}` to `{}`",
             args.from, args.to
         ))?;
     }
-    out.flush()?;
+    out.flush()
+}
+
+/// The reason why the copy is incomplete.
+fn failure(args: &CopyArgs, outcome: Outcome, end: End, is_resumable: bool) -> Option<Failure> {
+    let Outcome { summary, failure } = outcome;
+    if failure.is_some() {
+        return failure;
+    }
     let again = if is_resumable {
         String::from("run the same command again to continue")
     } else {
@@ -199,18 +236,21 @@ fn report(args: &CopyArgs, summary: &Summary, end: End, is_resumable: bool) -> R
     };
     if let Some(unwritten) = summary.failures.first() {
         let what = format_args!("the copy is incomplete: {}", unwritten.error);
-        return Err(Failure::failed(what).hint(again));
+        return Some(Failure::failed(what).hint(again));
     }
     if let Some(refused) = summary.refused.first() {
         let count = human::plural(summary.refused_count, "record");
         let what = format_args!("{count} of `{}` rejected: {}", args.from, refused.error);
-        return Err(Failure::failed(what).hint("all others are copied"));
+        return Some(Failure::failed(what).hint(match end {
+            End::Source => "all others are copied",
+            _ => "the copy is incomplete",
+        }));
     }
     let what = match end {
-        End::Source => return Ok(()),
+        End::Source => return None,
         End::Interrupted => String::from("interrupted: the copy is incomplete"),
         End::Unread(error) => format!("the copy is incomplete: {error}"),
         End::Unwritten => String::from("the copy is incomplete"),
     };
-    Err(Failure::failed(what).hint(again))
+    Some(Failure::failed(what).hint(again))
 }
