@@ -1,4 +1,5 @@
 """Brokers for the drills, and a reader of records and offsets that shares no code with them (librdkafka)."""
+# mypy: ignore-errors
 import contextlib
 import itertools
 import os

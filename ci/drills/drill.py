@@ -9,12 +9,15 @@ import time
 import backup
 import common
 import membership
+import migration
 import recover
 import transfer
 import upgrade
 
 DRILLS = {"transfer": transfer.main, "backup": backup.main, "recover": recover.main, "upgrade": upgrade.main,
-          "membership": membership.main}
+          "membership": membership.main, "migration": migration.main}
+# The migration needs a Kafka.
+DEFAULT = [name for name in DRILLS if name != "migration"]
 
 
 def drill(task):
@@ -33,7 +36,7 @@ def drill(task):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all]")
+    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but migration]")
     parser.add_argument("--records", type=int, help="records of the transfer")
     parser.add_argument("--faults", type=int, help="changes of the membership, each with a fault")
     parser.add_argument("--seed", type=int, help="chooses these faults")
@@ -42,7 +45,7 @@ def main():
         parser.error(f"no drill is called {', '.join(unknown)}")
     options = {"transfer": ["records"], "membership": ["faults", "seed"]}
     tasks = [(name, {key: value for key in options.get(name, []) if (value := getattr(arguments, key))})
-             for name in arguments.drills or DRILLS]
+             for name in arguments.drills or DEFAULT]
     all_passed = True
     with multiprocessing.Pool(len(tasks)) as pool:
         for name, result, seconds, passed in pool.imap_unordered(drill, tasks):
