@@ -22,6 +22,9 @@ use super::retry::Attempts;
 use super::{ClientError, ClientOptions};
 use crate::clock;
 
+/// Kafka reports a topic as unknown while it creates it, like one that it will never create.
+const CREATION_WAIT: Duration = Duration::from_secs(2);
+
 /// Time to wait for a broker before the next one is tried concurrently.
 const HEAD_START: Duration = Duration::from_millis(250);
 /// Interval of metadata requests to other brokers while a leader does not respond.
@@ -264,6 +267,10 @@ impl Client {
             ..MetadataRequest::default()
         };
         let mut attempts = Attempts::within(self.inner.options.delivery_timeout);
+        let mut creation = Attempts::quietly_within(match missing {
+            Missing::Create => CREATION_WAIT,
+            Missing::Refuse => Duration::ZERO,
+        });
         loop {
             let response = self.ask(&request).await?;
             self.learn(&response);
@@ -274,9 +281,10 @@ impl Client {
             let code = reported.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |t| t.error_code);
             match (reported, code) {
                 (Some(topic), ErrorCode::NONE) => return Ok(Topic::of(topic)),
-                // A broker that is creating the topic responds with another code.
                 (_, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
-                    return Err(ClientError::NoSuchTopic(name.to_owned()));
+                    creation
+                        .again(ClientError::NoSuchTopic(name.to_owned()))
+                        .await?;
                 }
                 _ => {
                     let what = format!("cannot use topic `{name}`");

@@ -82,7 +82,7 @@ impl BrokerArgs {
 /// The second cluster of a command that copies. Neither variables nor the current profile select it.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct TargetArgs {
-    /// Brokers of the destination cluster
+    /// Brokers of the destination cluster [default: the same cluster]
     #[arg(long, value_name = "HOST:PORT", value_parser = address::parse_brokers)]
     to_brokers: Option<Brokers>,
     /// Profile of the destination cluster
@@ -90,8 +90,11 @@ pub(crate) struct TargetArgs {
     to_profile: Option<String>,
 }
 
-#[expect(dead_code, reason = "for `topic copy` and `group copy`")]
 impl TargetArgs {
+    pub(crate) fn is_given(&self) -> bool {
+        self.to_brokers.is_some() || self.to_profile.is_some()
+    }
+
     /// Creates a client for the destination. `None`: neither flag was given.
     pub(crate) async fn connect(&self, options: ClientOptions) -> Result<Option<Client>, Failure> {
         let flags = Choice {

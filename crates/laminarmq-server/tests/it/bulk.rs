@@ -113,6 +113,10 @@ fn offsets_are_copied_and_groups_deleted_after_a_confirmation() {
     let warning = r"warning: group `old\n1` has no offset in partition 1 of `t`";
     assert!(copied.stderr.starts_with(warning), "{copied:?}");
     assert_eq!(shell.offsets("new"), json!([[2, 1], [0, 0]]));
+    shell.fails("group copy new newer", "repeat the command with --yes");
+    assert_eq!(shell.run("group copy new newer --yes").code, Some(0));
+    assert_eq!(shell.offsets("newer"), shell.offsets("new"));
+    shell.ok("group delete newer");
     shell.fails("group seek new --to-group nope -y", "no group `nope`");
     shell.fails("group seek new --to-group new -y", "both the source");
     shell.fails(&format!("{copy} --topic u -y"), "no offsets in topic `u`");

@@ -29,7 +29,7 @@ pub(super) enum GroupCommand {
     /// Reset the committed offsets of a group without members, or set them to those of another group
     #[command(after_help = seek::EXAMPLES, aliases = ["reset", "reset-offsets"])]
     Seek(seek::SeekArgs),
-    /// Copy the committed offsets of groups to another cluster, which has copies of their topics
+    /// Copy committed offsets to another group, or to a cluster that has copies of the topics
     #[command(after_help = copy::EXAMPLES)]
     Copy(copy::CopyArgs),
     /// Delete groups without members, or only their committed offsets of a topic

@@ -319,12 +319,7 @@ const SEEK: Table = &[
 const DELETE_GROUP: Table = &[GROUP, FORCE, DRY, SETTING, NO_CONFIG];
 
 // The command does not ask.
-const COPY_GROUP: Table = &[
-    GROUP,
-    (&["--yes", "--force", "-y"], Nothing),
-    SETTING,
-    NO_CONFIG,
-];
+const COPY_GROUP: Table = &[GROUP, (&["--force"], Words(&["--yes"])), SETTING, NO_CONFIG];
 
 const KAFKA_TOPICS: Table = &[
     (&["--topics", "--name", "-t"], Flag("--topic")),
