@@ -7,6 +7,7 @@ Paths: relative links in all Markdown files, and paths in backticks that begin w
 Commands: the indented lines of the pages in PAGES. They run in their order, in an empty directory, against a broker that
 this program starts; its addresses replace the default ones. Commands that follow new records are stopped after a while.
 Commands of cargo are checked by the packages, programs and examples that they name.
+The chart of the benchmarks must show the figures of their page.
 """
 import atexit
 import glob
@@ -32,12 +33,10 @@ COMMAND_SECONDS = 120
 # The first words of commands that are run.
 RUN = ("laminarmq ", "echo ", "kcat ", "curl ")
 
-
 def markdown_files():
     listed = subprocess.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "*.md"],
                             cwd=ROOT, check=True, capture_output=True, text=True).stdout
     return [name for name in listed.split("\0") if name and os.path.exists(f"{ROOT}/{name}")]
-
 
 def heading_anchors(path):
     """The anchors that GitHub and others give to the headings of a page."""
@@ -48,7 +47,6 @@ def heading_anchors(path):
                 text = re.sub(r"[^\w\- ]", "", title[1].strip().lower())
                 anchors.add(text.replace(" ", "-"))
     return anchors
-
 
 def check_paths(page):
     """Yields what is wrong with the links and paths of a page."""
@@ -70,14 +68,12 @@ def check_paths(page):
         if not all(glob.glob(f"{ROOT}/{one}") for one in alternatives(pattern)):
             yield f"missing path: {path}"
 
-
 def alternatives(pattern):
     """The patterns that one with {a,b} stands for."""
     if not (braces := re.search(r"\{([^{}]*)\}", pattern)):
         return [pattern]
     return [found for one in braces[1].split(",")
             for found in alternatives(pattern[:braces.start()] + one + pattern[braces.end():])]
-
 
 def commands(page):
     """The indented commands of a page, continued lines joined, comments removed."""
@@ -96,7 +92,6 @@ def commands(page):
             command = command[:-1] + next(lines).strip()
         yield re.sub(r"\s{2,}#.*", "", command)
 
-
 def check_cargo(command, packages):
     words = shlex.split(command)
     targets = {(kind, target["name"]) for package in packages.values() for target in package["targets"]
@@ -110,7 +105,6 @@ def check_cargo(command, packages):
             yield f"no {flag[2:]} {value}: {command}"
         if flag == "--path" and not os.path.exists(f"{ROOT}/{value}"):
             yield f"missing path: {command}"
-
 
 class Broker:
     """A broker with default settings but for its ports."""
@@ -140,7 +134,6 @@ class Broker:
         self.process.send_signal(signal.SIGTERM)
         return self.process.wait(COMMAND_SECONDS)
 
-
 def start_cluster(directory):
     nodes = []
     for number in range(5):
@@ -148,7 +141,6 @@ def start_cluster(directory):
         nodes.append(Broker(f"{directory}/node-{number}", "--cluster-listen=127.0.0.1:0", *contacts))
     subprocess.run([BINARY, "topic", "create", "orders", "-p", "5", "-b", nodes[0].kafka], check=True)
     return nodes
-
 
 def run(command, broker, directory):
     """Runs a command; returns what is wrong, or None."""
@@ -179,13 +171,15 @@ def run(command, broker, directory):
         output.seek(0)
         return f"ended with {status}: {output.read()[-800:].strip()}"
 
-
 def main():
     passed, failures = 0, []
     for page in markdown_files():
         found = list(check_paths(page))
         failures += [f"{page}: {what}" for what in found]
         passed += not found
+    chart = subprocess.run([f"{ROOT}/ci/docs/chart.py", "--check"], check=False, capture_output=True, text=True)
+    if chart.returncode != 0:
+        failures.append(chart.stderr.strip())
     metadata = subprocess.run(["cargo", "metadata", "--no-deps", "--locked", "--format-version", "1"], cwd=ROOT, check=True,
                               capture_output=True, text=True).stdout
     packages = {package["name"]: package for package in json.loads(metadata)["packages"]}
@@ -216,7 +210,6 @@ def main():
         print(failure, file=sys.stderr)
     print(f"{passed} passed, {len(failures)} failed")
     return bool(failures)
-
 
 if __name__ == "__main__":
     sys.exit(main())
