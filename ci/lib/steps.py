@@ -77,6 +77,7 @@ SHORT = [
     waits("clients", "ci/clients/run", "tools"),
     waits("tasks", "ci/tasks/run", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
+    waits("examples", 'RUST_EXAMPLES_DIR="$CARGO_TARGET_DIR/debug/examples" ci/docs/examples.py', "tools", "test-programs"),
     waits("test", "ci/test", "tools", "test-programs", weight=2),
     # Each kind of fault once.
     waits("chaos", "ci/chaos/run 13", "tools", "test-programs"),
