@@ -23,7 +23,9 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/release/laminarmq"))
-PAGES = ["README.md", "docs/operations.md"]
+# The commands of this page need the topic `orders`.
+OPERATIONS_PAGE = "docs/operations.md"
+PAGES = ["README.md", OPERATIONS_PAGE]
 # The commands of this page run against five nodes with the topic `orders`.
 CLUSTER_PAGE = "docs/cluster.md"
 # Seconds after which a command that follows new records is stopped.
@@ -189,6 +191,8 @@ def main():
         broker = Broker(directory)
         nodes = start_cluster(directory)
         for page in [*PAGES, CLUSTER_PAGE]:
+            if page == OPERATIONS_PAGE:
+                subprocess.run([BINARY, "topic", "create", "orders", "--if-not-exists", "-b", broker.kafka], check=True)
             for command in commands(page):
                 started = time.monotonic()
                 if command.startswith("cargo "):
