@@ -6,6 +6,7 @@
 Paths: relative links in all Markdown files, and paths in backticks that begin with a directory of the repository.
 Commands: the indented lines of the pages in PAGES. They run in their order, in an empty directory, against a broker that
 this program starts; its addresses replace the default ones. Commands that follow new records are stopped after a while.
+The first record of the README must print what it shows.
 Commands of cargo are checked by the packages, programs and examples that they name.
 The chart of the benchmarks must show the figures of their page.
 """
@@ -25,7 +26,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/release/laminarmq"))
 # The commands of this page need the topic `orders`.
 OPERATIONS_PAGE = "docs/operations.md"
-PAGES = ["README.md", OPERATIONS_PAGE]
+PAGES = ["README.md", "docs/cli.md", OPERATIONS_PAGE]
 # The commands of this page run against five nodes with the topic `orders`.
 CLUSTER_PAGE = "docs/cluster.md"
 # Seconds after which a command that follows new records is stopped.
@@ -35,10 +36,12 @@ COMMAND_SECONDS = 120
 # The first words of commands that are run.
 RUN = ("laminarmq ", "echo ", "kcat ", "curl ")
 
+
 def markdown_files():
     listed = subprocess.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "*.md"],
                             cwd=ROOT, check=True, capture_output=True, text=True).stdout
     return [name for name in listed.split("\0") if name and os.path.exists(f"{ROOT}/{name}")]
+
 
 def heading_anchors(path):
     """The anchors that GitHub and others give to the headings of a page."""
@@ -49,6 +52,7 @@ def heading_anchors(path):
                 text = re.sub(r"[^\w\- ]", "", title[1].strip().lower())
                 anchors.add(text.replace(" ", "-"))
     return anchors
+
 
 def check_paths(page):
     """Yields what is wrong with the links and paths of a page."""
@@ -70,12 +74,14 @@ def check_paths(page):
         if not all(glob.glob(f"{ROOT}/{one}") for one in alternatives(pattern)):
             yield f"missing path: {path}"
 
+
 def alternatives(pattern):
     """The patterns that one with {a,b} stands for."""
     if not (braces := re.search(r"\{([^{}]*)\}", pattern)):
         return [pattern]
     return [found for one in braces[1].split(",")
             for found in alternatives(pattern[:braces.start()] + one + pattern[braces.end():])]
+
 
 def commands(page):
     """The indented commands of a page, continued lines joined, comments removed."""
@@ -94,6 +100,7 @@ def commands(page):
             command = command[:-1] + next(lines).strip()
         yield re.sub(r"\s{2,}#.*", "", command)
 
+
 def check_cargo(command, packages):
     words = shlex.split(command)
     targets = {(kind, target["name"]) for package in packages.values() for target in package["targets"]
@@ -107,6 +114,7 @@ def check_cargo(command, packages):
             yield f"no {flag[2:]} {value}: {command}"
         if flag == "--path" and not os.path.exists(f"{ROOT}/{value}"):
             yield f"missing path: {command}"
+
 
 class Broker:
     """A broker with default settings but for its ports."""
@@ -136,6 +144,7 @@ class Broker:
         self.process.send_signal(signal.SIGTERM)
         return self.process.wait(COMMAND_SECONDS)
 
+
 def start_cluster(directory):
     nodes = []
     for number in range(5):
@@ -143,6 +152,24 @@ def start_cluster(directory):
         nodes.append(Broker(f"{directory}/node-{number}", "--cluster-listen=127.0.0.1:0", *contacts))
     subprocess.run([BINARY, "topic", "create", "orders", "-p", "5", "-b", nodes[0].kafka], check=True)
     return nodes
+
+
+def environment(broker: Broker, directory: str) -> dict[str, str]:
+    """Commands find the binary and the broker, and have profiles of their own."""
+    return {**os.environ, "LAMINARMQ_BROKERS": broker.kafka, "LAMINARMQ_PROFILE": "", "XDG_CONFIG_HOME": directory,
+            "PATH": f"{directory}/bin:{os.environ['PATH']}"}
+
+
+def check_transcript(broker: Broker, directory: str) -> list[str]:
+    """Runs the commands of the README's console block, which must print what it shows."""
+    with open(f"{ROOT}/README.md", encoding="utf-8") as page:
+        lines = page.read().split("```console\n")[1].split("```")[0].splitlines(keepends=True)
+    script = "".join(line[2:] for line in lines if line.startswith("$ "))
+    shown = "".join(line for line in lines if not line.startswith("$ "))
+    printed = subprocess.run(["bash", "-e", "-c", script], cwd=directory, env=environment(broker, directory), text=True,
+                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=COMMAND_SECONDS, check=False).stdout
+    return [] if printed == shown else [f"README.md: the first record prints {printed!r}, not {shown!r}"]
+
 
 def run(command, broker, directory):
     """Runs a command; returns what is wrong, or None."""
@@ -153,10 +180,10 @@ def run(command, broker, directory):
         command = command.replace("laminarmq serve", "laminarmq config show", 1)
     if "laminarmq consume" in command:
         follows = not {"-e", "--exit"} & set(words)
-    if "cluster demo" in command:
+    if "cluster demo" in command or "--watch" in words:
         follows = True
     command = command.replace("127.0.0.1:9092", broker.kafka).replace("127.0.0.1:8080", broker.http)
-    env = {**os.environ, "LAMINARMQ_BROKERS": broker.kafka, "PATH": f"{directory}/bin:{os.environ['PATH']}"}
+    env = environment(broker, directory)
     with tempfile.TemporaryFile("w+") as output:
         process = subprocess.Popen(["bash", "-o", "pipefail", "-c", command], cwd=directory, env=env, stdin=subprocess.DEVNULL,
                                    stdout=output, stderr=subprocess.STDOUT, start_new_session=True)
@@ -172,6 +199,7 @@ def run(command, broker, directory):
             return None
         output.seek(0)
         return f"ended with {status}: {output.read()[-800:].strip()}"
+
 
 def main():
     passed, failures = 0, []
@@ -189,6 +217,7 @@ def main():
         os.mkdir(f"{directory}/bin")
         os.symlink(BINARY, f"{directory}/bin/laminarmq")
         broker = Broker(directory)
+        failures += check_transcript(broker, directory)
         nodes = start_cluster(directory)
         for page in [*PAGES, CLUSTER_PAGE]:
             if page == OPERATIONS_PAGE:
@@ -214,6 +243,7 @@ def main():
         print(failure, file=sys.stderr)
     print(f"{passed} passed, {len(failures)} failed")
     return bool(failures)
+
 
 if __name__ == "__main__":
     sys.exit(main())
