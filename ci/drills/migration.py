@@ -15,7 +15,7 @@ from typing import Any
 
 import common
 from common import BINARY, WAIT, Failed, Node
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic  # type: ignore[attr-defined]
 
 PARTITIONS = 2
 DAY_MS = 86_400_000

@@ -6,7 +6,7 @@
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
-use laminarmq_client::{Client, ClientOptions};
+use laminarmq_client::{Client, ClientOptions, Isolation};
 
 use super::bootstrap::{Bootstrap, Source};
 use super::profile::Profiles;
@@ -68,14 +68,15 @@ impl BrokerArgs {
         Ok(bootstrap)
     }
 
-    /// Creates a client for these brokers; at least one of them has responded.
+    /// Creates a client for these brokers; at least one of them has responded. Its partitions end at the high watermark,
+    /// as those of Kafka's admin client do.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
-        self.connect_with(ClientOptions::default()).await
+        self.connect_with(Isolation::ReadUncommitted).await
     }
 
-    /// Like [`Self::connect`], with other options.
-    pub(crate) async fn connect_with(&self, options: ClientOptions) -> Result<Client, Failure> {
-        self.bootstrap()?.connect(options).await
+    /// Like [`Self::connect`], for a command that reads records.
+    pub(crate) async fn connect_with(&self, isolation: Isolation) -> Result<Client, Failure> {
+        self.bootstrap()?.connect(options(isolation)).await
     }
 }
 
@@ -96,16 +97,26 @@ impl TargetArgs {
     }
 
     /// Creates a client for the destination. `None`: neither flag was given.
-    pub(crate) async fn connect(&self, options: ClientOptions) -> Result<Option<Client>, Failure> {
+    pub(crate) async fn connect(&self) -> Result<Option<Client>, Failure> {
         let flags = Choice {
             brokers: self.to_brokers.clone(),
             profile: self.to_profile.clone(),
             names: ["--to-brokers", "--to-profile"],
         };
         match flags.resolve()? {
-            Some(bootstrap) => bootstrap.connect(options).await.map(Some),
+            Some(bootstrap) => {
+                let options = options(Isolation::ReadUncommitted);
+                bootstrap.connect(options).await.map(Some)
+            }
             None => Ok(None),
         }
+    }
+}
+
+fn options(isolation: Isolation) -> ClientOptions {
+    ClientOptions {
+        isolation,
+        ..ClientOptions::default()
     }
 }
 

@@ -5,7 +5,7 @@ use clap::Args;
 use crate::cli::BrokerArgs;
 use crate::failure::Failure;
 use crate::output;
-use laminarmq_client::{Client, ClientError, ClientOptions, Isolation, Topic};
+use laminarmq_client::{Client, ClientError, Isolation, Topic};
 
 /// The isolation level, for every command that reads records.
 #[derive(Debug, Clone, Args)]
@@ -23,11 +23,7 @@ pub(super) struct IsolationArgs {
 impl IsolationArgs {
     /// Creates a client for `brokers` that reads with this isolation level.
     pub(super) async fn connect(&self, brokers: &BrokerArgs) -> Result<Client, Failure> {
-        let options = ClientOptions {
-            isolation: self.isolation_level,
-            ..ClientOptions::default()
-        };
-        brokers.connect_with(options).await
+        brokers.connect_with(self.isolation_level).await
     }
 }
 

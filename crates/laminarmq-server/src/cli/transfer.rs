@@ -26,20 +26,10 @@ use crate::cli::topic_config::{Configs, TopicConfig, limit};
 use crate::failure::Failure;
 use crate::output::{self, human};
 use laminarmq_client::clock;
-use laminarmq_client::{
-    Acks, Client, ClientOptions, Isolation, Producer, ProducerOptions, Stopped, Summary, Topic,
-};
+use laminarmq_client::{Acks, Client, Producer, ProducerOptions, Stopped, Summary, Topic};
 
 /// Batch size in bytes.
 const BATCH_BYTES: usize = 1 << 20;
-
-/// The options of a client for the cluster of a target. It reads the written batches even after an open transaction.
-pub(super) fn target_options() -> ClientOptions {
-    ClientOptions {
-        isolation: Isolation::ReadUncommitted,
-        ..ClientOptions::default()
-    }
-}
 
 /// Where the records of a transfer come from.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +44,7 @@ pub(super) enum Origin<'a> {
 /// A source of records and their target.
 #[derive(Debug)]
 pub(super) struct Route<'a> {
-    /// From [`connect`].
+    /// It must read uncommitted, to find the written batches even after an open transaction.
     pub(super) client: &'a Client,
     pub(super) topic: &'a Topic,
     /// If it has another number of partitions, keys select the partitions, and the transfer cannot be continued.

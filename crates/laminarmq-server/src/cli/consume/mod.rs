@@ -47,7 +47,7 @@ Examples:
   laminarmq consume orders --key customer-7           search the whole topic for a key,
   laminarmq consume orders --grep 'refund|return' -i  for text in values,
   laminarmq consume orders --header source=web        or for a header
-  laminarmq consume prices --last-per-key -K :        the present value of each key
+  laminarmq consume prices --last-per-key --json      the present value of each key
 
 A search reads from the start to the present end, unless -o is given; then -e stops it at the end.
 

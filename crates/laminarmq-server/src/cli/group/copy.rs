@@ -22,7 +22,7 @@ use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{self, Out};
 use laminarmq_client::{
-    AnnotatedOffsets, Client, ClientError, ClientOptions, Committer, Coordinator, Missing,
+    AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Isolation, Missing,
 };
 
 pub(super) const EXAMPLES: &str = "\
@@ -79,7 +79,7 @@ struct Translation {
 }
 
 pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
-    match args.target.connect(ClientOptions::default()).await? {
+    match args.target.connect().await? {
         Some(target) => to_other_cluster(args, target).await,
         None => to_other_group(args).await,
     }
@@ -104,7 +104,7 @@ async fn to_other_group(args: &CopyArgs) -> Result<(), Failure> {
 
 async fn to_other_cluster(args: &CopyArgs, target: Client) -> Result<(), Failure> {
     let mut translation = Translation {
-        source: args.brokers.connect().await?,
+        source: args.brokers.connect_with(Isolation::ReadCommitted).await?,
         target,
         moved: Vec::new(),
         missing: Vec::new(),

@@ -15,9 +15,7 @@ use super::record::{Parsed, Parser};
 use super::splitter::Line;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::topic_config::TopicConfig;
-use crate::cli::transfer::{
-    self, Item, Now, Origin, Reading, Route, Source, Transfer, codec_field,
-};
+use crate::cli::transfer::{Item, Now, Origin, Reading, Route, Source, Transfer, codec_field};
 use crate::cli::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
@@ -140,10 +138,7 @@ async fn open(
     file: Option<&Path>,
     first: Option<&[u8]>,
 ) -> Result<(Transfer, usize), Failure> {
-    let client = args
-        .brokers
-        .connect_with(transfer::target_options())
-        .await?;
+    let client = args.brokers.connect().await?;
     let config = first.and_then(TopicConfig::from_line);
     let topic = target(&client, &args.topic, config.as_ref()).await?;
     let route = Route {

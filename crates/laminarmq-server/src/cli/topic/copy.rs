@@ -7,9 +7,7 @@ use crate::cli::brokers::TargetArgs;
 use crate::cli::interrupt::Interrupt;
 use crate::cli::isolation::{IsolationArgs, warn_of_open_transactions};
 use crate::cli::topic_config::TopicConfig;
-use crate::cli::transfer::{
-    self, Item, Losses, Now, Origin, Outcome, Reading, Route, Source, Transfer,
-};
+use crate::cli::transfer::{Item, Losses, Now, Origin, Outcome, Reading, Route, Source, Transfer};
 use crate::cli::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
@@ -81,13 +79,9 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
         return Err(Failure::usage(what).hint("name another, or another cluster with --to-brokers"));
     }
     let source = args.isolation.connect(&args.brokers).await?;
-    let target = match args.target.connect(transfer::target_options()).await? {
+    let target = match args.target.connect().await? {
         Some(target) => target,
-        None => {
-            args.brokers
-                .connect_with(transfer::target_options())
-                .await?
-        }
+        None => args.brokers.connect().await?,
     };
     let from = source.topic(&args.from, Missing::Refuse).await?;
     let config = TopicConfig::of(&source, &from).await?;
