@@ -9,10 +9,13 @@
 //! | `15:04`, `15:04:05` | the most recent time of day, UTC unless a zone follows |
 //! | `-15m` | 15 minutes ago (`ms`, `s`, `m`, `h`, `d`, `w`) |
 
+use std::sync::Once;
+
 use jiff::civil::{self, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
 
 use crate::config::quantity;
+use crate::output;
 
 /// Numbers from here on are milliseconds: as seconds this is in the year 5138.
 const MILLIS_FROM: i64 = 100_000_000_000;
@@ -23,8 +26,11 @@ const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 pub(super) fn parse(text: &str, now: i64) -> Result<i64, String> {
     let wrong =
         || format!("`@{text}` is not a time (want e.g. @2026-11-26T15:00:00Z, @1700000000, @-15m)");
-    if let Some(ago) = text.strip_prefix('-') {
-        let ago = quantity::parse_duration(ago).map_err(|_| wrong())?;
+    if let Some(typed) = text.strip_prefix('-') {
+        let ago = quantity::parse_duration(typed).map_err(|_| wrong())?;
+        if !ago.is_zero() && !typed.contains(char::is_alphabetic) {
+            warn_of_missing_unit(typed);
+        }
         let ago = i64::try_from(ago.as_millis()).map_err(|_| wrong())?;
         return Ok(now.saturating_sub(ago).max(0));
     }
@@ -35,6 +41,17 @@ pub(super) fn parse(text: &str, now: i64) -> Result<i64, String> {
     }
     let time = calendar(text).or_else(|| last_time_of_day(text, now));
     time.filter(|time| *time >= 0).ok_or_else(wrong)
+}
+
+/// Once, because a range is parsed in several ways.
+fn warn_of_missing_unit(number: &str) {
+    static WARNING: Once = Once::new();
+    WARNING.call_once(|| {
+        output::warn(format_args!(
+            "`@-{number}` has no unit, and is read as seconds; write @-{number}s for that, or @-{number}m, \
+             @-{number}h or @-{number}d"
+        ));
+    });
 }
 
 /// `15:04` or `9:30`: today, or yesterday if that time is in the future.

@@ -66,3 +66,10 @@ fn a_name_cannot_add_a_line_to_a_note() {
     assert!(read.stderr.contains(r"g\nerror: forged"), "{read:?}");
     assert!(!read.stderr.contains(group), "{read:?}");
 }
+
+#[test]
+fn a_time_before_now_without_a_unit_gets_a_warning() {
+    let stderr = |position| run(Path::new("/"), &["consume", "t", "-n0", "-o", position]).stderr;
+    assert!(stderr("@-7").contains("`@-7` has no unit, and is read as seconds"));
+    assert_eq!(stderr("@-7d"), "");
+}
