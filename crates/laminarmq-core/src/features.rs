@@ -50,6 +50,8 @@ pub enum Feature {
     ClusterQueries,
     /// Messages between replicas that repair corrupt entries, and reports about corrupt replicas and slow disks.
     Repair,
+    /// Users, ACLs, quotas, certificate authorities and the keys of nodes.
+    Security,
 }
 
 impl Feature {
@@ -69,6 +71,7 @@ impl Feature {
             | Self::NonVotingReplicas
             | Self::ClusterQueries
             | Self::Repair => FeatureLevel(6),
+            Self::Security => FeatureLevel(7),
         }
     }
 }
@@ -77,7 +80,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(6);
+    pub const SUPPORTED: Self = Self(7);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

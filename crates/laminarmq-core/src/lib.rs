@@ -6,6 +6,7 @@
     reason = "an internal crate: only what a name does not say is documented"
 )]
 
+pub mod access;
 pub mod balance;
 pub mod cluster;
 pub mod envelope;
@@ -18,6 +19,7 @@ pub mod metadata;
 pub mod moves;
 pub mod shard;
 pub mod space;
+pub mod throttle;
 pub mod time;
 pub mod topics;
 pub mod wall_clock;

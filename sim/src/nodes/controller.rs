@@ -259,6 +259,7 @@ impl World {
             LocalChange::Reassign(_)
             | LocalChange::Nodes
             | LocalChange::Level
+            | LocalChange::Security
             | LocalChange::DynamicConfigs => {}
         }
         self.running(id).must_reassign = true;

@@ -6,6 +6,10 @@
 //! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
 //! ```
 
+pub mod authorities;
+pub mod explain;
+pub mod tokens;
+
 use crate::config::HostPort;
 use crate::limits::{
     CONTROL_REQUEST_BYTES_MAX, CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX,
@@ -33,6 +37,9 @@ pub const LEVEL: i16 = Feature::Membership.level().0.cast_signed();
 /// The first feature level whose nodes know [`Request::Disk`] and [`Request::Discard`].
 pub const DISK_LEVEL: i16 = Feature::Repair.level().0.cast_signed();
 
+/// The first feature level with users, ACLs, quotas and join tokens.
+pub const SECURITY_LEVEL: i16 = Feature::Security.level().0.cast_signed();
+
 /// In the place of Kafka's API key and version.
 pub(crate) const MAGIC: &[u8; 4] = b"LMQC";
 
@@ -49,7 +56,10 @@ pub enum Request {
         directory: String,
     },
     /// Returns nothing.
-    SetState { node: NodeId, state: NodeState },
+    SetState {
+        node: NodeId,
+        state: NodeState,
+    },
     /// Returns what is [`Remaining`].
     Progress(Subject),
     /// Starts the moves that can start now. Returns all [`PartitionMove`]s of the plan.
@@ -77,6 +87,9 @@ pub enum Request {
         /// [`ConnectionPage::next`] of the previous page.
         before: Option<u64>,
     },
+    Token(tokens::TokenRequest),
+    Authority(authorities::AuthorityRequest),
+    Explain(explain::ExplainRequest),
 }
 
 /// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.
@@ -222,6 +235,11 @@ impl ControlError {
 }
 
 impl Request {
+    /// Encodes the request with its length.
+    pub fn encode(&self) -> Bytes {
+        frame(MAGIC, self)
+    }
+
     /// Decodes a request without its length. `None`: invalid input.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let json = bytes.strip_prefix(MAGIC)?;
@@ -269,7 +287,7 @@ pub async fn call<T: DeserializeOwned>(
     let exchange = async {
         let mut stream = connect(address).await?;
         let local = stream.local_addr()?.ip().to_canonical();
-        stream.write_all(&frame(MAGIC, request)).await?;
+        stream.write_all(&request.encode()).await?;
         let response = read_frame(&mut stream, CONTROL_RESPONSE_BYTES_MAX)
             .await
             .ok();

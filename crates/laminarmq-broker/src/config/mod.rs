@@ -5,12 +5,14 @@ mod groups;
 mod listeners;
 mod membership;
 mod memory;
+mod security;
 
 pub use address::{HostPort, Member};
 pub use groups::GroupConfig;
 pub use listeners::ListenerConfig;
 pub use membership::{ClusterConfig, JoinConfig, PlacementConfig};
 pub(crate) use memory::Memory;
+pub use security::{AclMode, Certificates, OAuthConfig, SecurityConfig, SecurityProtocol};
 
 use crate::base::budget::Descriptors;
 use crate::limits::{self, Limits};
@@ -136,6 +138,8 @@ pub struct BrokerConfig {
     pub scrub_interval: Option<Duration>,
     /// Bytes per second that this verification reads at most.
     pub scrub_rate: u64,
+    /// TLS, logins and authorization.
+    pub security: SecurityConfig,
     /// Resource limits.
     pub limits: Limits,
     /// Build information for the metrics.
@@ -176,6 +180,7 @@ impl Default for BrokerConfig {
             finalize_upgrade_delay: Some(limits::FINALIZE_AFTER),
             scrub_interval: Some(limits::SCRUB_INTERVAL_DEFAULT),
             scrub_rate: limits::SCRUB_RATE_DEFAULT,
+            security: SecurityConfig::default(),
             limits: Limits::default(),
             build: BuildInfo::default(),
             log_levels: BTreeMap::new(),

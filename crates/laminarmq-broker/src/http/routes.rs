@@ -27,7 +27,12 @@ pub(crate) struct AppState {
 }
 
 impl AppState {
-    pub(crate) fn new(health: Health, metrics: Arc<Metrics>) -> Self {
+    pub(crate) fn new(
+        _config: &crate::config::BrokerConfig,
+        _tls: Arc<crate::net::tls::ServerTls>,
+        health: Health,
+        metrics: Arc<Metrics>,
+    ) -> Self {
         Self {
             health,
             metrics,

@@ -14,6 +14,7 @@ mod recovery;
 mod renamed;
 mod requests;
 mod resources;
+pub(crate) mod security;
 mod shared;
 mod topics;
 

@@ -22,6 +22,7 @@ mod register;
 mod reporter;
 mod requests;
 mod scrub;
+mod security;
 
 pub(crate) use compaction::CompactionMetrics;
 pub(crate) use connections::ConnectionMetrics;
@@ -33,6 +34,7 @@ use register::{SECONDS, counter, counters, gauge, histogram, registered, seconds
 pub(crate) use reporter::Reporter;
 pub(crate) use requests::RequestMetrics;
 pub(crate) use scrub::ScrubMetrics;
+use security::SecurityMetrics;
 
 use crate::base::env::Env;
 use crate::config::BuildInfo;
@@ -55,6 +57,7 @@ pub(crate) struct Metrics {
     pub(crate) producer_memory: ProducerMemoryMetrics,
     pub(crate) compaction: CompactionMetrics,
     pub(crate) scrub: ScrubMetrics,
+    pub(crate) security: SecurityMetrics,
 }
 
 impl fmt::Debug for Metrics {
@@ -89,6 +92,7 @@ impl Metrics {
             producer_memory: ProducerMemoryMetrics::new(&registry),
             compaction: CompactionMetrics::new(&registry),
             scrub: ScrubMetrics::new(&registry),
+            security: SecurityMetrics::new(&registry),
             registry,
         }
     }

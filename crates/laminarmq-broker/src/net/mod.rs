@@ -9,6 +9,7 @@ mod local_brokers;
 mod names;
 mod same_network;
 mod timer;
+pub(crate) mod tls;
 
 pub(crate) use admission::{Activity, Admission, Place};
 pub(crate) use buf_list::BufList;

@@ -1,5 +1,6 @@
 //! What a service knows about its node, and about the request that it serves.
 
+use super::security::Security;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::routing::{Router, ShardInput};
@@ -12,6 +13,7 @@ use crate::engine::groups::GroupsHandle;
 use crate::metrics::Metrics;
 use crate::net::Admission;
 use crate::net::listeners::{Listener, Listeners};
+use laminarmq_core::access::Principal;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_replica::{GroupId, ReplicaDescription};
@@ -37,6 +39,7 @@ pub(crate) struct NodeContext {
     /// The connections to the other nodes. `None` for a single-node broker.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) listeners: Listeners,
+    pub(crate) security: Security,
     /// The connections of clients.
     pub(crate) admission: Arc<Admission>,
     /// The unused part of `limits.bytes_in_flight`.
@@ -90,15 +93,6 @@ impl NodeContext {
     }
 }
 
-/// On whose behalf a request is made.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Principal {
-    /// A client that has not authenticated. It may read all topics, and change those that do not belong to the broker.
-    Anonymous,
-    /// A task of the broker.
-    Broker,
-}
-
 /// Where a request comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
@@ -143,7 +137,7 @@ impl Caller {
 
 impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.principal)?;
+        write!(f, "{}", self.principal)?;
         self.address()
             .map_or(Ok(()), |address| write!(f, " at {address}"))
     }

@@ -1,11 +1,11 @@
 //! Requested changes of the nodes and of the places of partitions: the requests of [`control`].
 
-use super::{Caller, NodeContext, Origin, RequestContext, connections, disk};
+use super::security::{authorities, explain, tokens};
+use super::{RequestContext, connections, disk};
 use crate::cluster::control::{
     self, BlockedNode, ControlError, Description, Location, PartitionMove, Remaining, Request,
     Subject,
 };
-use crate::cluster::peer::AnswerFuture;
 use crate::cluster::{Cluster, ReplicaSizes};
 use crate::config::HostPort;
 use crate::limits::{MOVES_PER_COMMAND_MAX, NODES_MAX, REPLICAS_MAX};
@@ -20,25 +20,9 @@ use laminarmq_core::moves::MoveCommand;
 use laminarmq_core::topics::is_internal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 type Handled<T> = Result<T, ControlError>;
-
-/// Returns the handler of control requests on the port for nodes. It returns `None` once the node has stopped.
-pub(crate) fn responder(
-    node: &Arc<NodeContext>,
-) -> impl Fn(SocketAddr, Bytes) -> Option<AnswerFuture> + Send + Sync + use<> {
-    // The context owns the connections, which own the handler.
-    let node = Arc::downgrade(node);
-    move |remote, request| {
-        let node = node.upgrade()?;
-        let caller = Caller::anonymous(Origin::NodePort { remote });
-        Some(Box::pin(async move {
-            respond(RequestContext::new(&node, &caller), &request).await
-        }))
-    }
-}
 
 /// Returns the response to a request without its length.
 pub(crate) async fn respond(context: RequestContext<'_>, request: &[u8]) -> Bytes {
@@ -89,6 +73,9 @@ async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
             fingerprint,
         } => json!(disk::discard(context, &topic, partition, fingerprint).await?),
         Request::Connections { before } => json!(connections::list(context, before)),
+        Request::Token(request) => tokens::handle(context, request).await?,
+        Request::Authority(request) => authorities::handle(context, request).await?,
+        Request::Explain(request) => explain::handle(context, request).await?,
     })
 }
 

@@ -13,9 +13,12 @@ pub(crate) mod leaders;
 pub(crate) mod membership;
 pub(crate) mod metadata;
 pub(crate) mod monitoring;
+pub(crate) mod node_port;
 pub(crate) mod partitions;
 pub(crate) mod quorum;
+pub(crate) mod security;
 pub(crate) mod topics;
 
 pub(crate) use change::ChangeError;
-pub(crate) use context::{Caller, NodeContext, Origin, Principal, RequestContext};
+pub(crate) use context::{Caller, NodeContext, Origin, RequestContext};
+pub(crate) use laminarmq_core::access::Principal;

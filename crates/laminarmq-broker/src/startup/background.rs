@@ -10,7 +10,7 @@ use crate::kafka::forwarded_responder;
 use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::Sockets;
 use crate::services::monitoring::Monitoring;
-use crate::services::{NodeContext, RequestContext, membership};
+use crate::services::{NodeContext, RequestContext, node_port};
 use crate::tasks::{
     balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
     retention, scrub, watchdog,
@@ -113,7 +113,7 @@ pub(super) async fn start_membership(
         let _ = node.controller.propose(command).await;
     }
     cluster.forwarded.set(forwarded_responder(node));
-    let reports = handle.serve(membership::responder(node));
+    let reports = handle.serve(node_port::responder(node));
     tasks.spawn(
         "move reports",
         balancer::forward_reports(Arc::clone(node), reports),

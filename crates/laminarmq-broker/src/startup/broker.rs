@@ -4,7 +4,7 @@ use super::discovery::{Discovery, announce_during};
 use super::ports::Ports;
 use super::running::{Running, Workers, record_failure};
 use super::threads::{Engine, Joined, Started};
-use super::{StartError, background};
+use super::{StartError, background, security};
 use crate::base::budget::{Descriptors, byte_budget};
 use crate::base::env::Env;
 use crate::base::failure::{BrokerFailure, FailStop};
@@ -18,8 +18,10 @@ use crate::engine::controller::ProducerIds;
 use crate::http::{AppState, Health, HttpServer, Phase, Serving};
 use crate::metrics::Metrics;
 use crate::net::listeners::Listeners;
+use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::NodeContext;
+use crate::services::security::{Security, Setup};
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::time::millis;
@@ -116,6 +118,7 @@ struct Start {
     health: Health,
     metrics: Arc<Metrics>,
     http: Arc<AppState>,
+    tls: Arc<ServerTls>,
 }
 
 impl Start {
@@ -146,8 +149,16 @@ impl Start {
         let failure = FailStop::new();
         let health = Health::new(failure.clone());
         let metrics = Arc::new(Metrics::new(&env, config.build.clone()));
+        let tls = Arc::new(ServerTls::new(&config, &env).map_err(StartError::Security)?);
+        let http = AppState::new(
+            &config,
+            Arc::clone(&tls),
+            health.clone(),
+            Arc::clone(&metrics),
+        );
         Ok(Self {
-            http: Arc::new(AppState::new(health.clone(), Arc::clone(&metrics))),
+            http: Arc::new(http),
+            tls,
             began: env.monotonic(),
             config,
             env,
@@ -214,7 +225,7 @@ impl Start {
         })??;
         let sockets = Sockets::open(kafka, LISTEN_BACKLOG)
             .map_err(|ListenError { address, source }| StartError::Listen { address, source })?;
-        let node = self.context(dir, engine, image, cluster, listeners, tasks);
+        let node = self.context(dir, engine, image, cluster, listeners, tasks)?;
         self.http.serve(Serving {
             context: Arc::clone(&node),
             monitoring: background::start_monitoring(tasks, &node),
@@ -227,6 +238,7 @@ impl Start {
         if let Some(handle) = &mut workers.cluster {
             background::start_membership(tasks, &node, handle, dir).await;
         }
+        security::prepare(tasks, &node, dir).await?;
         let addresses = sockets.addresses().to_vec();
         background::start_listener(tasks, &node, sockets);
         Ok((node, addresses))
@@ -265,8 +277,15 @@ impl Start {
         cluster: Option<Cluster>,
         listeners: Listeners,
         tasks: &Supervisor,
-    ) -> Arc<NodeContext> {
-        Arc::new(NodeContext {
+    ) -> Result<Arc<NodeContext>, StartError> {
+        let setup = Setup {
+            config: &self.config,
+            env: &self.env,
+            memory: &self.memory,
+            metrics: &self.metrics,
+        };
+        Ok(Arc::new(NodeContext {
+            security: Security::new(setup, Arc::clone(&self.tls)).map_err(StartError::Security)?,
             frame_bytes: byte_budget(self.config.limits.bytes_in_flight),
             fetch_bytes: byte_budget(self.config.limits.fetch_bytes_in_flight),
             batch_jobs: Arc::new(Semaphore::new(self.memory.searches)),
@@ -287,7 +306,7 @@ impl Start {
             stopping: tasks.stopping(),
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
-        })
+        }))
     }
 
     /// Reports the node as ready.

@@ -50,6 +50,9 @@ pub enum StartError {
     /// The node cannot join the cluster.
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
+    /// TLS, logins or the audit log cannot be set up. The text says what to do.
+    #[error("{0}")]
+    Security(String),
     /// A thread could not be started.
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),

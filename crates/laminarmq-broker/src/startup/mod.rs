@@ -14,6 +14,7 @@ mod discovery;
 mod error;
 mod ports;
 mod running;
+mod security;
 mod threads;
 
 pub use broker::Broker;

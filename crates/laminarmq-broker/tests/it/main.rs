@@ -23,5 +23,6 @@ mod produce_fetch;
 mod recover;
 mod retention;
 mod scrub;
+mod security;
 mod settings;
 mod topics;

@@ -4,6 +4,7 @@
 use super::codec::{CommandError, Decoder, Encoder, VERSION};
 use super::command::Command;
 use super::partition::TopicPartition;
+use super::security::SecurityState;
 use super::state::{ClientAddress, MetadataState, Replacement, Topic};
 use crate::features::{Feature, FeatureLevel};
 use crate::host::{CheckpointPart, StateMachine};
@@ -83,7 +84,8 @@ impl StateMachine for MetadataState {
         } else {
             52
         };
-        (self.partitions() * partition + self.deleted.len() * 24) as u64
+        let security = self.security.acls.count() * 64 + self.security.users.iter().len() * 300;
+        (self.partitions() * partition + self.deleted.len() * 24 + security) as u64
     }
 
     fn checkpoint_begin(id: u64) -> Vec<u8> {
@@ -163,6 +165,9 @@ fn encode_state(state: &MetadataState) -> Vec<u8> {
     }
     if has_membership {
         out.registry(&state.registry);
+    }
+    if state.level.has(Feature::Security) {
+        state.security.encode(&mut out);
     }
     out.0
 }
@@ -248,6 +253,9 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
     }
     if level.has(Feature::Membership) {
         state.registry = Arc::new(input.registry()?);
+    }
+    if level.has(Feature::Security) {
+        state.security = SecurityState::decode(&mut input)?;
     }
     match input.0.len() {
         0 => Ok(state),

@@ -53,10 +53,21 @@ impl Encoder {
         self.u32(u32::try_from(count).expect("requests are far below 2^32 elements"));
     }
 
+    /// Writes the byte that says what follows.
+    pub(super) fn kind(&mut self, kind: u8) -> &mut Self {
+        self.0.push(kind);
+        self
+    }
+
     pub(super) fn text(&mut self, text: &str) {
-        let length = u16::try_from(text.len()).expect("names and settings are checked to be short");
+        self.bytes(text.as_bytes());
+    }
+
+    pub(super) fn bytes(&mut self, bytes: &[u8]) {
+        let length =
+            u16::try_from(bytes.len()).expect("names and settings are checked to be short");
         self.0.extend_from_slice(&length.to_le_bytes());
-        self.0.extend_from_slice(text.as_bytes());
+        self.0.extend_from_slice(bytes);
     }
 
     pub(super) fn resource(&mut self, resource: &Resource) {
@@ -112,6 +123,18 @@ impl<'a> Decode<'a> for Decoder<'a> {
 impl Decoder<'_> {
     pub(super) fn text(&mut self) -> Result<String, CommandError> {
         String::from_utf8(self.short_bytes()?.to_vec()).map_err(|_| CommandError::Text)
+    }
+
+    /// Reads a byte that is 1 if a value follows, and otherwise 0.
+    pub(super) fn optional<T>(
+        &mut self,
+        value: impl FnOnce(&mut Self) -> Result<T, CommandError>,
+    ) -> Result<Option<T>, CommandError> {
+        match self.u8()? {
+            0 => Ok(None),
+            1 => value(self).map(Some),
+            _ => Err(CommandError::Field("flag")),
+        }
     }
 
     pub(super) fn resource(&mut self, kind: u8) -> Result<Resource, CommandError> {

@@ -14,6 +14,7 @@ use super::codec::{
     ALTER_BROKER, ALTER_GROUP, ALTER_LOGGERS, CommandError, Decoder, Encoder, VERSION,
 };
 use super::registry::NodeCommand;
+use super::security::SecurityCommand;
 use crate::features::{Feature, FeatureLevel};
 use crate::limits::MOVES_PER_COMMAND_MAX;
 use crate::moves::MoveCommand;
@@ -33,6 +34,7 @@ const FINALIZE_LEVEL: u8 = 8;
 const NODES: u8 = 15;
 const MOVES: u8 = 16;
 const GUARDED: u8 = 17;
+const SECURITY: u8 = 18;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,6 +77,8 @@ pub enum Command {
     Moves(Vec<MoveCommand>),
     /// A command that is validated again when it is applied; see [`Command::guarded`].
     Guarded(Box<Command>),
+    /// Changes users, ACLs, quotas, certificate authorities or the keys of nodes.
+    Security(SecurityCommand),
     /// Finalizes a feature level. Programs that support only level 1 do not know this command.
     FinalizeLevel { level: u16 },
     /// Replaces the dynamic configs of a resource. See [`Resource::feature`].
@@ -199,6 +203,7 @@ impl Command {
                 out.count(moves.len());
                 moves.iter().for_each(|it| out.move_command(it));
             }
+            Command::Security(command) => command.encode(out.kind(SECURITY)),
             Command::FinalizeLevel { level } => {
                 out.0.push(FINALIZE_LEVEL);
                 out.0.extend_from_slice(&level.to_le_bytes());
@@ -263,6 +268,7 @@ impl Command {
                 incarnation: input.u32()?,
                 directory: input.text()?,
             },
+            SECURITY => Command::Security(SecurityCommand::decode(input)?),
             NODES => Command::Nodes(input.node_command()?),
             MOVES => Command::Moves(input.list(Decoder::move_command)?),
             FINALIZE_LEVEL => Command::FinalizeLevel {

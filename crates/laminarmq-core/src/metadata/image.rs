@@ -4,7 +4,7 @@
 //! A topic is part of the image only while its partitions on this node are open.
 
 use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
-use super::{Registry, TopicPartition};
+use super::{Registry, SecurityState, TopicPartition};
 use crate::features::FeatureLevel;
 use crate::topics::{Described, DynamicConfigs, Resource, TopicDefaults, TopicSettings};
 use laminarmq_kafka::Uuid;
@@ -18,6 +18,7 @@ pub struct Image {
     names: BTreeMap<Uuid, String>,
     nodes: BTreeMap<u32, ClientAddress>,
     registry: Arc<Registry>,
+    security: SecurityState,
     level: FeatureLevel,
     dynamic: DynamicConfigs,
     configs: Arc<ResourceConfigs>,
@@ -66,6 +67,14 @@ impl Image {
 
     pub fn set_nodes(&mut self, state: &MetadataState) {
         (self.nodes, self.registry) = (state.nodes().clone(), Arc::clone(state.registry()));
+    }
+
+    pub fn security(&self) -> &SecurityState {
+        &self.security
+    }
+
+    pub fn set_security(&mut self, state: &MetadataState) {
+        self.security = state.security().clone();
     }
 
     /// The finalized feature level. It determines what may be written.

@@ -29,6 +29,8 @@ pub enum LocalChange {
     Level,
     /// Apply the configs of brokers, loggers and groups.
     DynamicConfigs,
+    /// Publish users, ACLs, quotas and keys.
+    Security,
 }
 
 /// Returns the steps for these results of commands, in order.
@@ -46,7 +48,9 @@ pub fn local_changes(applied: Vec<Applied>) -> Vec<LocalChange> {
             Applied::NodeReplaced(_) => LocalChange::ReplaceLost,
             Applied::LevelFinalized(_) => LocalChange::Level,
             Applied::ResourceAltered => LocalChange::DynamicConfigs,
+            Applied::Security(Ok(())) => LocalChange::Security,
             Applied::NodesUnchanged
+            | Applied::Security(Err(_))
             | Applied::Rejected(_)
             | Applied::OtherIncarnation
             | Applied::TopicExists
@@ -78,6 +82,7 @@ pub(super) fn differences(old: &MetadataState, new: &MetadataState) -> Vec<Appli
     changes.extend(new.replaced.keys().copied().map(Applied::NodeReplaced));
     changes.extend(new.nodes.keys().copied().map(Applied::NodeRegistered));
     changes.extend((old.registry != new.registry).then_some(Applied::NodesChanged));
+    changes.extend((old.security != new.security).then_some(Applied::Security(Ok(()))));
     let deleted = old.topics().filter(|it| new.topic_by_id(it.id).is_none());
     changes.extend(deleted.cloned().map(Applied::TopicDeleted));
     for topic in new.topics() {

@@ -18,6 +18,7 @@ mod recovered;
 mod registry;
 mod replicas;
 mod resource_plan;
+mod security;
 mod state;
 
 pub use alter_plan::{
@@ -44,6 +45,7 @@ pub use recovered::{NewMetadata, RecoveredMetadata};
 pub use registry::{NodeCommand, NodeInfo, NodeProfile, NodeState, Registry, is_node_text};
 pub use replicas::{Emptied, LocalReplicas, StoredReplica, tuning};
 pub use resource_plan::{ResourceAlteration, plan_resource};
+pub use security::*;
 pub use state::{
     Applied, ClientAddress, MetadataState, Replacement, ResourceConfigs, Topic, flatten,
 };

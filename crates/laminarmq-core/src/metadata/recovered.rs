@@ -91,6 +91,8 @@ impl RecoveredMetadata {
                 settings: (**settings).clone(),
             });
         }
+        let security = self.0.state().security().without_nodes();
+        commands.extend(security.map(Command::Security));
         let encoded = commands.iter().map(Command::encode).collect();
         let mut state = MetadataState::new();
         for command in commands {

@@ -11,7 +11,8 @@ use super::command::{Command, CreateTopic};
 use super::guard_error::GuardError;
 use super::partition::TopicPartition;
 use super::registry::Registry;
-use crate::features::FeatureLevel;
+use super::security::{SecurityCommand, SecurityRejection, SecurityState};
+use crate::features::{Feature, FeatureLevel};
 use crate::ids::{Incarnations, METADATA_GROUP, NodeId};
 use crate::limits::DELETED_PARTITIONS_MAX;
 use crate::moves::PartitionRevision;
@@ -109,6 +110,8 @@ pub enum Applied {
     Reassigned(Vec<PartitionRevision>),
     /// A command that was committed after this one was validated has made it invalid; nothing changed.
     Rejected(GuardError),
+    /// The result of a [`SecurityCommand`].
+    Security(Result<(), SecurityRejection>),
 }
 
 /// The dynamic configs of all resources that have some.
@@ -133,6 +136,7 @@ pub struct MetadataState {
     pub(super) replaced: BTreeMap<u32, Replacement>,
     pub(super) registry: Arc<Registry>,
     pub(super) configs: Arc<ResourceConfigs>,
+    pub(super) security: SecurityState,
     pub(super) level: FeatureLevel,
     /// Number of registrations of nodes: each start adds one.
     pub(super) registrations: usize,
@@ -160,6 +164,7 @@ impl MetadataState {
             replaced: BTreeMap::new(),
             registry: Arc::default(),
             configs: Arc::default(),
+            security: SecurityState::default(),
             level: FeatureLevel::FIRST,
             registrations: 0,
             next_group: METADATA_GROUP.0 + 1,
@@ -193,6 +198,10 @@ impl MetadataState {
             of_all: self.configs_of(&Resource::Broker(None)),
             of_node: self.configs_of(&Resource::Broker(Some(node.get().unsigned_abs()))),
         }
+    }
+
+    pub fn security(&self) -> &SecurityState {
+        &self.security
     }
 
     /// Returns the finalized feature level.
@@ -285,6 +294,7 @@ impl MetadataState {
                 }
                 Applied::ResourceAltered
             }
+            Command::Security(command) => Applied::Security(self.change_security(command)),
             Command::Nodes(command) => self.change_nodes(command),
             Command::Moves(moves) => self.reassign(moves, |_, _| true),
             Command::Guarded(command) => self.apply_guarded(*command),
@@ -293,6 +303,14 @@ impl MetadataState {
                 Applied::LevelFinalized(self.level)
             }
         }
+    }
+
+    fn change_security(&mut self, command: SecurityCommand) -> Result<(), SecurityRejection> {
+        // A checkpoint of an earlier level could not store the result.
+        if !self.level.has(Feature::Security) {
+            return Err(SecurityRejection::Level);
+        }
+        self.security.apply(command)
     }
 
     fn create_topic(&mut self, create: CreateTopic) -> Applied {

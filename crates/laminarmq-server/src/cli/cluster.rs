@@ -12,7 +12,7 @@ use super::health::{self, Silent};
 use super::membership::{self, NodeArgs, RebalanceArgs};
 use super::recover::{self, RecoverArgs};
 use super::topic::replicas;
-use super::{BrokerArgs, JsonArgs, connections, moves};
+use super::{BrokerArgs, JsonArgs, authority, connections, moves, token};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{self, Out, human};
@@ -54,6 +54,12 @@ pub(super) enum ClusterCommand {
     /// Spread partitions and leaders evenly over the nodes
     #[command(after_help = membership::REBALANCE_EXAMPLES)]
     Rebalance(RebalanceArgs),
+    /// Print a token with which a node joins a secured cluster; list and revoke tokens
+    #[command(after_help = token::EXAMPLES, alias = "tokens")]
+    Token(token::TokenArgs),
+    /// Print or replace the certificate authority that `serve --secure` has made
+    #[command(after_help = authority::EXAMPLES)]
+    Ca(authority::AuthorityArgs),
     /// Enable the features of a new version, after all nodes were upgraded
     #[command(after_help = finalize_upgrade::EXAMPLES)]
     FinalizeUpgrade(FinalizeArgs),
@@ -91,6 +97,8 @@ impl ClusterCommand {
             Self::Recover(args) => args.json.json,
             Self::Drain(args) | Self::Remove(args) => args.common.json.json,
             Self::Rebalance(args) => args.json.json,
+            Self::Token(args) => args.json(),
+            Self::Ca(args) => args.json(),
             Self::Demo(_) => false,
         }
     }
@@ -106,6 +114,8 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Rebalance(args) => membership::rebalance(&args).await,
         ClusterCommand::FinalizeUpgrade(args) => finalize_upgrade::run(&args).await,
         ClusterCommand::Recover(args) => recover::run(&args),
+        ClusterCommand::Token(args) => token::run(args).await,
+        ClusterCommand::Ca(args) => authority::run(args).await,
         ClusterCommand::Demo(args) => demo::run(&args).await,
     }
 }

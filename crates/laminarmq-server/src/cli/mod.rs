@@ -1,5 +1,6 @@
 //! The command line: parses arguments and runs the commands.
 
+mod authority;
 mod bench;
 mod bootstrap;
 mod brokers;
@@ -18,6 +19,7 @@ mod health;
 mod interrupt;
 mod isolation;
 mod log;
+mod login;
 mod man_pages;
 mod membership;
 mod moves;
@@ -27,10 +29,12 @@ mod partitions;
 mod pattern;
 mod produce;
 mod profile;
+mod quota;
 mod rate;
 mod recover;
 mod spellings;
 mod time;
+mod token;
 mod topic;
 mod topic_config;
 mod transfer;
@@ -108,6 +112,9 @@ enum Command {
     /// Read records, and follow new ones until Ctrl-C
     #[command(after_help = consume::EXAMPLES)]
     Consume(consume::ConsumeArgs),
+    /// Limit the bytes and requests of users and clients
+    #[command(alias = "quotas")]
+    Quota(quota::QuotaArgs),
     /// Save the brokers of clusters under names, and switch between them
     #[command(subcommand, alias = "profiles")]
     Profile(profile::ProfileCommand),
@@ -154,6 +161,7 @@ impl Command {
             Self::Cluster(command) => command.json(),
             Self::Produce(args) => args.json.json,
             Self::Consume(args) => args.json.json,
+            Self::Quota(args) => args.json(),
             Self::Profile(command) => command.json(),
             Self::Config(command) => command.json(),
             Self::Bench(args) => args.json.json,
@@ -170,6 +178,7 @@ impl Command {
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),
+            Self::Quota(args) => on_client_runtime(quota::run(args)),
             Self::Profile(command) => profile::run(&command),
             Self::Config(command) => config::run(&command),
             Self::Bench(args) => bench::run(*args),

@@ -25,6 +25,7 @@ mod one_node_away;
 mod other_tools;
 mod profiles;
 mod search;
+mod security;
 mod serve;
 mod topics;
 mod transfer;

@@ -22,6 +22,7 @@ mod producer_ids;
 mod proposer;
 mod publish;
 mod reassign;
+mod security;
 mod service;
 
 pub use error::ControllerError;

@@ -31,7 +31,12 @@ impl Controller {
                 LocalChange::Configure(topics) => self.apply_topic_configs(topics).await,
                 LocalChange::OpenAdded(topics) => self.open_more(topics, &mut failed).await,
                 LocalChange::Reassign(topics) => self.to_reassign.extend(topics),
-                LocalChange::Nodes => self.publish_nodes().await,
+                LocalChange::Nodes => {
+                    // The removal of a node deletes its key.
+                    self.publish_security();
+                    self.publish_nodes().await;
+                }
+                LocalChange::Security => self.publish_security(),
                 LocalChange::ReplaceLost => self.replace_lost().await,
                 LocalChange::Level => {
                     let level = self.metadata.state().level();

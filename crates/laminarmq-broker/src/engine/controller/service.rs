@@ -350,6 +350,7 @@ impl Controller {
         local.forget_unclaimed().await;
         self.replace_lost().await;
         self.publish_level();
+        self.publish_security();
         self.publish_broker_configs().await;
         self.publish_nodes().await;
         self.publish_topics(published);

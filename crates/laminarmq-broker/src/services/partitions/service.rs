@@ -41,8 +41,9 @@ impl<'a> PartitionService<'a> {
 
     pub(super) fn authorize_change(self, topic: &str) -> Result<(), ShardError> {
         match self.caller.principal {
-            Principal::Anonymous if is_internal(topic) => Err(ShardError::InternalTopic),
-            Principal::Anonymous | Principal::Broker => Ok(()),
+            Principal::Broker => Ok(()),
+            _ if is_internal(topic) => Err(ShardError::InternalTopic),
+            _ => Ok(()),
         }
     }
 

@@ -42,7 +42,11 @@ impl MetadataState {
     }
 
     pub(super) fn change_nodes(&mut self, command: NodeCommand) -> Applied {
-        if let NodeCommand::Remove(node) = command {
+        let removed = match command {
+            NodeCommand::Remove(node) => Some(node),
+            _ => None,
+        };
+        if let Some(node) = removed {
             let mut partitions = self.topics().flat_map(|it| &it.partitions);
             if partitions.any(|it| it.needs(node)) {
                 return Applied::NodesUnchanged;
@@ -50,6 +54,9 @@ impl MetadataState {
         }
         if Arc::make_mut(&mut self.registry).apply(command).is_none() {
             return Applied::NodesUnchanged;
+        }
+        if let Some(node) = removed {
+            self.security.remove_node(node);
         }
         self.nodes
             .retain(|node, _| self.registry.state_of(*node).is_some());

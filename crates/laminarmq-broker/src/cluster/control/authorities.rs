@@ -1,0 +1,6 @@
+//! Requests about the certificate authority of the cluster.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum AuthorityRequest {}

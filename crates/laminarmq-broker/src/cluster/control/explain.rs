@@ -1,0 +1,6 @@
+//! Names the rule that decides a request.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum ExplainRequest {}

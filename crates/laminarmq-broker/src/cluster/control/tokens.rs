@@ -1,0 +1,6 @@
+//! Requests about join tokens and the keys of nodes.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum TokenRequest {}

@@ -1,0 +1,184 @@
+//! Settings of TLS, logins and authorization.
+
+use super::BrokerConfig;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// How the clients of a listener connect, as Kafka's `security.protocol`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum SecurityProtocol {
+    /// Neither encrypted nor authenticated.
+    #[default]
+    Plaintext,
+    /// TLS. With [`SecurityConfig::client_ca`], clients log in with certificates.
+    Ssl,
+    /// SASL without encryption.
+    SaslPlaintext,
+    /// SASL within TLS.
+    SaslSsl,
+}
+
+impl SecurityProtocol {
+    /// Whether connections are encrypted.
+    #[must_use]
+    pub fn has_tls(self) -> bool {
+        matches!(self, Self::Ssl | Self::SaslSsl)
+    }
+
+    /// Whether clients log in with SASL.
+    #[must_use]
+    pub fn has_sasl(self) -> bool {
+        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
+    }
+}
+
+/// Where the certificate for clients and HTTP comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Certificates {
+    /// The cluster has its own certificate authority, and each node renews its certificate.
+    Managed {
+        /// How long a node's certificate is valid.
+        lifetime: Duration,
+    },
+    /// PEM files, which are read again when they change.
+    Files {
+        /// The certificate and its chain, in any order.
+        cert: PathBuf,
+        /// The private key.
+        key: PathBuf,
+    },
+}
+
+/// Logins with the tokens of an OAuth 2 provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OAuthConfig {
+    /// The URL or the file with the provider's keys, as a JSON Web Key Set.
+    pub jwks: String,
+    /// The required claim `iss`.
+    pub issuer: String,
+    /// A required value of the claim `aud`.
+    pub audience: String,
+    /// The claim with the name of the user.
+    pub user_claim: String,
+    /// The certificate authorities of the URL. `None`: those of the system.
+    pub ca: Option<PathBuf>,
+}
+
+/// What happens to a request that the ACLs do not allow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum AclMode {
+    /// It is denied.
+    #[default]
+    Enforce,
+    /// It is written to the audit log, and served.
+    Log,
+}
+
+/// TLS, logins and authorization. The default has none of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecurityConfig {
+    /// The protocol of all listeners that are not in `listener_protocols`. `None`: plaintext, unless the data directory has
+    /// been secured before; then the broker does not start.
+    pub protocol: Option<SecurityProtocol>,
+    /// The protocols of listeners, by their names.
+    pub listener_protocols: BTreeMap<String, SecurityProtocol>,
+    /// Needed if a listener has TLS.
+    pub certificates: Option<Certificates>,
+    /// The certificate authorities of clients. Listeners with [`SecurityProtocol::Ssl`] then require a certificate.
+    pub client_ca: Option<PathBuf>,
+    /// How the subject of a client's certificate becomes a user, as Kafka's `ssl.principal.mapping.rules`.
+    pub principal_rules: String,
+    /// The password of the user `admin`, read once in the life of a cluster. `None`: the broker generates one.
+    pub admin_password_file: Option<PathBuf>,
+    /// Enables the mechanism OAUTHBEARER.
+    pub oauth: Option<OAuthConfig>,
+    /// Time after which a SASL client must log in again. `None`: only when its token expires.
+    pub session_max: Option<Duration>,
+    /// Applies only if a listener has logins.
+    pub acl_mode: AclMode,
+    /// The names of the users to whom ACLs do not apply.
+    pub super_users: BTreeSet<String>,
+    /// Whether `/metrics` needs no login.
+    pub open_metrics: bool,
+    /// The file of the audit log. `None`: one in the data directory, if a listener has logins.
+    pub audit_log: Option<PathBuf>,
+    /// A token with which this node registers its key.
+    pub join_token_file: Option<PathBuf>,
+    /// A secret with which nodes that start together register their keys.
+    pub cluster_secret_file: Option<PathBuf>,
+    /// Maximum number of connections from one IP address. `None`: no limit.
+    pub connections_per_address: Option<usize>,
+    /// Number of failed logins per minute from one IP address, beyond which its logins are slowed down.
+    pub failed_logins_per_minute: u32,
+}
+
+impl Default for SecurityConfig {
+    fn default() -> Self {
+        Self {
+            protocol: None,
+            listener_protocols: BTreeMap::new(),
+            certificates: None,
+            client_ca: None,
+            principal_rules: "DEFAULT".to_owned(),
+            admin_password_file: None,
+            oauth: None,
+            session_max: None,
+            acl_mode: AclMode::default(),
+            super_users: [laminarmq_core::metadata::ADMIN.to_owned()].into(),
+            open_metrics: false,
+            audit_log: None,
+            join_token_file: None,
+            cluster_secret_file: None,
+            connections_per_address: None,
+            failed_logins_per_minute: 60,
+        }
+    }
+}
+
+impl SecurityConfig {
+    /// The protocol of the listener with this name.
+    #[must_use]
+    pub fn protocol_of(&self, listener: &str) -> SecurityProtocol {
+        let own = self.listener_protocols.get(listener).copied();
+        own.or(self.protocol).unwrap_or_default()
+    }
+}
+
+impl BrokerConfig {
+    fn any_protocol(&self, test: impl Fn(SecurityProtocol) -> bool) -> bool {
+        let mut listeners = self.listeners().into_iter();
+        listeners.any(|it| test(self.security.protocol_of(&it.name)))
+    }
+
+    /// Whether a listener has TLS or logins. The links between nodes are then secured too.
+    #[must_use]
+    pub fn is_secured(&self) -> bool {
+        self.any_protocol(|it| it != SecurityProtocol::Plaintext)
+    }
+
+    /// Whether a listener has TLS.
+    #[must_use]
+    pub fn has_tls(&self) -> bool {
+        self.any_protocol(SecurityProtocol::has_tls)
+    }
+
+    /// Whether a listener has SASL.
+    #[must_use]
+    pub fn has_sasl(&self) -> bool {
+        self.any_protocol(SecurityProtocol::has_sasl)
+    }
+
+    /// Whether a listener has logins. ACLs then apply on all ports.
+    #[must_use]
+    pub fn has_logins(&self) -> bool {
+        let has_client_ca = self.security.client_ca.is_some();
+        self.any_protocol(|it| it.has_sasl() || (it.has_tls() && has_client_ca))
+    }
+
+    /// The directory with the keys, certificates and passwords of this node.
+    #[must_use]
+    pub fn security_dir(&self) -> PathBuf {
+        self.data_dir.join("security")
+    }
+}

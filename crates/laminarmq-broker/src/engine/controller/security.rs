@@ -1,0 +1,12 @@
+//! Publishes users, ACLs, quotas and keys to the rest of the node.
+
+use super::service::Controller;
+use std::sync::Arc;
+
+impl Controller {
+    pub(super) fn publish_security(&self) {
+        let state = self.metadata.state();
+        let image = &self.wiring.image;
+        image.send_modify(|image| Arc::make_mut(image).set_security(state));
+    }
+}

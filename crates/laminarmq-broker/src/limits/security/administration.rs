@@ -1,0 +1,1 @@
+//! Limits of requests about users and ACLs.

@@ -1,0 +1,1 @@
+//! Limits of connections that have not logged in.

@@ -1,0 +1,1 @@
+//! Limits of join tokens and the keys of nodes.

@@ -1,0 +1,1 @@
+//! Limits of quotas and the audit log.

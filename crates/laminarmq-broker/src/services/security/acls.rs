@@ -1,0 +1,1 @@
+//! Lists, creates and deletes ACLs.

@@ -1,0 +1,28 @@
+//! The steps of a start that come after the metadata is replayed, and before the first client is served.
+
+mod audit;
+mod certificates;
+mod first_users;
+mod level;
+mod logins;
+mod node_key;
+
+use super::StartError;
+use crate::base::supervisor::Supervisor;
+use crate::disk::data_dir::DataDir;
+use crate::services::NodeContext;
+use std::sync::Arc;
+
+/// Runs on every node; each step does nothing if its feature is off.
+pub(super) async fn prepare(
+    tasks: &mut Supervisor,
+    node: &Arc<NodeContext>,
+    dir: &Arc<DataDir>,
+) -> Result<(), StartError> {
+    audit::prepare(tasks, node, dir).await?;
+    level::prepare(tasks, node, dir).await?;
+    node_key::prepare(tasks, node, dir).await?;
+    certificates::prepare(tasks, node, dir).await?;
+    first_users::prepare(tasks, node, dir).await?;
+    logins::prepare(tasks, node, dir).await
+}

@@ -1,0 +1,172 @@
+//! Access control lists, as in Kafka. The numbers of all enums are those of its protocol.
+
+use super::SecurityRejection;
+use crate::metadata::codec::{CommandError, Decoder, Encoder};
+use laminarmq_replica::wire::Decode;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+pub const ACLS_MAX: usize = 50_000;
+
+/// The name of the only resource of the type [`ResourceType::Cluster`].
+pub const CLUSTER_RESOURCE: &str = "kafka-cluster";
+
+const CREATE: u8 = 1;
+const DELETE: u8 = 2;
+
+macro_rules! codes {
+    ($name:ident: $($variant:ident = $code:literal),+) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum $name {
+            $($variant = $code),+
+        }
+
+        impl $name {
+            pub const ALL: &[Self] = &[$(Self::$variant),+];
+
+            pub fn from_code(code: i8) -> Option<Self> {
+                Self::ALL.iter().copied().find(|it| *it as i8 == code)
+            }
+
+            fn decode(input: &mut Decoder<'_>) -> Result<Self, CommandError> {
+                Self::from_code(input.u8()?.cast_signed()).ok_or(CommandError::Field("ACL"))
+            }
+        }
+    };
+}
+
+codes!(ResourceType: Topic = 2, Group = 3, Cluster = 4, TransactionalId = 5, DelegationToken = 6, User = 7);
+codes!(PatternType: Literal = 3, Prefixed = 4);
+codes!(Permission: Deny = 2, Allow = 3);
+codes!(Operation: All = 2, Read = 3, Write = 4, Create = 5, Delete = 6, Alter = 7, Describe = 8, ClusterAction = 9,
+    DescribeConfigs = 10, AlterConfigs = 11, IdempotentWrite = 12, CreateTokens = 13, DescribeTokens = 14, TwoPhaseCommit = 15);
+
+/// The resources to which an ACL applies. The literal name `*` stands for all of a type.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ResourcePattern {
+    pub resource_type: ResourceType,
+    pub pattern_type: PatternType,
+    pub name: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AclEntry {
+    /// `User:NAME`, or `User:*` for all.
+    pub principal: String,
+    /// An IP address, a CIDR range, or `*`.
+    pub host: String,
+    pub operation: Operation,
+    pub permission: Permission,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Acl {
+    pub pattern: ResourcePattern,
+    pub entry: AclEntry,
+}
+
+/// Each is applied as a whole. ACLs that exist already, or do not exist, are skipped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AclCommand {
+    Create(Vec<Acl>),
+    Delete(Vec<Acl>),
+}
+
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Acls {
+    /// No set is empty.
+    entries: BTreeMap<Arc<ResourcePattern>, Arc<BTreeSet<AclEntry>>>,
+    count: usize,
+}
+
+impl Acls {
+    pub fn iter(&self) -> impl Iterator<Item = (&ResourcePattern, &AclEntry)> {
+        let patterns = self.entries.iter();
+        patterns.flat_map(|(pattern, entries)| entries.iter().map(|it| (&**pattern, it)))
+    }
+
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    pub fn contains(&self, acl: &Acl) -> bool {
+        let entries = self.entries.get(&acl.pattern);
+        entries.is_some_and(|it| it.contains(&acl.entry))
+    }
+
+    pub(super) fn apply(&mut self, command: AclCommand) -> Result<(), SecurityRejection> {
+        match command {
+            AclCommand::Create(acls) => {
+                let new: BTreeSet<_> = acls.into_iter().filter(|it| !self.contains(it)).collect();
+                if self.count + new.len() > ACLS_MAX {
+                    let (what, max) = ("ACLs", ACLS_MAX);
+                    return Err(SecurityRejection::Full { what, max });
+                }
+                self.count += new.len();
+                for Acl { pattern, entry } in new {
+                    Arc::make_mut(self.entries.entry(Arc::new(pattern)).or_default()).insert(entry);
+                }
+            }
+            AclCommand::Delete(acls) => acls.iter().for_each(|it| self.delete(it)),
+        }
+        Ok(())
+    }
+
+    fn delete(&mut self, acl: &Acl) {
+        let Some(entries) = self.entries.get_mut(&acl.pattern) else {
+            return;
+        };
+        self.count -= usize::from(Arc::make_mut(entries).remove(&acl.entry));
+        if entries.is_empty() {
+            self.entries.remove(&acl.pattern);
+        }
+    }
+
+    pub(super) fn snapshot(&self) -> impl Iterator<Item = AclCommand> {
+        self.iter().map(|(pattern, entry)| {
+            let (pattern, entry) = (pattern.clone(), entry.clone());
+            AclCommand::Create(vec![Acl { pattern, entry }])
+        })
+    }
+}
+
+impl AclCommand {
+    pub(super) fn encode(&self, out: &mut Encoder) {
+        let (kind, acls) = match self {
+            Self::Create(acls) => (CREATE, acls),
+            Self::Delete(acls) => (DELETE, acls),
+        };
+        out.kind(kind).count(acls.len());
+        for Acl { pattern, entry } in acls {
+            out.kind(pattern.resource_type as u8);
+            out.kind(pattern.pattern_type as u8).text(&pattern.name);
+            out.text(&entry.principal);
+            out.text(&entry.host);
+            out.kind(entry.operation as u8).kind(entry.permission as u8);
+        }
+    }
+
+    pub(super) fn decode(input: &mut Decoder<'_>) -> Result<Self, CommandError> {
+        match input.u8()? {
+            CREATE => input.list(decode_acl).map(Self::Create),
+            DELETE => input.list(decode_acl).map(Self::Delete),
+            _ => Err(CommandError::Field("ACL command")),
+        }
+    }
+}
+
+fn decode_acl(input: &mut Decoder<'_>) -> Result<Acl, CommandError> {
+    Ok(Acl {
+        pattern: ResourcePattern {
+            resource_type: ResourceType::decode(input)?,
+            pattern_type: PatternType::decode(input)?,
+            name: input.text()?,
+        },
+        entry: AclEntry {
+            principal: input.text()?,
+            host: input.text()?,
+            operation: Operation::decode(input)?,
+            permission: Permission::decode(input)?,
+        },
+    })
+}

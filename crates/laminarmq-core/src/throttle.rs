@@ -1,0 +1,1 @@
+//! Throttles clients that exceed their quotas.

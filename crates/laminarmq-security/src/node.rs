@@ -1,0 +1,1 @@
+//! Keys of nodes, and the proof of a join token.

@@ -1,0 +1,9 @@
+//! Secured brokers and the commands for them.
+
+mod administration;
+mod certificates;
+mod common;
+mod logins;
+mod nodes;
+mod quotas;
+mod serve;
