@@ -108,6 +108,8 @@ def laminarmq(directory, nodes):
 
 class Testbed(Processes):
     """A broker, and the programs that a scenario runs at it."""
+    # More settings of the workers of Kafka Connect.
+    connect_login = ""
 
     def __init__(self, directory, address, replicas):
         super().__init__(directory)

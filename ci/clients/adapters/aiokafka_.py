@@ -13,7 +13,7 @@ WAIT = 30
 
 class Adapter:
     def __init__(self, bootstrap):
-        self.bootstrap = bootstrap
+        self.config = {"bootstrap_servers": bootstrap, **rpc.python_login()}
         self.member = None
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
@@ -23,7 +23,7 @@ class Adapter:
 
     def create_topic(self, topic, partitions):
         async def go():
-            admin = AIOKafkaAdminClient(bootstrap_servers=self.bootstrap)
+            admin = AIOKafkaAdminClient(**self.config)
             await admin.start()
             try:
                 await admin.create_topics([NewTopic(topic, partitions, 1)])
@@ -33,7 +33,7 @@ class Adapter:
 
     def produce(self, topic, records, codec="none", idempotent=False):
         async def go():
-            producer = AIOKafkaProducer(bootstrap_servers=self.bootstrap, acks="all", linger_ms=5,
+            producer = AIOKafkaProducer(**self.config, acks="all", linger_ms=5,
                                         compression_type=None if codec == "none" else codec,
                                         enable_idempotence=idempotent)
             await producer.start()
@@ -53,7 +53,7 @@ class Adapter:
 
     def read(self, topic, partitions, count):
         async def go():
-            consumer = AIOKafkaConsumer(bootstrap_servers=self.bootstrap, enable_auto_commit=False)
+            consumer = AIOKafkaConsumer(**self.config, enable_auto_commit=False)
             await consumer.start()
             try:
                 wanted = [TopicPartition(topic, p) for p in range(partitions)]
@@ -70,7 +70,7 @@ class Adapter:
 
     def subscribe(self, topic, group, strategy=None, instance=None):
         async def go():
-            self.member = AIOKafkaConsumer(topic, bootstrap_servers=self.bootstrap, group_id=group,
+            self.member = AIOKafkaConsumer(topic, **self.config, group_id=group,
                                            group_instance_id=instance, auto_offset_reset="earliest",
                                            enable_auto_commit=False, session_timeout_ms=10_000,
                                            heartbeat_interval_ms=1_000)
@@ -97,7 +97,7 @@ class Adapter:
 
     def at_time(self, topic, partitions, time_ms):
         async def go():
-            consumer = AIOKafkaConsumer(bootstrap_servers=self.bootstrap)
+            consumer = AIOKafkaConsumer(**self.config)
             await consumer.start()
             try:
                 wanted = [TopicPartition(topic, p) for p in range(partitions)]

@@ -14,6 +14,10 @@ WAIT = 30
 class Adapter:
     def __init__(self, bootstrap):
         self.config = {"bootstrap.servers": bootstrap}
+        if rpc.LOGIN:
+            self.config.update({"security.protocol": "SASL_SSL", "ssl.ca.location": rpc.LOGIN["ca"],
+                                "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": rpc.LOGIN["user"],
+                                "sasl.password": rpc.LOGIN["password"]})
         self.admin = AdminClient(self.config)
         self.member = None
 

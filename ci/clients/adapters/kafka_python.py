@@ -11,14 +11,14 @@ WAIT = 30
 
 class Adapter:
     def __init__(self, bootstrap):
-        self.bootstrap = bootstrap
+        self.config = {"bootstrap_servers": bootstrap, **rpc.python_login()}
         self.member = None
         self._admin = None
 
     @property
     def admin(self):
         if self._admin is None:
-            self._admin = KafkaAdminClient(bootstrap_servers=self.bootstrap)
+            self._admin = KafkaAdminClient(**self.config)
         return self._admin
 
     def create_topic(self, topic, partitions):
@@ -31,7 +31,7 @@ class Adapter:
         self.admin.delete_topics([topic])
 
     def produce(self, topic, records, codec="none", idempotent=False):
-        producer = KafkaProducer(bootstrap_servers=self.bootstrap, acks="all", linger_ms=5,
+        producer = KafkaProducer(**self.config, acks="all", linger_ms=5,
                                  compression_type=None if codec == "none" else codec, enable_idempotence=idempotent)
         sent = [producer.send(topic, partition=r["partition"], key=rpc.raw(r["key"]), value=rpc.raw(r["value"]),
                               timestamp_ms=r["time"], headers=[(k, rpc.raw(v)) for k, v in r["headers"]])
@@ -47,7 +47,7 @@ class Adapter:
                 for batch in polled.values() for m in batch]
 
     def read(self, topic, partitions, count):
-        consumer = KafkaConsumer(bootstrap_servers=self.bootstrap, group_id=None, enable_auto_commit=False)
+        consumer = KafkaConsumer(**self.config, group_id=None, enable_auto_commit=False)
         wanted = [TopicPartition(topic, p) for p in range(partitions)]
         consumer.assign(wanted)
         consumer.seek_to_beginning(*wanted)
@@ -59,7 +59,7 @@ class Adapter:
         return got
 
     def subscribe(self, topic, group, strategy=None, instance=None):
-        self.member = KafkaConsumer(topic, bootstrap_servers=self.bootstrap, group_id=group,
+        self.member = KafkaConsumer(topic, **self.config, group_id=group,
                                     auto_offset_reset="earliest", enable_auto_commit=False,
                                     session_timeout_ms=10_000, heartbeat_interval_ms=1_000)
 
@@ -80,14 +80,14 @@ class Adapter:
         self.member.close()
 
     def at_time(self, topic, partitions, time_ms):
-        consumer = KafkaConsumer(bootstrap_servers=self.bootstrap)
+        consumer = KafkaConsumer(**self.config)
         wanted = [TopicPartition(topic, p) for p in range(partitions)]
         found = consumer.offsets_for_times({p: time_ms for p in wanted})
         consumer.close()
         return [found[p].offset if found.get(p) else None for p in wanted]
 
     def bounds(self, topic, partition):
-        consumer = KafkaConsumer(bootstrap_servers=self.bootstrap)
+        consumer = KafkaConsumer(**self.config)
         wanted = TopicPartition(topic, partition)
         low, high = consumer.beginning_offsets([wanted])[wanted], consumer.end_offsets([wanted])[wanted]
         consumer.close()

@@ -5,7 +5,10 @@ CompressionCodecs[CompressionTypes.Snappy] = require("kafkajs-snappy");
 CompressionCodecs[CompressionTypes.LZ4] = new (require("kafkajs-lz4"))().codec;
 
 const WAIT = 30000;
-const kafka = new Kafka({ brokers: [process.argv[2]], clientId: "check", logLevel: logLevel.ERROR,
+const login = JSON.parse(process.env.CLIENT_LOGIN || "null");
+const security = login && { ssl: { ca: require("fs").readFileSync(login.ca) },
+  sasl: { mechanism: "scram-sha-512", username: login.user, password: login.password } };
+const kafka = new Kafka({ ...security, brokers: [process.argv[2]], clientId: "check", logLevel: logLevel.ERROR,
   logCreator: () => ({ log }) => process.stderr.write(`${log.message}\n`) });
 const text = (value) => (value === null || value === undefined ? null : Buffer.from(value).toString("latin1"));
 const raw = (value) => (value === null ? null : Buffer.from(value, "latin1"));

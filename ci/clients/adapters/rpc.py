@@ -5,10 +5,27 @@ response  {"ok": RESULT} or {"error": TEXT}
 
 Bytes are encoded as latin-1 text, null as null. An adapter is an object with one method per call; a missing method
 means that the client does not support the call.
+
+With CLIENT_LOGIN, a JSON object with "user", "password" and "ca", an adapter logs in with SASL_SSL and SCRAM-SHA-512.
 """
 import json
+import os
+import ssl
 import sys
 import traceback
+
+LOGIN = json.loads(os.environ.get("CLIENT_LOGIN", "null"))
+
+
+def python_login() -> dict:
+    """The arguments of kafka-python and aiokafka."""
+    if not LOGIN:
+        return {}
+    context = ssl.create_default_context(cafile=LOGIN["ca"])
+    # The default since Python 3.13.
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    return {"security_protocol": "SASL_SSL", "ssl_context": context, "sasl_mechanism": "SCRAM-SHA-512",
+            "sasl_plain_username": LOGIN["user"], "sasl_plain_password": LOGIN["password"]}
 
 
 def text(value):

@@ -1,3 +1,5 @@
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -32,6 +34,9 @@ import org.apache.kafka.streams.kstream.TimeWindows;
  * An application of Kafka Streams with a word count, a windowed count that is suppressed until a window closes, and a
  * foreign-key join: {@code Streams ADDRESS REPLICAS DIRECTORY}. It runs twice. In between, the state directory is deleted, so
  * that the second run restores the state from the changelog topics. Prints the results after each run.
+ *
+ * <p>The system properties {@code application.config} and {@code test.config} name files with more settings: for the application, and
+ * for the clients that feed and check it.
  */
 public final class Streams {
     private static final Duration WINDOW = Duration.ofSeconds(10);
@@ -51,8 +56,8 @@ public final class Streams {
         this.address = address;
         this.replicas = replicas;
         this.directory = directory;
-        consumer = new KafkaConsumer<>(Map.of("bootstrap.servers", address, "group.id", "streams-results",
-            "auto.offset.reset", "earliest"), new StringDeserializer(), new StringDeserializer());
+        consumer = new KafkaConsumer<>(config("test.config", Map.of("bootstrap.servers", address, "group.id", "streams-results",
+            "auto.offset.reset", "earliest")), new StringDeserializer(), new StringDeserializer());
     }
 
     public static void main(String[] arguments) throws Exception {
@@ -61,8 +66,21 @@ public final class Streams {
         Runtime.getRuntime().halt(0);
     }
 
+    private static Properties config(String property, Map<String, Object> defaults) {
+        Properties settings = new Properties();
+        settings.putAll(defaults);
+        if (System.getProperty(property) != null) {
+            try (var file = Files.newInputStream(Path.of(System.getProperty(property)))) {
+                settings.load(file);
+            } catch (IOException error) {
+                throw new UncheckedIOException(error);
+            }
+        }
+        return settings;
+    }
+
     private void run() throws Exception {
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", address))) {
+        try (Admin admin = Admin.create(config("test.config", Map.of("bootstrap.servers", address)))) {
             admin.createTopics(Stream.concat(RESULTS.stream(), Stream.of("streams-lines", "streams-orders", "streams-customers"))
                 .map(name -> new NewTopic(name, 2, Short.parseShort(replicas))).toList()).all().get();
         }
@@ -95,8 +113,7 @@ public final class Streams {
     }
 
     private Application start() {
-        Properties settings = new Properties();
-        settings.putAll(Map.of(
+        Properties settings = config("application.config", Map.of(
             StreamsConfig.APPLICATION_ID_CONFIG, "streams",
             StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, address,
             StreamsConfig.STATE_DIR_CONFIG, directory.toString(),
@@ -129,7 +146,7 @@ public final class Streams {
 
     /** Writes pairs of keys and values, in order, with a time in seconds. */
     private void send(String topic, long second, String... pairs) {
-        try (KafkaProducer<String, String> producer = new KafkaProducer<>(Map.of("bootstrap.servers", address),
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(config("test.config", Map.of("bootstrap.servers", address)),
             new StringSerializer(), new StringSerializer())) {
             for (int i = 0; i < pairs.length; i += 2) {
                 producer.send(new ProducerRecord<>(topic, null, FIRST_TIME_MS + second * 1000, pairs[i], pairs[i + 1]));

@@ -16,6 +16,7 @@ import org.apache.kafka.common.utils.Exit;
 public final class Tools {
     private static final Map<String, String> CLASSES = Map.ofEntries(
         Map.entry("kafka-topics", "org.apache.kafka.tools.TopicCommand"),
+        Map.entry("kafka-acls", "org.apache.kafka.tools.AclCommand"),
         Map.entry("kafka-configs", "kafka.admin.ConfigCommand"),
         Map.entry("kafka-consumer-groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"),
         Map.entry("kafka-groups", "org.apache.kafka.tools.GroupsCommand"),

@@ -26,7 +26,7 @@ func franzGo(broker string, received *inbox) calls {
 }
 
 func (c *franzClient) connect(options ...kgo.Opt) *kgo.Client {
-	return must(kgo.NewClient(append(options, kgo.SeedBrokers(c.broker))...))
+	return must(kgo.NewClient(append(append(options, franzLogin()...), kgo.SeedBrokers(c.broker))...))
 }
 
 func (c *franzClient) produce(a args) any {

@@ -24,7 +24,7 @@ type kafkaGoClient struct {
 func kafkaGo(broker string, received *inbox) calls {
 	c := &kafkaGoClient{broker: broker, received: received}
 	all := calls{"produce": c.produce, "read": c.read, "subscribe": c.subscribe, "commit": c.commit, "leave": c.leave}
-	admin := &kafka.Client{Addr: kafka.TCP(broker), Timeout: wait}
+	admin := &kafka.Client{Addr: kafka.TCP(broker), Timeout: wait, Transport: kafkaGoTransport()}
 	maps.Copy(all, kafkaGoTopics(admin))
 	maps.Copy(all, kafkaGoGroups(admin))
 	return all
@@ -35,7 +35,7 @@ func (c *kafkaGoClient) produce(a args) any {
 	writer := &kafka.Writer{
 		Addr: kafka.TCP(c.broker), Topic: a.Topic, RequiredAcks: kafka.RequireAll, BatchTimeout: 5 * time.Millisecond,
 		// The shared transport may have metadata from before the topic was created.
-		Transport: &kafka.Transport{},
+		Transport: kafkaGoTransport(),
 		Balancer:  kafka.BalancerFunc(func(m kafka.Message, _ ...int) int { return int(a.Records[m.WriterData.(int)].Partition) }),
 		Completion: func(messages []kafka.Message, _ error) {
 			for _, m := range messages {
@@ -61,7 +61,7 @@ func (c *kafkaGoClient) produce(a args) any {
 
 // consume reads a partition until the context ends, and passes the offset after each record to `advance`.
 func (c *kafkaGoClient) consume(ctx context.Context, topic string, partition int, offset int64, advance func(int64)) {
-	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{c.broker}, Topic: topic, Partition: partition, MaxWait: time.Second})
+	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{c.broker}, Topic: topic, Partition: partition, MaxWait: time.Second, Dialer: kafkaGoDialer()})
 	defer reader.Close()
 	check(reader.SetOffset(offset))
 	for {
@@ -91,7 +91,7 @@ func (c *kafkaGoClient) read(a args) any {
 }
 
 func (c *kafkaGoClient) subscribe(a args) any {
-	config := kafka.ConsumerGroupConfig{ID: a.Group, Brokers: []string{c.broker}, Topics: []string{a.Topic}, HeartbeatInterval: time.Second}
+	config := kafka.ConsumerGroupConfig{ID: a.Group, Brokers: []string{c.broker}, Topics: []string{a.Topic}, HeartbeatInterval: time.Second, Dialer: kafkaGoDialer()}
 	c.member = must(kafka.NewConsumerGroup(config))
 	go func() {
 		for {

@@ -22,7 +22,7 @@ type saramaClient struct {
 func saramaCalls(broker string, received *inbox) calls {
 	c := &saramaClient{brokers: []string{broker}, received: received}
 	all := calls{"produce": c.produce, "read": c.read, "subscribe": c.subscribe, "commit": c.commit, "leave": c.leave}
-	client := must(sarama.NewClient(c.brokers, sarama.NewConfig()))
+	client := must(sarama.NewClient(c.brokers, saramaConfig()))
 	admin := must(sarama.NewClusterAdminFromClient(client))
 	maps.Copy(all, saramaTopics(client, admin))
 	maps.Copy(all, saramaGroups(admin))
@@ -30,7 +30,7 @@ func saramaCalls(broker string, received *inbox) calls {
 }
 
 func (c *saramaClient) produce(a args) any {
-	config := sarama.NewConfig()
+	config := saramaConfig()
 	config.Producer.Return.Successes = true
 	config.Producer.RequiredAcks = sarama.WaitForAll
 	config.Producer.Partitioner = sarama.NewManualPartitioner
@@ -69,7 +69,7 @@ func (c *saramaClient) receive(m *sarama.ConsumerMessage) {
 }
 
 func (c *saramaClient) read(a args) any {
-	consumer := must(sarama.NewConsumer(c.brokers, nil))
+	consumer := must(sarama.NewConsumer(c.brokers, saramaConfig()))
 	defer consumer.Close()
 	for partition := range a.Partitions {
 		reader := must(consumer.ConsumePartition(a.Topic, partition, sarama.OffsetOldest))
@@ -84,7 +84,7 @@ func (c *saramaClient) read(a args) any {
 }
 
 func (c *saramaClient) subscribe(a args) any {
-	config := sarama.NewConfig()
+	config := saramaConfig()
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	config.Consumer.Offsets.AutoCommit.Enable = false
 	config.Consumer.Group.Heartbeat.Interval = time.Second
