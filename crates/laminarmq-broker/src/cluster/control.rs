@@ -120,6 +120,12 @@ pub struct ClientConnection {
     pub requests: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,
+    /// Such as `User:shop`. Missing before a login, and in the responses of earlier versions.
+    #[serde(default)]
+    pub principal: Option<String>,
+    /// Kafka's `security.protocol` of the listener. Missing in the responses of earlier versions.
+    #[serde(default)]
+    pub protocol: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -222,6 +228,9 @@ pub enum ControlError {
     Unavailable(String),
     #[error("{0}")]
     Refused(String),
+    /// The caller has not logged in, or lacks the right. Only secured nodes respond with it.
+    #[error("{0}")]
+    Denied(String),
 }
 
 impl ControlError {

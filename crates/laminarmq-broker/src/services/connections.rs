@@ -40,6 +40,8 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
         requests: activity.requests(),
         bytes_in: client.bytes_received(),
         bytes_out: client.bytes_sent(),
+        principal: None,
+        protocol: None,
     })
 }
 

@@ -39,7 +39,9 @@ enum ListError {
 impl From<ControlError> for ListError {
     fn from(error: ControlError) -> Self {
         match error {
-            ControlError::Unavailable(reason) => Self::Unavailable(reason),
+            ControlError::Unavailable(reason) | ControlError::Denied(reason) => {
+                Self::Unavailable(reason)
+            }
             // Only nodes that do not know the request reject it.
             ControlError::Refused(_) => Self::TooOld,
         }

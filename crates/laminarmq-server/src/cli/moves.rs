@@ -96,7 +96,9 @@ impl Control {
         loop {
             match control::call(&self.addresses[0], &request).await {
                 Ok((response, _)) => return Ok(response),
-                Err(ControlError::Refused(reason)) => return Err(Failure::failed(reason)),
+                Err(ControlError::Refused(reason) | ControlError::Denied(reason)) => {
+                    return Err(Failure::failed(reason));
+                }
                 Err(error) if clock::now() - began >= RETRY_FOR => {
                     return Err(Failure::failed(first.unwrap_or(error)));
                 }

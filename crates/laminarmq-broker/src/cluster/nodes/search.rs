@@ -57,7 +57,7 @@ async fn ask(address: HostPort) -> Option<Location> {
                 addresses: BTreeMap::new(),
             })
         }
-        Err(ControlError::Unavailable(_)) => None,
+        Err(ControlError::Unavailable(_) | ControlError::Denied(_)) => None,
     }
 }
 

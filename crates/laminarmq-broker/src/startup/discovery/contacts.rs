@@ -38,7 +38,9 @@ async fn persist<T, F: Future<Output = Result<T, ControlError>>>(
         pace.tick().await;
         match attempt().await {
             Ok(value) => return Ok(value),
-            Err(ControlError::Refused(reason)) => return Err(BootstrapError::Join { reason }),
+            Err(ControlError::Refused(reason) | ControlError::Denied(reason)) => {
+                return Err(BootstrapError::Join { reason });
+            }
             Err(ControlError::Unavailable(reason)) if reason == logged => {}
             Err(ControlError::Unavailable(reason)) => {
                 tracing::warn!(

@@ -278,10 +278,9 @@ async fn discard_segment(
     match control::call::<()>(&moves::for_control(&node.address), &request).await {
         Ok(_) => Ok(None),
         Err(ControlError::Unavailable(reason)) => Ok(Some(reason)),
-        Err(ControlError::Refused(reason)) => Err(Failure::failed(format_args!(
-            "partition {}: {reason}",
-            leader.partition
-        ))),
+        Err(ControlError::Refused(reason) | ControlError::Denied(reason)) => Err(Failure::failed(
+            format_args!("partition {}: {reason}", leader.partition),
+        )),
     }
 }
 
