@@ -139,10 +139,7 @@ impl Command {
 
     fn encode_to(&self, out: &mut Encoder) {
         match self {
-            Command::Guarded(command) => {
-                out.0.push(GUARDED);
-                command.encode_to(out);
-            }
+            Command::Guarded(command) => command.encode_to(out.kind(GUARDED)),
             Command::CreateTopic(topic) => {
                 out.0.push(CREATE_TOPIC);
                 out.0.extend_from_slice(&topic.topic_id.0);
