@@ -103,6 +103,8 @@ pub(crate) enum Origin {
     },
     /// The port for other nodes.
     NodePort { remote: SocketAddr },
+    /// The HTTP port.
+    Http { remote: SocketAddr },
     /// This process.
     Internal,
 }
@@ -129,7 +131,9 @@ impl Caller {
     /// The address of the client, unless it is this process.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
         match self.origin {
-            Origin::Listener { remote, .. } | Origin::NodePort { remote } => Some(remote),
+            Origin::Listener { remote, .. }
+            | Origin::NodePort { remote }
+            | Origin::Http { remote } => Some(remote),
             Origin::Internal => None,
         }
     }
@@ -150,16 +154,18 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) caller: &'a Caller,
     /// The name that the client gives itself; empty if it has none. It is not verified.
     pub(crate) client_id: &'a str,
+    /// The name of the request in the audit log.
+    pub(crate) request: &'a str,
 }
 
 impl<'a> RequestContext<'a> {
     /// The context of a request without a client id.
     pub(crate) fn new(node: &'a NodeContext, caller: &'a Caller) -> Self {
-        let client_id = "";
         Self {
             node,
             caller,
-            client_id,
+            client_id: "",
+            request: "",
         }
     }
 
@@ -173,11 +179,17 @@ impl<'a> RequestContext<'a> {
         Self { client_id, ..self }
     }
 
+    pub(crate) fn with_request(self, request: &'a str) -> Self {
+        Self { request, ..self }
+    }
+
     /// The listener whose addresses the caller gets: the one that it connected to, or else the first.
     pub(crate) fn listener(self) -> &'a Listener {
         match self.caller.origin {
             Origin::Listener { local, .. } => self.node.listeners.of(local),
-            Origin::NodePort { .. } | Origin::Internal => &self.node.listeners.all()[0],
+            Origin::NodePort { .. } | Origin::Http { .. } | Origin::Internal => {
+                &self.node.listeners.all()[0]
+            }
         }
     }
 }

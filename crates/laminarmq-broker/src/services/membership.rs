@@ -75,7 +75,7 @@ async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
         Request::Connections { before } => json!(connections::list(context, before)),
         Request::Token(request) => tokens::handle(context, request).await?,
         Request::Authority(request) => authorities::handle(context, request).await?,
-        Request::Explain(request) => explain::handle(context, request).await?,
+        Request::Explain(request) => json!(explain::handle(context, request)?),
     })
 }
 

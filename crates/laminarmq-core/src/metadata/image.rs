@@ -5,6 +5,7 @@
 
 use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
 use super::{Registry, SecurityState, TopicPartition};
+use crate::access::AclIndex;
 use crate::features::FeatureLevel;
 use crate::topics::{Described, DynamicConfigs, Resource, TopicDefaults, TopicSettings};
 use laminarmq_kafka::Uuid;
@@ -19,6 +20,8 @@ pub struct Image {
     nodes: BTreeMap<u32, ClientAddress>,
     registry: Arc<Registry>,
     security: SecurityState,
+    /// Always that of `security.acls`.
+    acl_index: Arc<AclIndex>,
     level: FeatureLevel,
     dynamic: DynamicConfigs,
     configs: Arc<ResourceConfigs>,
@@ -73,7 +76,15 @@ impl Image {
         &self.security
     }
 
+    pub fn acl_index(&self) -> &AclIndex {
+        &self.acl_index
+    }
+
     pub fn set_security(&mut self, state: &MetadataState) {
+        let acls = &state.security().acls;
+        if !Arc::ptr_eq(acls, &self.security.acls) {
+            self.acl_index = Arc::new(AclIndex::new(acls));
+        }
         self.security = state.security().clone();
     }
 

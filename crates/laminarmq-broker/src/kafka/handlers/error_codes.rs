@@ -5,7 +5,9 @@ use crate::services::ChangeError;
 use crate::services::configs::ConfigChangeError;
 use crate::services::groups::OffsetError;
 use crate::services::partitions::{ProduceError, TrimError};
+use laminarmq_core::access::Denied;
 use laminarmq_core::groups::GroupError;
+use laminarmq_core::metadata::ResourceType;
 use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError, MoveError};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::{SettingError, check_name};
@@ -200,5 +202,16 @@ pub(super) fn missing_code(name: &str) -> ErrorCode {
     match check_name(name) {
         Ok(()) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         Err(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
+    }
+}
+
+pub(super) fn denied(denied: &Denied) -> ErrorCode {
+    match denied.resource_type {
+        ResourceType::Topic => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ResourceType::Group => ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        ResourceType::TransactionalId => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => {
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+        }
     }
 }

@@ -52,7 +52,10 @@ macro_rules! requests {
         ) -> Response {
             let $version = header.api_version;
             match request {
-                $(AnyRequest::$api($request) => $handler.respond($context, header),)+
+                $(AnyRequest::$api($request) => {
+                    let $context = $context.with_request(stringify!($api));
+                    $handler.respond($context, header)
+                })+
             }
         }
     };

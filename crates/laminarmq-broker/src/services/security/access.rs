@@ -1,12 +1,148 @@
-//! Asks the authorizer for permits.
+//! Asks the authorizer for permits, counts denials, and writes them and the allowed changes to the audit log.
 
 use super::Setup;
+use super::audit::{self, Event, Outcome};
+use crate::config::AclMode;
+use crate::services::RequestContext;
+use laminarmq_core::access::{Authorizer, Enforcement, Op, Principal, Resource, Subject, Verdict};
+pub(crate) use laminarmq_core::access::{
+    Cluster, Denied, Group, Permit, Topic, TransactionalId, op,
+};
+use laminarmq_core::metadata::{Image, Operation};
 
 #[derive(Debug)]
-pub(crate) struct Access {}
+pub(crate) struct Access {
+    pub(super) authorizer: Authorizer,
+}
 
 impl Access {
-    pub(super) fn new(_setup: Setup<'_>) -> Result<Self, String> {
-        Ok(Self {})
+    #[expect(clippy::unnecessary_wraps, reason = "like the other parts")]
+    pub(super) fn new(setup: Setup<'_>) -> Result<Self, String> {
+        let security = &setup.config.security;
+        let enforcement = match (setup.config.has_logins(), security.acl_mode) {
+            (false, _) => Enforcement::Off,
+            (true, AclMode::Log) => Enforcement::Log,
+            (true, AclMode::Enforce) => Enforcement::Enforce,
+        };
+        let authorizer = Authorizer::new(enforcement, security.super_users.clone());
+        Ok(Self { authorizer })
+    }
+}
+
+/// Whether the operation is administrative, so that the audit log has it also when it is allowed.
+const fn is_change(operation: Operation) -> bool {
+    use Operation::{Alter, AlterConfigs, ClusterAction, Create, Delete};
+    matches!(
+        operation,
+        Create | Delete | Alter | AlterConfigs | ClusterAction
+    )
+}
+
+impl RequestContext<'_> {
+    /// Asks for a right that the request needs.
+    pub(crate) fn permit<O: Op, R: Resource>(
+        self,
+        operation: O,
+        resource: R,
+    ) -> Result<Permit<O, R>, Denied> {
+        self.permit_for(operation, resource, "")
+    }
+
+    /// `detail` tells the audit log what was asked for. It must contain no secret.
+    pub(crate) fn permit_for<O: Op, R: Resource>(
+        self,
+        operation: O,
+        resource: R,
+        detail: &str,
+    ) -> Result<Permit<O, R>, Denied> {
+        let verdict = self.verdict(&self.node.image(), operation, resource);
+        self.settle(verdict, detail)
+    }
+
+    /// Decides by the ACLs of `image`, and so touches no state that threads share.
+    #[inline]
+    pub(crate) fn permit_in<O: Op, R: Resource>(
+        self,
+        image: &Image,
+        operation: O,
+        resource: R,
+    ) -> Result<Permit<O, R>, Denied> {
+        self.settle(self.verdict(image, operation, resource), "")
+    }
+
+    /// For what a response leaves out silently, such as the topics of a listing. That is no denial.
+    pub(crate) fn may<O: Op, R: Resource>(self, operation: O, resource: R) -> Option<Permit<O, R>> {
+        match self.verdict(&self.node.image(), operation, resource) {
+            Verdict::Allowed(permit) | Verdict::Tolerated(permit, _) => Some(permit),
+            Verdict::Denied(_) => None,
+        }
+    }
+
+    /// The operations that the caller may perform, as Kafka's bit field.
+    pub(crate) fn operations(self, resource: &impl Resource) -> i32 {
+        let (authorizer, image) = (&self.node.security.access.authorizer, self.node.image());
+        let operations = authorizer.operations(image.acl_index(), self.subject(), resource);
+        operations.bits()
+    }
+
+    #[inline]
+    fn subject(&self) -> Subject<'_> {
+        Subject {
+            principal: &self.caller.principal,
+            address: self.caller.address().map(|it| it.ip()),
+        }
+    }
+
+    #[inline]
+    fn verdict<O: Op, R: Resource>(
+        self,
+        image: &Image,
+        operation: O,
+        resource: R,
+    ) -> Verdict<Permit<O, R>> {
+        let authorizer = &self.node.security.access.authorizer;
+        authorizer.authorize(image.acl_index(), self.subject(), operation, resource)
+    }
+
+    #[inline]
+    fn settle<O: Op, R: Resource>(
+        self,
+        verdict: Verdict<Permit<O, R>>,
+        detail: &str,
+    ) -> Result<Permit<O, R>, Denied> {
+        match verdict {
+            Verdict::Allowed(permit) => {
+                if is_change(O::OPERATION) && self.caller.principal != Principal::Broker {
+                    let resource = format!("{:?}:{}", R::TYPE, permit.name());
+                    self.record(O::OPERATION, &resource, Outcome::Allowed, detail);
+                }
+                Ok(permit)
+            }
+            Verdict::Tolerated(permit, denied) => {
+                self.record_denial(&denied, Outcome::WouldBeDenied, detail);
+                Ok(permit)
+            }
+            Verdict::Denied(denied) => {
+                self.record_denial(&denied, Outcome::Denied, detail);
+                Err(denied)
+            }
+        }
+    }
+
+    #[cold]
+    pub(crate) fn record_denial(self, denied: &Denied, outcome: Outcome, detail: &str) {
+        self.node.metrics.security.denials.inc();
+        self.record(denied.operation, &denied.resource(), outcome, detail);
+    }
+
+    fn record(self, operation: Operation, resource: &str, outcome: Outcome, detail: &str) {
+        let event = Event {
+            request: self.request,
+            operation: &format!("{operation:?}"),
+            resource,
+            outcome,
+            detail,
+        };
+        audit::record(self, event);
     }
 }

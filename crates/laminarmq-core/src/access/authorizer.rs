@@ -1,0 +1,178 @@
+//! Decides as Kafka's `StandardAuthorizer` does: what an ACL denies or none allows is denied.
+
+use super::rights::Operations;
+use super::{AclIndex, Op, Permit, Principal, Resource};
+use crate::metadata::{CLUSTER_RESOURCE, Operation, ResourceType};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+/// A client chooses the names that it is denied. Longer ones are cut in messages and in the audit log.
+const DENIED_NAME_BYTES_MAX: usize = 256;
+
+pub(super) const CLUSTER: (ResourceType, &str) = (ResourceType::Cluster, CLUSTER_RESOURCE);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Enforcement {
+    /// There are no logins, and the ACLs are not read.
+    Off,
+    /// What the ACLs deny is reported, and served.
+    Log,
+    Enforce,
+}
+
+#[derive(Debug)]
+pub struct Authorizer {
+    enforcement: Enforcement,
+    super_users: BTreeSet<String>,
+}
+
+/// Who asks.
+#[derive(Debug, Clone, Copy)]
+pub struct Subject<'a> {
+    pub principal: &'a Principal,
+    /// `None` matches only the ACLs for all hosts.
+    pub address: Option<IpAddr>,
+}
+
+#[derive(Debug)]
+pub enum Verdict<P> {
+    Allowed(P),
+    /// The ACLs deny it, and are not enforced.
+    Tolerated(P, Denied),
+    Denied(Denied),
+}
+
+/// A right that a principal does not have.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{} lacks the right {operation:?} on {}; an administrator can grant it with `laminarmq acl create`",
+    principal.to_string().escape_debug(), self.resource().escape_debug())]
+pub struct Denied {
+    pub principal: Principal,
+    pub operation: Operation,
+    pub resource_type: ResourceType,
+    pub name: Box<str>,
+}
+
+impl Denied {
+    #[cold]
+    pub fn new<R: Resource>(principal: &Principal, operation: Operation, resource: &R) -> Self {
+        let name = resource.name();
+        let mut ends = (0..=name.len().min(DENIED_NAME_BYTES_MAX)).rev();
+        Self {
+            principal: principal.clone(),
+            operation,
+            resource_type: R::TYPE,
+            name: ends.find_map(|it| name.get(..it)).unwrap_or("").into(),
+        }
+    }
+
+    /// Such as `Topic:orders`.
+    pub fn resource(&self) -> String {
+        format!("{:?}:{}", self.resource_type, self.name)
+    }
+}
+
+/// What decides for a principal.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Standing<'a> {
+    Unrestricted,
+    /// It may only join the cluster, whatever the enforcement is.
+    Candidate,
+    /// The ACLs of the user with this name.
+    User(&'a str),
+}
+
+impl Authorizer {
+    pub fn new(enforcement: Enforcement, super_users: BTreeSet<String>) -> Self {
+        Self {
+            enforcement,
+            super_users,
+        }
+    }
+
+    pub fn enforcement(&self) -> Enforcement {
+        self.enforcement
+    }
+
+    #[inline]
+    pub(super) fn standing<'a>(&self, principal: &'a Principal) -> Standing<'a> {
+        let user = match principal {
+            Principal::Operator(_) | Principal::Node(_) | Principal::Broker => {
+                return Standing::Unrestricted;
+            }
+            Principal::Candidate => return Standing::Candidate,
+            Principal::Anonymous => "ANONYMOUS",
+            Principal::User(name) => name,
+        };
+        match self.enforcement == Enforcement::Off || self.super_users.contains(user) {
+            true => Standing::Unrestricted,
+            false => Standing::User(user),
+        }
+    }
+
+    #[inline]
+    pub fn authorize<O: Op, R: Resource>(
+        &self,
+        acls: &AclIndex,
+        subject: Subject<'_>,
+        _: O,
+        resource: R,
+    ) -> Verdict<Permit<O, R>> {
+        let (standing, target) = (self.standing(subject.principal), (R::TYPE, resource.name()));
+        let is_allowed = match standing {
+            Standing::Unrestricted => true,
+            Standing::Candidate => may_candidate(O::OPERATION, R::TYPE),
+            Standing::User(user) => allows(acls, (user, subject.address), O::OPERATION, target),
+        };
+        if is_allowed {
+            return Verdict::Allowed(Permit::new(resource));
+        }
+        let denied = Denied::new(subject.principal, O::OPERATION, &resource);
+        match (standing, self.enforcement) {
+            (Standing::User(_), Enforcement::Log) => {
+                Verdict::Tolerated(Permit::new(resource), denied)
+            }
+            _ => Verdict::Denied(denied),
+        }
+    }
+
+    /// The authorized operations that some of Kafka's responses list.
+    pub fn operations<R: Resource>(
+        &self,
+        acls: &AclIndex,
+        subject: Subject<'_>,
+        resource: &R,
+    ) -> Operations {
+        let granted = match (self.standing(subject.principal), self.enforcement) {
+            (Standing::Candidate, _) => Operations::NONE,
+            (Standing::User(user), Enforcement::Enforce) => {
+                let target = (R::TYPE, resource.name());
+                acls.rights(user, subject.address, target).granted()
+            }
+            _ => Operations::ALL,
+        };
+        granted.on(R::TYPE)
+    }
+}
+
+pub(super) fn may_candidate(operation: Operation, resource_type: ResourceType) -> bool {
+    (operation, resource_type) == (Operation::ClusterAction, ResourceType::Cluster)
+}
+
+/// Includes the other rights that Kafka's handlers accept in the place of this one. They apply even if an ACL denies this one.
+fn allows(
+    acls: &AclIndex,
+    (user, address): (&str, Option<IpAddr>),
+    operation: Operation,
+    resource: (ResourceType, &str),
+) -> bool {
+    let is_granted = |it| acls.rights(user, address, it).granted().contains(operation);
+    is_granted(resource)
+        || match (resource.0, operation) {
+            (ResourceType::Topic, Operation::Create | Operation::Delete) => is_granted(CLUSTER),
+            (ResourceType::Cluster, Operation::IdempotentWrite) => {
+                acls.writable_pattern(user, address).is_some()
+            }
+            _ => false,
+        }
+}

@@ -1,0 +1,95 @@
+//! Finds the rule that decides a request. Unlike a decision, this visits all ACLs.
+
+use super::authorizer::{CLUSTER, Standing, may_candidate};
+use super::index::{WILDCARD, user_of};
+use super::rights::Rights;
+use super::{Authorizer, Enforcement, Subject, parse_host};
+use crate::metadata::{
+    Acl, Image, Operation, PatternType, Permission, ResourcePattern, ResourceType,
+};
+use std::net::IpAddr;
+
+/// Why the authorizer allows or denies, apart from whether it enforces that.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reason {
+    /// The node has no logins.
+    Off,
+    SuperUser,
+    /// It may be for another operation or resource, which implies the one in question.
+    Rule(Acl),
+    NoRule,
+}
+
+impl Reason {
+    pub fn allows(&self) -> bool {
+        match self {
+            Self::Off | Self::SuperUser => true,
+            Self::Rule(acl) => acl.entry.permission == Permission::Allow,
+            Self::NoRule => false,
+        }
+    }
+}
+
+impl Authorizer {
+    pub fn explain(
+        &self,
+        image: &Image,
+        subject: Subject<'_>,
+        operation: Operation,
+        resource: (ResourceType, &str),
+    ) -> Reason {
+        let asker = match self.standing(subject.principal) {
+            Standing::Candidate if !may_candidate(operation, resource.0) => return Reason::NoRule,
+            Standing::User(user) => (user, subject.address),
+            _ if self.enforcement() == Enforcement::Off => return Reason::Off,
+            _ => return Reason::SuperUser,
+        };
+        let direct = deciding(image, asker, operation, |it| covers(it, resource));
+        if direct.allows() {
+            return direct;
+        }
+        let indirect = match (resource.0, operation) {
+            (ResourceType::Topic, Operation::Create | Operation::Delete) => {
+                deciding(image, asker, operation, |it| covers(it, CLUSTER))
+            }
+            (ResourceType::Cluster, Operation::IdempotentWrite) => {
+                let writable = image.acl_index().writable_pattern(asker.0, asker.1);
+                deciding(image, asker, Operation::Write, |it| {
+                    it.resource_type == ResourceType::Topic
+                        && writable == Some((it.pattern_type, &it.name))
+                })
+            }
+            _ => Reason::NoRule,
+        };
+        if indirect.allows() { indirect } else { direct }
+    }
+}
+
+fn covers(pattern: &ResourcePattern, (resource_type, name): (ResourceType, &str)) -> bool {
+    pattern.resource_type == resource_type
+        && match pattern.pattern_type {
+            PatternType::Literal => pattern.name == WILDCARD || pattern.name == name,
+            PatternType::Prefixed => name.starts_with(&pattern.name),
+        }
+}
+
+/// The first ACL that denies, or else the first that allows.
+fn deciding(
+    image: &Image,
+    (user, address): (&str, Option<IpAddr>),
+    operation: Operation,
+    is_relevant: impl Fn(&ResourcePattern) -> bool,
+) -> Reason {
+    let matching = image.security().acls.iter().filter(|(pattern, entry)| {
+        let rights = Rights::of(entry);
+        is_relevant(pattern)
+            && user_of(entry).is_some_and(|it| it == WILDCARD || it == user)
+            && (rights.allowed.contains(operation) || rights.denied.contains(operation))
+            && parse_host(&entry.host).is_some_and(|it| it.contains(address))
+    });
+    let first = matching.min_by_key(|(_, entry)| entry.permission == Permission::Allow);
+    first.map_or(Reason::NoRule, |(pattern, entry)| {
+        let (pattern, entry) = (pattern.clone(), entry.clone());
+        Reason::Rule(Acl { pattern, entry })
+    })
+}

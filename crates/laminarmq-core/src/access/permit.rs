@@ -1,0 +1,140 @@
+//! The proof that an operation on a resource is authorized.
+
+use crate::metadata::{self, CLUSTER_RESOURCE, Operation, ResourceType};
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+/// The authorizer has allowed the operation `O` on a resource. A service acts on the resource in the permit, so that a permit
+/// for one topic opens no other.
+#[derive(Debug, Clone, Copy)]
+pub struct Permit<O, R> {
+    resource: R,
+    operation: PhantomData<O>,
+}
+
+impl<O, R> Permit<O, R> {
+    pub(super) fn new(resource: R) -> Self {
+        Self {
+            resource,
+            operation: PhantomData,
+        }
+    }
+
+    pub fn resource(&self) -> &R {
+        &self.resource
+    }
+
+    pub fn into_resource(self) -> R {
+        self.resource
+    }
+}
+
+impl<O, R: Resource> Permit<O, R> {
+    pub fn name(&self) -> &str {
+        self.resource.name()
+    }
+}
+
+/// An [`Operation`] as a type.
+pub trait Op: Copy {
+    const OPERATION: Operation;
+}
+
+pub mod op {
+    macro_rules! operations {
+        ($($name:ident),+) => {$(
+            #[derive(Debug, Clone, Copy)]
+            pub struct $name;
+
+            impl super::Op for $name {
+                const OPERATION: super::Operation = super::Operation::$name;
+            }
+        )+};
+    }
+
+    operations!(Read, Write, Create, Delete, Alter, Describe);
+    operations!(ClusterAction, IdempotentWrite);
+    operations!(DescribeConfigs, AlterConfigs);
+}
+
+pub trait Resource {
+    const TYPE: ResourceType;
+
+    fn name(&self) -> &str;
+}
+
+/// The name of a resource, or something that contains it, such as the change of a topic.
+pub trait Named {
+    fn name(&self) -> &str;
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Cluster;
+
+impl Resource for Cluster {
+    const TYPE: ResourceType = ResourceType::Cluster;
+
+    fn name(&self) -> &str {
+        CLUSTER_RESOURCE
+    }
+}
+
+macro_rules! named_resources {
+    ($($name:ident),+) => {$(
+        #[derive(Debug, Clone, Copy)]
+        pub struct $name<N>(pub N);
+
+        impl<N: Named> Resource for $name<N> {
+            const TYPE: ResourceType = ResourceType::$name;
+
+            fn name(&self) -> &str {
+                self.0.name()
+            }
+        }
+    )+};
+}
+
+named_resources!(Topic, Group, TransactionalId);
+
+impl Named for str {
+    fn name(&self) -> &str {
+        self
+    }
+}
+
+impl Named for String {
+    fn name(&self) -> &str {
+        self
+    }
+}
+
+impl<N: Named + ?Sized> Named for &N {
+    fn name(&self) -> &str {
+        (**self).name()
+    }
+}
+
+impl<N: Named + ?Sized> Named for Arc<N> {
+    fn name(&self) -> &str {
+        (**self).name()
+    }
+}
+
+/// A name, and what a request says about that resource.
+impl<N: Named, T> Named for (N, T) {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+}
+
+impl Named for metadata::TopicImage {
+    fn name(&self) -> &str {
+        &self.topic.name
+    }
+}
+
+impl Named for metadata::NewTopic {
+    fn name(&self) -> &str {
+        &self.name
+    }
+}

@@ -1,0 +1,1 @@
+//! The indexed authorizer against a plain model.
