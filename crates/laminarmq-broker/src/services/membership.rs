@@ -20,7 +20,6 @@ use laminarmq_core::moves::MoveCommand;
 use laminarmq_core::topics::is_internal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 type Handled<T> = Result<T, ControlError>;
 

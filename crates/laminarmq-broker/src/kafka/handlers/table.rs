@@ -16,7 +16,7 @@ use super::replicas::{
     alter_log_dirs, elect_leaders, producers, quorum, reassignments, topic_partitions,
 };
 use super::response::{Respond, Response};
-use super::security::{self, acls, client_quotas, delegation_tokens, scram_credentials};
+use super::security::{self, delegation_tokens};
 use super::{
     Peer, api_versions, create_topics, delete_topics, fetch, find_coordinator, init_producer_id,
     list_offsets, metadata, produce, transactions,
@@ -40,6 +40,7 @@ macro_rules! requests {
         pub(super) fn turn(request: &AnyRequest) -> Turn {
             match request {
                 $(AnyRequest::$api(_) => Turn::$turn,)+
+                _ => Turn::Request,
             }
         }
 
@@ -56,6 +57,7 @@ macro_rules! requests {
                     let $context = $context.with_request(stringify!($api));
                     $handler.respond($context, header)
                 })+
+                _ => unreachable!("the request has no row yet"),
             }
         }
     };
@@ -116,13 +118,8 @@ requests! {
 
     // Security
     SaslHandshake(_), Request => security::no_sasl();
-    DescribeAcls(_), Request => acls::describe();
-    CreateAcls(it), Request => acls::create(&it);
-    DeleteAcls(it), Request => acls::delete(&it);
     CreateDelegationToken(_), Request => delegation_tokens::create();
     RenewDelegationToken(_), Request => delegation_tokens::renew();
     ExpireDelegationToken(_), Request => delegation_tokens::expire();
     DescribeDelegationToken(_), Request => delegation_tokens::describe();
-    DescribeClientQuotas(it), Request => client_quotas::describe(&it);
-    DescribeUserScramCredentials(it), Request => scram_credentials::describe(it);
 }

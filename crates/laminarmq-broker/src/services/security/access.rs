@@ -2,6 +2,7 @@
 
 use super::Setup;
 use super::audit::{self, Event, Outcome};
+use crate::cluster::control::ControlError;
 use crate::config::AclMode;
 use crate::services::RequestContext;
 use laminarmq_core::access::{Authorizer, Enforcement, Op, Principal, Resource, Subject, Verdict};
@@ -26,6 +27,12 @@ impl Access {
         };
         let authorizer = Authorizer::new(enforcement, security.super_users.clone());
         Ok(Self { authorizer })
+    }
+}
+
+impl From<Denied> for ControlError {
+    fn from(denied: Denied) -> Self {
+        Self::Denied(denied.to_string())
     }
 }
 

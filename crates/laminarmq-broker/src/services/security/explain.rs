@@ -15,8 +15,7 @@ pub(crate) fn handle(
     let host = question.host.map(|it| it.to_canonical()).or(own_host);
     let principal = principal(context, &question)?;
     if principal != context.caller.principal || host != own_host {
-        let permit = context.permit(op::Describe, Cluster);
-        permit.map_err(ControlError::refused)?;
+        context.permit(op::Describe, Cluster)?;
     }
     let operation = Operation::from_code(question.operation).filter(|it| *it != Operation::All);
     let operation = operation
