@@ -121,7 +121,9 @@ mod tests {
     async fn server() -> HttpServer {
         let health = Health::new(FailStop::new());
         let metrics = Arc::new(Metrics::new(&Env::system(), BuildInfo::default()));
-        let state = Arc::new(AppState::new(health, metrics));
+        let config = crate::config::BrokerConfig::default();
+        let tls = Arc::new(crate::net::tls::ServerTls::new(&config, &Env::system()).unwrap());
+        let state = Arc::new(AppState::new(&config, tls, health, metrics));
         let address = "127.0.0.1:0".parse().unwrap();
         let port = Port::reserve(&address, "--http", Duration::MAX).await;
         HttpServer::start(port.unwrap(), state, HTTP_CONNECTIONS_MAX).unwrap()
