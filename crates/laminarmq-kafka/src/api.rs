@@ -6,7 +6,7 @@
 use crate::messages::*;
 use crate::primitives::reader::{DecodeError, DecodeReason, Reader};
 use crate::primitives::writer::{EncodeError, Writer};
-use crate::schema::{Message, Request, Versions};
+use crate::schema::{Message, Request, Versions, Wire};
 use crate::{ApiKey, ErrorCode, RequestHeader};
 
 /// Versions of one API that a broker supports. `min_advertised <= min_served <= max`.
@@ -265,6 +265,13 @@ macro_rules! apis {
             pub fn encode(&self, w: &mut Writer, version: i16) -> Result<(), EncodeError> {
                 match self {
                     $( Self::$api(response) => response.encode(w, version), )+
+                }
+            }
+
+            /// Sets the field `throttle_time_ms`, if the response has one. Versions without the field omit it.
+            pub fn set_throttle_time_ms(&mut self, milliseconds: i32) {
+                match self {
+                    $( Self::$api(response) => response.set_throttle_time_ms(milliseconds), )+
                 }
             }
         }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use crate::schema::{Layout, Message};
-use crate::{ErrorCode, Float64, Records, Uuid};
+use crate::{ErrorCode, Float64, Records, SecretBytes, Uuid};
 
 pub use crate::api::{any_request as request, any_response as response};
 
@@ -126,6 +126,12 @@ impl Generate for Bytes {
         let (a, b) = (source.byte(), source.byte());
         let bytes = [a, b].into_iter().cycle().take(len);
         bytes.collect::<Vec<_>>().into()
+    }
+}
+
+impl Generate for SecretBytes {
+    fn generate(source: &mut Source<'_>, layout: Layout) -> Self {
+        Self(Bytes::generate(source, layout))
     }
 }
 

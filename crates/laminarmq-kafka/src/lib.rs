@@ -35,5 +35,5 @@ pub use frame::{decode_response, encode_request, encode_response, encode_respons
 pub use header::{RequestHeader, ResponseHeader};
 pub use primitives::reader::{DecodeError, DecodeReason, Reader};
 pub use primitives::writer::{EncodeError, EncodeReason, FramePart, Writer};
-pub use primitives::{Float64, NoUuid, Records, Uuid};
+pub use primitives::{Float64, NoUuid, Records, SecretBytes, Uuid};
 pub use schema::{Message, Request, Versions};

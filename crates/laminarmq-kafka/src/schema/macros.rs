@@ -22,6 +22,10 @@ macro_rules! schema {
     (@tag $tag:literal) => { Some::<u32>($tag) };
     (@contains $version:expr,) => { false };
     (@contains $version:expr, $range:expr) => { ($range).contains(&$version) };
+    (@throttled throttle_time_ms $place:expr) => { $place };
+    (@throttled $field:ident $place:expr) => { 0 };
+    (@throttle throttle_time_ms $place:expr, $value:expr) => { $place = $value };
+    (@throttle $field:ident $place:expr, $value:expr) => {};
     (@absent ignorable $name:ident $field:ident $version:expr, $value:expr, $ty:ty, $default:expr) => {};
     (@absent in $name:ident $field:ident $version:expr, $value:expr, $ty:ty, $default:expr) => {
         let default: $ty = $default;
@@ -165,6 +169,17 @@ macro_rules! schema {
             fn error_codes(&self, found: &mut dyn FnMut($crate::ErrorCode)) {
                 let _ = &found;
                 $( $crate::schema::Wire::error_codes(&self.$field, found); )*
+            }
+
+            fn throttle_time_ms(&self) -> i32 {
+                // At most one field has the name.
+                let times = [$( $crate::schema::schema!(@throttled $field self.$field), )*];
+                times.into_iter().fold(0, i32::saturating_add)
+            }
+
+            fn set_throttle_time_ms(&mut self, milliseconds: i32) {
+                let _ = milliseconds;
+                $( $crate::schema::schema!(@throttle $field self.$field, milliseconds); )*
             }
         }
     )+ };

@@ -49,6 +49,14 @@ pub trait Wire: Sized {
         // Most types have none.
         let _ = found;
     }
+    /// The field `throttle_time_ms` of a response, or 0 if it has none.
+    fn throttle_time_ms(&self) -> i32 {
+        0
+    }
+    /// Sets the field `throttle_time_ms` of a response, if it has one. Versions without the field omit it.
+    fn set_throttle_time_ms(&mut self, milliseconds: i32) {
+        let _ = milliseconds;
+    }
 }
 
 /// A range of versions, both ends included.

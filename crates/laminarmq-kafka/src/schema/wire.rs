@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | numbers, `bool`, [`Uuid`], [`ErrorCode`] | fixed width, big endian | the same |
 //! | `String` | 16-bit length, -1 is null | length + 1 as a varint, 0 is null |
-//! | `Bytes`, [`Records`], arrays | 32-bit length or count, -1 is null | length + 1 as a varint, 0 is null |
+//! | `Bytes`, [`SecretBytes`], [`Records`], arrays | 32-bit length or count, -1 is null | length + 1 as a varint, 0 is null |
 //!
 //! An `Option` of these can be null in the versions that the schema specifies. A structure that can be null follows a
 //! byte: -1 for null, otherwise 1.
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::{Layout, Wire};
 use crate::primitives::reader::{DecodeError, DecodeReason, Reader};
 use crate::primitives::writer::{EncodeError, EncodeReason, Writer};
-use crate::{ErrorCode, Float64, Records, Uuid};
+use crate::{ErrorCode, Float64, Records, SecretBytes, Uuid};
 
 fn not_null<T>(r: &Reader, value: Option<T>) -> Result<T, DecodeError> {
     value.ok_or_else(|| r.error(DecodeReason::Null))
@@ -181,6 +181,20 @@ fn write_array<T: Wire>(
 fn array_error_codes<T: Wire>(elements: Option<&Vec<T>>, found: &mut dyn FnMut(ErrorCode)) {
     for element in elements.into_iter().flatten() {
         element.error_codes(found);
+    }
+}
+
+impl Wire for SecretBytes {
+    fn min_len(layout: Layout) -> usize {
+        Bytes::min_len(layout)
+    }
+
+    fn read(r: &mut Reader, layout: Layout) -> Result<Self, DecodeError> {
+        Bytes::read(r, layout).map(Self)
+    }
+
+    fn write(&self, w: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
+        self.0.write(w, layout)
     }
 }
 
