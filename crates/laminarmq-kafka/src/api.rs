@@ -358,6 +358,7 @@ apis! {
     AlterConfigs: AlterConfigsRequest => AlterConfigsResponse, 0..=2, flexible from 2, listed from 0;
     AlterReplicaLogDirs: AlterReplicaLogDirsRequest => AlterReplicaLogDirsResponse, 1..=2, flexible from 2, listed from 1;
     DescribeLogDirs: DescribeLogDirsRequest => DescribeLogDirsResponse, 1..=4, flexible from 2, listed from 1;
+    SaslAuthenticate: SaslAuthenticateRequest => SaslAuthenticateResponse, 0..=2, flexible from 2, listed from 0;
     CreatePartitions: CreatePartitionsRequest => CreatePartitionsResponse, 0..=3, flexible from 2, listed from 0;
     CreateDelegationToken: CreateDelegationTokenRequest => CreateDelegationTokenResponse, 1..=3, flexible from 2, listed from 1;
     RenewDelegationToken: RenewDelegationTokenRequest => RenewDelegationTokenResponse, 1..=2, flexible from 2, listed from 1;
@@ -370,7 +371,9 @@ apis! {
     ListPartitionReassignments: ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse, 0..=0, flexible from 0, listed from 0;
     OffsetDelete: OffsetDeleteRequest => OffsetDeleteResponse, 0..=0, flexible from NEVER, listed from 0;
     DescribeClientQuotas: DescribeClientQuotasRequest => DescribeClientQuotasResponse, 0..=1, flexible from 1, listed from 0;
+    AlterClientQuotas: AlterClientQuotasRequest => AlterClientQuotasResponse, 0..=1, flexible from 1, listed from 0;
     DescribeUserScramCredentials: DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse, 0..=0, flexible from 0, listed from 0;
+    AlterUserScramCredentials: AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse, 0..=0, flexible from 0, listed from 0;
     DescribeQuorum: DescribeQuorumRequest => DescribeQuorumResponse, 0..=2, flexible from 0, listed from 0;
     UpdateFeatures: UpdateFeaturesRequest => UpdateFeaturesResponse, 0..=1, flexible from 0, listed from 0;
     DescribeCluster: DescribeClusterRequest => DescribeClusterResponse, 0..=2, flexible from 0, listed from 0;

@@ -19,8 +19,13 @@ const CLIENTS: [(&str, &str, usize); 4] = [
 const TOPIC: &str = "golden";
 const GROUP: &str = "golden-group";
 
-/// APIs that none of the clients uses, or not in a way that a script can trigger.
-const NOT_SENT: [ApiKey; 1] = [ApiKey::OffsetForLeaderEpoch];
+/// APIs that the scripts of the clients do not use.
+const NOT_SENT: [ApiKey; 4] = [
+    ApiKey::OffsetForLeaderEpoch,
+    ApiKey::SaslAuthenticate,
+    ApiKey::AlterClientQuotas,
+    ApiKey::AlterUserScramCredentials,
+];
 
 struct Golden {
     context: String,

@@ -15,5 +15,6 @@ mod encoding;
 mod golden;
 mod hostile;
 mod reference;
+mod security;
 mod served_page;
 mod single_produce;

@@ -53,6 +53,7 @@ pub fn valid_requests(api: ApiKey, version: i16, topic: &str) -> Vec<Bytes> {
         ApiKey::DeleteGroups => groups::delete_groups(),
         ApiKey::OffsetDelete => groups::offset_delete(topic),
         ApiKey::SaslHandshake => security::sasl_handshake(),
+        ApiKey::SaslAuthenticate => security::sasl_authenticate(),
         ApiKey::DescribeAcls => security::describe_acls(topic),
         ApiKey::CreateAcls => security::create_acls(topic),
         ApiKey::DeleteAcls => security::delete_acls(topic),
@@ -62,6 +63,8 @@ pub fn valid_requests(api: ApiKey, version: i16, topic: &str) -> Vec<Bytes> {
         ApiKey::DescribeDelegationToken => security::describe_delegation_token(),
         ApiKey::DescribeClientQuotas => security::describe_client_quotas(),
         ApiKey::DescribeUserScramCredentials => security::describe_user_scram_credentials(),
+        ApiKey::AlterClientQuotas => security::alter_client_quotas(),
+        ApiKey::AlterUserScramCredentials => security::alter_user_scram_credentials(),
         ApiKey::AlterReplicaLogDirs => replicas::alter_replica_log_dirs(topic),
         ApiKey::ElectLeaders => replicas::elect_leaders(version, topic),
         ApiKey::AlterPartitionReassignments => {
@@ -127,6 +130,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(apis, 48);
+        assert_eq!(apis, 51);
     }
 }

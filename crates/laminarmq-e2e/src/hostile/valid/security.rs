@@ -1,7 +1,10 @@
 //! Requests about authentication, authorization and quotas.
 
 use bytes::Bytes;
-use laminarmq_kafka::AnyRequest;
+use laminarmq_kafka::messages::alter_client_quotas::{EntityData, EntryData, OpData};
+use laminarmq_kafka::messages::alter_user_scram_credentials::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
 use laminarmq_kafka::messages::create_acls::AclCreation;
 use laminarmq_kafka::messages::create_delegation_token::CreatableRenewers;
 use laminarmq_kafka::messages::delete_acls::DeleteAclsFilter;
@@ -9,11 +12,13 @@ use laminarmq_kafka::messages::describe_client_quotas::ComponentData;
 use laminarmq_kafka::messages::describe_delegation_token::DescribeDelegationTokenOwner;
 use laminarmq_kafka::messages::describe_user_scram_credentials::UserName;
 use laminarmq_kafka::messages::{
-    CreateAclsRequest, CreateDelegationTokenRequest, DeleteAclsRequest, DescribeAclsRequest,
+    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest,
+    CreateDelegationTokenRequest, DeleteAclsRequest, DescribeAclsRequest,
     DescribeClientQuotasRequest, DescribeDelegationTokenRequest,
     DescribeUserScramCredentialsRequest, ExpireDelegationTokenRequest, RenewDelegationTokenRequest,
-    SaslHandshakeRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest,
 };
+use laminarmq_kafka::{AnyRequest, Float64};
 
 const USER: &str = "User:hostile";
 
@@ -144,4 +149,48 @@ pub(super) fn describe_user_scram_credentials() -> Vec<AnyRequest> {
         request(None).into(),
         request(Some(vec![user("hostile"), user("hostile"), user("")])).into(),
     ]
+}
+
+pub(super) fn sasl_authenticate() -> Vec<AnyRequest> {
+    let auth_bytes = Bytes::from_static(b"\0hostile\0password").into();
+    vec![SaslAuthenticateRequest { auth_bytes }.into()]
+}
+
+/// For a user who never connects, so that no changed copy of it throttles the test.
+pub(super) fn alter_client_quotas() -> Vec<AnyRequest> {
+    let entity = vec![EntityData {
+        entity_type: "user".to_owned(),
+        entity_name: Some("nobody".to_owned()),
+    }];
+    let op = |key: &str, remove| OpData {
+        key: key.to_owned(),
+        value: Float64(1e12),
+        remove,
+    };
+    let ops = vec![
+        op("producer_byte_rate", false),
+        op("consumer_byte_rate", true),
+    ];
+    let request = AlterClientQuotasRequest {
+        entries: vec![EntryData { entity, ops }],
+        validate_only: true,
+    };
+    vec![request.into()]
+}
+
+pub(super) fn alter_user_scram_credentials() -> Vec<AnyRequest> {
+    let request = AlterUserScramCredentialsRequest {
+        deletions: vec![ScramCredentialDeletion {
+            name: "nobody".to_owned(),
+            mechanism: 2,
+        }],
+        upsertions: vec![ScramCredentialUpsertion {
+            name: "hostile".to_owned(),
+            mechanism: 1,
+            iterations: 4096,
+            salt: vec![1; 16].into(),
+            salted_password: vec![2; 32].into(),
+        }],
+    };
+    vec![request.into()]
 }

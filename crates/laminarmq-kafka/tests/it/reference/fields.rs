@@ -14,7 +14,7 @@ impl Fields {
     pub(crate) fn note(&mut self, message: &str, tree: &Tree) {
         match tree {
             Tree::Struct(part, fields) => {
-                for (field, value) in fields {
+                for (field, value) in fields.iter().filter(|(_, value)| !value.is_secret()) {
                     let seen = self.0.entry(format!("{message}: {part}.{field}"));
                     let seen = seen.or_default();
                     if seen.len() < 2 {

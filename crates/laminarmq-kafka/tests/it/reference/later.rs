@@ -63,6 +63,7 @@ pub(crate) fn request(request: RequestKind, version: i16) -> Bytes {
         AlterPartitionReassignments ListPartitionReassignments DescribeClientQuotas
         DescribeUserScramCredentials DescribeQuorum DescribeProducers DescribeTransactions
         ListTransactions ListConfigResources DescribeTopicPartitions
+        SaslAuthenticate AlterClientQuotas AlterUserScramCredentials
     )
 }
 
@@ -80,5 +81,6 @@ pub(crate) fn response(response: ResponseKind, version: i16) -> Bytes {
         AlterPartitionReassignments ListPartitionReassignments DescribeClientQuotas
         DescribeUserScramCredentials DescribeQuorum DescribeProducers DescribeTransactions
         ListTransactions ListConfigResources DescribeTopicPartitions
+        SaslAuthenticate AlterClientQuotas AlterUserScramCredentials
     )
 }

@@ -4,7 +4,7 @@
 use laminarmq_kafka::ApiKey::{self, *};
 
 /// Every API, with its first and its last version.
-pub(crate) const PROMISED: [(ApiKey, i16, i16); 48] = [
+pub(crate) const PROMISED: [(ApiKey, i16, i16); 51] = [
     (Produce, 3, 12),
     (Fetch, 4, 12),
     (ListOffsets, 1, 10),
@@ -53,10 +53,13 @@ pub(crate) const PROMISED: [(ApiKey, i16, i16); 48] = [
     (ListTransactions, 0, 2),
     (ListConfigResources, 0, 1),
     (DescribeTopicPartitions, 0, 0),
+    (SaslAuthenticate, 0, 2),
+    (AlterClientQuotas, 0, 1),
+    (AlterUserScramCredentials, 0, 0),
 ];
 
 /// Total number of versions.
-pub(crate) const VERSIONS: usize = 201;
+pub(crate) const VERSIONS: usize = 207;
 
 /// Each API in each version.
 pub(crate) fn every_version() -> impl Iterator<Item = (ApiKey, i16)> {

@@ -34,6 +34,11 @@ impl Tree {
         tree.plain()
     }
 
+    /// Whether `Debug` hides the value. The module `security` compares such fields.
+    pub(crate) fn is_secret(&self) -> bool {
+        matches!(self, Self::Atom(text) if text == "<secret>")
+    }
+
     /// Removes differences between the implementations: newtypes, buffers of records, names of error codes.
     fn plain(self) -> Self {
         match self {
@@ -100,6 +105,9 @@ impl Tree {
                 for (ours, theirs) in ours.iter().zip(theirs) {
                     ours.assert_in(theirs, later, context);
                 }
+            }
+            (ours, Self::Atom(theirs)) if ours.is_secret() => {
+                assert!(theirs.starts_with("b\""), "{context}");
             }
             _ => assert_eq!(self, theirs, "{context}"),
         }
