@@ -62,6 +62,7 @@ pub use admin::NewTopic;
 pub use cluster::{Client, Missing, Topic};
 pub use configs::{Setting, SettingChange, SettingSource};
 pub use consumer::{Assignment, Consumer, Delivery, Isolation};
+pub use direct::exchange_frame;
 pub use disk_usage::{DiskSpace, DiskUsage};
 pub use error::ClientError;
 pub use features::FeatureLevels;

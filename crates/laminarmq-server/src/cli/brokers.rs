@@ -3,6 +3,8 @@
 //! The first of these that is set decides: `-b`, `--profile`, `LAMINARMQ_BROKERS`, `LAMINARMQ_PROFILE`, the current profile, and
 //! the default address. A source that is invalid is an error, and never a reason to use the next one.
 
+pub(super) mod control;
+
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;

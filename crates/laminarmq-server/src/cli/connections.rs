@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use laminarmq_broker::control::{self, ClientConnection, ConnectionPage, ControlError, Request};
-use laminarmq_client::Node;
+use laminarmq_broker::control::{ClientConnection, ConnectionPage, ControlError, Request};
+use laminarmq_client::{ClientOptions, Node};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::brokers::control;
 use super::gaps::Gaps;
-use super::{BrokerArgs, JsonArgs, moves};
+use super::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{Out, human};
@@ -58,7 +59,7 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
     }
     let nodes = client.cluster().await?.nodes;
     let (mut connections, mut gaps, mut needs_upgrade) = (Vec::new(), Gaps::default(), false);
-    for (node, listed) in list_all(nodes, client.options().query_timeout).await {
+    for (node, listed) in list_all(nodes, client.options()).await {
         match listed {
             Ok(listed) => connections.extend(listed.into_iter().map(|it| (node, it))),
             Err(error) => {
@@ -81,15 +82,16 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
         })
 }
 
-/// Asks all nodes concurrently, each for at most `patience`.
+/// Asks all nodes concurrently, each for at most the timeout of a query.
 async fn list_all(
     nodes: Vec<Node>,
-    patience: Duration,
+    options: &ClientOptions,
 ) -> BTreeMap<i32, Result<Vec<ClientConnection>, ListError>> {
     let mut asking = JoinSet::new();
     for node in nodes {
+        let (options, patience) = (options.clone(), options.query_timeout);
         asking.spawn(async move {
-            let listed = timeout(patience, list(&node)).await;
+            let listed = timeout(patience, list(&options, &node)).await;
             (node.id, listed.unwrap_or(Err(ListError::Timeout(patience))))
         });
     }
@@ -97,12 +99,11 @@ async fn list_all(
 }
 
 /// Returns the connections of a node, oldest first.
-async fn list(node: &Node) -> Result<Vec<ClientConnection>, ListError> {
-    let address = moves::for_control(&node.address);
+async fn list(options: &ClientOptions, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
     let (mut connections, mut before) = (Vec::new(), None);
     loop {
         let request = Request::Connections { before };
-        let (page, _) = control::call::<ConnectionPage>(&address, &request).await?;
+        let page: ConnectionPage = control::call_with(options, &node.address, &request).await?;
         if page.node != node.id {
             return Err(ListError::OtherNode(page.node));
         }
@@ -212,7 +213,8 @@ mod tests {
                 .unwrap();
             stream.write_all(response.as_bytes()).await.unwrap();
         };
-        tokio::join!(list(&node), respond)
+        let options = ClientOptions::default();
+        tokio::join!(list(&options, &node), respond)
             .0
             .unwrap_err()
             .to_string()

@@ -3,23 +3,23 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use laminarmq_broker::control::{self, ControlError, DiskReport, Request};
-use laminarmq_client::Node;
+use laminarmq_broker::control::{ControlError, DiskReport, Request};
+use laminarmq_client::{Client, Node};
 use tokio::task::JoinSet;
 
-use super::moves;
+use super::brokers::control;
 
 /// The response of each node. A node of an earlier version rejects the request.
 pub(super) type Reports = BTreeMap<i32, Result<DiskReport, ControlError>>;
 
-pub(super) async fn reports<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Reports {
+pub(super) async fn reports<'a>(
+    client: &Client,
+    nodes: impl IntoIterator<Item = &'a Node>,
+) -> Reports {
     let mut asking = JoinSet::new();
     for node in nodes {
-        let (id, address) = (node.id, moves::for_control(&node.address));
-        asking.spawn(async move {
-            let response = control::call(&address, &Request::Disk).await;
-            (id, response.map(|(report, _)| report))
-        });
+        let (client, id, address) = (client.clone(), node.id, node.address.clone());
+        asking.spawn(async move { (id, control::call(&client, &address, &Request::Disk).await) });
     }
     asking.join_all().await.into_iter().collect()
 }

@@ -6,11 +6,12 @@ use std::time::Duration;
 use clap::Args;
 use laminarmq_broker::HostPort;
 use laminarmq_broker::control::{
-    self, ControlError, Description, LEVEL, PartitionMove, Remaining, Request, Subject,
+    ControlError, Description, LEVEL, PartitionMove, Remaining, Request, Subject,
 };
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use super::brokers::control;
 use super::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
@@ -38,7 +39,8 @@ pub(super) struct MoveArgs {
 
 /// Sends requests about the membership to one node, which thus knows the effects of the earlier ones; after a failure, to the next.
 pub(super) struct Control {
-    addresses: Vec<HostPort>,
+    client: Client,
+    addresses: Vec<BrokerAddress>,
 }
 
 pub(super) fn for_control(broker: &BrokerAddress) -> HostPort {
@@ -53,15 +55,7 @@ pub(super) async fn describe(client: &Client) -> Option<Description> {
         .await
         .ok()?
         .filter(|it| it.finalized >= LEVEL)?;
-    Some(
-        control::call(
-            &for_control(client.any().await.ok()?.broker()),
-            &Request::Describe,
-        )
-        .await
-        .ok()?
-        .0,
-    )
+    control::ask(client, &Request::Describe).await.ok()
 }
 
 impl Control {
@@ -76,16 +70,19 @@ impl Control {
                     .hint("upgrade all nodes first"),
             );
         }
-        let mut addresses = vec![for_control(client.any().await?.broker())];
+        let mut addresses = vec![client.any().await?.broker().clone()];
         addresses.extend(
             client
                 .cluster()
                 .await?
                 .nodes
                 .into_iter()
-                .map(|it| for_control(&it.address)),
+                .map(|it| it.address),
         );
-        Ok(Self { addresses })
+        Ok(Self {
+            client: client.clone(),
+            addresses,
+        })
     }
 
     pub(super) async fn call<T: DeserializeOwned>(
@@ -94,8 +91,8 @@ impl Control {
     ) -> Result<T, Failure> {
         let (began, mut first) = (clock::now(), None);
         loop {
-            match control::call(&self.addresses[0], &request).await {
-                Ok((response, _)) => return Ok(response),
+            match control::call(&self.client, &self.addresses[0], &request).await {
+                Ok(response) => return Ok(response),
                 Err(ControlError::Refused(reason) | ControlError::Denied(reason)) => {
                     return Err(Failure::failed(reason));
                 }

@@ -29,7 +29,11 @@ impl DiskProblems {
         else {
             return Ok(Self::default());
         };
-        let reports = disks::reports(nodes.iter().filter(|it| !silent.contains_key(&it.id))).await;
+        let reports = disks::reports(
+            client,
+            nodes.iter().filter(|it| !silent.contains_key(&it.id)),
+        )
+        .await;
         Ok(Self::of(reports, levels.finalized >= LEVEL))
     }
 

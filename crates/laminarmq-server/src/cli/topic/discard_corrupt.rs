@@ -5,12 +5,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_broker::control::{self, ControlError, CorruptReplica, DISK_LEVEL, Request};
+use laminarmq_broker::control::{ControlError, CorruptReplica, DISK_LEVEL, Request, is_internal};
 use laminarmq_client::{Client, Node, Topic, clock};
 use serde_json::json;
 
 use super::existing;
-use crate::cli::moves::{self, POLL_INTERVAL};
+use crate::cli::brokers::control;
+use crate::cli::moves::POLL_INTERVAL;
 use crate::cli::{BrokerArgs, JsonArgs, confirm, disks, partitions};
 use crate::failure::Failure;
 use crate::output::{self, Out, human};
@@ -50,6 +51,7 @@ type Listed = BTreeMap<i32, Vec<Range<u64>>>;
 
 /// The chosen partitions of the topic, and the nodes that have their replicas.
 struct Subject {
+    client: Client,
     topic: String,
     partitions: Vec<i32>,
     nodes: Vec<Node>,
@@ -60,7 +62,7 @@ type Corrupt<'a> = Vec<(&'a Node, CorruptReplica)>;
 
 pub(super) async fn run(args: &DiscardArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    if control::is_internal(&args.name) {
+    if is_internal(&args.name) {
         let what = format_args!(
             "`{}` is an internal topic, whose records cannot be discarded",
             args.name
@@ -166,6 +168,7 @@ impl Subject {
         let mut nodes = client.cluster().await?.nodes;
         nodes.retain(|node| hosts.contains(&&node.id));
         Ok(Self {
+            client: client.clone(),
             topic: topic.name.clone(),
             partitions,
             nodes,
@@ -174,7 +177,7 @@ impl Subject {
 
     /// Returns the partitions that have corrupt replicas, and the error of a node that has not responded.
     async fn look(&self) -> (BTreeMap<i32, Corrupt<'_>>, Option<String>) {
-        let mut reports = disks::reports(&self.nodes).await;
+        let mut reports = disks::reports(&self.client, &self.nodes).await;
         let (mut corrupt, mut silent) = (BTreeMap::<_, Corrupt<'_>>::new(), None);
         for node in &self.nodes {
             let replicas = match reports.remove(&node.id).expect("each node was asked") {
@@ -232,7 +235,7 @@ impl Subject {
                 return Ok(());
             }
             for (partition, replicas) in &corrupt {
-                let waits = discard_segment(replicas, &listed[partition]).await?;
+                let waits = discard_segment(&self.client, replicas, &listed[partition]).await?;
                 obstacle = obstacle.or(waits.map(|it| format!("partition {partition}: {it}")));
             }
             let segments = corrupt
@@ -256,6 +259,7 @@ impl Subject {
 
 /// Asks the leader to discard the lost records of one segment. Returns the reason if that has to wait.
 async fn discard_segment(
+    client: &Client,
     replicas: &Corrupt<'_>,
     listed: &[Range<u64>],
 ) -> Result<Option<String>, Failure> {
@@ -275,8 +279,8 @@ async fn discard_segment(
         partition: leader.partition,
         fingerprint: leader.fingerprint,
     };
-    match control::call::<()>(&moves::for_control(&node.address), &request).await {
-        Ok(_) => Ok(None),
+    match control::call::<()>(client, &node.address, &request).await {
+        Ok(()) => Ok(None),
         Err(ControlError::Unavailable(reason)) => Ok(Some(reason)),
         Err(ControlError::Refused(reason) | ControlError::Denied(reason)) => Err(Failure::failed(
             format_args!("partition {}: {reason}", leader.partition),
