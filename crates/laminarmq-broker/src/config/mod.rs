@@ -209,6 +209,9 @@ pub enum ConfigError {
     /// The listeners for Kafka clients contradict each other.
     #[error("invalid listeners: {0}")]
     Listeners(String),
+    /// The settings of TLS, logins and authorization contradict each other, or one of them would have no effect.
+    #[error("invalid security settings: {0}")]
+    Security(String),
 }
 
 impl BrokerConfig {
@@ -241,6 +244,7 @@ impl BrokerConfig {
         membership::check(self.cluster.as_ref(), self.join.as_ref(), &self.placement)
             .map_err(ConfigError::Cluster)?;
         self.check_listeners().map_err(ConfigError::Listeners)?;
+        self.check_security().map_err(ConfigError::Security)?;
         let l = &self.limits;
         check(
             "default_partitions",

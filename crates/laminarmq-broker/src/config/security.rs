@@ -1,8 +1,12 @@
 //! Settings of TLS, logins and authorization.
 
+mod check;
+
 use super::BrokerConfig;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 /// How the clients of a listener connect, as Kafka's `security.protocol`.
@@ -20,6 +24,24 @@ pub enum SecurityProtocol {
 }
 
 impl SecurityProtocol {
+    const ALL: [Self; 4] = [
+        Self::Plaintext,
+        Self::Ssl,
+        Self::SaslPlaintext,
+        Self::SaslSsl,
+    ];
+
+    /// The value of the setting `security`: Kafka's name in lower case.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Plaintext => "plaintext",
+            Self::Ssl => "ssl",
+            Self::SaslPlaintext => "sasl_plaintext",
+            Self::SaslSsl => "sasl_ssl",
+        }
+    }
+
     /// Whether connections are encrypted.
     #[must_use]
     pub fn has_tls(self) -> bool {
@@ -30,6 +52,26 @@ impl SecurityProtocol {
     #[must_use]
     pub fn has_sasl(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
+    }
+}
+
+impl FromStr for SecurityProtocol {
+    type Err = String;
+
+    /// Ignores case, and takes `-` for `_` and `tls` for `ssl`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let name = text.to_ascii_lowercase().replace('-', "_");
+        let name = name.replace("tls", "ssl");
+        let found = Self::ALL.into_iter().find(|it| it.as_str() == name);
+        found.ok_or_else(|| {
+            format!("`{text}` is none of `plaintext`, `ssl`, `sasl_plaintext` or `sasl_ssl`")
+        })
+    }
+}
+
+impl fmt::Display for SecurityProtocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
     }
 }
 
@@ -180,5 +222,17 @@ impl BrokerConfig {
     #[must_use]
     pub fn security_dir(&self) -> PathBuf {
         self.data_dir.join("security")
+    }
+
+    /// The file with the password that this node has generated for the user `admin`. Only one node of a cluster has it.
+    #[must_use]
+    pub fn generated_password_file(&self) -> PathBuf {
+        self.security_dir().join("admin.password")
+    }
+
+    /// The settings with which commands on this machine connect and log in, in the format of Kafka's clients.
+    #[must_use]
+    pub fn operator_file(&self) -> PathBuf {
+        self.security_dir().join("operator.properties")
     }
 }

@@ -9,11 +9,13 @@
 //! ```
 
 mod background;
+mod blocking;
 mod broker;
 mod discovery;
 mod error;
 mod ports;
 mod running;
+mod secured;
 mod security;
 mod threads;
 

@@ -5,7 +5,7 @@
 //! directory with `meta.json` unknown files are ignored: a newer version may have added them.
 
 use super::error::DataDirError;
-use super::names::{OWN, TOPICS};
+use super::names::{OWN, SECURITY, TOPICS};
 use super::{files, meta, partition, predecessor, unfinished};
 use std::ffi::OsStr;
 use std::fs;
@@ -72,6 +72,7 @@ pub(super) fn check(root: &Path) -> Result<(), DataDirError> {
 
 fn is_expected(name: &str) -> bool {
     OWN.contains(&name.strip_suffix(".new").unwrap_or(name))
+        || name == SECURITY
         || name.starts_with(predecessor::OLD_FILES)
         || OF_VOLUMES.contains(&name)
         || OF_VOLUMES_NUMBERED

@@ -20,4 +20,6 @@ pub(super) const META_COPY: &str = "meta.copy.json";
 pub(super) const RAFT_STATE: &str = "raft-state";
 /// The latest `raft-state` that was corrupt.
 pub(super) const RAFT_STATE_ASIDE: &str = "raft-state.corrupt";
+/// Keys and passwords. It may exist before `meta.json`, and stays when the files of a recovered cluster are moved.
+pub(super) const SECURITY: &str = "security";
 pub(super) const TOPICS: &str = "topics";

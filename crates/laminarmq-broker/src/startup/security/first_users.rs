@@ -1,15 +1,169 @@
 //! Creates the administrator, and the login of commands on this machine.
+//!
+//! - A node of a cluster has registered its address by now, so it has applied every command that was committed before its start.
+//! - A generated password is durable before its credentials are proposed. A file whose password is not valid is removed.
 
+mod operator;
+
+use crate::base::env::pause;
 use crate::base::supervisor::Supervisor;
 use crate::disk::data_dir::DataDir;
+use crate::limits::REGISTER_RETRY_WAIT;
 use crate::services::NodeContext;
 use crate::startup::StartError;
+use crate::startup::blocking::blocking;
+use crate::startup::secured::read_admin_password;
+use laminarmq_core::metadata::{
+    ADMIN, Applied, Command, Credentials, SecurityCommand, SecurityRejection, UserCommand, Users,
+};
+use laminarmq_core::metadata::{ScramCredential, ScramMechanism};
+use laminarmq_core::shard::ShardError;
+use laminarmq_security::sasl::scram::{Credential, Hash, ITERATIONS_DEFAULT};
+use laminarmq_security::{Secret, random, write_private};
+use std::path::Path;
 use std::sync::Arc;
+
+const HOW_TO_CHANGE: &str = "`laminarmq user password admin` sets another one";
 
 pub(super) async fn prepare(
     _tasks: &mut Supervisor,
-    _node: &Arc<NodeContext>,
+    node: &Arc<NodeContext>,
     _dir: &Arc<DataDir>,
 ) -> Result<(), StartError> {
+    if node.config.has_sasl() {
+        if users(node).decoy_key().is_none() {
+            commit(node, UserCommand::SetDecoyKey(random())).await?;
+        }
+        if !users(node).has_first_admin() {
+            create_admin(node).await?;
+        }
+        let node = Arc::clone(node);
+        blocking(move || check_password_files(&node)).await?;
+    }
+    operator::prepare(node).await
+}
+
+fn users(node: &NodeContext) -> Arc<Users> {
+    Arc::clone(&node.image().security().users)
+}
+
+async fn create_admin(node: &NodeContext) -> Result<(), StartError> {
+    let given = node.config.security.admin_password_file.clone();
+    let generated = node.config.generated_password_file();
+    let credentials = blocking(move || {
+        let password = match given {
+            Some(path) => read_admin_password(&path)?,
+            None => generate(&generated)?,
+        };
+        Ok(credentials_of(&password))
+    });
+    commit(node, UserCommand::FirstAdmin(credentials.await?)).await
+}
+
+/// Keeps the password of an interrupted start, whose proposal may still be committed.
+fn generate(path: &Path) -> Result<Secret, StartError> {
+    if let Ok(password) = Secret::read(path) {
+        return Ok(password);
+    }
+    let password = Secret::generate();
+    save(path, &Secret::new(format!("{}\n", password.expose())))?;
+    Ok(password)
+}
+
+fn check_password_files(node: &NodeContext) -> Result<(), StartError> {
+    let users = users(node);
+    let is_valid = |password: &Secret| users.get(ADMIN).is_some_and(|it| matches(it, password));
+    let given = node.config.security.admin_password_file.as_deref();
+    match given.map(Secret::read) {
+        Some(Ok(password)) if !is_valid(&password) => tracing::warn!(
+            "ignoring --admin-password-file: it sets only the first password of a cluster, and admin has a different one; \
+             {HOW_TO_CHANGE}"
+        ),
+        Some(Err(error)) => {
+            tracing::warn!(%error, "--admin-password-file is not needed any more; remove the flag");
+        }
+        Some(Ok(_)) | None => {}
+    }
+    let path = node.config.generated_password_file();
+    let is_given = given.is_some_and(|it| it.canonicalize().ok() == path.canonicalize().ok());
+    if !is_given && Secret::read(&path).is_ok_and(|it| !is_valid(&it)) {
+        std::fs::remove_file(&path).map_err(|error| cannot("remove", &path, &error))?;
+        tracing::info!(
+            path = %path.display(),
+            "removed a password that admin does not have: another node has set the first one, or it was changed; {HOW_TO_CHANGE}"
+        );
+    }
     Ok(())
+}
+
+/// Takes milliseconds.
+fn matches(credentials: &Credentials, password: &Secret) -> bool {
+    credentials.iter().any(|(mechanism, stored)| {
+        let credential = Credential {
+            hash: hash_of(*mechanism),
+            iterations: stored.iterations,
+            salt: stored.salt.clone(),
+            stored_key: stored.stored_key.clone(),
+            server_key: stored.server_key.clone(),
+        };
+        credential.verify_password(password.expose())
+    })
+}
+
+fn save(path: &Path, content: &Secret) -> Result<(), StartError> {
+    write_private(path, content.expose().as_bytes()).map_err(|error| cannot("write", path, &error))
+}
+
+fn cannot(what: &str, path: &Path, error: &std::io::Error) -> StartError {
+    StartError::Security(format!(
+        "cannot {what} {}: {error}; check the permissions and the free space of the data directory",
+        path.display()
+    ))
+}
+
+/// Retries until the command is applied on this node. Each of these commands may be repeated.
+async fn commit(node: &NodeContext, command: UserCommand) -> Result<(), StartError> {
+    let command = Command::Security(SecurityCommand::Users(command));
+    loop {
+        match node.controller.propose(command.clone()).await {
+            // A conflict means that another node, or an earlier attempt, has created the administrator.
+            Ok(Applied::Security(Ok(()) | Err(SecurityRejection::Conflict(_)))) => return Ok(()),
+            Ok(Applied::Security(Err(rejection))) => {
+                return Err(StartError::Security(format!(
+                    "cannot create the first users: {rejection}"
+                )));
+            }
+            Err(error @ (ShardError::Closing | ShardError::Failed)) => {
+                return Err(StartError::Controller(error.into()));
+            }
+            Err(error) => {
+                tracing::info!(%error, "waiting to create the first users; check that a majority of the nodes is running");
+            }
+            // Another node returned a wrong log index.
+            Ok(_) => {}
+        }
+        pause(REGISTER_RETRY_WAIT).await;
+    }
+}
+
+fn hash_of(mechanism: ScramMechanism) -> Hash {
+    match mechanism {
+        ScramMechanism::Sha256 => Hash::Sha256,
+        ScramMechanism::Sha512 => Hash::Sha512,
+    }
+}
+
+fn credentials_of(password: &Secret) -> Credentials {
+    let credential = |mechanism| {
+        let it =
+            Credential::from_password(hash_of(mechanism), password.expose(), ITERATIONS_DEFAULT);
+        let stored = ScramCredential {
+            iterations: it.iterations,
+            salt: it.salt,
+            stored_key: it.stored_key,
+            server_key: it.server_key,
+        };
+        (mechanism, stored)
+    };
+    ScramMechanism::ALL.map(credential).into()
 }

@@ -1,0 +1,183 @@
+//! Rejects security settings that contradict each other or would have no effect: a broker must never be less secure than its
+//! operator believes.
+
+use super::{AclMode, Certificates, OAuthConfig, SecurityConfig, SecurityProtocol};
+use crate::config::BrokerConfig;
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Apple's systems reject server certificates that are valid for longer.
+const LIFETIME_MAX: Duration = Duration::from_secs(825 * 24 * 3600);
+
+/// What a setting needs to have an effect.
+#[derive(Debug, Clone, Copy)]
+enum Need {
+    Tls,
+    Ssl,
+    Sasl,
+    Logins,
+    ClientCa,
+    Security,
+    Cluster,
+}
+
+impl Need {
+    fn is_met(self, config: &BrokerConfig) -> bool {
+        match self {
+            Self::Tls => config.has_tls(),
+            Self::Ssl => config.any_protocol(|it| it == SecurityProtocol::Ssl),
+            Self::Sasl => config.has_sasl(),
+            Self::Logins => config.has_logins(),
+            Self::ClientCa => config.security.client_ca.is_some(),
+            Self::Security => config.is_secured(),
+            Self::Cluster => config.cluster.is_some() || config.join.is_some(),
+        }
+    }
+
+    /// What is missing, and the flags that provide it.
+    fn explanation(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Tls => ("no listener has TLS", "--secure or --security ssl"),
+            Self::Ssl => (
+                "only listeners with the protocol ssl ask for certificates, and there is none",
+                "--security ssl (for one listener: --security NAME=ssl)",
+            ),
+            Self::Sasl => ("no listener has SASL", "--secure or --security sasl_ssl"),
+            Self::Logins => ("no listener has logins", "--secure or --security sasl_ssl"),
+            Self::ClientCa => ("clients have no certificates", "--tls-client-ca"),
+            Self::Security => ("all listeners are plaintext", "--secure"),
+            Self::Cluster => (
+                "this node is in no cluster",
+                "--join, --cluster or --cluster-listen",
+            ),
+        }
+    }
+}
+
+impl SecurityConfig {
+    /// The flags that differ from their defaults, with what they need.
+    fn needs(&self) -> impl Iterator<Item = (&'static str, Need)> {
+        let default = Self::default();
+        let has_files = matches!(self.certificates, Some(Certificates::Files { .. }));
+        let has_rules = self.principal_rules != default.principal_rules;
+        let has_super_users = self.super_users != default.super_users;
+        let has_failures = self.failed_logins_per_minute != default.failed_logins_per_minute;
+        let has_password = self.admin_password_file.is_some();
+        let has_token = self.join_token_file.is_some();
+        let has_secret = self.cluster_secret_file.is_some();
+        let is_logging = self.acl_mode == AclMode::Log;
+        [
+            (has_files, "--tls-cert", Need::Tls),
+            (self.client_ca.is_some(), "--tls-client-ca", Need::Ssl),
+            (has_rules, "--tls-principal-rules", Need::ClientCa),
+            (has_password, "--admin-password-file", Need::Sasl),
+            (self.oauth.is_some(), "--oauth-jwks", Need::Sasl),
+            (self.session_max.is_some(), "--session-max", Need::Sasl),
+            (has_failures, "--failed-logins", Need::Logins),
+            (is_logging, "--acl-mode log", Need::Logins),
+            (has_super_users, "--super-users", Need::Logins),
+            (self.open_metrics, "--open-metrics", Need::Security),
+            (has_token, "--join-token-file", Need::Security),
+            (has_token, "--join-token-file", Need::Cluster),
+            (has_secret, "--cluster-secret-file", Need::Security),
+            (has_secret, "--cluster-secret-file", Need::Cluster),
+        ]
+        .into_iter()
+        .filter_map(|(is_set, flag, need)| is_set.then_some((flag, need)))
+    }
+
+    fn check_values(&self) -> Result<(), String> {
+        if self.session_max.is_some_and(|it| it < SECOND) {
+            return Err("--session-max must be at least 1s".to_owned());
+        }
+        if self.connections_per_address == Some(0) {
+            return Err("--connections-per-address must be at least 1".to_owned());
+        }
+        if self.failed_logins_per_minute == 0 {
+            return Err("--failed-logins must be at least 1".to_owned());
+        }
+        self.oauth.as_ref().map_or(Ok(()), OAuthConfig::check)
+    }
+}
+
+impl OAuthConfig {
+    fn check(&self) -> Result<(), String> {
+        let texts = [
+            (&self.jwks, "--oauth-jwks", "the keys of the provider"),
+            (
+                &self.issuer,
+                "--oauth-issuer",
+                "the claim `iss` of its tokens",
+            ),
+            (
+                &self.audience,
+                "--oauth-audience",
+                "the claim `aud` of tokens for this cluster",
+            ),
+            (
+                &self.user_claim,
+                "--oauth-user-claim",
+                "the claim with the user's name",
+            ),
+        ];
+        if let Some((_, flag, what)) = texts.iter().find(|(text, ..)| text.trim().is_empty()) {
+            return Err(format!("OAuth also needs {flag}, with {what}"));
+        }
+        if self.ca.is_some() && !self.jwks.to_ascii_lowercase().starts_with("https://") {
+            return Err(
+                "--oauth-ca has no effect, because --oauth-jwks is no https:// URL; remove it"
+                    .to_owned(),
+            );
+        }
+        Ok(())
+    }
+}
+
+impl BrokerConfig {
+    /// Returns a human-readable error with the fix.
+    pub(crate) fn check_security(&self) -> Result<(), String> {
+        self.check_protocols()?;
+        self.check_certificates()?;
+        if let Some((flag, need)) = self.security.needs().find(|(_, it)| !it.is_met(self)) {
+            let (missing, fix) = need.explanation();
+            return Err(format!(
+                "{flag} has no effect, because {missing}; add {fix}, or remove {flag}"
+            ));
+        }
+        self.security.check_values()
+    }
+
+    fn check_protocols(&self) -> Result<(), String> {
+        let names: Vec<_> = self.listeners().into_iter().map(|it| it.name).collect();
+        let mut named = self.security.listener_protocols.iter();
+        let Some((name, protocol)) = named.find(|(name, _)| !names.contains(name)) else {
+            return Ok(());
+        };
+        Err(match names.join(", ").as_str() {
+            "" => format!(
+                "--security names the listener `{name}`, and the only listener has no name; write --security {protocol}"
+            ),
+            all => format!(
+                "--security names the listener `{name}`, and --listen has only {all}; use one of these names"
+            ),
+        })
+    }
+
+    fn check_certificates(&self) -> Result<(), String> {
+        let problem = match self.security.certificates {
+            None if self.has_tls() => {
+                "TLS needs a certificate; add --tls-cert and --tls-key, or --secure for one that the broker makes"
+            }
+            Some(Certificates::Managed { .. }) if !self.has_tls() => {
+                "--secure contradicts --security, which leaves no listener with TLS; remove one of them"
+            }
+            Some(Certificates::Managed { lifetime })
+                if !(SECOND..=LIFETIME_MAX).contains(&lifetime) =>
+            {
+                "--certificate-lifetime must be between 1s and 825d"
+            }
+            _ => return Ok(()),
+        };
+        Err(problem.to_owned())
+    }
+}

@@ -1,0 +1,15 @@
+//! Runs the blocking steps of a start.
+
+use super::StartError;
+use crate::base::failure::BrokerFailure;
+use crate::base::supervisor;
+
+/// Runs disk I/O, or the hashing of a password, outside of the async tasks.
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
+) -> Result<T, StartError> {
+    supervisor::blocking(work).await.unwrap_or_else(|| {
+        let reason = "the runtime ended".to_owned();
+        Err(BrokerFailure { reason }.into())
+    })
+}
