@@ -1,6 +1,7 @@
 //! `laminarmq config`: the settings of `serve`.
 
 use clap::{Args, Subcommand};
+use laminarmq_broker::ConfigError;
 use serde_json::{Value, json};
 
 use super::JsonArgs;
@@ -79,6 +80,9 @@ fn show(args: &ShowArgs) -> Result<(), Failure> {
     let flushed = out.flush();
     // After the table, which is longer than a screen.
     resolved.warnings.iter().for_each(output::warn);
+    if let Err(error @ ConfigError::Security(_)) = resolved.settings.broker.validate() {
+        output::warn(error);
+    }
     flushed
 }
 

@@ -121,8 +121,8 @@ fn split(text: &str) -> Result<(&str, Option<&str>), String> {
                 }
                 "SSL" | "SASL_SSL" | "SASL_PLAINTEXT" => {
                     return Err(format!(
-                        "laminarmq speaks neither TLS nor SASL, which `{scheme}://` asks for; use PLAINTEXT:// or \
-                         HOST:PORT alone"
+                        "`{scheme}://` does not select TLS or SASL here; give HOST:PORT alone, and the login with its \
+                         own flags, such as --tls-ca, --user or --command-config"
                     ));
                 }
                 _ => rest.strip_suffix('/').unwrap_or(rest),
@@ -204,7 +204,7 @@ mod tests {
             (" , ", "names no broker"),
             ("a:1,b:x", "`x` is not a port"),
             ("a:1,:2", "`:2`: the host is missing"),
-            ("SASL_SSL://a:1", "neither TLS nor SASL"),
+            ("SASL_SSL://a:1", "does not select TLS or SASL"),
             ("http://a:8080", "the port for Kafka clients"),
             ("a:1,::1", "needs brackets"),
         ] {

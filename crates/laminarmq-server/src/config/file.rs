@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use toml::{Spanned, Table, Value};
 
+use super::setting::Setting;
 use super::settings::SETTINGS;
 use super::suggest;
 use crate::encoding;
@@ -18,7 +19,7 @@ pub(crate) const DEFAULT_FILE: &str = "laminarmq.toml";
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Kafka's names of the settings that a first `server.properties` has.
-const KAFKA_NAMES: [(&str, &str); 17] = [
+const KAFKA_NAMES: [(&str, &str); 27] = [
     ("listeners", "listen"),
     ("advertised.listeners", "advertise"),
     ("log.dir", "data-dir"),
@@ -36,6 +37,16 @@ const KAFKA_NAMES: [(&str, &str); 17] = [
     ("connections.max.idle.ms", "idle-timeout"),
     ("controller.quorum.voters", "cluster"),
     ("retention.ms", "default-retention"),
+    ("security.protocol", "security"),
+    ("listener.security.protocol.map", "security"),
+    ("ssl.keystore.location", "tls-cert"),
+    ("ssl.truststore.location", "tls-client-ca"),
+    ("ssl.principal.mapping.rules", "tls-principal-rules"),
+    ("sasl.oauthbearer.jwks.endpoint.url", "oauth-jwks"),
+    ("sasl.oauthbearer.expected.issuer", "oauth-issuer"),
+    ("sasl.oauthbearer.expected.audience", "oauth-audience"),
+    ("connections.max.reauth.ms", "session-max"),
+    ("max.connections.per.ip", "connections-per-address"),
 ];
 
 /// A settings file without unknown keys.
@@ -110,7 +121,7 @@ impl SettingsFile {
             Some(Value::Boolean(on)) => Ok(Some(on.to_string())),
             Some(Value::Array(items)) if is_list(name) && items.iter().all(Value::is_str) => {
                 let items: Vec<_> = items.iter().filter_map(Value::as_str).collect();
-                Ok(Some(items.join(",")))
+                Ok(setting(name).map(|it| items.join(it.separator())))
             }
             Some(other) => Err(Failure::usage(format_args!(
                 "{}: `{name}` is a {}",
@@ -122,8 +133,12 @@ impl SettingsFile {
     }
 }
 
+fn setting(name: &str) -> Option<&'static Setting> {
+    SETTINGS.iter().find(|setting| setting.name == name)
+}
+
 fn is_setting(name: &str) -> bool {
-    SETTINGS.iter().any(|setting| setting.name == name)
+    setting(name).is_some()
 }
 
 /// The setting that an unknown name stands for.
@@ -133,6 +148,7 @@ pub(crate) fn meant_setting(name: &str) -> Option<&'static str> {
     let of_kafka = KAFKA_NAMES.iter().find(|(known, _)| *known == dotted);
     (of_kafka.map(|(_, ours)| *ours))
         .or_else(|| suggest::nearest(name, names()))
+        .or_else(|| names().find(|known| known.strip_suffix("-file") == Some(name)))
         .or_else(|| suggest::nearest(dotted.strip_suffix(".ms")?, names()))
         .or_else(|| names().find(|known| known.strip_prefix("default-") == Some(name)))
 }
@@ -155,8 +171,7 @@ fn unknown(path: &Path, key: &str, mut value: &Value) -> Failure {
 }
 
 fn is_list(name: &str) -> bool {
-    let mut settings = SETTINGS.iter();
-    settings.any(|setting| setting.name == name && setting.is_list())
+    setting(name).is_some_and(Setting::is_list)
 }
 
 /// A hint for a common mistake in a line that is not valid TOML.
@@ -183,8 +198,12 @@ fn hint(line: &str) -> Option<String> {
     if !is_setting(name) {
         return meant_setting(name).map(|meant| format!("write the setting as {meant} = \"...\""));
     }
+    let shown = match setting(name).is_some_and(Setting::is_sensitive) {
+        true => "...",
+        false => value,
+    };
     (!value.is_empty() && !value.contains(['"', '\'', '[', '=']))
-        .then(|| format!("text needs quotes: {name} = \"{value}\""))
+        .then(|| format!("text needs quotes: {name} = \"{shown}\""))
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {

@@ -24,6 +24,22 @@ pub(crate) struct ServeFlags {
 }
 
 impl ServeFlags {
+    /// Those of a `serve` without arguments.
+    pub(crate) fn of_environment() -> Self {
+        let text = std::env::var(CONFIG_ENVIRONMENT).unwrap_or_default();
+        match typed::clean(&text) {
+            "" => Self::default(),
+            path => Self::with_file(PathBuf::from(path)),
+        }
+    }
+
+    pub(crate) fn with_file(path: PathBuf) -> Self {
+        Self {
+            config: Some(path),
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
         self.texts.get(name).map(String::as_str)
     }
@@ -55,6 +71,10 @@ impl<const N: usize> From<[(&'static str, &str); N]> for ServeFlags {
 
 fn argument(setting: &'static Setting) -> Arg {
     let check = move |text: &str| {
+        // Clap repeats an invalid value. These are checked when the layers are merged.
+        if setting.is_sensitive() {
+            return Ok(text.to_owned());
+        }
         let mut scratch = ServeSettings::default();
         setting.store(&mut scratch, text).map(|()| text.to_owned())
     };
@@ -68,6 +88,8 @@ fn argument(setting: &'static Setting) -> Arg {
     match setting.kind {
         Kind::Switch(_) => argument.num_args(0..=1).default_missing_value("true"),
         Kind::PeriodOrNone(_) => argument.allow_negative_numbers(true),
+        // PEM begins with hyphens, and a password may. Clap would repeat them as an unknown flag.
+        Kind::File(_) | Kind::SecretFile(_) => argument.allow_hyphen_values(true),
         _ if setting.is_list() => argument
             .action(ArgAction::Append)
             .aliases(other_names(setting.name).iter().copied()),
@@ -110,7 +132,7 @@ impl FromArgMatches for ServeFlags {
         let texts = SETTINGS.iter().filter_map(|setting| {
             let texts = matches.get_many::<String>(setting.name)?;
             let texts: Vec<_> = texts.map(String::as_str).collect();
-            Some((setting.name, texts.join(",")))
+            Some((setting.name, texts.join(setting.separator())))
         });
         Ok(Self {
             config: config_file(matches),

@@ -3,6 +3,8 @@
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 
+use laminarmq_broker::BrokerConfig;
+
 use super::file::SettingsFile;
 use super::flags::ServeFlags;
 use super::setting::{Kind, Setting};
@@ -82,6 +84,37 @@ impl Resolved {
         Ok(resolved)
     }
 
+    /// Reads only the data directory, and whether the user has named it. The working directory may belong to somebody else, so
+    /// its settings file does not count as naming it.
+    pub(crate) fn data_dir(flags: &ServeFlags) -> Option<(PathBuf, bool)> {
+        let named = flags.config.as_deref().map(home::expand).transpose().ok()?;
+        let file = SettingsFile::find(named.as_ref().map(|named| named.path.as_path()));
+        let setting = SETTINGS.iter().find(|it| it.name == "data-dir")?;
+        let environment = |name: &str| std::env::var(name).ok();
+        let Some((text, source)) =
+            pick(setting, flags, &environment, file.ok().flatten().as_ref()).ok()?
+        else {
+            return Some((BrokerConfig::default().data_dir, false));
+        };
+        let path = home::expand(Path::new(typed::clean(&text))).ok()?.path;
+        Some((path, named.is_some() || !matches!(source, Source::File(_))))
+    }
+
+    /// Rejects a value that may be a secret instead of its file. The broker would repeat it in an error.
+    pub(crate) fn check_secret_files(&self) -> Result<(), Failure> {
+        let mut entries = self.entries.iter();
+        let Some(Entry { setting, source }) =
+            entries.find(|it| it.setting.hides_value(&self.settings))
+        else {
+            return Ok(());
+        };
+        Err(Failure::usage(format_args!(
+            "`{}` from {source} names no file; the value is not shown, because it may be the secret itself",
+            setting.name
+        ))
+        .hint("write the secret to a file, and give the path of that file"))
+    }
+
     /// Merges the sources; `environment` looks up a variable.
     pub(super) fn from_layers(
         flags: &ServeFlags,
@@ -111,6 +144,8 @@ impl Resolved {
         let listeners = settings.listeners.clone();
         let assembled = listeners.assemble(&mut settings.broker);
         assembled.map_err(Failure::usage)?;
+        let assembled = settings.security.assemble(&mut settings.broker);
+        assembled.map_err(Failure::usage)?;
         Ok(Self {
             settings,
             entries,
@@ -126,12 +161,25 @@ fn store(
     text: &str,
 ) -> Result<Option<String>, String> {
     setting.store(settings, text)?;
-    let Kind::Path(set) = setting.kind else {
-        return Ok(setting.warning(text));
-    };
-    let expanded = home::expand(Path::new(typed::clean(text)))?;
-    set(settings, expanded.path);
-    Ok(expanded.warning)
+    let expand = || home::expand(Path::new(typed::clean(text)));
+    match setting.kind {
+        Kind::Path(set) | Kind::File(set) => {
+            let expanded = expand()?;
+            set(settings, expanded.path);
+            Ok(expanded.warning)
+        }
+        // The errors and warnings of the expansion repeat the value.
+        Kind::SecretFile(set) => {
+            expand().into_iter().for_each(|it| set(settings, it.path));
+            Ok(None)
+        }
+        Kind::Location(set) if !text.contains("://") => {
+            let expanded = expand()?;
+            set(settings, expanded.path.display().to_string());
+            Ok(expanded.warning)
+        }
+        _ => Ok(setting.warning(text)),
+    }
 }
 
 /// The value from the source with the highest precedence.
@@ -171,15 +219,26 @@ fn misspelt_variables(names: impl Iterator<Item = String>) -> Vec<(String, Strin
         "LAMINARMQ_BIN",
         "LAMINARMQ_LONG",
         "LAMINARMQ_PROFILE",
+        "LAMINARMQ_USER",
+        "LAMINARMQ_PASSWORD",
+        "LAMINARMQ_PASSWORD_FILE",
+        "LAMINARMQ_TOKEN_FILE",
+        "LAMINARMQ_SASL_MECHANISM",
+        "LAMINARMQ_TLS_CA",
+        "LAMINARMQ_CLIENT_TLS",
+        "LAMINARMQ_CLIENT_TLS_CERT",
+        "LAMINARMQ_CLIENT_TLS_KEY",
+        "LAMINARMQ_CLIENT_SECURITY",
+        "LAMINARMQ_COMMAND_CONFIG",
     ];
     names
         .filter(|name| name.starts_with(PREFIX))
         .filter(|name| !known.contains(name) && !others.contains(&name.as_str()))
         .filter_map(|name| {
-            let meant = suggest::nearest(
-                &name[PREFIX.len()..],
-                known.iter().map(|it| &it[PREFIX.len()..]),
-            )?;
+            let typed = &name[PREFIX.len()..];
+            let mut known = known.iter().map(|it| &it[PREFIX.len()..]);
+            let meant = suggest::nearest(typed, known.clone())
+                .or_else(|| known.find(|it| it.strip_suffix("_FILE") == Some(typed)))?;
             Some((name, format!("{PREFIX}{meant}")))
         })
         .collect()

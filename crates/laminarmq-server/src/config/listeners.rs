@@ -1,6 +1,6 @@
 //! The listeners for Kafka clients: `listen` and `advertise`, for one listener or for several with names.
 
-use laminarmq_broker::{BrokerConfig, HostPort, ListenerConfig};
+use laminarmq_broker::{BrokerConfig, HostPort, ListenerConfig, SecurityProtocol};
 
 use super::{address, typed};
 
@@ -73,13 +73,26 @@ impl ListenerSettings {
     }
 }
 
+/// As in Kafka, a listener with the name of a protocol has that protocol.
+pub(super) fn secure_protocol(name: &str) -> Option<SecurityProtocol> {
+    let protocol: SecurityProtocol = name.parse().ok()?;
+    let is_exact = protocol.as_str().eq_ignore_ascii_case(name);
+    (is_exact && protocol != SecurityProtocol::Plaintext).then_some(protocol)
+}
+
 /// Finds the listener of an advertised address: by its name, and without a name by its port.
 fn position(listeners: &[ListenerConfig], advertised: &Named) -> Result<usize, String> {
     let Named { name, address } = advertised;
     if let [only] = listeners
         && (only.name.is_empty() || name.is_empty())
     {
-        return Ok(0);
+        return match secure_protocol(name) {
+            Some(_) => Err(format!(
+                "`advertise` does not select a protocol; write {address} there, or {name}://{} in `listen`",
+                only.listen
+            )),
+            None => Ok(0),
+        };
     }
     let found = listeners.iter().position(|it| match name.as_str() {
         "" => it.listen.port == address.port,
@@ -128,8 +141,11 @@ fn parse_one(text: &str) -> Result<Named, String> {
             "the host is missing (want {name}://HOST:{port}; {name}://0.0.0.0:{port} listens on all addresses)"
         ));
     }
-    let address = address::parse(text)?;
-    let name = text.split_once("://").map_or("", |(name, _)| name);
+    let (name, rest) = text.split_once("://").unwrap_or(("", text));
+    let address = match secure_protocol(name) {
+        Some(_) => address::parse(rest.strip_suffix('/').unwrap_or(rest))?,
+        None => address::parse(text)?,
+    };
     let is_good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if !name.chars().all(is_good) {
         return Err(format!(
@@ -224,7 +240,7 @@ mod tests {
             ("a://h:1,b://h:2", "a://x:1,a://x:2", "two addresses"),
             ("h:1", "a://x:1,b://x:2", "name the listeners"),
             ("a://h:1,b://h", "", "`b://h`: the port is missing"),
-            ("a://h:1,ssl://h:2", "", "neither TLS nor SASL"),
+            ("h:1", "SSL://x:1", "or ssl://h:1 in `listen`"),
             ("a://:1", "", "a://0.0.0.0:1 listens on all addresses"),
             ("a b://h:1", "", "the port is missing"),
             ("a/b://h:1", "", "letters, digits"),

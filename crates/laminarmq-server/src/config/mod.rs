@@ -15,6 +15,8 @@ pub(crate) mod log_filter;
 mod memory;
 pub(crate) mod quantity;
 pub(crate) mod reference;
+mod secret_path;
+mod security;
 pub(crate) mod setting;
 pub(crate) mod settings;
 pub(crate) mod suggest;

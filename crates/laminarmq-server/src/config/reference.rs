@@ -16,7 +16,7 @@ const HEADER: &str = "\
 ";
 
 /// Values for the settings that have no default, or one that depends on the machine.
-const EXAMPLES: [(&str, &str); 11] = [
+const EXAMPLES: [(&str, &str); 26] = [
     ("advertise", "broker.example.com:9092"),
     ("join", "10.0.0.1:9094"),
     ("cluster", "1@10.0.0.1:9094,2@10.0.0.2:9094,3@10.0.0.3:9094"),
@@ -25,6 +25,21 @@ const EXAMPLES: [(&str, &str); 11] = [
     ("cluster-advertise", "node1.example.com:9094"),
     ("rack", "zone-a"),
     ("cluster-id", "production"),
+    ("security", "sasl_ssl,internal=plaintext"),
+    ("tls-cert", "/etc/laminarmq/certificate.pem"),
+    ("tls-key", "/etc/laminarmq/key.pem"),
+    ("tls-client-ca", "/etc/laminarmq/clients.pem"),
+    ("certificate-lifetime", "30d"),
+    ("admin-password-file", "/etc/laminarmq/admin.password"),
+    ("oauth-jwks", "https://login.example.com/jwks"),
+    ("oauth-issuer", "https://login.example.com"),
+    ("oauth-audience", "laminarmq"),
+    ("oauth-user-claim", "client_id"),
+    ("oauth-ca", "/etc/laminarmq/provider.pem"),
+    ("audit-log", "/var/log/laminarmq/audit.log"),
+    ("join-token-file", "/etc/laminarmq/join.token"),
+    ("cluster-secret-file", "/etc/laminarmq/cluster.secret"),
+    ("connections-per-address", "1000"),
     ("default-replication", "3"),
     ("shards", "4"),
     ("memory", "4GiB"),

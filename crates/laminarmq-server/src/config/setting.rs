@@ -1,7 +1,8 @@
 //! One setting: its type and bounds, and its value as text and JSON.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use laminarmq_broker::{HostPort, Member};
@@ -9,8 +10,9 @@ use serde_json::{Value, json};
 
 use super::listeners::Named;
 use super::log_filter::LogFilter;
+use super::security::{self, Protocols};
 use super::settings::ServeSettings;
-use super::{address, cluster, listeners, quantity, typed};
+use super::{address, cluster, listeners, quantity, secret_path, typed};
 
 /// One setting. Its name is used for the flag (`--name`), the environment variable (`LAMINARMQ_NAME`)
 /// and the key in the file.
@@ -32,6 +34,19 @@ pub(crate) enum Kind {
     /// An address, or `off`.
     AddressOrOff(fn(&mut ServeSettings, Option<HostPort>)),
     Path(fn(&mut ServeSettings, PathBuf)),
+    File(fn(&mut ServeSettings, PathBuf)),
+    /// A file with a secret. The value may be the secret itself by mistake, so it is shown only if it is clearly a path.
+    SecretFile(fn(&mut ServeSettings, PathBuf)),
+    /// A URL or a file.
+    Location(fn(&mut ServeSettings, String)),
+    /// Text that is not empty.
+    Text {
+        /// Its placeholder in `--help`.
+        shown: &'static str,
+        set: fn(&mut ServeSettings, String),
+    },
+    Protocols(fn(&mut ServeSettings, Protocols)),
+    Users(fn(&mut ServeSettings, BTreeSet<String>)),
     Switch(fn(&mut ServeSettings, bool)),
     Count {
         min: u32,
@@ -105,13 +120,13 @@ impl Setting {
                     Some(parsed.map_err(|why| format!("{why}, or `{OFF}`"))?),
                 );
             }
-            Kind::Path(_) if text.is_empty() => return Err(String::from("the path is empty")),
-            // The replacement character stands for invalid UTF-8, so the path would name another
-            // directory.
-            Kind::Path(_) if text.contains(char::REPLACEMENT_CHARACTER) => {
-                return Err(format!("`{text}` is not UTF-8"));
-            }
-            Kind::Path(set) => set(settings, PathBuf::from(text)),
+            Kind::Path(set) | Kind::File(set) => set(settings, parse_path(text)?),
+            Kind::SecretFile(set) => set(settings, PathBuf::from(text)),
+            Kind::Location(set) => set(settings, security::parse_location(text)?),
+            Kind::Text { .. } if text.is_empty() => return Err(String::from("it is empty")),
+            Kind::Text { set, .. } => set(settings, text.to_owned()),
+            Kind::Protocols(set) => set(settings, Protocols::parse(text)?),
+            Kind::Users(set) => set(settings, security::parse_users(text)?),
             Kind::Switch(set) => {
                 let on = typed::switch(text);
                 let on = on.ok_or_else(|| format!("`{text}` is neither `true` nor `false`"))?;
@@ -124,16 +139,7 @@ impl Setting {
                     .ok_or_else(|| format!("`{text}` is not a number from {min} to {max}"))?;
                 set(settings, number);
             }
-            Kind::Bytes { min, max, set } => {
-                let bytes = quantity::parse_bytes(text)?;
-                if !(min..=max).contains(&bytes) {
-                    let (min, max) = (quantity::exact_bytes(min), quantity::exact_bytes(max));
-                    let unit =
-                        typed::whole(text).map_or("", |_| " (without a unit it is in bytes)");
-                    return Err(format!("`{text}` is not between {min} and {max}{unit}"));
-                }
-                set(settings, bytes);
-            }
+            Kind::Bytes { min, max, set } => set(settings, parse_size(text, min, max)?),
             Kind::Period(set) => match quantity::parse_duration(text)? {
                 Duration::ZERO => return Err(String::from("must be longer than 0")),
                 period => set(settings, period),
@@ -191,14 +197,43 @@ impl Setting {
 
     /// The value in `settings` as text; `None` where the setting has none.
     pub(crate) fn text(&self, settings: &ServeSettings) -> Option<String> {
-        (self.get)(settings)
+        match self.hides_value(settings) {
+            true => Some(String::from(secret_path::HIDDEN)),
+            false => (self.get)(settings),
+        }
+    }
+
+    /// Whether the value should name a file with a secret, and may be the secret.
+    pub(super) fn hides_value(&self, settings: &ServeSettings) -> bool {
+        matches!(self.kind, Kind::SecretFile(_))
+            && (self.get)(settings).is_some_and(|text| !secret_path::is_path(Path::new(&text)))
+    }
+
+    /// Whether a mistaken value may contain a secret, so that no error may repeat it.
+    pub(super) fn is_sensitive(&self) -> bool {
+        matches!(
+            self.kind,
+            Kind::File(_) | Kind::SecretFile(_) | Kind::Location(_)
+        )
+    }
+
+    /// What joins the items of a list. The name of a user with a certificate has commas.
+    pub(super) fn separator(&self) -> &'static str {
+        match self.kind {
+            Kind::Users(_) => ";",
+            _ => ",",
+        }
     }
 
     /// Whether the value is a list. A file may have an array of strings, and flags may be repeated.
     pub(super) fn is_list(&self) -> bool {
         matches!(
             self.kind,
-            Kind::Listeners(_) | Kind::Nodes(_) | Kind::Brokers(_)
+            Kind::Listeners(_)
+                | Kind::Nodes(_)
+                | Kind::Brokers(_)
+                | Kind::Protocols(_)
+                | Kind::Users(_)
         )
     }
 
@@ -209,6 +244,10 @@ impl Setting {
             Kind::Listeners(_) => "[NAME://]HOST:PORT,...",
             Kind::AddressOrOff(_) => "HOST:PORT|off",
             Kind::Path(_) => "DIR",
+            Kind::File(_) | Kind::SecretFile(_) => "FILE",
+            Kind::Location(_) => "URL|FILE",
+            Kind::Protocols(_) => "[NAME=]PROTOCOL,...",
+            Kind::Users(_) => "USER;...",
             Kind::Switch(_) => "true|false",
             Kind::Count { .. } => "N",
             Kind::Bytes { .. } => "SIZE",
@@ -218,7 +257,7 @@ impl Setting {
             Kind::Nodes(_) => "ID@HOST:PORT,...",
             Kind::Brokers(_) => "HOST:PORT,...",
             Kind::ClusterId(_) | Kind::Name(_) => "NAME",
-            Kind::Choice { shown, .. } => shown,
+            Kind::Choice { shown, .. } | Kind::Text { shown, .. } => shown,
         }
     }
 
@@ -239,6 +278,12 @@ impl Setting {
             | Kind::Listeners(_)
             | Kind::AddressOrOff(_)
             | Kind::Path(_)
+            | Kind::File(_)
+            | Kind::SecretFile(_)
+            | Kind::Location(_)
+            | Kind::Text { .. }
+            | Kind::Protocols(_)
+            | Kind::Users(_)
             | Kind::Filter(_)
             | Kind::Nodes(_)
             | Kind::ClusterId(_)
@@ -249,6 +294,33 @@ impl Setting {
             }
         }
     }
+}
+
+fn parse_path(text: &str) -> Result<PathBuf, String> {
+    if text.is_empty() {
+        return Err(String::from("the path is empty"));
+    }
+    // It may include a private key.
+    if text.contains("-----BEGIN") {
+        return Err(String::from(
+            "this is the content of a PEM file; save it, and give the path of the file",
+        ));
+    }
+    // The replacement character stands for invalid UTF-8, so the path would name another file.
+    if text.contains(char::REPLACEMENT_CHARACTER) {
+        return Err(format!("`{text}` is not UTF-8"));
+    }
+    Ok(PathBuf::from(text))
+}
+
+fn parse_size(text: &str, min: u64, max: u64) -> Result<u64, String> {
+    let bytes = quantity::parse_bytes(text)?;
+    if !(min..=max).contains(&bytes) {
+        let (min, max) = (quantity::exact_bytes(min), quantity::exact_bytes(max));
+        let unit = typed::whole(text).map_or("", |_| " (without a unit it is in bytes)");
+        return Err(format!("`{text}` is not between {min} and {max}{unit}"));
+    }
+    Ok(bytes)
 }
 
 /// `a`, `b` or `c`, each in back quotes.

@@ -3,11 +3,12 @@
 //! Defaults are defined in the configuration of the broker; the table only reads them from there.
 
 use laminarmq_broker::limits::{self, Limits};
-use laminarmq_broker::{BrokerConfig, BuildInfo, FlushMode, HostPort};
+use laminarmq_broker::{AclMode, BrokerConfig, BuildInfo, FlushMode, HostPort};
 
 use super::cluster::{self, ClusterSettings};
 use super::listeners::{self, ListenerSettings};
 use super::log_filter::LogFilter;
+use super::security::{self, SecuritySettings};
 use super::setting::{Kind, NONE, OFF, Setting};
 use super::{memory, quantity};
 
@@ -21,6 +22,8 @@ pub(crate) struct ServeSettings {
     pub(crate) cluster: ClusterSettings,
     /// Converted to the listeners of `broker` after all settings are known.
     pub(crate) listeners: ListenerSettings,
+    /// Completes `broker.security` after all settings are known.
+    pub(crate) security: SecuritySettings,
 }
 
 impl Default for ServeSettings {
@@ -43,6 +46,7 @@ impl Default for ServeSettings {
             log_format: LogFormat::Text,
             cluster: ClusterSettings::default(),
             listeners: ListenerSettings::default(),
+            security: SecuritySettings::default(),
         }
     }
 }
@@ -135,6 +139,176 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "Name of the cluster, the same on all nodes; unset: chosen when the cluster begins",
         kind: Kind::ClusterId(|s, id| s.cluster.id = Some(id)),
         get: |s| s.cluster.id.clone(),
+    },
+    Setting {
+        name: "secure",
+        help: "TLS, logins and ACLs on every port: the broker makes a certificate authority, its certificate and the \
+               user admin",
+        kind: Kind::Switch(|s, on| s.security.is_secure = on),
+        get: |s| Some(s.security.is_secure.to_string()),
+    },
+    Setting {
+        name: "security",
+        help: "Protocol of the listeners: plaintext, ssl, sasl_plaintext or sasl_ssl; of one listener: NAME=PROTOCOL; \
+               unset: sasl_ssl with `secure`, otherwise plaintext",
+        kind: Kind::Protocols(|s, protocols| s.security.protocols = protocols),
+        get: |s| s.security.protocols.text(),
+    },
+    Setting {
+        name: "tls-cert",
+        help: "Certificate and its chain for clients and HTTP, as PEM; read again when it changes; unset: `secure` makes one",
+        kind: Kind::File(|s, path| s.security.cert = Some(path)),
+        get: |s| path_text(s.security.cert.as_deref()),
+    },
+    Setting {
+        name: "tls-key",
+        help: "Private key of `tls-cert`, as PEM",
+        kind: Kind::SecretFile(|s, path| s.security.key = Some(path)),
+        get: |s| path_text(s.security.key.as_deref()),
+    },
+    Setting {
+        name: "tls-client-ca",
+        help: "Certificate authorities of clients, as PEM; clients of listeners with the protocol ssl then log in with certificates",
+        kind: Kind::File(|s, path| s.broker.security.client_ca = Some(path)),
+        get: |s| path_text(s.broker.security.client_ca.as_deref()),
+    },
+    Setting {
+        name: "tls-principal-rules",
+        help: "How the subject of a client's certificate becomes a user, as Kafka's ssl.principal.mapping.rules",
+        kind: Kind::Text {
+            shown: "RULES",
+            set: |s, rules| s.broker.security.principal_rules = rules,
+        },
+        get: |s| Some(s.broker.security.principal_rules.clone()),
+    },
+    Setting {
+        name: "certificate-lifetime",
+        help: "How long the certificates of `secure` are valid; they renew themselves; unset: 90 days",
+        kind: Kind::Period(|s, period| s.security.lifetime = Some(period)),
+        get: |s| s.security.lifetime.map(quantity::exact_duration),
+    },
+    Setting {
+        name: "admin-password-file",
+        help: "File with the first password of the user admin; unset: the broker generates one",
+        kind: Kind::SecretFile(|s, path| s.broker.security.admin_password_file = Some(path)),
+        get: |s| path_text(s.broker.security.admin_password_file.as_deref()),
+    },
+    Setting {
+        name: "super-users",
+        help: "Users to whom ACLs do not apply",
+        kind: Kind::Users(|s, users| s.broker.security.super_users = users),
+        get: |s| Some(security::write_users(&s.broker.security.super_users)),
+    },
+    Setting {
+        name: "acl-mode",
+        help: "What happens to a request that no ACL allows: `enforce` denies it, `log` serves it and writes it to the \
+               audit log",
+        kind: Kind::Choice {
+            names: &["enforce", "log"],
+            shown: "enforce|log",
+            set: |s, at| s.broker.security.acl_mode = [AclMode::Enforce, AclMode::Log][at],
+        },
+        get: |s| {
+            Some(String::from(match s.broker.security.acl_mode {
+                AclMode::Enforce => "enforce",
+                AclMode::Log => "log",
+            }))
+        },
+    },
+    Setting {
+        name: "oauth-jwks",
+        help: "Keys of an OAuth provider, as a JSON Web Key Set; enables logins with its tokens",
+        kind: Kind::Location(|s, location| s.security.oauth.jwks = Some(location)),
+        get: |s| s.security.oauth.jwks.clone(),
+    },
+    Setting {
+        name: "oauth-issuer",
+        help: "The claim `iss` that a token must have",
+        kind: Kind::Text {
+            shown: "TEXT",
+            set: |s, text| s.security.oauth.issuer = Some(text),
+        },
+        get: |s| s.security.oauth.issuer.clone(),
+    },
+    Setting {
+        name: "oauth-audience",
+        help: "A value that the claim `aud` of a token must have",
+        kind: Kind::Text {
+            shown: "TEXT",
+            set: |s, text| s.security.oauth.audience = Some(text),
+        },
+        get: |s| s.security.oauth.audience.clone(),
+    },
+    Setting {
+        name: "oauth-user-claim",
+        help: "The claim of a token that names the user; unset: `sub`",
+        kind: Kind::Text {
+            shown: "NAME",
+            set: |s, text| s.security.oauth.user_claim = Some(text),
+        },
+        get: |s| s.security.oauth.user_claim.clone(),
+    },
+    Setting {
+        name: "oauth-ca",
+        help: "Certificate authorities of the URL in `oauth-jwks`, as PEM; unset: those of the system",
+        kind: Kind::File(|s, path| s.security.oauth.ca = Some(path)),
+        get: |s| path_text(s.security.oauth.ca.as_deref()),
+    },
+    Setting {
+        name: "session-max",
+        help: "Time after which a SASL client must log in again; `none`: only when its token expires",
+        kind: Kind::PeriodOrNone(|s, period| s.broker.security.session_max = period),
+        get: |s| Some(period_or_none(s.broker.security.session_max)),
+    },
+    Setting {
+        name: "open-metrics",
+        help: "Serve /metrics without a login, also over plain HTTP; it names topics and groups",
+        kind: Kind::Switch(|s, on| s.broker.security.open_metrics = on),
+        get: |s| Some(s.broker.security.open_metrics.to_string()),
+    },
+    Setting {
+        name: "audit-log",
+        help: "File for administrative requests and denials, as JSON lines; unset: with logins, security/audit.log in the \
+               data directory",
+        kind: Kind::File(|s, path| s.broker.security.audit_log = Some(path)),
+        get: |s| path_text(s.broker.security.audit_log.as_deref()),
+    },
+    Setting {
+        name: "join-token-file",
+        help: "File with a token of `cluster token`, with which this node registers its key in a secured cluster",
+        kind: Kind::SecretFile(|s, path| s.broker.security.join_token_file = Some(path)),
+        get: |s| path_text(s.broker.security.join_token_file.as_deref()),
+    },
+    Setting {
+        name: "cluster-secret-file",
+        help: "File with a secret that the nodes in `cluster` share, with which they register their keys",
+        kind: Kind::SecretFile(|s, path| s.broker.security.cluster_secret_file = Some(path)),
+        get: |s| path_text(s.broker.security.cluster_secret_file.as_deref()),
+    },
+    Setting {
+        name: "connections-per-address",
+        help: "Maximum number of client connections from one IP address; unset: no limit",
+        kind: Kind::Count {
+            min: 1,
+            max: 1 << 20,
+            set: |s, count| s.broker.security.connections_per_address = Some(wide(count)),
+        },
+        get: |s| {
+            s.broker
+                .security
+                .connections_per_address
+                .map(|count| count.to_string())
+        },
+    },
+    Setting {
+        name: "failed-logins",
+        help: "Failed logins per minute from one IP address, beyond which its logins are slowed down",
+        kind: Kind::Count {
+            min: 1,
+            max: 1 << 20,
+            set: |s, count| s.broker.security.failed_logins_per_minute = count,
+        },
+        get: |s| Some(s.broker.security.failed_logins_per_minute.to_string()),
     },
     Setting {
         name: "default-replication",
@@ -360,6 +534,10 @@ fn wide(count: u32) -> usize {
     usize::try_from(count).expect("this program needs 32 bits of address space at least")
 }
 
+fn path_text(path: Option<&std::path::Path>) -> Option<String> {
+    path.map(|path| path.display().to_string())
+}
+
 fn period_or_none(period: Option<std::time::Duration>) -> String {
     period.map_or_else(|| NONE.to_owned(), quantity::exact_duration)
 }
@@ -393,14 +571,17 @@ mod tests {
                 Kind::Address(_) | Kind::AddressOrOff(_) => String::from("[::1]:7"),
                 Kind::Listeners(_) => String::from("a://[::1]:7,b://c:8"),
                 Kind::Path(_) => String::from("/elsewhere"),
-                Kind::Switch(_) => String::from("false"),
+                Kind::File(_) | Kind::SecretFile(_) | Kind::Location(_) => String::from("a.pem"),
+                Kind::Protocols(_) => String::from("ssl,a=sasl_ssl"),
+                Kind::Users(_) => String::from("User:CN=a,O=b;User:c"),
+                Kind::Switch(_) => (setting.json(&before) == false).to_string(),
                 Kind::Count { max, .. } => (max - 1).to_string(),
                 Kind::Bytes { .. } => String::from("3GiB"),
                 Kind::Period(_) | Kind::Delay(_) | Kind::PeriodOrNone(_) => String::from("7s"),
                 Kind::Filter(_) => String::from("warn,laminarmq=debug"),
                 Kind::Nodes(_) => String::from("1@a:1,2@[::1]:2"),
                 Kind::Brokers(_) => String::from("a:1,[::1]:2"),
-                Kind::ClusterId(_) | Kind::Name(_) => String::from("a-name_1"),
+                Kind::ClusterId(_) | Kind::Name(_) | Kind::Text { .. } => String::from("a-name_1"),
                 Kind::Choice { names, .. } => names[1].to_owned(),
             };
             let mut after = ServeSettings::default();
@@ -420,6 +601,7 @@ mod tests {
             };
             for text in [min, max].map(|bound| bound.to_string()) {
                 let mut settings = ServeSettings::default();
+                settings.broker.security.protocol = "sasl_plaintext".parse().ok();
                 assert_eq!(setting.store(&mut settings, &text), Ok(()));
                 assert_eq!(settings.broker.validate(), Ok(()), "{}", setting.name);
             }

@@ -1,5 +1,7 @@
 //! The banner of a broker that is ready: its addresses, its data directory and example commands.
 
+mod secured;
+
 use std::io::{self, IsTerminal as _, Write as _};
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,6 +12,7 @@ use crate::cli;
 use crate::config::address::KAFKA_PORT;
 use crate::config::{LogFormat, ServeSettings};
 use crate::output;
+use secured::Secured;
 
 /// The contents of the banner.
 #[derive(Debug, Clone)]
@@ -27,6 +30,7 @@ struct Facts<'a> {
     program: String,
     /// No profile or variable sends commands without `-b` to another cluster.
     is_default_selected: bool,
+    security: Option<Secured>,
 }
 
 /// Prints the banner or one JSON line. Errors are ignored: stdout may be closed.
@@ -43,6 +47,7 @@ pub(super) fn print(settings: &ServeSettings, broker: &Running) {
         flush: settings.broker.default_flush,
         program: std::env::args().next().unwrap_or_default(),
         is_default_selected: cli::uses_default_address(),
+        security: Secured::of(&settings.broker),
     };
     let styled = output::styled(io::stdout().is_terminal());
     let text = match settings.log_format {
@@ -73,8 +78,15 @@ impl Facts<'_> {
             FlushMode::Sync => "synced to disk",
             FlushMode::Os => "in the page cache, lost on power failure",
         };
+        let security = self.security.as_ref();
+        let scheme = security.map_or("http", Secured::scheme);
+        let command = |words: &str| bold(&format!("{} {words}{}", self.program(), self.brokers()));
+        let files = security.map(|it| it.lines(&command)).unwrap_or_default();
+        let next = security
+            .map(|it| it.next_steps(&command))
+            .unwrap_or_default();
         let http = match self.http {
-            Some(http) => format!("http://{http}/ (metrics, livez, readyz)"),
+            Some(http) => format!("{scheme}://{http}/ (metrics, livez, readyz)"),
             None => String::from("off"),
         };
         let advertised = match &self.advertised[..] {
@@ -101,9 +113,11 @@ impl Facts<'_> {
              data       {data_dir}\n  \
              cluster    {cluster}, node {node}\n  \
              acks=all   {ack}\n\
+             {files}\
              \n  \
              write      {produce}\n  \
              read       {consume}\n  \
+             {next}\
              stop       Ctrl-C\n\
              \n\
              ready kafka={address}\n"
@@ -111,7 +125,7 @@ impl Facts<'_> {
     }
 
     fn json(&self) -> String {
-        let object = json!({
+        let mut object = json!({
             "ready": {
                 "kafka": self.address().to_string(),
                 "http": self.http.map(|http| http.to_string()),
@@ -123,6 +137,9 @@ impl Facts<'_> {
             "node_id": self.node,
             "default_flush": self.flush.as_str(),
         });
+        if let Some(security) = &self.security {
+            object["security"] = security.json();
+        }
         format!("{object}\n")
     }
 
@@ -187,6 +204,7 @@ mod tests {
             flush: FlushMode::Sync,
             program: program.to_owned(),
             is_default_selected: true,
+            security: None,
         }
     }
 

@@ -7,20 +7,20 @@
 mod allocator;
 mod banner;
 mod errors;
+mod exposure;
+pub(crate) mod local_login;
 mod logging;
 mod notify;
 mod open_files;
 mod signals;
 mod threads;
 
-use std::net::SocketAddr;
-
 use laminarmq_broker::{Broker, Running};
+use rustix::fs::Mode;
 use tracing::{info, warn};
 
-use crate::config::{LogFormat, Resolved, ServeFlags, ServeSettings};
+use crate::config::{Resolved, ServeFlags, ServeSettings};
 use crate::failure::Failure;
-use crate::output;
 pub(crate) use open_files::raise_limit as raise_open_files_limit;
 use signals::Signals;
 
@@ -31,6 +31,7 @@ Examples:
   LAMINARMQ_DEFAULT_PARTITIONS=3 laminarmq serve
   laminarmq serve --cluster-listen 10.0.0.1:9094      the first node of a cluster
   laminarmq serve --join 10.0.0.1:9094                each further one
+  laminarmq serve --secure                            TLS, logins and ACLs on every port
   laminarmq serve --config broker.toml
 
 Every flag is also an environment variable (--data-dir: LAMINARMQ_DATA_DIR) and a key in the file
@@ -43,12 +44,17 @@ Other exit codes: 2 wrong settings, 74 a sync failed (check the disk before a re
 /// Runs a broker until it is stopped or fails.
 pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {
     let mut resolved = Resolved::load(flags)?;
+    resolved.check_secret_files()?;
     let format = resolved.settings.log_format;
     logging::start(&resolved.settings.log_filter, format);
     for warning in &resolved.warnings {
         warn!("{warning}");
     }
     resolved.settings.broker.limits.descriptors = open_files::raise_limit();
+    if resolved.settings.broker.is_secured() {
+        // Other users of this machine must not read records and credentials from the files.
+        rustix::process::umask(Mode::RWXG | Mode::RWXO);
+    }
     allocator::tune(resolved.settings.broker.limits.memory);
 
     run_with(&resolved.settings).map_err(|failure| logging::log_failure(failure, format))
@@ -78,7 +84,8 @@ async fn serve(settings: &ServeSettings) -> Result<(), Failure> {
         }
     };
     tokio::spawn(logging::follow(broker.log_levels()));
-    warn_if_open_to_all(&broker, settings.log_format);
+    let _pointers = local_login::publish(&settings.broker, &broker);
+    exposure::warn(settings, &broker);
     banner::print(settings, &broker);
     notify::send(notify::READY);
 
@@ -106,32 +113,4 @@ async fn shut_down(broker: Running, name: &str, mut signals: Signals) -> Result<
     }?;
     info!("shutdown complete, all data is synced to disk");
     Ok(())
-}
-
-fn warn_if_open_to_all(broker: &Running, format: LogFormat) {
-    let open = |address: &&SocketAddr| !address.ip().to_canonical().is_loopback();
-    if let Some(address) = broker.kafka_addrs().iter().find(open) {
-        match format {
-            LogFormat::Text => {
-                output::warn(format_args!(
-                    "{address} is open to the network WITHOUT AUTHENTICATION."
-                ));
-                output::note(
-                    "         Anyone who can connect to it can read, write and delete everything.",
-                );
-                output::note("         Keep it behind a firewall, or listen on 127.0.0.1.");
-            }
-            LogFormat::Json => warn!(
-                %address,
-                "open to the network WITHOUT AUTHENTICATION: anyone who can connect can read, write and \
-                 delete everything"
-            ),
-        }
-    }
-    if let Some(address) = broker.http_addrs().iter().find(open) {
-        warn!(
-            %address,
-            "the HTTP port is open to the network: anyone who can connect can read the names of topics and groups"
-        );
-    }
 }

@@ -21,6 +21,8 @@ pub(crate) fn laminarmq(directory: &Path) -> Command {
         .env("LAMINARMQ_HTTP", "off")
         // No file of profiles can exist below it, or be created there.
         .env("XDG_CONFIG_HOME", "/dev/null")
+        // The same for the pointers to secured brokers.
+        .env("XDG_STATE_HOME", "/dev/null")
         .env_remove("NO_COLOR");
     command
 }

@@ -1,0 +1,122 @@
+//! Warns about what the settings leave unprotected.
+
+use std::net::{IpAddr, SocketAddr};
+
+use laminarmq_broker::{AclMode, BrokerConfig, HostPort, Running, SecurityProtocol};
+use tracing::warn;
+
+use super::local_login::by_listener;
+use crate::config::{LogFormat, ServeSettings};
+use crate::output;
+
+pub(super) fn warn(settings: &ServeSettings, broker: &Running) {
+    let config = &settings.broker;
+    let listeners = config.listeners().into_iter().zip(by_listener(broker));
+    let open: Vec<_> = listeners
+        .filter_map(|(it, addresses)| {
+            Some((config.security.protocol_of(&it.name), open(addresses)?))
+        })
+        .collect();
+    if config.has_logins() {
+        open.into_iter()
+            .for_each(|(protocol, address)| about_listener(protocol, address));
+    } else if let Some((_, address)) = open.first() {
+        about_missing_logins(*address, settings);
+    }
+    if config.security.acl_mode == AclMode::Log {
+        warn!(
+            "ACLs are NOT ENFORCED: every request is served, and the audit log has those that they deny; remove --acl-mode log to enforce them"
+        );
+    }
+    about_http(config, broker);
+    if let Some(address) = open_node_port(config, broker).filter(|_| !config.is_secured()) {
+        warn!(
+            %address,
+            "the port for other nodes is open to the network: anyone who can connect can read everything and remove nodes; \
+             --secure protects it"
+        );
+    }
+}
+
+fn open(addresses: &[SocketAddr]) -> Option<SocketAddr> {
+    addresses
+        .iter()
+        .copied()
+        .find(|it| !it.ip().to_canonical().is_loopback())
+}
+
+fn about_missing_logins(address: SocketAddr, settings: &ServeSettings) {
+    let fix = match settings.broker.is_secured() {
+        true => "--security sasl_ssl or --tls-client-ca",
+        false => "--secure",
+    };
+    match settings.log_format {
+        LogFormat::Text => {
+            output::warn(format_args!(
+                "{address} is open to the network WITHOUT AUTHENTICATION."
+            ));
+            output::note(
+                "         Anyone who can connect to it can read, write and delete everything.",
+            );
+            output::note(format_args!(
+                "         Start with {fix}, keep it behind a firewall, or listen on 127.0.0.1."
+            ));
+        }
+        LogFormat::Json => warn!(
+            %address,
+            "open to the network WITHOUT AUTHENTICATION: anyone who can connect can read, write and \
+             delete everything; start with {fix}"
+        ),
+    }
+}
+
+/// For a broker with logins.
+fn about_listener(protocol: SecurityProtocol, address: SocketAddr) {
+    match protocol {
+        SecurityProtocol::Plaintext => warn!(
+            %address,
+            "a plaintext listener is open to the network: anyone who can connect has the rights of User:ANONYMOUS"
+        ),
+        SecurityProtocol::SaslPlaintext => warn!(
+            %address,
+            "a listener without TLS is open to the network: records, tokens and the passwords of PLAIN can be read on their \
+             way; --secure encrypts them"
+        ),
+        SecurityProtocol::Ssl | SecurityProtocol::SaslSsl => {}
+    }
+}
+
+fn about_http(config: &BrokerConfig, broker: &Running) {
+    let Some(address) = open(broker.http_addrs()) else {
+        return;
+    };
+    if !config.has_logins() {
+        warn!(
+            %address,
+            "the HTTP port is open to the network: anyone who can connect can read the names of topics and groups; \
+             --secure requires a login"
+        );
+    }
+}
+
+/// The configured address, unless it is clearly loopback.
+fn open_node_port(config: &BrokerConfig, broker: &Running) -> Option<String> {
+    let is_loopback = |it: &HostPort| {
+        it.host == "localhost"
+            || it
+                .host
+                .parse()
+                .is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
+    };
+    let listed = config.cluster.as_ref().and_then(|cluster| {
+        let own = cluster.members.iter().find(|it| it.node == cluster.node);
+        cluster.listen.as_ref().or(own.map(|it| &it.peer))
+    });
+    let join = config.join.as_ref();
+    match listed.or(join.and_then(|it| it.listen.as_ref())) {
+        Some(address) => (!is_loopback(address)).then(|| address.to_string()),
+        // It listens on the address from which it reaches its contacts.
+        None => (!join?.contacts.iter().all(is_loopback))
+            .then(|| format!("of node {}", broker.node_id())),
+    }
+}
