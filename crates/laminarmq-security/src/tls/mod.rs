@@ -1,1 +1,30 @@
-//! Certificates and TLS configurations.
+//! Certificates and TLS configurations. Times are seconds since the epoch.
+
+mod authority;
+mod certificate;
+mod client;
+mod error;
+mod identity;
+mod pem;
+mod principal;
+mod provider;
+mod server;
+mod subject;
+#[doc(hidden)]
+pub mod testing;
+mod trust;
+
+pub use authority::Authority;
+pub use certificate::{Certificate, utc};
+pub use client::{ClientSettings, Connector};
+pub use error::{TlsError, explain};
+pub use identity::Identity;
+pub use pem::{Content, Pem, authorities};
+pub use principal::PrincipalRules;
+pub use provider::provider;
+pub use server::{Acceptor, ClientAuth, ClientAuthorities, Clock, Rejected};
+
+/// Whether a connection starts with a TLS handshake or alert. As the length of a frame, these bytes would mean more than 300 MiB.
+pub fn looks_like_tls(first_bytes: &[u8]) -> bool {
+    matches!(first_bytes, [0x15 | 0x16, 3, ..])
+}
