@@ -1,5 +1,11 @@
 //! Access control lists, as in Kafka. The numbers of all enums are those of its protocol.
 
+mod filter;
+#[cfg(test)]
+pub(super) mod tests;
+
+pub use filter::{AclFilter, PatternFilter};
+
 use super::SecurityRejection;
 use crate::metadata::codec::{CommandError, Decoder, Encoder};
 use laminarmq_replica::wire::Decode;
@@ -7,6 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub const ACLS_MAX: usize = 50_000;
+
+/// The sum of [`Acl::bytes`]. It is reached before [`ACLS_MAX`] only if ACLs have more than 167 bytes on average.
+pub const ACLS_BYTES_MAX: usize = 8 << 20;
+
+/// The codes of an encoded ACL, and the lengths of its texts.
+const FIXED_BYTES: usize = 4 + 3 * 2;
 
 /// The name of the only resource of the type [`ResourceType::Cluster`].
 pub const CLUSTER_RESOURCE: &str = "kafka-cluster";
@@ -65,6 +77,13 @@ pub struct Acl {
     pub entry: AclEntry,
 }
 
+impl Acl {
+    /// Its size in a command.
+    pub fn bytes(&self) -> usize {
+        FIXED_BYTES + self.pattern.name.len() + self.entry.principal.len() + self.entry.host.len()
+    }
+}
+
 /// Each is applied as a whole. ACLs that exist already, or do not exist, are skipped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AclCommand {
@@ -77,6 +96,7 @@ pub struct Acls {
     /// No set is empty.
     entries: BTreeMap<Arc<ResourcePattern>, Arc<BTreeSet<AclEntry>>>,
     count: usize,
+    bytes: usize,
 }
 
 impl Acls {
@@ -87,6 +107,11 @@ impl Acls {
 
     pub fn count(&self) -> usize {
         self.count
+    }
+
+    /// The sum of [`Acl::bytes`].
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub fn contains(&self, acl: &Acl) -> bool {
@@ -102,7 +127,13 @@ impl Acls {
                     let (what, max) = ("ACLs", ACLS_MAX);
                     return Err(SecurityRejection::Full { what, max });
                 }
+                let bytes = self.bytes + new.iter().map(Acl::bytes).sum::<usize>();
+                if bytes > ACLS_BYTES_MAX {
+                    let (what, max) = ("bytes of ACLs", ACLS_BYTES_MAX);
+                    return Err(SecurityRejection::Full { what, max });
+                }
                 self.count += new.len();
+                self.bytes = bytes;
                 for Acl { pattern, entry } in new {
                     Arc::make_mut(self.entries.entry(Arc::new(pattern)).or_default()).insert(entry);
                 }
@@ -116,7 +147,10 @@ impl Acls {
         let Some(entries) = self.entries.get_mut(&acl.pattern) else {
             return;
         };
-        self.count -= usize::from(Arc::make_mut(entries).remove(&acl.entry));
+        if Arc::make_mut(entries).remove(&acl.entry) {
+            self.count -= 1;
+            self.bytes -= acl.bytes();
+        }
         if entries.is_empty() {
             self.entries.remove(&acl.pattern);
         }
