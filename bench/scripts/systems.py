@@ -3,11 +3,13 @@ import csv
 import filecmp
 import os
 import re
+import secrets
 import shutil
 import statistics
 import subprocess
+from pathlib import Path
 
-from loads import STORED_RECORDS
+from loads import STORED_RECORDS, Load
 from processes import BINARY, ROOT, TARGET, Failed, Servers, eventually, free_address, run
 
 PEERS = f"{TARGET}/peers"
@@ -56,9 +58,11 @@ class System(Servers):
 class KafkaProtocol(System):
     """A broker that `laminarmq bench` measures. It fails unless it reads back exactly the acknowledged records."""
     topic, topics = None, 0
+    # The flags with which commands connect.
+    login = ()
 
     def command(self, *arguments):
-        return run(BINARY, *arguments, "-b", self.address)
+        return run(BINARY, *arguments, "-b", self.address, *self.login)
 
     def create(self):
         load = self.load
@@ -78,7 +82,7 @@ class KafkaProtocol(System):
         load = self.load
         if not self.topic:
             self.create()
-        common = ["-b", self.address, "--topic", self.topic, "--check", "none"]
+        common = ["-b", self.address, "--topic", self.topic, "--check", "none", *self.login]
         if load.reads_only:
             if load.mode == "cold":
                 self.evict()
@@ -107,14 +111,15 @@ class KafkaProtocol(System):
 
 
 class Laminarmq(KafkaProtocol):
-    binary, nodes = BINARY, None
+    binary, nodes, flags = BINARY, None, ()
 
     def start(self):
         count = self.load.replicas
         if not self.nodes:
             cluster = ",".join(f"{node}@{free_address()}" for node in range(1, count + 1))
             self.nodes = [[self.binary, "serve", "--listen", free_address(), "--http", "off", "--data-dir", f"node-{node}",
-                           *(["--cluster", cluster, "--node-id", node] if count > 1 else [])] for node in range(1, count + 1)]
+                           *(["--cluster", cluster, "--node-id", node] if count > 1 else []), *self.flags]
+                          for node in range(1, count + 1)]
         started = [self.spawn(*node, stdout=subprocess.PIPE) for node in self.nodes]
         self.address = ",".join(map(self.ready, started))
 
@@ -128,6 +133,8 @@ class Baseline(Laminarmq):
 
 
 class Kafka(KafkaProtocol):
+    more_settings = {}
+
     @staticmethod
     def install():
         need("java", "default-jdk-headless")
@@ -162,6 +169,7 @@ class Kafka(KafkaProtocol):
                 "socket.listen.backlog.size": 1024,
                 "log.segment.delete.delay.ms": 100,
                 "log.initial.task.delay.ms": 100,
+                **self.more_settings,
             }
             path = f"{self.directory}/node-{node}.properties"
             with open(path, "w", encoding="utf-8") as file:
@@ -177,6 +185,54 @@ class Kafka(KafkaProtocol):
 
     def configs(self):
         return ["-c", "flush.messages=1"] if self.load.sync else []
+
+
+class SingleNode:
+    @staticmethod
+    def supports(load: Load) -> bool:
+        return load.replicas == 1
+
+
+def certificate(directory: str) -> tuple[str, str]:
+    """Makes a certificate that signs itself. Returns its file, and one that also has the key."""
+    need("openssl", "openssl")
+    cert, both = f"{directory}/cert.pem", f"{directory}/both.pem"
+    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", both, "-out", cert,
+        "-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=critical,CA:FALSE")
+    Path(both).write_text(Path(both).read_text() + Path(cert).read_text())
+    return cert, both
+
+
+class LaminarmqTls(SingleNode, Laminarmq):
+    def start(self) -> None:
+        cert, both = certificate(self.directory)
+        self.flags, self.login = ["--security", "ssl", "--tls-cert", cert, "--tls-key", both], ["--tls-ca", cert]
+        super().start()
+
+
+class KafkaTls(SingleNode, Kafka):
+    def start(self) -> None:
+        cert, both = certificate(self.directory)
+        self.more_settings = {
+            "listener.security.protocol.map": "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT", "inter.broker.listener.name": "PLAINTEXT",
+            "ssl.keystore.type": "PEM", "ssl.keystore.location": both, "ssl.truststore.type": "PEM", "ssl.truststore.location": cert}
+        self.login = ["--tls-ca", cert]
+        super().start()
+
+
+class LaminarmqAcls(SingleNode, Laminarmq):
+    """SASL without TLS. All 1000 ACLs are of the user that measures: half of them for names, and half for prefixes."""
+
+    def start(self) -> None:
+        password = Path(self.directory, "password")
+        password.write_text(secrets.token_hex(12))
+        self.flags = ["--security", "sasl_plaintext", "--admin-password-file", password]
+        super().start()
+        self.login = ["--security", "sasl_plaintext", "--password-file", password, "--user", "admin"]
+        self.command("user", "create", "bench", "--new-password-file", password)
+        others = [f"{'--topic' if number % 2 else '--topic-prefix'}=load-other-{number}" for number in range(999)]
+        self.command("acl", "create", "--principal", "bench", "--operation", "all", "--topic-prefix", "load-", *others)
+        self.login[-1] = "bench"
 
 
 class Nats(System):
@@ -309,4 +365,5 @@ class Limit(System):
         return figures
 
 
-SYSTEMS = {"laminarmq": Laminarmq, "baseline": Baseline, "kafka": Kafka, "nats": Nats, "limit": Limit}
+SYSTEMS = {"laminarmq": Laminarmq, "baseline": Baseline, "kafka": Kafka, "nats": Nats, "limit": Limit,
+           "laminarmq-tls": LaminarmqTls, "kafka-tls": KafkaTls, "laminarmq-acls": LaminarmqAcls}

@@ -66,7 +66,7 @@ def waits(name: str, script: str, *needs: str, weight: int = 1) -> Step:
 
 # What detects a mistake in an ordinary change.
 SHORT = [
-    Step("tools", "ci/deps go javac mvn npm; ci/clients/run --install; ci/ecosystem/run --classpath", Lane.WAITS),
+    Step("tools", "ci/deps go javac mvn npm openssl; ci/clients/run --install; ci/ecosystem/run --classpath", Lane.WAITS),
     Step("structure", STRUCTURE, Lane.WAITS),
     # "binary" and "test-programs" are the builds of ci/test. As steps of their own, they let other steps start earlier.
     computes("binary", "cargo build --locked --profile e2e -p laminarmq-server -p laminarmq-sim --bins"),
@@ -75,6 +75,7 @@ SHORT = [
     computes("test-programs", "cargo test --locked --workspace --no-run"),
     waits("drills", "ci/drills/run", "tools", weight=2),
     waits("clients", "ci/clients/run", "tools"),
+    waits("security", "ci/security/run", "tools", weight=2),
     waits("tasks", "ci/tasks/run", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
     waits("examples", 'RUST_EXAMPLES_DIR="$CARGO_TARGET_DIR/debug/examples" ci/docs/examples.py', "tools", "test-programs"),
@@ -90,6 +91,7 @@ LONG = [
     computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
     computes("release-bab95ba", "ci/drills/build-release bab95ba"),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
+    waits("security-long", "ci/security/run kafka applications", "tools", "ecosystem"),
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
     waits("disk-drill-long", DISK_DRILL + "all", "tools", "test-programs"),
     waits("packages", "packaging/check", "tools"),
@@ -106,7 +108,7 @@ LONG = [
     ),
     waits(
         "upgrade-bab95ba",
-        "old=$(ci/drills/build-release bab95ba); OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade",
+        "old=$(ci/drills/build-release bab95ba); OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade; OLD_BIN=$old ci/security/run adoption",
         "tools",
         "release-bab95ba",
     ),
