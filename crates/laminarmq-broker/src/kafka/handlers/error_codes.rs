@@ -5,10 +5,11 @@ use crate::services::ChangeError;
 use crate::services::configs::ConfigChangeError;
 use crate::services::groups::OffsetError;
 use crate::services::partitions::{ProduceError, TrimError};
+use crate::services::security::administration::AdminError;
 use laminarmq_core::access::Denied;
 use laminarmq_core::groups::GroupError;
-use laminarmq_core::metadata::ResourceType;
 use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError, MoveError};
+use laminarmq_core::metadata::{ResourceType, SecurityRejection};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::{SettingError, check_name};
 use laminarmq_kafka::ErrorCode;
@@ -214,4 +215,40 @@ pub(super) fn denied(denied: &Denied) -> ErrorCode {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED
         }
     }
+}
+
+/// The error code and message of a request about users or ACLs.
+pub(super) fn admin_error(error: Option<&AdminError>) -> (ErrorCode, Option<String>) {
+    let code = error.map_or(ErrorCode::NONE, |error| match error {
+        AdminError::Denied(it) => denied(it),
+        AdminError::NoAuthorizer => ErrorCode::SECURITY_DISABLED,
+        AdminError::Invalid(_) | AdminError::Rejected(SecurityRejection::Conflict(_)) => {
+            ErrorCode::INVALID_REQUEST
+        }
+        AdminError::Mechanism(_) => ErrorCode::UNSUPPORTED_SASL_MECHANISM,
+        AdminError::Credential(_) => ErrorCode::UNACCEPTABLE_CREDENTIAL,
+        AdminError::Twice => ErrorCode::DUPLICATE_RESOURCE,
+        AdminError::NoUser | AdminError::NoCredential => ErrorCode::RESOURCE_NOT_FOUND,
+        AdminError::Rejected(SecurityRejection::Level) => ErrorCode::UNSUPPORTED_VERSION,
+        AdminError::TooMany(_) | AdminError::Rejected(SecurityRejection::Full { .. }) => {
+            ErrorCode::POLICY_VIOLATION
+        }
+        AdminError::Change(it) => change_error(it).0,
+    });
+    (code, error.map(ToString::to_string))
+}
+
+/// The same for each part of a request that has failed as a whole. Anybody can send one with very many parts, so only the first
+/// of them get the message.
+pub(super) fn admin_errors(
+    error: &AdminError,
+) -> impl Iterator<Item = (ErrorCode, Option<String>)> + use<> {
+    const MESSAGES_MAX: usize = 100;
+    let (code, message) = admin_error(Some(error));
+    (0..).map(move |at| {
+        (
+            code,
+            message.as_ref().filter(|_| at < MESSAGES_MAX).cloned(),
+        )
+    })
 }

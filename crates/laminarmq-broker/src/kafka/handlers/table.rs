@@ -16,7 +16,7 @@ use super::replicas::{
     alter_log_dirs, elect_leaders, producers, quorum, reassignments, topic_partitions,
 };
 use super::response::{Respond, Response};
-use super::security::{self, delegation_tokens};
+use super::security::{self, acls, delegation_tokens, scram_credentials};
 use super::{
     Peer, api_versions, create_topics, delete_topics, fetch, find_coordinator, init_producer_id,
     list_offsets, metadata, produce, transactions,
@@ -118,6 +118,11 @@ requests! {
 
     // Security
     SaslHandshake(_), Request => security::no_sasl();
+    DescribeAcls(it), Request => acls::describe(context, it);
+    CreateAcls(it), Request => acls::create(context, it).await;
+    DeleteAcls(it), Request => acls::delete(context, it).await;
+    DescribeUserScramCredentials(it), Request => scram_credentials::describe(context, it);
+    AlterUserScramCredentials(it), Request => scram_credentials::alter(context, it).await;
     CreateDelegationToken(_), Request => delegation_tokens::create();
     RenewDelegationToken(_), Request => delegation_tokens::renew();
     ExpireDelegationToken(_), Request => delegation_tokens::expire();

@@ -1,1 +1,23 @@
 //! Limits of requests about users and ACLs.
+
+use laminarmq_core::limits::{COMMAND_BYTES_MAX, GROUP_ID_BYTES_MAX};
+use laminarmq_core::metadata::USER_BYTES_MAX;
+use std::time::Duration;
+
+/// Maximum number of ACLs, filters, users or credentials in one request, as in Kafka.
+pub(crate) const ADMIN_ENTRIES_MAX: usize = 10_000;
+
+/// How long a change may take. These requests have no timeout of their own, and clients give up after 30 seconds.
+pub(crate) const ADMIN_CHANGE_WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// Maximum length of the name of a resource in an ACL, and of a user, which may be the subject of a certificate.
+pub(crate) const ACL_NAME_BYTES_MAX: usize = 1024;
+const _: () = assert!(GROUP_ID_BYTES_MAX <= ACL_NAME_BYTES_MAX);
+
+/// Number of comparisons of a filter with an ACL after which a deletion is rejected. They take a fraction of a second.
+pub(crate) const ACL_COMPARISONS_MAX: usize = 10_000_000;
+
+/// Size of the entries of one command. The rest is for its header.
+pub(crate) const ADMIN_COMMAND_BYTES: usize = COMMAND_BYTES_MAX - 64;
+const _: () = assert!(USER_BYTES_MAX < ADMIN_COMMAND_BYTES);
+const _: () = assert!(4 * ACL_NAME_BYTES_MAX < ADMIN_COMMAND_BYTES);

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod acls;
+pub(crate) mod administration;
 pub(crate) mod audit;
 pub(crate) mod authorities;
 pub(crate) mod explain;
