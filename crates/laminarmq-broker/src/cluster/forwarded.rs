@@ -1,12 +1,17 @@
 //! A request of a client that one node passes to another, and its handler there.
 //!
 //! ```text
-//! Forward   u32 length, the name of the listener; u32 length, the address of the client as text; the request without its length
+//! Forward   u32 length, the name of the listener; u32 length, the client as text; the request without its length
 //!           response  the response with its length; empty if the receiver does not serve the request
+//! client    ADDRESS                            from a node without logins
+//!           ADDRESS off|log|enforce PRINCIPAL  from a node with logins (level 7; earlier versions do not serve it)
+//! PRINCIPAL "anonymous", "user:" NAME or "operator:" NODE
 //! ```
 
 use super::peer::AnswerFuture;
 use bytes::{Buf, BufMut, Bytes};
+use laminarmq_core::access::{Enforcement, Principal};
+use laminarmq_core::ids::NodeId;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
@@ -16,18 +21,73 @@ pub(crate) struct Forwarded {
     /// The name of the listener that has received it.
     pub(crate) listener: String,
     pub(crate) client: SocketAddr,
+    /// `None`: the sender has no logins.
+    pub(crate) login: Option<Login>,
     pub(crate) frame: Bytes,
 }
 
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Login {
+    pub(crate) principal: Principal,
+    /// How the sender applies the ACLs to the principal. The settings of the receiver may differ.
+    pub(crate) enforcement: Enforcement,
+}
+
+const ENFORCEMENTS: [(Enforcement, &str); 3] = [
+    (Enforcement::Off, "off"),
+    (Enforcement::Log, "log"),
+    (Enforcement::Enforce, "enforce"),
+];
+
+impl Login {
+    /// `None`: the principal is not that of a client.
+    fn encode(&self) -> Option<String> {
+        let (_, enforcement) = ENFORCEMENTS.iter().find(|it| it.0 == self.enforcement)?;
+        Some(match &self.principal {
+            Principal::Anonymous => format!("{enforcement} anonymous"),
+            Principal::User(name) => format!("{enforcement} user:{name}"),
+            Principal::Operator(node) => format!("{enforcement} operator:{node}"),
+            Principal::Candidate | Principal::Node(_) | Principal::Broker => return None,
+        })
+    }
+
+    fn decode(text: &str) -> Option<Self> {
+        let (enforcement, principal) = text.split_once(' ')?;
+        let (enforcement, _) = *ENFORCEMENTS.iter().find(|it| it.1 == enforcement)?;
+        let principal = match principal.split_once(':') {
+            None if principal == "anonymous" => Principal::Anonymous,
+            Some(("user", name)) => Principal::User(name.into()),
+            Some(("operator", node)) => Principal::Operator(NodeId::new(node.parse().ok()?)?),
+            _ => return None,
+        };
+        Some(Self {
+            principal,
+            enforcement,
+        })
+    }
+}
+
 impl Forwarded {
-    pub(super) fn encode(&self) -> Bytes {
+    pub(crate) fn set_login(&mut self, principal: Principal, enforcement: Enforcement) {
+        self.login = Some(Login {
+            principal,
+            enforcement,
+        });
+    }
+
+    /// `None`: it cannot be forwarded.
+    pub(super) fn encode(&self) -> Option<Bytes> {
+        let client = match &self.login {
+            Some(login) => format!("{} {}", self.client, login.encode()?),
+            None => self.client.to_string(),
+        };
         let mut bytes = Vec::new();
-        for text in [&self.listener, &self.client.to_string()] {
+        for text in [&self.listener, &client] {
             bytes.put_u32_le(u32::try_from(text.len()).expect("a name or an address"));
             bytes.put_slice(text.as_bytes());
         }
         bytes.put_slice(&self.frame);
-        bytes.into()
+        Some(bytes.into())
     }
 
     /// `None`: invalid input.
@@ -37,9 +97,15 @@ impl Forwarded {
             let text = (length <= bytes.len()).then(|| bytes.split_to(length))?;
             String::from_utf8(text.to_vec()).ok()
         };
+        let (listener, client) = (text()?, text()?);
+        let (client, login) = match client.split_once(' ') {
+            Some((address, login)) => (address, Some(Login::decode(login)?)),
+            None => (&*client, None),
+        };
         Some(Self {
-            listener: text()?,
-            client: text()?.parse().ok()?,
+            listener,
+            client: client.parse().ok()?,
+            login,
             frame: bytes,
         })
     }
@@ -77,15 +143,42 @@ mod tests {
 
     #[test]
     fn request_round_trips_and_rejects_a_short_header() {
-        let request = Forwarded {
-            listener: "inside".to_owned(),
-            client: "[::1]:7".parse().unwrap(),
-            frame: Bytes::from_static(b"frame"),
-        };
-        let bytes = request.encode();
-        for cut in 0..bytes.len() - request.frame.len() {
-            assert_eq!(Forwarded::decode(bytes.slice(..cut)), None);
+        let principals = [
+            Principal::Anonymous,
+            Principal::User("CN=a b, operator:1".into()),
+            Principal::User("".into()),
+            Principal::Operator(NodeId::new(3).unwrap()),
+        ];
+        let logins = principals.into_iter().zip(ENFORCEMENTS.iter().cycle());
+        let logins = logins.map(|(principal, (enforcement, _))| Login {
+            principal,
+            enforcement: *enforcement,
+        });
+        for login in logins.map(Some).chain([None]) {
+            let request = Forwarded {
+                listener: "inside".to_owned(),
+                client: "[::1]:7".parse().unwrap(),
+                login,
+                frame: Bytes::from_static(b"frame"),
+            };
+            let bytes = request.encode().unwrap();
+            for cut in 0..bytes.len() - request.frame.len() {
+                assert_eq!(Forwarded::decode(bytes.slice(..cut)), None);
+            }
+            assert_eq!(Forwarded::decode(bytes), Some(request));
         }
-        assert_eq!(Forwarded::decode(bytes), Some(request));
+    }
+
+    #[test]
+    fn only_clients_are_forwarded() {
+        for text in [
+            "off broker",
+            "off node:1",
+            "off operator:0",
+            "all anonymous",
+            "off",
+        ] {
+            assert_eq!(Login::decode(text), None, "{text}");
+        }
     }
 }

@@ -15,8 +15,9 @@ impl Cluster {
         // The leader of the metadata comes first, so that a client sees its own changes.
         let leader = self.leaders.node(METADATA_GROUP);
         let mut nodes = leader.into_iter().chain(self.others());
-        let node = nodes.find(|node| self.can_serve(*node))?;
-        let (kind, bytes) = (RequestKind(Rpc::Forward as u8), request.encode());
+        let knows_form = |node| request.login.is_none() || self.supports(node, Feature::Security);
+        let node = nodes.find(|node| self.can_serve(*node) && knows_form(*node))?;
+        let (kind, bytes) = (RequestKind(Rpc::Forward as u8), request.encode()?);
         let mut call = pin!(self.peers.call(node, kind, bytes, FORWARD_WAIT_MAX));
         loop {
             match timeout(TICK, &mut call).await {

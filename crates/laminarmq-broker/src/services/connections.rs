@@ -1,6 +1,7 @@
 //! Lists the connections of clients to this node.
 
 use super::RequestContext;
+use super::security::access::{Cluster, Permit, op};
 use crate::cluster::control::{ClientConnection, ConnectionPage};
 use crate::limits::CONNECTIONS_PER_PAGE;
 use crate::net::Activity;
@@ -8,7 +9,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Returns the newest connections whose numbers are below `before`, except that of the caller.
-pub(crate) fn list(context: RequestContext<'_>, before: Option<u64>) -> ConnectionPage {
+pub(crate) fn list(
+    context: RequestContext<'_>,
+    _: Permit<op::Describe, Cluster>,
+    before: Option<u64>,
+) -> ConnectionPage {
     let admission = &context.node.admission;
     let page = admission.newest(before.unwrap_or(u64::MAX), CONNECTIONS_PER_PAGE);
     let last = page.get(CONNECTIONS_PER_PAGE - 1);

@@ -1,5 +1,6 @@
 //! Describes a slow disk and corrupt segments, and discards lost records.
 
+use super::security::access::{Cluster, Permit, Topic, op};
 use super::{NodeContext, RequestContext};
 use crate::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
 use crate::limits::DISK_REPORT_WAIT_MAX;
@@ -14,7 +15,10 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 /// Describes the disk of this node. It waits only briefly for shards, which may be blocked.
-pub(crate) async fn report(context: RequestContext<'_>) -> DiskReport {
+pub(crate) async fn report(
+    context: RequestContext<'_>,
+    _: Permit<op::Describe, Cluster>,
+) -> DiskReport {
     let (node, image) = (context.node, context.node.image());
     let of_topics = image.topics().flat_map(|it| {
         let partitions = (0..).zip(&it.topic.partitions);
@@ -74,11 +78,11 @@ fn fingerprint(damage: &Damage) -> u64 {
 /// Starts to discard the lost records of one segment, if the lost ranges are still those of `listed`, their fingerprint.
 pub(crate) async fn discard(
     context: RequestContext<'_>,
-    topic: &str,
+    permit: Permit<op::DeleteRecords, Topic<&str>>,
     partition: i32,
     listed: u64,
 ) -> Result<(), ControlError> {
-    let (node, image) = (context.node, context.node.image());
+    let (node, image, topic) = (context.node, context.node.image(), permit.name());
     if is_internal(topic) {
         return Err(ControlError::refused(DiscardError::NotRecords));
     }

@@ -1,6 +1,7 @@
 //! Transfers the leadership of partitions to their preferred replicas: the first ones, as in Kafka.
 
 use super::RequestContext;
+use super::security::access::{self, Permit, op};
 use crate::cluster::{Cluster, Transfer};
 use crate::limits::{LEADER_TRANSFER_WAIT_MAX, LEADER_TRANSFERS_MAX};
 use laminarmq_core::ids::NodeId;
@@ -29,7 +30,11 @@ pub(crate) fn possible_transfer(
 }
 
 /// Transfers these partitions now, if their preferred replicas are in sync, and waits for the new leaders.
-pub(crate) async fn elect(context: RequestContext<'_>, partitions: &[&TopicPartition]) {
+pub(crate) async fn elect(
+    context: RequestContext<'_>,
+    _: Permit<op::Alter, access::Cluster>,
+    partitions: &[&TopicPartition],
+) {
     let Some(cluster) = &context.node.cluster else {
         return;
     };

@@ -1,15 +1,16 @@
-//! Requested changes of the nodes and of the places of partitions: the requests of [`control`].
+//! Requested changes of the nodes and of the places of partitions.
 
-use super::security::{authorities, explain, tokens};
-use super::{RequestContext, connections, disk};
+mod control;
+
+use super::RequestContext;
+use super::security::access::{self, Permit, op};
 use crate::cluster::control::{
-    self, BlockedNode, ControlError, Description, Location, PartitionMove, Remaining, Request,
-    Subject,
+    BlockedNode, ControlError, Description, Location, PartitionMove, Remaining, Subject,
 };
 use crate::cluster::{Cluster, ReplicaSizes};
 use crate::config::HostPort;
 use crate::limits::{MOVES_PER_COMMAND_MAX, NODES_MAX, REPLICAS_MAX};
-use bytes::Bytes;
+pub(crate) use control::respond;
 use laminarmq_core::balance::{self, ClusterView, Condition, PlannedMove, Scope};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{
@@ -18,65 +19,13 @@ use laminarmq_core::metadata::{
 };
 use laminarmq_core::moves::MoveCommand;
 use laminarmq_core::topics::is_internal;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 type Handled<T> = Result<T, ControlError>;
 
-/// Returns the response to a request without its length.
-pub(crate) async fn respond(context: RequestContext<'_>, request: &[u8]) -> Bytes {
-    control::frame(&[], &handle(context, request).await)
-}
-
-async fn handle(context: RequestContext<'_>, request: &[u8]) -> Handled<Value> {
-    let request = Request::decode(request).ok_or_else(|| {
-        ControlError::refused("the node does not understand the request; check the versions")
-    })?;
-    let cluster = || founded_cluster(context);
-    tracing::debug!(caller = %context.caller, ?request, "received a control request");
-    Ok(match request {
-        Request::Describe => json!(describe(context, cluster()?)),
-        // A single node responds too, so that a node of a cluster notices that --join names it.
-        Request::Locate => json!(locate(context)),
-        Request::Join {
-            node,
-            address,
-            directory,
-        } => json!(join(context, cluster()?, node, address, directory).await?),
-        Request::SetState { node, state } => {
-            json!(set_state(context, cluster()?, node, state).await?)
-        }
-        Request::Progress(subject) => json!(remaining(context, cluster()?, &subject).await),
-        Request::Rebalance {
-            dry_run,
-            includes_pinned,
-        } => {
-            let scope = if includes_pinned {
-                Scope::All
-            } else {
-                Scope::Balance
-            };
-            json!(rebalance(context, cluster()?, scope, dry_run).await?)
-        }
-        Request::AlterReplication {
-            topic,
-            replicas,
-            dry_run,
-        } => {
-            json!(alter_replication(context, cluster()?, &topic, replicas.into(), dry_run).await?)
-        }
-        Request::Disk => json!(disk::report(context).await),
-        Request::Discard {
-            topic,
-            partition,
-            fingerprint,
-        } => json!(disk::discard(context, &topic, partition, fingerprint).await?),
-        Request::Connections { before } => json!(connections::list(context, before)),
-        Request::Token(request) => tokens::handle(context, request).await?,
-        Request::Authority(request) => authorities::handle(context, request).await?,
-        Request::Explain(request) => json!(explain::handle(context, request)?),
-    })
-}
+/// The right to change the nodes and the places of partitions.
+type MayAlter = Permit<op::Alter, access::Cluster>;
+type MayDescribe = Permit<op::Describe, access::Cluster>;
 
 fn founded_cluster(context: RequestContext<'_>) -> Handled<&Cluster> {
     let Some(cluster) = &context.node.cluster else {
@@ -92,7 +41,7 @@ fn founded_cluster(context: RequestContext<'_>) -> Handled<&Cluster> {
     Ok(cluster)
 }
 
-fn locate(context: RequestContext<'_>) -> Location {
+fn locate(context: RequestContext<'_>, _: MayDescribe) -> Location {
     let alone = || Location {
         cluster_id: context.node.cluster_id.clone(),
         addresses: BTreeMap::new(),
@@ -101,7 +50,8 @@ fn locate(context: RequestContext<'_>) -> Location {
     cluster.map_or_else(alone, |it| it.nodes.location())
 }
 
-fn describe(context: RequestContext<'_>, cluster: &Cluster) -> Description {
+fn describe(context: RequestContext<'_>, _: MayDescribe) -> Handled<Description> {
+    let cluster = founded_cluster(context)?;
     let image = context.node.image();
     let obstacles = balance::obstacles(&observe(cluster, &image, &ReplicaSizes::new()));
     let blocked = obstacles.into_iter().map(|(node, obstacle)| BlockedNode {
@@ -113,13 +63,13 @@ fn describe(context: RequestContext<'_>, cluster: &Cluster) -> Description {
         .leaders
         .of(METADATA_GROUP)
         .and_then(|it| cluster.leaders.isr(METADATA_GROUP, it));
-    Description {
+    Ok(Description {
         cluster_id: context.node.cluster_id.clone(),
         node: cluster.me,
         registry: image.registry().clone(),
         voters_in_sync: in_sync.as_deref().unwrap_or_default().to_vec(),
         blocked: blocked.collect(),
-    }
+    })
 }
 
 async fn change_nodes(context: RequestContext<'_>, command: NodeCommand) -> Handled<Applied> {
@@ -137,11 +87,12 @@ async fn change_nodes(context: RequestContext<'_>, command: NodeCommand) -> Hand
 
 async fn join(
     context: RequestContext<'_>,
-    cluster: &Cluster,
+    _: Permit<op::ClusterAction, access::Cluster>,
     node: Option<NodeId>,
     address: String,
     directory: String,
 ) -> Handled<(NodeId, Registry)> {
+    let cluster = founded_cluster(context)?;
     if !is_node_text(&address) || !is_node_text(&directory) || address.parse::<HostPort>().is_err()
     {
         return Err(ControlError::refused(
@@ -186,10 +137,11 @@ async fn join(
 
 async fn set_state(
     context: RequestContext<'_>,
-    cluster: &Cluster,
+    _: MayAlter,
     node: NodeId,
     state: NodeState,
 ) -> Handled<()> {
+    let cluster = founded_cluster(context)?;
     let image = context.node.image();
     if state == NodeState::Leaving && image.registry().removed.contains(&node) {
         return Ok(());
@@ -207,7 +159,12 @@ async fn set_state(
     }
 }
 
-async fn remaining(context: RequestContext<'_>, cluster: &Cluster, subject: &Subject) -> Remaining {
+async fn remaining(
+    context: RequestContext<'_>,
+    _: MayDescribe,
+    subject: &Subject,
+) -> Handled<Remaining> {
+    let cluster = founded_cluster(context)?;
     let (sizes, image) = (
         cluster.replica_sizes(&context.node.router).await,
         context.node.image(),
@@ -252,15 +209,16 @@ async fn remaining(context: RequestContext<'_>, cluster: &Cluster, subject: &Sub
         remaining.bytes = remaining.bytes.saturating_add(bytes);
         remaining.blocked += u64::from(!has_receiver || !view.is_available(it));
     }
-    remaining
+    Ok(remaining)
 }
 
 async fn rebalance(
     context: RequestContext<'_>,
-    cluster: &Cluster,
+    permit: MayAlter,
     scope: Scope,
     dry_run: bool,
 ) -> Handled<Vec<PartitionMove>> {
+    let cluster = founded_cluster(context)?;
     let (sizes, image) = (
         cluster.replica_sizes(&context.node.router).await,
         context.node.image(),
@@ -278,18 +236,19 @@ async fn rebalance(
     let plan = balance::plan(&view, scope);
     let listed = list(&image, &plan);
     if !dry_run {
-        start_all(context, &balance::startable(&view, plan)).await?;
+        start_all(context, permit, &balance::startable(&view, plan)).await?;
     }
     Ok(listed)
 }
 
 async fn alter_replication(
     context: RequestContext<'_>,
-    cluster: &Cluster,
+    permit: MayAlter,
     topic: &str,
     replicas: usize,
     dry_run: bool,
 ) -> Handled<Vec<PartitionMove>> {
+    let cluster = founded_cluster(context)?;
     let (sizes, image) = (
         cluster.replica_sizes(&context.node.router).await,
         context.node.image(),
@@ -306,7 +265,7 @@ async fn alter_replication(
     let listed = list(&image, &plan);
     if !dry_run {
         let moves: Vec<_> = plan.into_iter().map(PlannedMove::into_command).collect();
-        start_all(context, &moves).await?;
+        start_all(context, permit, &moves).await?;
     }
     Ok(listed)
 }
@@ -331,8 +290,12 @@ fn list(image: &Image, plan: &[PlannedMove]) -> Vec<PartitionMove> {
     listed
 }
 
-async fn start_all(context: RequestContext<'_>, moves: &[MoveCommand]) -> Handled<()> {
-    start_moves(context, moves)
+async fn start_all(
+    context: RequestContext<'_>,
+    permit: MayAlter,
+    moves: &[MoveCommand],
+) -> Handled<()> {
+    start_moves(context, permit, moves)
         .await
         .into_iter()
         .collect::<Result<(), _>>()
@@ -342,6 +305,7 @@ async fn start_all(context: RequestContext<'_>, moves: &[MoveCommand]) -> Handle
 /// Proposes moves. Returns one result per move, in the same order.
 pub(crate) async fn start_moves(
     context: RequestContext<'_>,
+    _: MayAlter,
     moves: &[MoveCommand],
 ) -> Vec<Result<(), MoveError>> {
     let mut results = Vec::with_capacity(moves.len());

@@ -1,13 +1,15 @@
 //! The nodes and partitions as a client must see them: addresses, leaders and in-sync replicas.
 
+use super::security::access::{Permit, Topic, op};
 use super::{Origin, RequestContext};
 use crate::cluster::{Cluster, PartitionLeader};
 use crate::config::HostPort;
 use crate::net::is_neighbour;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::metadata::TopicPartition;
+use laminarmq_core::metadata::TopicImage;
 use laminarmq_replica::{GroupId, Term};
 use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A node, with its address for clients.
@@ -112,10 +114,13 @@ pub(crate) enum NoLeader {
     Offline,
 }
 
+/// The range must be in bounds.
 pub(crate) fn describe_partitions<'a>(
     context: RequestContext<'a>,
-    partitions: &'a [TopicPartition],
+    permit: Permit<op::Describe, Topic<&'a TopicImage>>,
+    range: Range<usize>,
 ) -> impl Iterator<Item = PartitionState> + 'a {
+    let partitions = &permit.into_resource().0.topic.partitions[range];
     let unreachable = unreachable_nodes(context);
     partitions.iter().map(move |partition| {
         let replicas: Vec<_> = partition.nodes.iter().map(|it| it.cast_signed()).collect();

@@ -1,7 +1,7 @@
 //! What a request can do, for any protocol.
 //!
-//! A service takes the [`RequestContext`] of its caller, decides, and returns errors of the domain. The handlers of a protocol
-//! only translate.
+//! A service takes the [`RequestContext`] of its caller and a [permit](security::access), decides, and returns errors of the
+//! domain. The handlers of a protocol ask for the permit, and translate.
 
 mod change;
 pub(crate) mod configs;
@@ -15,6 +15,7 @@ pub(crate) mod metadata;
 pub(crate) mod monitoring;
 pub(crate) mod node_port;
 pub(crate) mod partitions;
+pub(crate) mod producers;
 pub(crate) mod quorum;
 pub(crate) mod security;
 pub(crate) mod topics;

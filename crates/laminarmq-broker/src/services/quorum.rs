@@ -1,6 +1,7 @@
 //! Describes the Raft group of the cluster metadata. Only its leader knows how far the other members are, so every node asks it.
 
 use super::RequestContext;
+use super::security::access::{Cluster, Permit, op};
 use crate::base::env::pause;
 use crate::cluster::Quorum;
 use crate::limits::{QUORUM_WAIT_MAX, TICK};
@@ -10,7 +11,10 @@ use laminarmq_core::shard::ShardError;
 use tokio::time::timeout;
 
 /// Returns the leader's view. If no leader responds, it returns the view of this node, without a leader.
-pub(crate) async fn describe(context: RequestContext<'_>) -> Result<Quorum, ShardError> {
+pub(crate) async fn describe(
+    context: RequestContext<'_>,
+    _: Permit<op::Describe, Cluster>,
+) -> Result<Quorum, ShardError> {
     if let Ok(Some(quorum)) = timeout(QUORUM_WAIT_MAX, from_leader(context)).await {
         return Ok(quorum);
     }

@@ -94,6 +94,15 @@ impl Authorizer {
         self.enforcement
     }
 
+    /// How the ACLs apply to this principal.
+    pub fn enforcement_for(&self, principal: &Principal) -> Enforcement {
+        match self.standing(principal) {
+            Standing::Unrestricted => Enforcement::Off,
+            Standing::Candidate => Enforcement::Enforce,
+            Standing::User(_) => self.enforcement,
+        }
+    }
+
     #[inline]
     pub(super) fn standing<'a>(&self, principal: &'a Principal) -> Standing<'a> {
         let user = match principal {
@@ -122,6 +131,10 @@ impl Authorizer {
         let is_allowed = match standing {
             Standing::Unrestricted => true,
             Standing::Candidate => may_candidate(O::OPERATION, R::TYPE),
+            Standing::User(user) if O::IS_DIRECT => {
+                let rights = acls.rights(user, subject.address, target);
+                rights.granted().contains(O::OPERATION)
+            }
             Standing::User(user) => allows(acls, (user, subject.address), O::OPERATION, target),
         };
         if is_allowed {

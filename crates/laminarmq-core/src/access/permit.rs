@@ -38,6 +38,8 @@ impl<O, R: Resource> Permit<O, R> {
 /// An [`Operation`] as a type.
 pub trait Op: Copy {
     const OPERATION: Operation;
+    /// Whether only an ACL for the resource itself can allow it.
+    const IS_DIRECT: bool = false;
 }
 
 pub mod op {
@@ -55,6 +57,15 @@ pub mod op {
     operations!(Read, Write, Create, Delete, Alter, Describe);
     operations!(ClusterAction, IdempotentWrite);
     operations!(DescribeConfigs, AlterConfigs);
+
+    /// [`Delete`] for the records of a topic, which an ACL for the cluster does not allow.
+    #[derive(Debug, Clone, Copy)]
+    pub struct DeleteRecords;
+
+    impl super::Op for DeleteRecords {
+        const OPERATION: super::Operation = super::Operation::Delete;
+        const IS_DIRECT: bool = true;
+    }
 }
 
 pub trait Resource {
@@ -130,6 +141,12 @@ impl<N: Named, T> Named for (N, T) {
 impl Named for metadata::TopicImage {
     fn name(&self) -> &str {
         &self.topic.name
+    }
+}
+
+impl Named for metadata::Growth {
+    fn name(&self) -> &str {
+        &self.topic
     }
 }
 

@@ -34,7 +34,7 @@ impl Respond for Versions {
     }
 }
 
-pub(super) fn answer(
+pub(crate) fn answer(
     header: &RequestHeader,
     finalized: FeatureLevel,
 ) -> Result<Vec<Bytes>, EncodeError> {

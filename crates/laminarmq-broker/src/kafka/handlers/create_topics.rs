@@ -1,8 +1,10 @@
 //! CreateTopics: responds once the partitions of the topics exist and have leaders.
 
 use super::change_wait_of;
-use super::error_codes::{change_error, create_code};
+use super::each_topic::{Refused, change_permitted};
+use super::error_codes::{create_code, denial};
 use crate::limits::CHANGE_WAIT_MAX;
+use crate::services::security::access::{self, Permit, op};
 use crate::services::{RequestContext, configs, topics};
 use laminarmq_core::metadata::{CreateError, NewTopic, Topic, TopicImage};
 use laminarmq_core::topics::Described;
@@ -19,25 +21,39 @@ pub(super) async fn handle(
 ) -> CreateTopicsResponse {
     let wait = change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     let names: Vec<_> = request.topics.iter().map(|it| it.name.clone()).collect();
-    let wanted = request.topics.into_iter().map(new_topic).collect();
-    let topics = match topics::create(context, wanted, request.validate_only, wait).await {
-        Ok(results) => names
-            .into_iter()
-            .zip(results)
-            .map(|(name, result)| answer(context, name, result))
-            .collect(),
-        Err(error) => {
-            let (code, message) = change_error(&error);
-            names
-                .into_iter()
-                .map(|name| failed(name, code, message.clone()))
-                .collect()
-        }
+    let validate_only = request.validate_only;
+    let permit = |topic: CreatableTopic| {
+        let (partitions, replicas) = (topic.num_partitions, topic.replication_factor);
+        let detail =
+            format!("partitions={partitions} replicas={replicas} validate_only={validate_only}");
+        let permit = context.permit_for(op::Create, access::Topic(new_topic(topic)), &detail);
+        permit.map_err(|it| denial(&it))
     };
+    let results = change_permitted(
+        request.topics.into_iter().map(permit),
+        |permits| topics::create(context, permits, validate_only, wait),
+        |error| refusal(context, &error),
+    );
+    let results = names.into_iter().zip(results.await);
     CreateTopicsResponse {
-        topics,
+        topics: results
+            .map(|(name, it)| answer(context, name, it))
+            .collect(),
         ..CreateTopicsResponse::default()
     }
+}
+
+/// Names another topic only if the caller may describe it.
+fn refusal(context: RequestContext<'_>, error: &CreateError) -> Refused {
+    let message = match error {
+        CreateError::Lookalike(topic) | CreateError::SameButForCase { topic, .. }
+            if context.may(op::Describe, access::Topic(topic)).is_none() =>
+        {
+            "the name is too similar to that of another topic; choose another name".to_owned()
+        }
+        _ => error.to_string(),
+    };
+    (create_code(error), message)
 }
 
 fn new_topic(topic: CreatableTopic) -> NewTopic {
@@ -62,18 +78,28 @@ fn new_topic(topic: CreatableTopic) -> NewTopic {
 fn answer(
     context: RequestContext<'_>,
     name: String,
-    result: Result<Arc<TopicImage>, CreateError>,
+    result: Result<Arc<TopicImage>, Refused>,
 ) -> CreatableTopicResult {
-    match result {
-        Ok(image) => CreatableTopicResult {
-            name,
-            topic_id: image.topic.id,
+    let image = match result {
+        Ok(image) => image,
+        Err((code, message)) => return failed(name, code, message),
+    };
+    let created = CreatableTopicResult {
+        name,
+        topic_id: image.topic.id,
+        ..CreatableTopicResult::default()
+    };
+    match context.may(op::DescribeConfigs, access::Topic(&*image)) {
+        Some(permit) => CreatableTopicResult {
             num_partitions: i32::try_from(image.topic.partitions.len()).expect("a limited number"),
             replication_factor: replication_factor(&image.topic),
-            configs: Some(configs(context, &image)),
-            ..CreatableTopicResult::default()
+            configs: Some(configs(context, permit)),
+            ..created
         },
-        Err(error) => failed(name, create_code(&error), error.to_string()),
+        None => CreatableTopicResult {
+            topic_config_error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            ..created
+        },
     }
 }
 
@@ -83,8 +109,11 @@ fn replication_factor(topic: &Topic) -> i16 {
 }
 
 /// All configs of a topic, with their sources.
-fn configs(context: RequestContext<'_>, image: &TopicImage) -> Vec<CreatableTopicConfigs> {
-    let described = configs::of_topic(context, &context.node.image(), image);
+fn configs(
+    context: RequestContext<'_>,
+    permit: Permit<op::DescribeConfigs, access::Topic<&TopicImage>>,
+) -> Vec<CreatableTopicConfigs> {
+    let described = configs::of_topic(context, &context.node.image(), permit);
     let config = |described: Described| CreatableTopicConfigs {
         name: described.name.to_owned(),
         value: Some(described.value),

@@ -1,9 +1,12 @@
 //! DeleteTopics: responds once the topics are unavailable to clients and their files are deleted.
 
 use super::change_wait_of;
-use super::error_codes::{change_error, delete_code};
+use super::each_topic::{Refused, change_permitted};
+use super::error_codes::{delete_code, denial, denied};
 use crate::limits::CHANGE_WAIT_MAX;
-use crate::services::{RequestContext, topics};
+use crate::services::RequestContext;
+use crate::services::security::access::{self, Cluster, op};
+use crate::services::topics::{self, Deletion};
 use laminarmq_core::metadata::{DeleteError, Topic, TopicRef};
 use laminarmq_kafka::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse,
@@ -21,24 +24,52 @@ pub(super) async fn handle(
 ) -> DeleteTopicsResponse {
     let wait = change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     let wanted = wanted(request, version);
-    let responses = match topics::delete(context, wanted.clone(), wait).await {
-        Ok(results) => wanted
-            .into_iter()
-            .zip(results)
-            .map(|(topic, result)| answer(topic, result))
-            .collect(),
-        Err(error) => {
-            let (code, message) = change_error(&error);
-            wanted
-                .into_iter()
-                .map(|topic| failed(topic, code, message.clone()))
-                .collect()
-        }
-    };
+    let results = change_permitted(
+        wanted.clone().into_iter().map(|it| permit(context, it)),
+        |permits| topics::delete(context, permits, wait),
+        |error| refusal(&error),
+    );
+    let results = wanted.into_iter().zip(results.await);
     DeleteTopicsResponse {
-        responses,
+        responses: results.map(|(topic, it)| answer(topic, it)).collect(),
         ..DeleteTopicsResponse::default()
     }
+}
+
+fn permit(context: RequestContext<'_>, topic: TopicRef) -> Result<Deletion, Refused> {
+    let image = context.node.image();
+    let (name, id) = match topic {
+        TopicRef::Name(name) => (name, None),
+        TopicRef::Id(id) => match image.topic_by_id(id) {
+            Some(found) => (found.topic.name.clone(), Some(id)),
+            None => {
+                let permit = context.may(op::Delete, Cluster);
+                let permit = permit.and_then(|_| {
+                    context
+                        .permit_for(op::Delete, Cluster, &format!("topic_id={id}"))
+                        .ok()
+                });
+                let permit = permit.ok_or_else(|| refusal(&DeleteError::UnknownId))?;
+                return Ok(Deletion::Unknown(permit, id));
+            }
+        },
+    };
+    let is_visible = context.may(op::Describe, access::Topic(&name)).is_some();
+    let is_missing = image.topic(&name).is_none();
+    match context.permit(op::Delete, access::Topic((name, id))) {
+        Ok(permit) => Ok(Deletion::Known(permit)),
+        Err(_) if is_visible && is_missing => Err(refusal(&DeleteError::Unknown)),
+        // The usual message has the name of the topic.
+        Err(error) if id.is_some() && !is_visible => {
+            let why = "the user lacks the right Delete on the topic";
+            Err((denied(&error), why.to_owned()))
+        }
+        Err(error) => Err(denial(&error)),
+    }
+}
+
+fn refusal(error: &DeleteError) -> Refused {
+    (delete_code(error), error.to_string())
 }
 
 fn wanted(request: DeleteTopicsRequest, version: i16) -> Vec<TopicRef> {
@@ -59,14 +90,14 @@ fn wanted(request: DeleteTopicsRequest, version: i16) -> Vec<TopicRef> {
         .collect()
 }
 
-fn answer(topic: TopicRef, result: Result<Arc<Topic>, DeleteError>) -> DeletableTopicResult {
+fn answer(topic: TopicRef, result: Result<Arc<Topic>, Refused>) -> DeletableTopicResult {
     match result {
         Ok(deleted) => DeletableTopicResult {
             name: Some(deleted.name.clone()),
             topic_id: deleted.id,
             ..DeletableTopicResult::default()
         },
-        Err(error) => failed(topic, delete_code(&error), error.to_string()),
+        Err((code, message)) => failed(topic, code, message),
     }
 }
 

@@ -46,6 +46,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
 pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
     match error {
         ProduceError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ProduceError::Denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         ProduceError::RequiredAcks(_) => ErrorCode::INVALID_REQUIRED_ACKS,
         // Fatal for every client, which is correct: transactions are not supported.
         ProduceError::Transactional => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -192,6 +193,7 @@ pub(super) fn config_error(error: &ConfigChangeError) -> (ErrorCode, String) {
 
 pub(super) fn offset_code(error: &OffsetError) -> ErrorCode {
     match error {
+        OffsetError::Denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         OffsetError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         OffsetError::MetadataTooLarge => ErrorCode::OFFSET_METADATA_TOO_LARGE,
         OffsetError::Group(error) => group_code(error),
@@ -204,6 +206,10 @@ pub(super) fn missing_code(name: &str) -> ErrorCode {
         Ok(()) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         Err(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
     }
+}
+
+pub(super) fn denial(error: &Denied) -> (ErrorCode, String) {
+    (denied(error), error.to_string())
 }
 
 pub(super) fn denied(denied: &Denied) -> ErrorCode {

@@ -3,6 +3,7 @@
 //! - A fetch with too little data waits for its partitions to change, at most for the client's
 //!   `max_wait_ms`, and then plans again. It ends early if the client disconnects, the broker shuts down,
 //!   or the client has sent another request whose response must follow this one.
+//! - If the ACLs have changed while it waited, it is authorized again.
 //! - Fetch sessions are not supported: every fetch is a full fetch.
 
 use super::error_codes::shard_error_code;
@@ -10,7 +11,9 @@ use super::response::{Answer, Respond, Response};
 use super::{Frame, Peer, read_replica, wait_of};
 use crate::limits::FETCH_WAIT_MAX;
 use crate::services::partitions::{Batches, Bounds, PartitionService, Target};
+use crate::services::security::access::{Permit, Topic, op};
 use crate::services::{NodeContext, RequestContext};
+use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{ReadFrom, ShardError};
 use laminarmq_kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
@@ -40,21 +43,14 @@ pub(super) async fn handle(
     // A full fetch has the session epoch 0 (requests a new session, which this broker does not create) or
     // -1 (no session).
     if !matches!(request.session_epoch, 0 | -1) {
-        let error_code = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
-        let response = FetchResponse {
-            error_code,
-            ..FetchResponse::default()
-        };
-        return Fetched {
-            response,
-            ..Fetched::default()
-        };
+        return unknown_session();
     }
     let image = context.node.image();
     let service = PartitionService::new(context, &image);
     let [min_bytes, max_bytes] =
         [request.min_bytes, request.max_bytes].map(|it| u64::try_from(it).unwrap_or(0));
-    let redirects = read_replica::redirects(context, &image, &request);
+    let permits = permits(context, &image, &request);
+    let redirects = read_replica::redirects(context, &image, &request, &permits);
     // The consumer gets nothing from a redirected partition until it has the response.
     let min_bytes = if redirects.iter().any(Option::is_some) {
         0
@@ -66,7 +62,7 @@ pub(super) async fn handle(
         true => ReadFrom::AnyVoter,
         false => ReadFrom::Leader,
     };
-    let mut targets = targets(service, &request, bounds, from);
+    let mut targets = targets(service, &request, &permits, bounds, from);
     let mut is_redirected = redirects.iter().map(Option::is_some);
     targets.retain(|_| is_redirected.next() != Some(true));
     let mut redirects = redirects.into_iter();
@@ -78,26 +74,26 @@ pub(super) async fn handle(
         .await;
     };
     let (results, share) = service.fetch(&mut targets, bounds, give_up).await;
+    let readable = readable(context, &image, permits);
     let isolation = isolation(&request);
     let mut results = results.into_iter();
-    let mut next = || results.next().expect("one result per partition");
     let mut records = Vec::new();
-    let responses = request
-        .topics
-        .into_iter()
-        .map(|topic| FetchableTopicResponse {
-            topic: topic.topic,
-            partitions: topic
-                .partitions
-                .iter()
-                .map(|p| {
-                    redirects
-                        .next()
-                        .flatten()
-                        .unwrap_or_else(|| answer(p, isolation, next(), &mut records))
-                })
-                .collect(),
-        });
+    let mut partition = |wanted: &FetchPartition, readable| {
+        if readable == Readable::No {
+            return failed(wanted, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        }
+        let mut result = || results.next().expect("one result per partition");
+        match (redirects.next().flatten().ok_or_else(&mut result), readable) {
+            (_, Readable::NoLonger) => failed(wanted, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+            (Ok(redirect), _) => redirect,
+            (Err(result), _) => answer(wanted, isolation, result, &mut records),
+        }
+    };
+    let topics = request.topics.into_iter().zip(readable);
+    let responses = topics.map(|(topic, readable)| FetchableTopicResponse {
+        partitions: Vec::from_iter(topic.partitions.iter().map(|it| partition(it, readable))),
+        topic: topic.topic,
+    });
     let responses = responses.collect();
     let response = FetchResponse {
         responses,
@@ -108,6 +104,60 @@ pub(super) async fn handle(
         records,
         share,
     }
+}
+
+fn unknown_session() -> Fetched {
+    let response = FetchResponse {
+        error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
+        ..FetchResponse::default()
+    };
+    Fetched {
+        response,
+        ..Fetched::default()
+    }
+}
+
+type MayRead<'a> = Permit<op::Read, Topic<&'a str>>;
+
+/// One for each topic of the request. A client may name a topic by its id; ACLs apply to the name.
+fn permits<'a>(
+    context: RequestContext<'_>,
+    image: &'a Image,
+    request: &'a FetchRequest,
+) -> Vec<Option<MayRead<'a>>> {
+    let permits = request.topics.iter().map(|wanted| {
+        let found = image.topic_by_name_or_id(&wanted.topic);
+        let name = found.map_or(&wanted.topic, |it| &it.topic.name);
+        context.permit_in(image, op::Read, Topic(&**name)).ok()
+    });
+    permits.collect()
+}
+
+/// Whether the caller may read a topic when the fetch ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Readable {
+    Yes,
+    /// Its partitions were read, and the results are dropped.
+    NoLonger,
+    No,
+}
+
+fn readable(
+    context: RequestContext<'_>,
+    image: &Image,
+    permits: Vec<Option<MayRead<'_>>>,
+) -> Vec<Readable> {
+    let latest = context.acls_changed_since(image);
+    let is_revoked = |topic| {
+        let latest = latest.as_ref();
+        latest.is_some_and(|it| context.permit_in(it, op::Read, topic).is_err())
+    };
+    let readable = permits.into_iter().map(|permit| match permit {
+        Some(permit) if is_revoked(permit.into_resource()) => Readable::NoLonger,
+        Some(_) => Readable::Yes,
+        None => Readable::No,
+    });
+    readable.collect()
 }
 
 impl Respond for Fetched {
@@ -153,12 +203,14 @@ fn isolation(request: &FetchRequest) -> Isolation {
 fn targets(
     service: PartitionService<'_>,
     request: &FetchRequest,
+    permits: &[Option<MayRead<'_>>],
     bounds: Bounds,
     from: ReadFrom,
 ) -> Vec<Target> {
     let isolation = isolation(request);
     let mut targets = Vec::new();
-    for topic in &request.topics {
+    for (topic, permit) in request.topics.iter().zip(permits) {
+        let Some(permit) = permit else { continue };
         for wanted in &topic.partitions {
             let most = u64::try_from(wanted.partition_max_bytes).unwrap_or(0);
             let query = u64::try_from(wanted.fetch_offset)
@@ -170,7 +222,7 @@ fn targets(
                     isolation,
                 });
             targets.push(service.target(
-                &topic.topic,
+                *permit,
                 wanted.partition,
                 query,
                 wanted.current_leader_epoch,
@@ -209,12 +261,16 @@ fn answer(
             records: records_of(batches.records, elsewhere),
             ..PartitionData::default()
         },
-        Err(error) => PartitionData {
-            partition_index: wanted.partition,
-            error_code: shard_error_code(&error),
-            high_watermark: -1,
-            ..PartitionData::default()
-        },
+        Err(error) => failed(wanted, shard_error_code(&error)),
+    }
+}
+
+fn failed(wanted: &FetchPartition, error_code: ErrorCode) -> PartitionData {
+    PartitionData {
+        partition_index: wanted.partition,
+        error_code,
+        high_watermark: -1,
+        ..PartitionData::default()
     }
 }
 

@@ -4,9 +4,11 @@
 //! Transactions are not supported. Every node is the coordinator of all transactional ids: it reports that there are no
 //! transactions, and rejects producers that want to begin one ([`super::init_producer_id`]).
 
+use super::error_codes::denial;
 use crate::services::RequestContext;
 use crate::services::groups;
 use crate::services::metadata::{Broker, brokers};
+use crate::services::security::access::{Group, TransactionalId, op};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::find_coordinator::{
     Coordinator, KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION,
@@ -24,38 +26,56 @@ pub(super) async fn handle(
     request: FindCoordinatorRequest,
     version: i16,
 ) -> FindCoordinatorResponse {
-    let is_there = match request.key_type {
-        KEY_TYPE_GROUP => groups::create_topic(context)
-            .await
-            .map_err(|why| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why)),
-        KEY_TYPE_TRANSACTION => Ok(()),
-        other => Err((
-            ErrorCode::INVALID_REQUEST,
-            format!("unknown coordinator type {other}"),
-        )),
+    let keys = match version < MANY_KEYS_FROM {
+        true => std::slice::from_ref(&request.key),
+        false => &request.coordinator_keys[..],
     };
     let brokers = brokers(context);
-    let find = |key: &str| {
-        is_there.clone()?;
-        if request.key_type == KEY_TYPE_TRANSACTION {
-            return this_node(context, &brokers);
+    let of_transaction = |key| {
+        let permit = context.permit(op::Describe, TransactionalId(key));
+        permit.map_err(|it| denial(&it))?;
+        this_node(context, &brokers)
+    };
+    let mut found = match request.key_type {
+        KEY_TYPE_GROUP => of_groups(context, keys).await,
+        KEY_TYPE_TRANSACTION => keys.iter().map(of_transaction).collect(),
+        other => {
+            let why = format!("unknown coordinator type {other}");
+            vec![Err((ErrorCode::INVALID_REQUEST, why)); keys.len()]
         }
-        let node = groups::coordinator(context, key);
+    };
+    if version < MANY_KEYS_FROM {
+        return of_one(found.remove(0));
+    }
+    let coordinators = found.into_iter().zip(request.coordinator_keys);
+    FindCoordinatorResponse {
+        coordinators: coordinators.map(|(it, key)| with_key(it, key)).collect(),
+        ..FindCoordinatorResponse::default()
+    }
+}
+
+async fn of_groups(context: RequestContext<'_>, keys: &[String]) -> Vec<Result<Broker, Refused>> {
+    let permits = keys
+        .iter()
+        .map(|it| context.permit(op::Describe, Group(&**it)));
+    let permits: Vec<_> = permits.collect();
+    let is_there = match permits.iter().flatten().next() {
+        Some(permit) => groups::create_topic(context, *permit).await,
+        None => Ok(()),
+    };
+    let is_there = is_there.map_err(|why| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why));
+    let brokers = brokers(context);
+    let found = permits.into_iter().map(|permit| {
+        let permit = permit.map_err(|it| denial(&it))?;
+        is_there.clone()?;
+        let node = groups::coordinator(context, permit);
         let found = brokers.iter().find(|broker| Some(broker.id) == node);
         found.cloned().ok_or_else(|| {
             let why = "the leader of the partition that stores this group is unknown; retry";
             (ErrorCode::COORDINATOR_NOT_AVAILABLE, why.to_owned())
         })
-    };
-    if version < MANY_KEYS_FROM {
-        return of_one(find(&request.key));
-    }
-    let keys = request.coordinator_keys.into_iter();
-    let coordinators = keys.map(|key| with_key(find(&key), key));
-    FindCoordinatorResponse {
-        coordinators: coordinators.collect(),
-        ..FindCoordinatorResponse::default()
-    }
+    });
+    found.collect()
 }
 
 fn this_node(context: RequestContext<'_>, brokers: &[Broker]) -> Result<Broker, Refused> {

@@ -1,12 +1,16 @@
 //! The requests that a node with a hung disk passes to another one. They need current metadata, and any node can serve them.
 //!
 //! Clients send them to a node of their choice, and many retry on the same one, so an error would not help.
+//!
+//! The receiver authorizes a request for the principal and the address of the client. It serves one from a node with logins only if
+//! it applies the ACLs to that principal as the sender does.
 
 use super::{Answer, Frame, HeaderCheck, Peer, Response, check_header, run};
 use crate::cluster::Forwarded;
 use crate::cluster::peer::AnswerFuture;
-use crate::services::{Caller, NodeContext, Origin, RequestContext};
+use crate::services::{Caller, NodeContext, Origin, Principal, RequestContext};
 use bytes::Bytes;
+use laminarmq_core::access::Enforcement;
 use laminarmq_kafka::{AnyRequest, Reader, RequestHeader};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -43,11 +47,17 @@ pub(crate) async fn forward(
 ) -> Option<Answer> {
     let cluster = context.node.cluster.as_ref();
     let cluster = cluster.filter(|it| is_forwarded(request) && it.slow_disks.is_own_hung())?;
-    let request = Forwarded {
+    let authorizer = &context.node.security.access.authorizer;
+    let principal = &context.caller.principal;
+    let mut request = Forwarded {
         listener: context.listener().name.clone(),
         client: context.caller.address()?,
+        login: None,
         frame,
     };
+    if authorizer.enforcement() != Enforcement::Off {
+        request.set_login(principal.clone(), authorizer.enforcement_for(principal));
+    }
     Some(vec![cluster.forward(&request).await?].into())
 }
 
@@ -66,6 +76,12 @@ pub(crate) fn responder(
 }
 
 async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
+    let authorizer = &node.security.access.authorizer;
+    let principal = match forwarded.login {
+        Some(it) if it.enforcement == authorizer.enforcement_for(&it.principal) => it.principal,
+        Some(_) => return None,
+        None => Principal::Anonymous,
+    };
     let (frame_length, mut reader) = (forwarded.frame.len(), Reader::new(forwarded.frame));
     let header = RequestHeader::decode(&mut reader).ok()?;
     let HeaderCheck::Served = check_header(&header, &reader) else {
@@ -75,12 +91,13 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
     let request = request.filter(is_forwarded)?;
     let mut listeners = node.listeners.all().iter();
     let listener = listeners.find(|it| it.name == forwarded.listener)?;
+    let origin = Origin::Listener {
+        remote: forwarded.client,
+        local: SocketAddr::from((Ipv4Addr::UNSPECIFIED, listener.port)),
+    };
     let (_open, never) = watch::channel(false);
     let peer = Peer {
-        caller: Caller::anonymous(Origin::Listener {
-            remote: forwarded.client,
-            local: SocketAddr::from((Ipv4Addr::UNSPECIFIED, listener.port)),
-        }),
+        caller: Caller { principal, origin },
         gone: never.clone(),
         request_pending: never,
         activity: Arc::default(),

@@ -1,8 +1,9 @@
 //! InitProducerId: assigns a unique producer id. The metadata group allocates ids to a node in blocks. Ids
 //! that are unused when the broker stops are never used.
 
-use super::error_codes::change_code;
-use crate::services::RequestContext;
+use super::error_codes::{change_code, denied};
+use crate::services::security::access::{Cluster, op};
+use crate::services::{RequestContext, producers};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{InitProducerIdRequest, InitProducerIdResponse};
 
@@ -15,14 +16,13 @@ pub(super) async fn handle(
         // treat this error as fatal and report it to the user.
         return failed(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     }
+    let permit = match context.permit(op::IdempotentWrite, Cluster) {
+        Ok(permit) => permit,
+        Err(error) => return failed(denied(&error)),
+    };
     // An idempotent producer that sends its current id requests a new epoch. A new id serves the same
     // purpose, without storing the old ids.
-    match context
-        .node
-        .producer_ids
-        .next(&context.node.controller)
-        .await
-    {
+    match producers::next_id(context, permit).await {
         Ok(producer_id) => InitProducerIdResponse {
             producer_id,
             ..InitProducerIdResponse::default()

@@ -5,11 +5,12 @@
 use super::error_codes::shard_error_code;
 use crate::services::RequestContext;
 use crate::services::partitions::PartitionService;
+use crate::services::security::access::{Topic, op};
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_offsets::{
     EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIERED_TIMESTAMP, LATEST_TIMESTAMP,
-    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
+    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
     ListOffsetsTopicResponse, MAX_TIMESTAMP,
 };
 use laminarmq_replica::{FoundOffset, Isolation, OffsetQuery};
@@ -38,6 +39,10 @@ pub(super) async fn handle(
     let service = PartitionService::new(context, &image);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
+        let Ok(permit) = context.permit_in(&image, op::Describe, Topic(&*topic.name)) else {
+            topics.push(denied(topic));
+            continue;
+        };
         // Sends all requests before waiting for the first result.
         let mut asked = Vec::with_capacity(topic.partitions.len());
         for wanted in topic.partitions {
@@ -48,7 +53,7 @@ pub(super) async fn handle(
             asked.push((
                 number,
                 query,
-                service.look_up(&topic.name, number, sent, epoch).await,
+                service.look_up(permit, number, sent, epoch).await,
             ));
         }
         let mut partitions = Vec::with_capacity(asked.len());
@@ -75,6 +80,21 @@ pub(super) async fn handle(
     ListOffsetsResponse {
         topics,
         ..ListOffsetsResponse::default()
+    }
+}
+
+fn denied(topic: ListOffsetsTopic) -> ListOffsetsTopicResponse {
+    let partitions = topic
+        .partitions
+        .iter()
+        .map(|it| ListOffsetsPartitionResponse {
+            partition_index: it.partition_index,
+            error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            ..ListOffsetsPartitionResponse::default()
+        });
+    ListOffsetsTopicResponse {
+        partitions: partitions.collect(),
+        name: topic.name,
     }
 }
 

@@ -1,12 +1,14 @@
 //! Metadata: returns the nodes, the topics and the leaders of their partitions. Creates missing topics if
-//! the client and the configuration allow it.
+//! the client, the configuration and the ACLs allow it.
 
-use super::error_codes::{create_code, missing_code};
-use super::operations::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS, operations};
+use super::error_codes::{create_code, denied, missing_code};
+use super::operations::{cluster_operations, operations};
+use crate::services::RequestContext;
 use crate::services::metadata::{
     self, Broker, NoLeader, PartitionState, brokers_for_clients, controller,
 };
-use crate::services::{RequestContext, topics};
+use crate::services::security::access::{Permit, Topic, op};
+use crate::services::topics::{self, NotCreated};
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::messages::metadata::{
@@ -33,8 +35,10 @@ pub(super) async fn handle(
     };
     let mut topics = answer_topics(context, &request, version).await;
     for topic in &mut topics {
-        let asked = request.include_topic_authorized_operations;
-        topic.topic_authorized_operations = operations(asked, TOPIC_OPERATIONS);
+        let asked = request.include_topic_authorized_operations
+            && topic.error_code != ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        let name = topic.name.as_deref().unwrap_or_default();
+        topic.topic_authorized_operations = operations(context, asked, &Topic(name));
     }
     MetadataResponse {
         brokers: brokers_for_clients(context)
@@ -44,9 +48,9 @@ pub(super) async fn handle(
         cluster_id: Some(context.node.cluster_id.clone()),
         controller_id: controller(context),
         topics,
-        cluster_authorized_operations: operations(
+        cluster_authorized_operations: cluster_operations(
+            context,
             request.include_cluster_authorized_operations,
-            CLUSTER_OPERATIONS,
         ),
         ..MetadataResponse::default()
     }
@@ -61,38 +65,45 @@ async fn answer_topics(
         // In version 0, an empty list means all topics.
         Some(topics) if !(version == 0 && topics.is_empty()) => topics,
         _ => {
-            return context
-                .node
-                .image()
-                .topics()
-                .map(|topic| describe(context, topic))
-                .collect();
+            let image = context.node.image();
+            let topics = image.topics();
+            let visible =
+                topics.filter_map(|it| context.may_in(&image, op::Describe, Topic(&**it)));
+            return visible.map(|it| describe(context, it)).collect();
         }
     };
     let mut failed = BTreeMap::new();
     if request.allow_auto_topic_creation {
         let names = asked.iter().filter_map(|topic| topic.name.as_deref());
-        failed = topics::create_missing(context, names.collect()).await;
+        let visible = names.filter(|name| context.may(op::Describe, Topic(name)).is_some());
+        failed = topics::create_missing(context, visible.collect()).await;
     }
     let image = context.node.image();
+    let found = |topic: &TopicImage| {
+        let permit = context.permit_in(&image, op::Describe, Topic(topic));
+        Ok(describe(context, permit.map_err(|it| denied(&it))?))
+    };
+    let missing = |name: &str| {
+        let permit = context.permit_in(&image, op::Describe, Topic(name));
+        match (&permit, failed.get(name)) {
+            (Err(error), _) | (_, Some(NotCreated::Denied(error))) => denied(error),
+            (_, Some(NotCreated::Failed(error))) => create_code(error),
+            (_, None) => missing_code(name),
+        }
+    };
     let answer = |topic: &MetadataRequestTopic| match &topic.name {
         // Java clients send an empty name with the id.
-        Some(name) if topic.topic_id == Uuid::ZERO => match image.topic(name) {
-            Some(topic) => describe(context, topic),
-            None => {
-                let code = failed
-                    .get(name)
-                    .map_or_else(|| missing_code(name), create_code);
-                unknown(Some(name.clone()), Uuid::ZERO, code)
-            }
-        },
-        _ => match image.topic_by_id(topic.topic_id) {
-            Some(topic) => describe(context, topic),
-            None => {
-                let name = (version < NULL_NAME_FROM).then(String::new);
-                unknown(name, topic.topic_id, ErrorCode::UNKNOWN_TOPIC_ID)
-            }
-        },
+        Some(name) if topic.topic_id == Uuid::ZERO => {
+            let topic = image.topic(name).ok_or_else(|| missing(name));
+            let described = topic.and_then(|it| found(it));
+            described.unwrap_or_else(|code| unknown(Some(name.clone()), Uuid::ZERO, code))
+        }
+        _ => {
+            let by_id = image.topic_by_id(topic.topic_id);
+            let described = by_id.map_or(Err(ErrorCode::UNKNOWN_TOPIC_ID), |it| found(it));
+            let name = (version < NULL_NAME_FROM).then(String::new);
+            described.unwrap_or_else(|code| unknown(name, topic.topic_id, code))
+        }
     };
     asked.iter().map(answer).collect()
 }
@@ -106,12 +117,15 @@ fn unknown(name: Option<String>, topic_id: Uuid, error_code: ErrorCode) -> Metad
     }
 }
 
-fn describe(context: RequestContext<'_>, image: &TopicImage) -> MetadataResponseTopic {
+type MayDescribe<'a> = Permit<op::Describe, Topic<&'a TopicImage>>;
+
+fn describe(context: RequestContext<'_>, permit: MayDescribe<'_>) -> MetadataResponseTopic {
+    let topic = &permit.resource().0.topic;
     MetadataResponseTopic {
-        name: Some(image.topic.name.clone()),
-        topic_id: image.topic.id,
-        is_internal: is_internal(&image.topic.name),
-        partitions: describe_partitions(context, image, 0..image.topic.partitions.len()),
+        name: Some(topic.name.clone()),
+        topic_id: topic.id,
+        is_internal: is_internal(&topic.name),
+        partitions: describe_partitions(context, permit, 0..topic.partitions.len()),
         ..MetadataResponseTopic::default()
     }
 }
@@ -119,11 +133,11 @@ fn describe(context: RequestContext<'_>, image: &TopicImage) -> MetadataResponse
 /// Describes some partitions of a topic. The range must be in bounds.
 pub(super) fn describe_partitions(
     context: RequestContext<'_>,
-    image: &TopicImage,
+    permit: MayDescribe<'_>,
     range: Range<usize>,
 ) -> Vec<MetadataResponsePartition> {
     let first = i32::try_from(range.start).expect("a limited number");
-    let states = metadata::describe_partitions(context, &image.topic.partitions[range]);
+    let states = metadata::describe_partitions(context, permit, range);
     (first..).zip(states).map(to_response).collect()
 }
 

@@ -8,6 +8,7 @@ mod admin;
 mod api_versions;
 mod create_topics;
 mod delete_topics;
+mod each_topic;
 mod error_codes;
 mod fetch;
 mod find_coordinator;
@@ -31,6 +32,7 @@ mod transactions;
 
 use crate::net::Timer;
 use crate::services::{NodeContext, RequestContext};
+pub(crate) use api_versions::answer as api_versions_response;
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_kafka::api::supported_range;
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};

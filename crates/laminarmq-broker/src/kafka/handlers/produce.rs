@@ -16,6 +16,7 @@ use crate::metrics::{Amount, Metrics};
 use crate::net::Timer;
 use crate::services::RequestContext;
 use crate::services::partitions::{Appending, PartitionService, ProduceError, Wait};
+use crate::services::security::access::{Permit, Topic, op};
 use bytes::Bytes;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Appended, ShardError};
@@ -70,6 +71,7 @@ pub(super) async fn start(
     } in request.topic_data
     {
         let mut partitions = Vec::with_capacity(partition_data.len());
+        let permit = context.permit_in(&image, op::Write, Topic(&*name)).ok();
         for data in partition_data {
             let wait = if transactional {
                 Err(ProduceError::Transactional)
@@ -77,7 +79,7 @@ pub(super) async fn start(
                 Wait::of(request.acks)
             };
             partitions.push(
-                StartedPartition::start(context, &image, &name, data, wait, frame_length).await,
+                StartedPartition::start(context, &image, permit, data, wait, frame_length).await,
             );
         }
         topics.push(StartedTopic { name, partitions });
@@ -99,11 +101,11 @@ pub(super) fn wait_max(acks: i16, timeout_ms: i32) -> Duration {
 }
 
 impl StartedPartition {
-    /// Validates a batch and hands it to its partition, unless `wait` is an error.
+    /// Validates a batch and hands it to its partition, unless `wait` is an error or there is no permit.
     pub(super) async fn start(
         context: RequestContext<'_>,
         image: &Image,
-        topic: &str,
+        permit: Option<Permit<op::Write, Topic<&str>>>,
         data: PartitionProduceData,
         wait: Result<Wait, ProduceError>,
         frame_length: usize,
@@ -113,9 +115,10 @@ impl StartedPartition {
             data.index,
             detach(data.records.unwrap_or_default(), frame_length),
         );
-        let appending = match wait {
-            Ok(wait) => service.produce(topic, index, records, wait).await,
-            Err(error) => Err(error),
+        let appending = match (wait, permit) {
+            (Ok(wait), Some(permit)) => service.produce(permit, index, records, wait).await,
+            (Ok(_), None) => Err(ProduceError::Denied),
+            (Err(error), _) => Err(error),
         };
         match appending {
             Ok(Appending {

@@ -5,6 +5,7 @@ use super::produce::{StartedPartition, failed_silently, wait_max};
 use super::{encode, unwritable};
 use crate::net::Timer;
 use crate::services::partitions::Wait;
+use crate::services::security::access::{Topic, op};
 use crate::services::{NodeContext, RequestContext};
 use laminarmq_kafka::messages::ProduceResponse;
 use laminarmq_kafka::messages::produce::{
@@ -46,8 +47,9 @@ pub(crate) async fn start(
         records: Some(records),
     };
     let wait = Wait::of(acks);
-    let topic = to.topic();
-    let partition = StartedPartition::start(context, &image, topic, data, wait, frame_length).await;
+    let permit = context.permit_in(&image, op::Write, Topic(to.topic())).ok();
+    let partition =
+        StartedPartition::start(context, &image, permit, data, wait, frame_length).await;
     Started {
         wants_answer: acks != 0,
         wait: wait_max(acks, timeout_ms),

@@ -2,15 +2,17 @@
 
 use crate::services::RequestContext;
 use crate::services::metadata::{in_sync, leader};
+use crate::services::security::access::{Permit, Topic, op};
 use laminarmq_core::metadata::Image;
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchRequest, PartitionData};
 
-/// Returns, for each partition of a fetch in order, the response that names a follower instead of having records. Empty if the
-/// consumer has no rack, or that of this node.
+/// Returns, for each partition of the topics with a permit, the response that names a follower instead of having records. Empty if
+/// the consumer has no rack, or that of this node.
 pub(super) fn redirects(
     context: RequestContext<'_>,
     image: &Image,
     request: &FetchRequest,
+    permits: &[Option<Permit<op::Read, Topic<&str>>>],
 ) -> Vec<Option<PartitionData>> {
     let is_near = |node: i32| image.registry().rack_of(node) == Some(&request.rack_id);
     if request.rack_id.is_empty() || is_near(context.node.node_id) {
@@ -44,6 +46,8 @@ pub(super) fn redirects(
     request
         .topics
         .iter()
+        .zip(permits)
+        .filter_map(|(topic, permit)| permit.and(Some(topic)))
         .flat_map(|topic| topic.partitions.iter().map(|it| redirect(&topic.topic, it)))
         .collect()
 }

@@ -87,7 +87,7 @@ requests! {
     DeleteTopics(it), Request => delete_topics::handle(context, it, version).await;
     CreatePartitions(it), Request => create_partitions::handle(context, it).await;
     DescribeTopicPartitions(it), Request => topic_partitions::describe(context, &it);
-    ElectLeaders(it), Request => elect_leaders::handle(context, it).await;
+    ElectLeaders(it), Request => elect_leaders::handle(context, it, version).await;
     AlterPartitionReassignments(it), Request => reassignments::alter(context, it).await;
     ListPartitionReassignments(it), Request => reassignments::list(context, it);
     DescribeLogDirs(it), Response => describe_log_dirs::handle(context, it).await;
@@ -113,16 +113,17 @@ requests! {
     DeleteGroups(it), Response => delete_groups::handle(context, it).await;
 
     // Transactions
-    DescribeTransactions(it), Request => transactions::describe(it);
+    DescribeTransactions(it), Request => transactions::describe(context, it);
     ListTransactions(it), Request => transactions::list(it);
 
     // Security
-    SaslHandshake(_), Request => security::no_sasl();
     DescribeAcls(it), Request => acls::describe(context, it);
     CreateAcls(it), Request => acls::create(context, it).await;
     DeleteAcls(it), Request => acls::delete(context, it).await;
     DescribeUserScramCredentials(it), Request => scram_credentials::describe(context, it);
     AlterUserScramCredentials(it), Request => scram_credentials::alter(context, it).await;
+    SaslHandshake(_), Request => security::misplaced_handshake();
+    SaslAuthenticate(_), Request => security::misplaced_token();
     CreateDelegationToken(_), Request => delegation_tokens::create();
     RenewDelegationToken(_), Request => delegation_tokens::renew();
     ExpireDelegationToken(_), Request => delegation_tokens::expire();

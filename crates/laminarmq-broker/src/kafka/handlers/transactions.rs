@@ -1,5 +1,8 @@
 //! DescribeTransactions and ListTransactions. Transactions are not supported, so there are none.
 
+use super::error_codes::denied;
+use crate::services::RequestContext;
+use crate::services::security::access::{TransactionalId, op};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_transactions::TransactionState;
 use laminarmq_kafka::messages::{
@@ -19,9 +22,15 @@ const STATES: [&str; 8] = [
     "PrepareEpochFence",
 ];
 
-pub(super) fn describe(request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
-    let state = |transactional_id| TransactionState {
-        error_code: ErrorCode::TRANSACTIONAL_ID_NOT_FOUND,
+pub(super) fn describe(
+    context: RequestContext<'_>,
+    request: DescribeTransactionsRequest,
+) -> DescribeTransactionsResponse {
+    let state = |transactional_id: String| TransactionState {
+        error_code: match context.permit(op::Describe, TransactionalId(&transactional_id)) {
+            Ok(_) => ErrorCode::TRANSACTIONAL_ID_NOT_FOUND,
+            Err(error) => denied(&error),
+        },
         transactional_id,
         ..TransactionState::default()
     };

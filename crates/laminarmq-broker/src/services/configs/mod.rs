@@ -3,13 +3,16 @@
 mod node_settings;
 
 use super::change::within;
+use super::security::access::{Cluster, Denied, Group, Permit, Topic, op};
 use super::{ChangeError, RequestContext};
 use crate::base::log_levels;
 use crate::limits::CHANGE_WAIT_MAX;
+use laminarmq_core::access::Op;
 use laminarmq_core::metadata::{
     AlterError, Alteration, Image, ResourceAlteration, SettingsChange, TopicImage,
 };
 use laminarmq_core::topics::{Described, Resource, describe_group, describe_loggers};
+use std::marker::PhantomData;
 
 /// Something that has configs.
 #[derive(Debug)]
@@ -17,6 +20,30 @@ pub(crate) enum ConfigResource {
     Topic(String),
     /// A broker or its loggers are those of this node.
     Other(Resource),
+}
+
+/// A resource for which the authorizer has allowed `O`. The configs of brokers and loggers belong to the cluster.
+#[derive(Debug)]
+pub(crate) struct ConfigPermit<O>(ConfigResource, PhantomData<O>);
+
+impl ConfigResource {
+    pub(crate) fn permit<O: Op>(
+        self,
+        context: RequestContext<'_>,
+        operation: O,
+        detail: &str,
+    ) -> Result<ConfigPermit<O>, Denied> {
+        match &self {
+            Self::Topic(name) => context.permit_for(operation, Topic(name), detail).map(drop),
+            Self::Other(Resource::Group(name)) => {
+                context.permit_for(operation, Group(name), detail).map(drop)
+            }
+            Self::Other(Resource::Broker(_) | Resource::Loggers(_)) => {
+                context.permit_for(operation, Cluster, detail).map(drop)
+            }
+        }?;
+        Ok(ConfigPermit(self, PhantomData))
+    }
 }
 
 /// Why the configs of a resource were not changed.
@@ -34,10 +61,12 @@ const ONGOING: &str = "the configs are still being changed";
 pub(crate) fn describe(
     context: RequestContext<'_>,
     image: &Image,
-    resource: &ConfigResource,
+    permit: &ConfigPermit<op::DescribeConfigs>,
 ) -> Option<Vec<Described>> {
-    Some(match resource {
-        ConfigResource::Topic(name) => of_topic(context, image, image.topic(name)?),
+    Some(match &permit.0 {
+        ConfigResource::Topic(name) => {
+            image.describe_configs(image.topic(name)?, context.node.config.topic_defaults())
+        }
         ConfigResource::Other(Resource::Broker(None)) => {
             image.dynamic_configs().describe_all_nodes()
         }
@@ -56,23 +85,26 @@ pub(crate) fn describe(
 pub(crate) fn of_topic(
     context: RequestContext<'_>,
     image: &Image,
-    topic: &TopicImage,
+    permit: Permit<op::DescribeConfigs, Topic<&TopicImage>>,
 ) -> Vec<Described> {
-    image.describe_configs(topic, context.node.config.topic_defaults())
+    image.describe_configs(
+        permit.into_resource().0,
+        context.node.config.topic_defaults(),
+    )
 }
 
 /// Returns one result per change, in order, once the configs are persisted and in effect. The topics are changed by one command,
 /// after the other resources.
 pub(crate) async fn alter(
     context: RequestContext<'_>,
-    changes: Vec<(ConfigResource, SettingsChange)>,
+    changes: Vec<(ConfigPermit<op::AlterConfigs>, SettingsChange)>,
     validate_only: bool,
 ) -> Vec<Altered> {
     if let Err(error) = ChangeError::check_count(changes.len(), "resources") {
         return vec![Err(ConfigChangeError::Change(error)); changes.len()];
     }
     let (mut results, mut topics) = (Vec::new(), Vec::new());
-    for (resource, change) in changes {
+    for (ConfigPermit(resource, _), change) in changes {
         results.push(match resource {
             ConfigResource::Topic(topic) => {
                 topics.push(Alteration { topic, change });

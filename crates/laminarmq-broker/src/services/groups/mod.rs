@@ -5,6 +5,7 @@ mod offsets;
 use super::RequestContext;
 use super::metadata::leader;
 use super::monitoring::EndOffsets;
+use super::security::access::{Cluster, Group, Permit, op};
 use crate::limits::GROUP_SEGMENT_BYTES;
 use laminarmq_core::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
@@ -14,13 +15,16 @@ use laminarmq_core::metadata::{CreateError, NewTopic};
 use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_replica::GroupId;
 pub(crate) use offsets::{
-    OffsetCommit, OffsetError, PartitionCommit, Partitions, TopicOffsets, commit_offsets,
+    FetchedOffsets, OffsetCommit, OffsetError, PartitionCommit, Partitions, commit_offsets,
     delete_offsets, fetch_offsets,
 };
 
 /// The node that leads the partition that stores the group, if it is known.
-pub(crate) fn coordinator(context: RequestContext<'_>, group: &str) -> Option<i32> {
-    leader(context, raft_group(context, group)?).map(|(node, _)| node)
+pub(crate) fn coordinator(
+    context: RequestContext<'_>,
+    permit: Permit<op::Describe, Group<&str>>,
+) -> Option<i32> {
+    leader(context, raft_group(context, permit.name())?).map(|(node, _)| node)
 }
 
 fn raft_group(context: RequestContext<'_>, group: &str) -> Option<GroupId> {
@@ -31,7 +35,10 @@ fn raft_group(context: RequestContext<'_>, group: &str) -> Option<GroupId> {
 
 /// Creates the topic `__consumer_offsets` if it does not exist. It always uses `flush=sync` and has no
 /// retention limits, regardless of the defaults of the broker: the group coordinator truncates its log.
-pub(crate) async fn create_topic(context: RequestContext<'_>) -> Result<(), String> {
+pub(crate) async fn create_topic(
+    context: RequestContext<'_>,
+    _: Permit<op::Describe, Group<&str>>,
+) -> Result<(), String> {
     if context.node.image().topic(GROUPS_TOPIC).is_some() {
         return Ok(());
     }
@@ -69,8 +76,24 @@ pub(crate) async fn create_topic(context: RequestContext<'_>) -> Result<(), Stri
     Err(why)
 }
 
-/// Sends a request to the coordinator of a group. The response has the same kind as the request.
-pub(crate) async fn ask(context: RequestContext<'_>, group: String, request: Request) -> Answer {
+/// Sends the request of a member to the coordinator of its group. The response has the same kind as the request.
+pub(crate) async fn ask(
+    context: RequestContext<'_>,
+    permit: Permit<op::Read, Group<String>>,
+    request: Request,
+) -> Answer {
+    use Request::{Heartbeat, Join, Leave, Sync};
+    let is_of_member = matches!(request, Join(_) | Sync(_) | Heartbeat { .. } | Leave { .. });
+    assert!(is_of_member, "other requests need other permits");
+    send(context, permit, request).await
+}
+
+async fn send<O>(
+    context: RequestContext<'_>,
+    permit: Permit<O, Group<String>>,
+    request: Request,
+) -> Answer {
+    let Group(group) = permit.into_resource();
     if is_blocked(context, &group) {
         return request.refuse(GroupError::NotCoordinator);
     }
@@ -93,25 +116,32 @@ pub(crate) fn mismatch(answer: &Answer) -> ! {
     unreachable!("the response does not match the request: {answer:?}")
 }
 
-/// The groups that this node coordinates.
+/// Those of the groups of this node that the caller may describe; with that right for the cluster, all of them.
 pub(crate) async fn list(context: RequestContext<'_>) -> Result<Vec<GroupSummary>, GroupError> {
-    context.node.groups.list().await
+    let mut groups = context.node.groups.list().await?;
+    if context.may(op::Describe, Cluster).is_none() {
+        groups.retain(|it| context.may(op::Describe, Group(&it.group)).is_some());
+    }
+    Ok(groups)
 }
 
 /// A group that does not exist is described as dead.
 pub(crate) async fn describe(
     context: RequestContext<'_>,
-    group: String,
+    permit: Permit<op::Describe, Group<String>>,
 ) -> Result<Description, GroupError> {
-    match ask(context, group, Request::Describe).await {
+    match send(context, permit, Request::Describe).await {
         Answer::Describe(result) => result,
         other => mismatch(&other),
     }
 }
 
 /// Deletes a group without members.
-pub(crate) async fn delete(context: RequestContext<'_>, group: String) -> Result<(), GroupError> {
-    match ask(context, group, Request::Delete).await {
+pub(crate) async fn delete(
+    context: RequestContext<'_>,
+    permit: Permit<op::Delete, Group<String>>,
+) -> Result<(), GroupError> {
+    match send(context, permit, Request::Delete).await {
         Answer::Delete(result) => result,
         other => mismatch(&other),
     }

@@ -1,8 +1,11 @@
 //! The committed offsets of groups. They are stored by topic id, so a recreated topic has none.
+//!
+//! Each function takes the permit for the group, and asks for those of the topics.
 
-use super::{ask, mismatch};
+use super::{mismatch, send};
 use crate::limits::OFFSET_METADATA_BYTES_MAX;
 use crate::services::RequestContext;
+use crate::services::security::access::{Group, Permit, Topic, op};
 use laminarmq_core::groups::{
     Answer, Commit, CommittedOffset, GroupError, MemberRef, NewOffset, OffsetKey, Request,
 };
@@ -20,6 +23,8 @@ type ByPartition = Vec<(String, Vec<(i32, Result<(), OffsetError>)>)>;
 /// Why the offset of a partition was not changed.
 #[derive(Debug, Clone)]
 pub(crate) enum OffsetError {
+    /// The caller lacks the right for the topic.
+    Denied,
     UnknownPartition,
     MetadataTooLarge,
     Group(GroupError),
@@ -46,17 +51,17 @@ pub(crate) struct PartitionCommit {
 /// Returns once the valid offsets are synced to disk on a quorum.
 pub(crate) async fn commit_offsets(
     context: RequestContext<'_>,
-    group: String,
+    permit: Permit<op::Read, Group<String>>,
     commit: OffsetCommit,
 ) -> ByPartition {
     let image = context.node.image();
     let (mut offsets, mut results) = (Vec::new(), ByPartition::new());
     for (topic, partitions) in commit.topics {
+        let permit = permit_to_read(context, &topic);
         let accept = |it: PartitionCommit| {
-            (
-                it.partition,
-                check(&image, &topic, it).map(|it| offsets.push(it)),
-            )
+            let number = it.partition;
+            let checked = permit.clone().and_then(|permit| check(&image, permit, it));
+            (number, checked.map(|it| offsets.push(it)))
         };
         let partitions = partitions.into_iter().map(accept).collect();
         results.push((topic, partitions));
@@ -68,12 +73,22 @@ pub(crate) async fn commit_offsets(
         offsets,
         retention_ms: commit.retention_ms,
     };
-    let answer = ask(context, group, Request::Commit(commit)).await;
+    let answer = send(context, permit, Request::Commit(commit)).await;
     let partitions = results.iter_mut().flat_map(|(_, partitions)| partitions);
     for ((_, result), key) in partitions.filter(|(_, result)| result.is_ok()).zip(keys) {
         *result = result_of(key, &answer).map_err(OffsetError::Group);
     }
     results
+}
+
+type MayRead<'a> = Permit<op::Read, Topic<&'a str>>;
+
+fn permit_to_read<'a>(
+    context: RequestContext<'_>,
+    topic: &'a str,
+) -> Result<MayRead<'a>, OffsetError> {
+    let permit = context.permit(op::Read, Topic(topic));
+    permit.map_err(|_| OffsetError::Denied)
 }
 
 /// The result of a commit for one of its partitions.
@@ -88,7 +103,11 @@ fn result_of(key: OffsetKey, answer: &Answer) -> Result<(), GroupError> {
     }
 }
 
-fn check(image: &Image, topic: &str, commit: PartitionCommit) -> Result<NewOffset, OffsetError> {
+fn check(
+    image: &Image,
+    topic: MayRead<'_>,
+    commit: PartitionCommit,
+) -> Result<NewOffset, OffsetError> {
     let key = offset_key(image, topic, commit.partition)?;
     if commit.metadata.as_ref().map_or(0, String::len) > OFFSET_METADATA_BYTES_MAX {
         return Err(OffsetError::MetadataTooLarge);
@@ -101,9 +120,9 @@ fn check(image: &Image, topic: &str, commit: PartitionCommit) -> Result<NewOffse
     })
 }
 
-fn offset_key(image: &Image, topic: &str, partition: i32) -> Result<OffsetKey, OffsetError> {
+fn offset_key(image: &Image, topic: MayRead<'_>, partition: i32) -> Result<OffsetKey, OffsetError> {
     let topic = image
-        .topic(topic)
+        .topic(topic.name())
         .filter(|it| it.topic.partition(partition).is_some());
     let topic = topic.ok_or(OffsetError::UnknownPartition)?.topic.id;
     Ok(OffsetKey { topic, partition })
@@ -112,42 +131,82 @@ fn offset_key(image: &Image, topic: &str, partition: i32) -> Result<OffsetKey, O
 /// Deletes the offsets of topics that no member is subscribed to.
 pub(crate) async fn delete_offsets(
     context: RequestContext<'_>,
-    group: String,
+    permit: Permit<op::Delete, Group<String>>,
     wanted: Partitions,
 ) -> Result<ByPartition, GroupError> {
     let image = context.node.image();
-    let known = wanted.iter().map(|(topic, partitions)| {
-        let keys = partitions
-            .iter()
-            .filter_map(|it| offset_key(&image, topic, *it).ok());
+    let look_up = |(topic, partitions): (String, Vec<i32>)| {
+        let permit = permit_to_read(context, &topic);
+        let key = |it| {
+            (
+                it,
+                permit
+                    .clone()
+                    .and_then(|topic| offset_key(&image, topic, it)),
+            )
+        };
+        let keys: Vec<_> = partitions.into_iter().map(key).collect();
+        (topic, keys)
+    };
+    let wanted: Vec<_> = wanted.into_iter().map(look_up).collect();
+    let known = wanted.iter().map(|(topic, keys)| {
+        let keys = keys.iter().filter_map(|(_, key)| key.clone().ok());
         (topic.clone(), keys.collect())
     });
     let topics = known.collect();
-    let results = match ask(context, group, Request::DeleteOffsets { topics }).await {
+    let results = match send(context, permit, Request::DeleteOffsets { topics }).await {
         Answer::DeleteOffsets(results) => results?,
         other => mismatch(&other),
     };
     let topics = wanted
         .into_iter()
         .zip(results)
-        .map(|((topic, partitions), result)| {
+        .map(|((topic, keys), result)| {
             let result = result.map_err(OffsetError::Group);
-            let of_partition = |it| (it, offset_key(&image, &topic, it).and(result.clone()));
-            let partitions = partitions.into_iter().map(of_partition).collect();
-            (topic, partitions)
+            let keys = keys.into_iter();
+            (
+                topic,
+                keys.map(|(it, key)| (it, key.and(result.clone())))
+                    .collect(),
+            )
         });
     Ok(topics.collect())
 }
 
-/// Returns the offsets of the `wanted` partitions in request order, or all offsets of the group. Missing topics and groups have none.
+#[derive(Debug, Default)]
+pub(crate) struct FetchedOffsets {
+    pub(crate) found: TopicOffsets,
+    /// The requested topics that the caller may not describe.
+    pub(crate) denied: Partitions,
+}
+
+/// Returns the offsets of the `wanted` partitions in request order, or those of all topics that the caller may describe. Missing
+/// topics and groups have none.
 pub(crate) async fn fetch_offsets(
     context: RequestContext<'_>,
-    group: String,
+    permit: Permit<op::Describe, Group<String>>,
+    wanted: Option<Partitions>,
+) -> Result<FetchedOffsets, GroupError> {
+    let Some(wanted) = wanted else {
+        let mut found = fetch(context, permit, None).await?;
+        found.retain(|(topic, _)| context.may(op::Describe, Topic(topic)).is_some());
+        let denied = Partitions::new();
+        return Ok(FetchedOffsets { found, denied });
+    };
+    let is_allowed = |topic: &(String, _)| context.permit(op::Describe, Topic(topic)).is_ok();
+    let (wanted, denied) = wanted.into_iter().partition(is_allowed);
+    let found = fetch(context, permit, Some(wanted)).await?;
+    Ok(FetchedOffsets { found, denied })
+}
+
+async fn fetch(
+    context: RequestContext<'_>,
+    permit: Permit<op::Describe, Group<String>>,
     wanted: Option<Partitions>,
 ) -> Result<TopicOffsets, GroupError> {
     let image = context.node.image();
     let keys = wanted.as_ref().map(|topics| keys(&image, topics));
-    let answer = ask(context, group, Request::Fetch { keys }).await;
+    let answer = send(context, permit, Request::Fetch { keys }).await;
     let offsets = match answer {
         Answer::Fetch(Ok(offsets)) => offsets,
         Answer::Fetch(Err(error)) => return Err(error),

@@ -12,6 +12,7 @@ use super::plan::{Target, plan};
 use super::read::{Batches, Plan, read};
 use crate::base::routing::Waiter;
 use crate::services::NodeContext;
+use crate::services::security::access::{Permit, Topic, op};
 use laminarmq_core::shard::{ReadFrom, ShardError};
 use laminarmq_replica::FetchQuery;
 use std::pin::pin;
@@ -37,19 +38,16 @@ impl PartitionService<'_> {
         }
     }
 
-    /// Looks up a partition for [`Self::fetch`]. `topic` is a name or an id. A negative `epoch` matches every leader.
+    /// Looks up a partition for [`Self::fetch`]. A negative `epoch` matches every leader.
     pub(crate) fn target(
         self,
-        topic: &str,
+        permit: Permit<op::Read, Topic<&str>>,
         partition: i32,
         query: Option<FetchQuery>,
         epoch: i32,
         from: ReadFrom,
     ) -> Target {
-        let found = self
-            .image
-            .topic_by_name_or_id(topic)
-            .and_then(|it| it.topic.partition(partition));
+        let found = self.image.partition(permit.name(), partition);
         let group = found.map(|it| it.group).ok_or(ShardError::NoPartition);
         Target {
             place: group.and_then(|group| Ok((group, self.route(group)?))),

@@ -2,6 +2,7 @@
 
 use super::{PartitionService, Pending};
 use crate::limits::LOOKUP_INFLATION_BYTES_MAX;
+use crate::services::security::access::{Permit, Topic, op};
 use laminarmq::FileEnv;
 use laminarmq_core::groups::record_times;
 use laminarmq_core::shard::{Input, Lookup, ShardError};
@@ -19,7 +20,7 @@ impl PartitionService<'_> {
     /// Sends a lookup to the shard. A negative `epoch` matches every leader. See [`Self::found`].
     pub(crate) async fn look_up(
         self,
-        topic: &str,
+        permit: Permit<op::Describe, Topic<&str>>,
         partition: i32,
         query: OffsetQuery,
         epoch: i32,
@@ -33,7 +34,7 @@ impl PartitionService<'_> {
             },
             reply,
         };
-        self.send(self.group(topic, partition), input).await
+        self.send(self.group(permit.name(), partition), input).await
     }
 
     /// Completes a lookup. `None`: there is no such offset.

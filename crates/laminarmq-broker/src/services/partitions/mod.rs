@@ -1,7 +1,7 @@
 //! The partition service: produce, fetch, offset lookups and trims, independent of the protocol of the caller.
 //!
-//! It looks up the partition, checks that the principal may use it, applies the limits of the topic and of the node, and
-//! hands the request to the shard.
+//! It looks up the partition of the topic in the permit, applies the limits of the topic and of the node, and hands the request
+//! to the shard.
 
 mod compression;
 mod empty_batches;

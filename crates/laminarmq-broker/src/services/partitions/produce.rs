@@ -7,6 +7,7 @@ use super::{PartitionService, ProduceError};
 use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use crate::metrics::Amount;
 use crate::services::NodeContext;
+use crate::services::security::access::{Permit, Topic, op};
 use bytes::Bytes;
 use laminarmq_core::shard::{Ack, Append, Appended, Input, ShardError};
 use laminarmq_core::topics::{TimestampType, TopicSettings};
@@ -52,16 +53,16 @@ impl PartitionService<'_> {
     #[inline]
     pub(crate) async fn produce(
         self,
-        topic: &str,
+        permit: Permit<op::Write, Topic<&str>>,
         partition: i32,
         records: Bytes,
         wait: Wait,
     ) -> Result<Appending, ProduceError> {
-        let context = self.context;
+        let (context, topic) = (self.context, permit.name());
         if context.failure.is_set() {
             return Err(ShardError::Failed.into());
         }
-        self.authorize_change(topic)?;
+        self.guard_internal(topic)?;
         let topic = self
             .image
             .topic(topic)

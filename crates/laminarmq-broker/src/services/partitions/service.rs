@@ -2,6 +2,7 @@
 
 use crate::base::routing::{Route, ShardInput};
 use crate::limits::READS_PER_INPUT;
+use crate::services::security::access::{Cluster, Permit, op};
 use crate::services::{Caller, NodeContext, Principal, RequestContext};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, Retention, ShardError};
@@ -39,7 +40,8 @@ impl<'a> PartitionService<'a> {
         }
     }
 
-    pub(super) fn authorize_change(self, topic: &str) -> Result<(), ShardError> {
+    /// Only the broker changes its own topics, whatever the ACLs allow.
+    pub(super) fn guard_internal(self, topic: &str) -> Result<(), ShardError> {
         match self.caller.principal {
             Principal::Broker => Ok(()),
             _ if is_internal(topic) => Err(ShardError::InternalTopic),
@@ -87,7 +89,7 @@ impl<'a> PartitionService<'a> {
         group: GroupId,
         retention: Retention,
     ) -> Result<Option<Offset>, ShardError> {
-        self.authorize_change(topic)?;
+        self.guard_internal(topic)?;
         let Ok(route) = self.route(group) else {
             return Ok(None);
         };
@@ -106,7 +108,11 @@ impl<'a> PartitionService<'a> {
     }
 
     /// Requests the sizes of these partitions from the shards. Deleted partitions are left out.
-    pub(crate) async fn measure(self, groups: Vec<GroupId>) -> BTreeMap<GroupId, u64> {
+    pub(crate) async fn measure(
+        self,
+        _: Permit<op::Describe, Cluster>,
+        groups: Vec<GroupId>,
+    ) -> BTreeMap<GroupId, u64> {
         let mut by_shard = BTreeMap::<usize, Vec<GroupId>>::new();
         for group in groups {
             if let Ok(route) = self.route(group) {

@@ -1,6 +1,7 @@
 //! Deletes the oldest records of a partition on request.
 
 use super::{PartitionService, Pending, TrimError};
+use crate::services::security::access::{Permit, Topic, op};
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_replica::{GroupId, Offset, TrimTo};
 
@@ -15,12 +16,13 @@ impl PartitionService<'_> {
     /// Deletes the records before an offset; `None` is invalid in any log. The result is the new log start offset.
     pub(crate) async fn trim(
         self,
-        topic: &str,
+        permit: Permit<op::DeleteRecords, Topic<&str>>,
         partition: i32,
         to: Option<TrimTo>,
         compacted: Compacted,
     ) -> Result<Pending<Offset>, TrimError> {
-        self.authorize_change(topic)?;
+        let topic = permit.name();
+        self.guard_internal(topic)?;
         let group = self.group(topic, partition)?;
         if compacted == Compacted::Reject {
             self.check_policy(topic, group)?;

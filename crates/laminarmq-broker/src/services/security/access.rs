@@ -10,10 +10,11 @@ pub(crate) use laminarmq_core::access::{
     Cluster, Denied, Group, Permit, Topic, TransactionalId, op,
 };
 use laminarmq_core::metadata::{Image, Operation};
+use std::sync::Arc;
 
 #[derive(Debug)]
 pub(crate) struct Access {
-    pub(super) authorizer: Authorizer,
+    pub(crate) authorizer: Authorizer,
 }
 
 impl Access {
@@ -79,10 +80,29 @@ impl RequestContext<'_> {
 
     /// For what a response leaves out silently, such as the topics of a listing. That is no denial.
     pub(crate) fn may<O: Op, R: Resource>(self, operation: O, resource: R) -> Option<Permit<O, R>> {
-        match self.verdict(&self.node.image(), operation, resource) {
+        self.may_in(&self.node.image(), operation, resource)
+    }
+
+    pub(crate) fn may_in<O: Op, R: Resource>(
+        self,
+        image: &Image,
+        operation: O,
+        resource: R,
+    ) -> Option<Permit<O, R>> {
+        match self.verdict(image, operation, resource) {
             Verdict::Allowed(permit) | Verdict::Tolerated(permit, _) => Some(permit),
             Verdict::Denied(_) => None,
         }
+    }
+
+    /// The latest metadata, if permits that were obtained with `image` may no longer be valid.
+    pub(crate) fn acls_changed_since(self, image: &Image) -> Option<Arc<Image>> {
+        if self.node.security.access.authorizer.enforcement() == Enforcement::Off {
+            return None;
+        }
+        let latest = self.node.image.borrow();
+        let is_same = Arc::ptr_eq(&latest.security().acls, &image.security().acls);
+        (!is_same).then(|| Arc::clone(&latest))
     }
 
     /// The operations that the caller may perform, as Kafka's bit field.

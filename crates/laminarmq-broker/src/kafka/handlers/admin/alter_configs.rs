@@ -2,7 +2,8 @@
 //! changes some. Both respond once the configs are persisted and in effect.
 
 use super::{Refused, resource_of};
-use crate::kafka::handlers::error_codes::{change_error, config_error};
+use crate::kafka::handlers::error_codes::{change_error, config_error, denial};
+use crate::services::security::access::op;
 use crate::services::{ChangeError, RequestContext, configs};
 use laminarmq_core::metadata::SettingsChange;
 use laminarmq_core::topics::{Edit, Operation};
@@ -116,9 +117,12 @@ async fn alter(
                 ErrorCode::INVALID_REQUEST,
                 "duplicate resource in the request".to_owned(),
             )),
-            Ok(()) => {
-                change.and_then(|it| Ok((resource_of(context, resource.0, &resource.1)?, it)))
-            }
+            Ok(()) => change.and_then(|change| {
+                let detail = format!("configs={} validate_only={validate_only}", names(&change));
+                let resource = resource_of(context, resource.0, &resource.1)?;
+                let permit = resource.permit(context, op::AlterConfigs, &detail);
+                Ok((permit.map_err(|it| denial(&it))?, change))
+            }),
         };
         answers.push((resource, parsed.map(|it| changes.push(it)).err()));
     }
@@ -128,6 +132,15 @@ async fn alter(
         *refused = result.err().as_ref().map(config_error);
     }
     answers
+}
+
+/// For the audit log. Without the values, because a client may try to set a password.
+fn names(change: &SettingsChange) -> String {
+    let names: Vec<&str> = match change {
+        SettingsChange::Replace(pairs) => pairs.iter().map(|(name, _)| &**name).collect(),
+        SettingsChange::Edit(edits) => edits.iter().map(|it| &*it.name).collect(),
+    };
+    names.join(",")
 }
 
 fn to_response(refused: Option<Refused>) -> (ErrorCode, Option<String>) {

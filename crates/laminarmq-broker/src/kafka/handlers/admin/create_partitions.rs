@@ -2,8 +2,10 @@
 
 use super::Refused;
 use crate::kafka::handlers::change_wait_of;
-use crate::kafka::handlers::error_codes::{change_error, grow_code};
+use crate::kafka::handlers::each_topic::change_permitted;
+use crate::kafka::handlers::error_codes::{denial, grow_code};
 use crate::limits::CHANGE_WAIT_MAX;
+use crate::services::security::access::{Topic, op};
 use crate::services::{RequestContext, topics};
 use laminarmq_core::metadata::{GrowError, Growth};
 use laminarmq_kafka::ErrorCode;
@@ -18,16 +20,18 @@ pub(in crate::kafka) async fn handle(
 ) -> CreatePartitionsResponse {
     let wait = change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     let names: Vec<_> = request.topics.iter().map(|t| t.name.clone()).collect();
-    let growths = request.topics.into_iter().map(growth).collect();
-    let refusal = |error: GrowError| (grow_code(&error), error.to_string());
-    let refused = match topics::add_partitions(context, growths, request.validate_only, wait).await
-    {
-        Ok(results) => results
-            .into_iter()
-            .map(|it| it.err().map(refusal))
-            .collect(),
-        Err(error) => vec![Some(change_error(&error)); names.len()],
+    let validate_only = request.validate_only;
+    let permit = |topic: CreatePartitionsTopic| {
+        let detail = format!("partitions={} validate_only={validate_only}", topic.count);
+        let permit = context.permit_for(op::Alter, Topic(growth(topic)), &detail);
+        permit.map_err(|it| denial(&it))
     };
+    let results = change_permitted(
+        request.topics.into_iter().map(permit),
+        |permits| topics::add_partitions(context, permits, validate_only, wait),
+        |error: GrowError| (grow_code(&error), error.to_string()),
+    );
+    let refused = results.await.into_iter().map(Result::err);
     let result = |(name, refused): (String, Option<Refused>)| {
         let (error_code, error_message) = match refused {
             Some((code, why)) => (code, Some(why)),

@@ -3,10 +3,11 @@
 //! segments at a time.
 
 use crate::kafka::handlers::change_wait_of;
-use crate::kafka::handlers::error_codes::{shard_error_code, trim_code};
+use crate::kafka::handlers::error_codes::{denied, shard_error_code, trim_code};
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::services::RequestContext;
 use crate::services::partitions::{Compacted, PartitionService};
+use crate::services::security::access::{Topic, op};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::delete_records::{
     DeleteRecordsPartitionResult, DeleteRecordsTopic, DeleteRecordsTopicResult, TRIM_CLIENT_ID,
@@ -17,6 +18,9 @@ use tokio::time::{Instant, timeout_at};
 
 /// Stands for the high watermark.
 const EVERYTHING: i64 = -1;
+
+/// The audit log has the offsets of this many partitions of a topic.
+const AUDITED_PARTITIONS_MAX: usize = 32;
 
 pub(in crate::kafka) async fn handle(
     context: RequestContext<'_>,
@@ -31,6 +35,10 @@ pub(in crate::kafka) async fn handle(
     };
     let mut topics = Vec::with_capacity(request.topics.len());
     for DeleteRecordsTopic { name, partitions } in request.topics {
+        let offsets = partitions.iter().take(AUDITED_PARTITIONS_MAX);
+        let offsets = offsets.map(|it| format!("{}:{}", it.partition_index, it.offset));
+        let detail = format!("offsets={}", offsets.collect::<Vec<_>>().join(","));
+        let permit = context.permit_for(op::DeleteRecords, Topic(&*name), &detail);
         // Sends all requests before waiting for the first result.
         let mut asked = Vec::with_capacity(partitions.len());
         for wanted in &partitions {
@@ -38,16 +46,19 @@ pub(in crate::kafka) async fn handle(
                 EVERYTHING => Some(TrimTo::HighWatermark),
                 offset => u64::try_from(offset).ok().map(Offset).map(TrimTo::Offset),
             };
-            let answer = service
-                .trim(&name, wanted.partition_index, to, compacted)
-                .await;
+            let answer = match &permit {
+                Ok(permit) => {
+                    let trim = service.trim(*permit, wanted.partition_index, to, compacted);
+                    trim.await.map_err(|error| trim_code(&error))
+                }
+                Err(error) => Err(denied(error)),
+            };
             asked.push((wanted.partition_index, answer));
         }
         let mut partitions = Vec::with_capacity(asked.len());
         for (partition_index, asked) in asked {
             let result = async {
-                let pending = asked.map_err(|error| trim_code(&error))?;
-                pending
+                asked?
                     .result()
                     .await
                     .map_err(|error| shard_error_code(&error))

@@ -1,6 +1,6 @@
 //! DescribeCluster: returns the nodes, as in the Metadata response, without topics.
 
-use crate::kafka::handlers::operations::{CLUSTER_OPERATIONS, operations};
+use crate::kafka::handlers::operations::cluster_operations;
 use crate::services::RequestContext;
 use crate::services::metadata::{Broker, brokers, controller, unreachable_nodes};
 use laminarmq_kafka::ErrorCode;
@@ -49,9 +49,9 @@ pub(in crate::kafka) fn handle(
         cluster_id: context.node.cluster_id.clone(),
         controller_id: controller(context),
         brokers: brokers(context).into_iter().map(broker).collect(),
-        cluster_authorized_operations: operations(
+        cluster_authorized_operations: cluster_operations(
+            context,
             request.include_cluster_authorized_operations,
-            CLUSTER_OPERATIONS,
         ),
         ..DescribeClusterResponse::default()
     }

@@ -1,8 +1,9 @@
 //! DescribeConfigs: returns the configs of topics, the broker, its loggers and groups, with their sources.
 
 use super::{NODE, Refused, resource_of};
-use crate::kafka::handlers::error_codes::missing_code;
+use crate::kafka::handlers::error_codes::{denial, missing_code};
 use crate::limits::SETTINGS_RESOURCES_MAX;
+use crate::services::security::access::op;
 use crate::services::{RequestContext, configs};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::topics::{Described, find_dynamic};
@@ -62,11 +63,12 @@ fn find(
     wanted: Wanted,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Refused> {
     let name = &resource.resource_name;
-    let found = configs::describe(
+    let permit = resource_of(context, resource.resource_type, name)?.permit(
         context,
-        image,
-        &resource_of(context, resource.resource_type, name)?,
+        op::DescribeConfigs,
+        "",
     );
+    let found = configs::describe(context, image, &permit.map_err(|it| denial(&it))?);
     let described =
         found.ok_or_else(|| (missing_code(name), "there is no such topic".to_owned()))?;
     let keys = resource.configuration_keys.as_deref().unwrap_or_default();

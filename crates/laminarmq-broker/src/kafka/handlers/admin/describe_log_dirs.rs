@@ -1,8 +1,10 @@
 //! DescribeLogDirs: returns the sizes of partitions, and the total and free space of the data directory's
 //! disk.
 
+use crate::kafka::handlers::error_codes::denied;
 use crate::services::RequestContext;
 use crate::services::partitions::PartitionService;
+use crate::services::security::access::{Cluster, op};
 use laminarmq_core::metadata::Image;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_log_dirs::{
@@ -17,12 +19,21 @@ pub(in crate::kafka) async fn handle(
     context: RequestContext<'_>,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
+    let permit = match context.permit(op::Describe, Cluster) {
+        Ok(permit) => permit,
+        Err(error) => {
+            return DescribeLogDirsResponse {
+                error_code: denied(&error),
+                ..DescribeLogDirsResponse::default()
+            };
+        }
+    };
     let image = context.node.image();
     let service = PartitionService::new(context, &image);
     let wanted = wanted(&image, request.topics);
     let groups = wanted.iter().flat_map(|topic| &topic.partitions);
     let bytes = service
-        .measure(groups.map(|(_, group)| *group).collect())
+        .measure(permit, groups.map(|(_, group)| *group).collect())
         .await;
     let topic = |topic: WantedTopic| {
         let partitions = topic.partitions.iter();

@@ -1,8 +1,10 @@
 //! ListConfigResources: the resources that DescribeConfigs can describe.
 
 use super::{CLIENT_METRICS, GROUP, LOGGER, NODE, TOPIC};
+use crate::kafka::handlers::error_codes::denied;
 use crate::services::RequestContext;
 use crate::services::metadata::brokers;
+use crate::services::security::access::{Cluster, op};
 use laminarmq_core::topics::Resource;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_config_resources::ConfigResource;
@@ -16,6 +18,12 @@ pub(in crate::kafka) fn handle(
     request: &ListConfigResourcesRequest,
     version: i16,
 ) -> ListConfigResourcesResponse {
+    if let Err(error) = context.permit(op::DescribeConfigs, Cluster) {
+        return ListConfigResourcesResponse {
+            error_code: denied(&error),
+            ..ListConfigResourcesResponse::default()
+        };
+    }
     let types = &request.resource_types;
     // There are no client metrics subscriptions.
     let is_known = |kind: &i8| [TOPIC, NODE, LOGGER, CLIENT_METRICS, GROUP].contains(kind);

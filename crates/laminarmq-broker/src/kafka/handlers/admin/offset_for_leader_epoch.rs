@@ -4,7 +4,9 @@
 use crate::kafka::handlers::error_codes::shard_error_code;
 use crate::services::RequestContext;
 use crate::services::partitions::PartitionService;
+use crate::services::security::access::{Topic, op};
 use laminarmq_core::shard::ShardError;
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderTopic, OffsetForLeaderTopicResult,
 };
@@ -19,6 +21,16 @@ pub(in crate::kafka) async fn handle(
     let service = PartitionService::new(context, &image);
     let mut topics = Vec::with_capacity(request.topics.len());
     for OffsetForLeaderTopic { topic, partitions } in request.topics {
+        let Ok(permit) = context.permit_in(&image, op::Describe, Topic(&*topic)) else {
+            let partitions = partitions.iter().map(|it| EpochEndOffset {
+                partition: it.partition,
+                error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                ..EpochEndOffset::default()
+            });
+            let partitions = partitions.collect();
+            topics.push(OffsetForLeaderTopicResult { topic, partitions });
+            continue;
+        };
         // Sends all requests before waiting for the first result.
         let mut asked = Vec::with_capacity(partitions.len());
         for wanted in &partitions {
@@ -27,7 +39,7 @@ pub(in crate::kafka) async fn handle(
                 u32::try_from(wanted.leader_epoch).map_or(Term(u32::MAX), Term),
             );
             let lookup =
-                service.look_up(&topic, wanted.partition, query, wanted.current_leader_epoch);
+                service.look_up(permit, wanted.partition, query, wanted.current_leader_epoch);
             asked.push((wanted.partition, lookup.await));
         }
         let mut partitions = Vec::with_capacity(asked.len());

@@ -3,9 +3,10 @@
 use super::Refused;
 use crate::engine::controller::{LevelError, LevelRequest};
 use crate::kafka::handlers::change_wait_of;
-use crate::kafka::handlers::error_codes::change_code;
+use crate::kafka::handlers::error_codes::{change_code, denied};
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::services::RequestContext;
+use crate::services::security::access::{Cluster, Permit, op};
 use laminarmq_core::features::{self, FeatureLevel};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::update_features::{FeatureUpdateKey, UpdatableFeatureResult};
@@ -19,10 +20,27 @@ pub(in crate::kafka) async fn handle(
     context: RequestContext<'_>,
     request: UpdateFeaturesRequest,
 ) -> UpdateFeaturesResponse {
+    let permit = match context.permit_for(
+        op::Alter,
+        Cluster,
+        &format!("validate_only={}", request.validate_only),
+    ) {
+        Ok(permit) => permit,
+        Err(error) => {
+            return UpdateFeaturesResponse {
+                error_code: denied(&error),
+                error_message: Some(error.to_string()),
+                ..UpdateFeaturesResponse::default()
+            };
+        }
+    };
     let wait = change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     let mut results = Vec::new();
     for update in &request.feature_updates {
-        let updating = timeout(wait, finalize(context, update, request.validate_only));
+        let updating = timeout(
+            wait,
+            finalize(context, permit, update, request.validate_only),
+        );
         let refused = updating.await.unwrap_or_else(|_| {
             let why = "timed out; the level may still be finalized".to_owned();
             Err((ErrorCode::REQUEST_TIMED_OUT, why))
@@ -49,6 +67,7 @@ pub(in crate::kafka) async fn handle(
 
 async fn finalize(
     context: RequestContext<'_>,
+    _: Permit<op::Alter, Cluster>,
     update: &FeatureUpdateKey,
     validate_only: bool,
 ) -> Result<(), Refused> {

@@ -1,6 +1,7 @@
 //! DeleteGroups: deletes groups without members.
 
-use super::code;
+use super::{code, permit};
+use crate::services::security::access::op;
 use crate::services::{RequestContext, groups};
 use laminarmq_kafka::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
@@ -12,7 +13,10 @@ pub(in crate::kafka) async fn handle(
 ) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in request.groups_names {
-        let error_code = code(&groups::delete(context, group_id.clone()).await);
+        let error_code = match permit(context, op::Delete, group_id.clone()) {
+            Ok(permit) => code(&groups::delete(context, permit).await),
+            Err(denied) => denied,
+        };
         results.push(DeletableGroupResult {
             group_id,
             error_code,

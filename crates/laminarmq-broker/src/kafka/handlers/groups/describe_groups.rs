@@ -1,7 +1,8 @@
 //! DescribeGroups.
 
-use super::group_code;
-use crate::kafka::handlers::operations::{GROUP_OPERATIONS, operations};
+use super::{group_code, permit};
+use crate::kafka::handlers::operations::operations;
+use crate::services::security::access::{Group, op};
 use crate::services::{RequestContext, groups};
 use laminarmq_core::groups::{Description, GroupStateName, MemberDescription};
 use laminarmq_kafka::ErrorCode;
@@ -19,7 +20,18 @@ pub(in crate::kafka) async fn handle(
 ) -> DescribeGroupsResponse {
     let mut groups = Vec::with_capacity(request.groups.len());
     for group in request.groups {
-        let mut described = match groups::describe(context, group.clone()).await {
+        let permit = match permit(context, op::Describe, group.clone()) {
+            Ok(permit) => permit,
+            Err(error_code) => {
+                groups.push(DescribedGroup {
+                    error_code,
+                    group_id: group,
+                    ..DescribedGroup::default()
+                });
+                continue;
+            }
+        };
+        let mut described = match groups::describe(context, permit).await {
             Ok(description)
                 if description.state == GroupStateName::Dead && version >= NOT_FOUND_FROM =>
             {
@@ -31,9 +43,9 @@ pub(in crate::kafka) async fn handle(
                 ..DescribedGroup::default()
             },
         };
-        described.group_id = group;
         let asked = request.include_authorized_operations;
-        described.authorized_operations = operations(asked, GROUP_OPERATIONS);
+        described.authorized_operations = operations(context, asked, &Group(&group));
+        described.group_id = group;
         groups.push(described);
     }
     DescribeGroupsResponse {

@@ -1,8 +1,9 @@
 //! JoinGroup: responds once all members have joined.
 
-use super::{ask_patiently, group_code, member, mismatch};
+use super::{ask_patiently, group_code, member, mismatch, permit};
 use crate::kafka::handlers::Peer;
 use crate::services::RequestContext;
+use crate::services::security::access::op;
 use bytes::Bytes;
 use laminarmq_core::groups::{Answer, Join, JoinRefused, Joined, MemberRef, Request};
 use laminarmq_kafka::messages::join_group::{
@@ -22,9 +23,19 @@ pub(in crate::kafka) async fn handle(
     request: JoinGroupRequest,
     version: i16,
 ) -> JoinGroupResponse {
+    let permit = match permit(context, op::Read, request.group_id) {
+        Ok(permit) => permit,
+        Err(error_code) => {
+            return JoinGroupResponse {
+                error_code,
+                protocol_name: (version < NULL_PROTOCOL_FROM).then(String::new),
+                ..JoinGroupResponse::default()
+            };
+        }
+    };
     if let Some(reason) = &request.reason {
         tracing::debug!(
-            group = request.group_id,
+            group = permit.name(),
             member = request.member_id,
             reason,
             "joins"
@@ -45,7 +56,7 @@ pub(in crate::kafka) async fn handle(
         id_first: version >= ID_FIRST_FROM,
         may_skip_assignment: version >= SKIP_FROM,
     };
-    match ask_patiently(context, peer, request.group_id, Request::Join(join)).await {
+    match ask_patiently(context, peer, permit, Request::Join(join)).await {
         Answer::Join(Ok(joined)) => answer(joined),
         Answer::Join(Err(refused)) => refuse(refused, version),
         other => mismatch(&other),

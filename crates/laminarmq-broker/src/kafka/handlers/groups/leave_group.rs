@@ -1,6 +1,7 @@
 //! LeaveGroup: removes one or more members from a group.
 
-use super::{code, group_code, member, mismatch};
+use super::{code, group_code, member, mismatch, permit};
+use crate::services::security::access::op;
 use crate::services::{RequestContext, groups};
 use laminarmq_core::groups::{Answer, MemberRef, Request};
 use laminarmq_kafka::messages::leave_group::{
@@ -15,6 +16,15 @@ pub(in crate::kafka) async fn handle(
     request: LeaveGroupRequest,
     version: i16,
 ) -> LeaveGroupResponse {
+    let permit = match permit(context, op::Read, request.group_id) {
+        Ok(permit) => permit,
+        Err(error_code) => {
+            return LeaveGroupResponse {
+                error_code,
+                ..LeaveGroupResponse::default()
+            };
+        }
+    };
     let members: Vec<MemberRef> = if version < SEVERAL_FROM {
         vec![member(request.member_id, None)]
     } else {
@@ -23,7 +33,7 @@ pub(in crate::kafka) async fn handle(
             .map(|leaving| {
                 if let Some(reason) = &leaving.reason {
                     tracing::debug!(
-                        group = request.group_id,
+                        group = permit.name(),
                         member = leaving.member_id,
                         reason,
                         "leaves"
@@ -36,7 +46,7 @@ pub(in crate::kafka) async fn handle(
     let leave = Request::Leave {
         members: members.clone(),
     };
-    let results = match groups::ask(context, request.group_id, leave).await {
+    let results = match groups::ask(context, permit, leave).await {
         Answer::Leave(Ok(results)) => results,
         Answer::Leave(Err(error)) => {
             return LeaveGroupResponse {

@@ -12,9 +12,11 @@ pub(super) mod offset_fetch;
 pub(super) mod sync_group;
 
 use super::Peer;
-use super::error_codes::{group_code, offset_code};
+use super::error_codes::{denied, group_code, offset_code};
 use crate::services::RequestContext;
 use crate::services::groups::{self, OffsetError, mismatch};
+use crate::services::security::access::{Group, Permit, op};
+use laminarmq_core::access::Op;
 use laminarmq_core::groups::{Answer, GroupError, MemberRef, Request};
 use laminarmq_kafka::ErrorCode;
 
@@ -23,17 +25,26 @@ use laminarmq_kafka::ErrorCode;
 async fn ask_patiently(
     context: RequestContext<'_>,
     peer: &Peer,
-    group: String,
+    permit: Permit<op::Read, Group<String>>,
     request: Request,
 ) -> Answer {
     let gone = request.refuse(GroupError::NotCoordinator);
     let (mut left, mut stopping) = (peer.gone.clone(), context.node.stopping.clone());
     tokio::select! {
         biased;
-        answer = groups::ask(context, group, request) => answer,
+        answer = groups::ask(context, permit, request) => answer,
         _ = left.wait_for(|left| *left) => gone,
         _ = stopping.wait_for(|stop| *stop) => gone,
     }
+}
+
+fn permit<O: Op>(
+    context: RequestContext<'_>,
+    operation: O,
+    group: String,
+) -> Result<Permit<O, Group<String>>, ErrorCode> {
+    let permit = context.permit(operation, Group(group));
+    permit.map_err(|error| denied(&error))
 }
 
 fn code<T>(result: &Result<T, GroupError>) -> ErrorCode {

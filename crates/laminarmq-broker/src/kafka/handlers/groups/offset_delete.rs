@@ -1,8 +1,9 @@
 //! OffsetDelete: deletes committed offsets of topics that no member is subscribed to.
 
-use super::{code, offset_result};
+use super::{code, offset_result, permit};
 use crate::services::RequestContext;
 use crate::services::groups::delete_offsets;
+use crate::services::security::access::op;
 use laminarmq_kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
@@ -12,6 +13,15 @@ pub(in crate::kafka) async fn handle(
     context: RequestContext<'_>,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
+    let permit = match permit(context, op::Delete, request.group_id) {
+        Ok(permit) => permit,
+        Err(error_code) => {
+            return OffsetDeleteResponse {
+                error_code,
+                ..OffsetDeleteResponse::default()
+            };
+        }
+    };
     let topics = request.topics.into_iter();
     let wanted = topics.map(|it| {
         (
@@ -19,7 +29,7 @@ pub(in crate::kafka) async fn handle(
             it.partitions.iter().map(|it| it.partition_index).collect(),
         )
     });
-    let results = delete_offsets(context, request.group_id, wanted.collect()).await;
+    let results = delete_offsets(context, permit, wanted.collect()).await;
     let error_code = code(&results);
     let partition = |(partition_index, result)| OffsetDeleteResponsePartition {
         partition_index,

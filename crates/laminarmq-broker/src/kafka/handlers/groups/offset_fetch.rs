@@ -2,9 +2,10 @@
 //! offset -1 and no error, also for missing topics and groups. The metadata is never null, as in Kafka:
 //! clients rely on it.
 
-use super::group_code;
+use super::{group_code, permit};
 use crate::services::RequestContext;
-use crate::services::groups::{Partitions, TopicOffsets, fetch_offsets};
+use crate::services::groups::{FetchedOffsets, Partitions, fetch_offsets};
+use crate::services::security::access::op;
 use laminarmq_core::groups::CommittedOffset;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_fetch::{
@@ -51,6 +52,25 @@ pub(in crate::kafka) async fn handle(
     }
 }
 
+/// The partitions of a topic with their offsets, and the error of all of them.
+type Listed = (String, Vec<(i32, CommittedOffset)>, ErrorCode);
+
+async fn fetch(
+    context: RequestContext<'_>,
+    group: String,
+    wanted: Wanted,
+) -> Result<Vec<Listed>, ErrorCode> {
+    let fetched = fetch_offsets(context, permit(context, op::Describe, group)?, wanted).await;
+    let FetchedOffsets { found, denied } = fetched.map_err(|it| group_code(&it))?;
+    let found = found.into_iter().map(|(name, partitions)| {
+        let partitions = partitions.into_iter();
+        let offsets = partitions.map(|(it, found)| (it, found.unwrap_or(NEVER_COMMITTED)));
+        (name, offsets.collect(), ErrorCode::NONE)
+    });
+    let denied = failed(denied, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    Ok(found.chain(denied).collect())
+}
+
 /// The response in versions with a single group.
 async fn one(
     context: RequestContext<'_>,
@@ -58,32 +78,23 @@ async fn one(
     wanted: Wanted,
     version: i16,
 ) -> OffsetFetchResponse {
-    let (error_code, found) = match fetch_offsets(context, group, wanted.clone())
-        .await
-        .map_err(|it| group_code(&it))
-    {
+    let (error_code, found) = match fetch(context, group, wanted.clone()).await {
         Ok(found) => (ErrorCode::NONE, found),
         // Earlier versions return the error with each partition.
-        Err(code) if version < GROUP_ERROR_FROM => (code, missing(wanted.unwrap_or_default())),
+        Err(code) if version < GROUP_ERROR_FROM => (code, failed(wanted.unwrap_or_default(), code)),
         Err(code) => (code, Vec::new()),
     };
-    let partition = |(partition_index, found): (i32, Option<CommittedOffset>)| {
-        let found = found.unwrap_or(NEVER_COMMITTED);
-        OffsetFetchResponsePartition {
-            partition_index,
-            committed_offset: found.offset,
-            committed_leader_epoch: found.leader_epoch,
-            metadata: Some(found.metadata.unwrap_or_default()),
-            error_code: if version < GROUP_ERROR_FROM {
-                error_code
-            } else {
-                ErrorCode::NONE
-            },
-        }
-    };
-    let topic = |(name, partitions): (String, Vec<_>)| OffsetFetchResponseTopic {
-        name,
-        partitions: partitions.into_iter().map(partition).collect(),
+    let topic = |(name, partitions, error_code): Listed| {
+        let partition =
+            |(partition_index, found): (i32, CommittedOffset)| OffsetFetchResponsePartition {
+                partition_index,
+                committed_offset: found.offset,
+                committed_leader_epoch: found.leader_epoch,
+                metadata: Some(found.metadata.unwrap_or_default()),
+                error_code,
+            };
+        let partitions = partitions.into_iter().map(partition).collect();
+        OffsetFetchResponseTopic { name, partitions }
     };
     OffsetFetchResponse {
         topics: found.into_iter().map(topic).collect(),
@@ -97,26 +108,21 @@ async fn of_several(
     group: String,
     wanted: Wanted,
 ) -> OffsetFetchResponseGroup {
-    let (error_code, found) = match fetch_offsets(context, group.clone(), wanted)
-        .await
-        .map_err(|it| group_code(&it))
-    {
+    let (error_code, found) = match fetch(context, group.clone(), wanted).await {
         Ok(found) => (ErrorCode::NONE, found),
         Err(code) => (code, Vec::new()),
     };
-    let partition = |(partition_index, found): (i32, Option<CommittedOffset>)| {
-        let found = found.unwrap_or(NEVER_COMMITTED);
-        OffsetFetchResponsePartitions {
-            partition_index,
-            committed_offset: found.offset,
-            committed_leader_epoch: found.leader_epoch,
-            metadata: Some(found.metadata.unwrap_or_default()),
-            error_code: ErrorCode::NONE,
-        }
-    };
-    let topic = |(name, partitions): (String, Vec<_>)| OffsetFetchResponseTopics {
-        name,
-        partitions: partitions.into_iter().map(partition).collect(),
+    let topic = |(name, partitions, error_code): Listed| {
+        let partition =
+            |(partition_index, found): (i32, CommittedOffset)| OffsetFetchResponsePartitions {
+                partition_index,
+                committed_offset: found.offset,
+                committed_leader_epoch: found.leader_epoch,
+                metadata: Some(found.metadata.unwrap_or_default()),
+                error_code,
+            };
+        let partitions = partitions.into_iter().map(partition).collect();
+        OffsetFetchResponseTopics { name, partitions }
     };
     OffsetFetchResponseGroup {
         group_id: group,
@@ -133,13 +139,10 @@ const NEVER_COMMITTED: CommittedOffset = CommittedOffset {
     retention_ms: None,
 };
 
-fn missing(wanted: Partitions) -> TopicOffsets {
+fn failed(wanted: Partitions, error_code: ErrorCode) -> Vec<Listed> {
     let of_topic = |(name, partitions): (String, Vec<i32>)| {
-        let partitions = partitions.into_iter();
-        (
-            name,
-            partitions.map(|partition| (partition, None)).collect(),
-        )
+        let offsets = partitions.into_iter().map(|it| (it, NEVER_COMMITTED));
+        (name, offsets.collect(), error_code)
     };
     wanted.into_iter().map(of_topic).collect()
 }

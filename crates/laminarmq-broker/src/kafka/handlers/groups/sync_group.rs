@@ -1,8 +1,9 @@
 //! SyncGroup: responds once the group leader has sent the assignments and they are persisted.
 
-use super::{ask_patiently, group_code, member, mismatch};
+use super::{ask_patiently, group_code, member, mismatch, permit};
 use crate::kafka::handlers::Peer;
 use crate::services::RequestContext;
+use crate::services::security::access::op;
 use laminarmq_core::groups::{Answer, Request, Sync};
 use laminarmq_kafka::messages::sync_group::{
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
@@ -13,6 +14,15 @@ pub(in crate::kafka) async fn handle(
     peer: &Peer,
     request: SyncGroupRequest,
 ) -> SyncGroupResponse {
+    let permit = match permit(context, op::Read, request.group_id) {
+        Ok(permit) => permit,
+        Err(error_code) => {
+            return SyncGroupResponse {
+                error_code,
+                ..SyncGroupResponse::default()
+            };
+        }
+    };
     let assignment = |one: SyncGroupRequestAssignment| (one.member_id, one.assignment);
     let sync = Sync {
         generation: request.generation_id,
@@ -21,7 +31,7 @@ pub(in crate::kafka) async fn handle(
         protocol: request.protocol_name,
         assignments: request.assignments.into_iter().map(assignment).collect(),
     };
-    match ask_patiently(context, peer, request.group_id, Request::Sync(sync)).await {
+    match ask_patiently(context, peer, permit, Request::Sync(sync)).await {
         Answer::Sync(Ok(synced)) => SyncGroupResponse {
             protocol_type: Some(synced.protocol_type),
             protocol_name: Some(synced.protocol),

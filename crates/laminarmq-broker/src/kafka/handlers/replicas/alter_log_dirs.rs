@@ -1,6 +1,7 @@
 //! AlterReplicaLogDirs: a node has a single log directory, so replicas can only stay where they are.
 
 use crate::services::RequestContext;
+use crate::services::security::access::{Cluster, op};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopic,
@@ -13,6 +14,7 @@ pub(in crate::kafka) fn handle(
     context: RequestContext<'_>,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
+    let is_denied = context.permit(op::Alter, Cluster).is_err();
     let image = context.node.image();
     // The path in DescribeLogDirs.
     let own = std::path::absolute(&context.node.config.data_dir);
@@ -22,6 +24,7 @@ pub(in crate::kafka) fn handle(
         let is_own = Path::new(&path) == own;
         for AlterReplicaLogDirTopic { name, partitions } in topics {
             let code = |partition| match image.partition(&name, partition) {
+                _ if is_denied => ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
                 _ if !is_own => ErrorCode::LOG_DIR_NOT_FOUND,
                 None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 Some(partition) if context.node.router.route(partition.group).is_none() => {

@@ -6,6 +6,7 @@ use crate::limits::CHANGE_WAIT_MAX;
 use crate::services::RequestContext;
 use crate::services::leaders;
 use crate::services::metadata::leader;
+use crate::services::security::access::{Cluster, op};
 use laminarmq_core::metadata::{Image, TopicPartition};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::elect_leaders::{
@@ -18,12 +19,19 @@ use tokio::time::timeout;
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
+/// First version with an error code for the whole request.
+const ERROR_FROM: i16 = 1;
+
 type Refused = (ErrorCode, &'static str);
 
 pub(in crate::kafka) async fn handle(
     context: RequestContext<'_>,
     request: ElectLeadersRequest,
+    version: i16,
 ) -> ElectLeadersResponse {
+    let Ok(permit) = context.permit(op::Alter, Cluster) else {
+        return denied(request, version);
+    };
     if ![PREFERRED, UNCLEAN].contains(&request.election_type) {
         return ElectLeadersResponse {
             error_code: ErrorCode::INVALID_REQUEST,
@@ -43,7 +51,7 @@ pub(in crate::kafka) async fn handle(
     }
     let wait = change_wait_of(request.timeout_ms, CHANGE_WAIT_MAX);
     // The results below report the partitions that were not transferred in time.
-    let _ = timeout(wait, leaders::elect(context, &misplaced)).await;
+    let _ = timeout(wait, leaders::elect(context, permit, &misplaced)).await;
     misplaced.retain(|partition| has_preferred_leader(context, partition));
     let elected: BTreeSet<_> = misplaced.iter().map(|partition| partition.group).collect();
     let result = |TopicPartitions { topic, partitions }| {
@@ -69,6 +77,28 @@ pub(in crate::kafka) async fn handle(
     let results = topics.into_iter().map(result);
     let results = results.filter(|it| !is_all || !it.partition_result.is_empty());
     ElectLeadersResponse {
+        replica_election_results: results.collect(),
+        ..ElectLeadersResponse::default()
+    }
+}
+
+fn denied(request: ElectLeadersRequest, version: i16) -> ElectLeadersResponse {
+    let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    let partition = |partition_id| PartitionResult {
+        partition_id,
+        error_code,
+        error_message: None,
+    };
+    let topics = request.topic_partitions.into_iter().flatten();
+    let results = topics.map(|it| ReplicaElectionResult {
+        topic: it.topic,
+        partition_result: it.partitions.into_iter().map(partition).collect(),
+    });
+    ElectLeadersResponse {
+        error_code: match version < ERROR_FROM {
+            true => ErrorCode::NONE,
+            false => error_code,
+        },
         replica_election_results: results.collect(),
         ..ElectLeadersResponse::default()
     }

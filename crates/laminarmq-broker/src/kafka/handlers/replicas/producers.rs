@@ -1,9 +1,9 @@
 //! DescribeProducers: the idempotent producers of partitions that this node leads.
 
-use crate::kafka::handlers::error_codes::shard_error_code;
+use crate::kafka::handlers::error_codes::{denied, shard_error_code};
 use crate::limits::DESCRIBED_PRODUCERS_MAX;
-use crate::services::RequestContext;
-use laminarmq_core::metadata::Image;
+use crate::services::security::access::{Permit, Topic, op};
+use crate::services::{RequestContext, producers};
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_producers::{
@@ -18,7 +18,6 @@ pub(in crate::kafka) async fn describe(
     context: RequestContext<'_>,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
-    let image = context.node.image();
     let mut left = DESCRIBED_PRODUCERS_MAX;
     let mut topics = Vec::with_capacity(request.topics.len());
     for TopicRequest {
@@ -27,8 +26,15 @@ pub(in crate::kafka) async fn describe(
     } in request.topics
     {
         let mut partitions = Vec::with_capacity(partition_indexes.len());
+        let permit = context.permit(op::Read, Topic(&*name));
         for partition_index in partition_indexes {
-            let found = find(context, &image, &name, partition_index, left).await;
+            let found = match &permit {
+                Ok(permit) => find(context, *permit, partition_index, left).await,
+                Err(error) => Err((
+                    denied(error),
+                    "the user lacks the right Read on the topic".to_owned(),
+                )),
+            };
             let partition = match found {
                 Ok(active_producers) => {
                     left -= active_producers.len();
@@ -58,25 +64,14 @@ pub(in crate::kafka) async fn describe(
 /// The producers of a partition, at most `max`.
 async fn find(
     context: RequestContext<'_>,
-    image: &Image,
-    topic: &str,
+    permit: Permit<op::Read, Topic<&str>>,
     partition: i32,
     max: usize,
 ) -> Result<Vec<ProducerState>, Refused> {
     let refused = |refusal: ShardError| (shard_error_code(&refusal), refusal.to_string());
-    let partition = image.partition(topic, partition);
-    let group = partition
-        .ok_or_else(|| refused(ShardError::NoPartition))?
-        .group;
-    let found = context
-        .node
-        .describe_replica(group)
-        .await
-        .map_err(refused)?;
-    if !found.is_leader {
-        return Err(refused(ShardError::NotLeader));
-    }
-    if found.producers.len() > max {
+    let found = producers::describe(context, permit, partition).await;
+    let found = found.map_err(refused)?;
+    if found.len() > max {
         let why = format!(
             "more than {DESCRIBED_PRODUCERS_MAX} producers in one response; request fewer partitions"
         );
@@ -91,5 +86,5 @@ async fn find(
         coordinator_epoch: -1,
         current_txn_start_offset: -1,
     };
-    Ok(found.producers.into_iter().map(state).collect())
+    Ok(found.into_iter().map(state).collect())
 }

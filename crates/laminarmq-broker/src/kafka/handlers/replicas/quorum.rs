@@ -1,7 +1,8 @@
 //! DescribeQuorum: the Raft group of the cluster metadata.
 
 use crate::cluster::{Quorum, QuorumMember};
-use crate::kafka::handlers::error_codes::shard_error_code;
+use crate::kafka::handlers::error_codes::{denied, shard_error_code};
+use crate::services::security::access::{Cluster, op};
 use crate::services::{RequestContext, quorum};
 use laminarmq_core::ids::NodeId;
 use laminarmq_kafka::ErrorCode;
@@ -18,7 +19,17 @@ pub(in crate::kafka) async fn describe(
     context: RequestContext<'_>,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
-    let found = quorum::describe(context).await;
+    let permit = match context.permit(op::Describe, Cluster) {
+        Ok(permit) => permit,
+        Err(error) => {
+            return DescribeQuorumResponse {
+                error_code: denied(&error),
+                error_message: Some(error.to_string()),
+                ..DescribeQuorumResponse::default()
+            };
+        }
+    };
+    let found = quorum::describe(context, permit).await;
     let partition = |topic: &str, partition_index| {
         let found = match &found {
             _ if (topic, partition_index) != (TOPIC, 0) => {

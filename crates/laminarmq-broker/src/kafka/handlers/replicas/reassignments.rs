@@ -1,8 +1,9 @@
 //! AlterPartitionReassignments and ListPartitionReassignments.
 
-use crate::kafka::handlers::error_codes::move_code;
+use crate::kafka::handlers::error_codes::{denied, move_code};
 use crate::services::RequestContext;
 use crate::services::membership::start_moves;
+use crate::services::security::access::{Cluster, op};
 use laminarmq_core::metadata::{MoveError, Topic, TopicPartition, plan_move};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_partition_reassignments::{
@@ -21,6 +22,13 @@ pub(in crate::kafka) fn list(
     context: RequestContext<'_>,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
+    if let Err(error) = context.permit(op::Describe, Cluster) {
+        return ListPartitionReassignmentsResponse {
+            error_code: denied(&error),
+            error_message: Some(error.to_string()),
+            ..ListPartitionReassignmentsResponse::default()
+        };
+    }
     let image = context.node.image();
     let topics = match request.topics {
         None => image
@@ -76,6 +84,18 @@ pub(in crate::kafka) async fn alter(
     context: RequestContext<'_>,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
+    let topics: Vec<_> = request.topics.iter().map(|it| &*it.name).collect();
+    let detail = format!("topics={}", topics.join(","));
+    let permit = match context.permit_for(op::Alter, Cluster, &detail) {
+        Ok(permit) => permit,
+        Err(error) => {
+            return AlterPartitionReassignmentsResponse {
+                error_code: denied(&error),
+                error_message: Some(error.to_string()),
+                ..AlterPartitionReassignmentsResponse::default()
+            };
+        }
+    };
     let image = context.node.image();
     let plan = |topic: &str, wanted: &ReassignablePartition| {
         let planned = plan_move(
@@ -100,7 +120,7 @@ pub(in crate::kafka) async fn alter(
         .flat_map(|topic| topic.partitions.iter().map(|it| plan(&topic.name, it)))
         .collect();
     let moves: Vec<_> = plans.iter().flatten().flatten().cloned().collect();
-    let mut started = start_moves(context, &moves).await.into_iter();
+    let mut started = start_moves(context, permit, &moves).await.into_iter();
     let mut results = plans
         .into_iter()
         .map(|plan| plan?.map_or(Ok(()), |_| started.next().expect("one per move")));

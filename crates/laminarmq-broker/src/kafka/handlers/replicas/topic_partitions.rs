@@ -1,12 +1,13 @@
 //! DescribeTopicPartitions: the partitions of topics in pages, so that a response is small however many there are.
 
-use crate::kafka::handlers::error_codes::missing_code;
+use crate::kafka::handlers::error_codes::{denied, missing_code};
 use crate::kafka::handlers::metadata::describe_partitions;
-use crate::kafka::handlers::operations::TOPIC_OPERATIONS;
 use crate::limits::DESCRIBED_PARTITIONS_MAX;
 use crate::services::RequestContext;
+use crate::services::security::access::{Topic, op};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::topics::is_internal;
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
@@ -20,27 +21,31 @@ pub(in crate::kafka) fn describe(
     request: &DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let image = context.node.image();
-    let (page, next_cursor) = page(&image, request);
-    let topics = page
-        .into_iter()
-        .map(|(name, range)| match image.topic(name) {
-            Some(topic) => DescribeTopicPartitionsResponseTopic {
-                name: Some(name.to_owned()),
-                topic_id: topic.topic.id,
-                is_internal: is_internal(name),
-                partitions: describe_partitions(context, topic, range)
-                    .into_iter()
-                    .map(to_response)
-                    .collect(),
-                topic_authorized_operations: TOPIC_OPERATIONS,
-                ..DescribeTopicPartitionsResponseTopic::default()
-            },
-            None => DescribeTopicPartitionsResponseTopic {
-                error_code: missing_code(name),
-                name: Some(name.to_owned()),
-                ..DescribeTopicPartitionsResponseTopic::default()
-            },
-        });
+    let (page, next_cursor) = page(context, &image, request);
+    let topic = |(name, range): (&str, _)| {
+        let described = match image.topic(name) {
+            Some(topic) => context
+                .permit_in(&image, op::Describe, Topic(&**topic))
+                .map(|permit| {
+                    let partitions = describe_partitions(context, permit, range);
+                    DescribeTopicPartitionsResponseTopic {
+                        topic_id: topic.topic.id,
+                        is_internal: is_internal(name),
+                        partitions: partitions.into_iter().map(to_response).collect(),
+                        topic_authorized_operations: context.operations(permit.resource()),
+                        ..DescribeTopicPartitionsResponseTopic::default()
+                    }
+                }),
+            None => context
+                .permit_in(&image, op::Describe, Topic(name))
+                .map(|_| failed(missing_code(name))),
+        };
+        DescribeTopicPartitionsResponseTopic {
+            name: Some(name.to_owned()),
+            ..described.unwrap_or_else(|error| failed(denied(&error)))
+        }
+    };
+    let topics = page.into_iter().map(topic);
     DescribeTopicPartitionsResponse {
         topics: topics.collect(),
         next_cursor,
@@ -48,15 +53,24 @@ pub(in crate::kafka) fn describe(
     }
 }
 
+fn failed(error_code: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
+    DescribeTopicPartitionsResponseTopic {
+        error_code,
+        ..DescribeTopicPartitionsResponseTopic::default()
+    }
+}
+
 /// The topics of a page with the range of their partitions, in the order of their names, and the start of the next page.
-/// A missing topic has no partitions.
+/// A topic that is missing, or that the caller may not describe, has no partitions.
 fn page<'a>(
+    context: RequestContext<'_>,
     image: &'a Image,
     request: &'a DescribeTopicPartitionsRequest,
 ) -> (Vec<(&'a str, Range<usize>)>, Option<Cursor>) {
+    let is_visible = |name: &str| context.may_in(image, op::Describe, Topic(name)).is_some();
     let names: BTreeSet<&str> = if request.topics.is_empty() {
         let all = image.topics().map(|topic| topic.topic.name.as_str());
-        all.collect()
+        all.filter(|name| is_visible(name)).collect()
     } else {
         let topics = request.topics.iter();
         topics.map(|topic| topic.name.as_str()).collect()
@@ -83,6 +97,7 @@ fn page<'a>(
         }
         let count = image
             .topic(name)
+            .filter(|_| is_visible(name))
             .map_or(0, |topic| topic.topic.partitions.len());
         let start = if *name == from { first.min(count) } else { 0 };
         let end = count.min(start + left);
