@@ -2,6 +2,7 @@
 
 use crate::base::env::Env;
 use crate::config::{BrokerConfig, Certificates};
+use crate::disk::authority_files::AuthorityFiles;
 use crate::limits::security::certificates::{ALERT_DRAIN_BYTES_MAX, ALERT_WAIT_MAX};
 use laminarmq_security::Stream;
 use laminarmq_security::tls::{
@@ -14,12 +15,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 pub(crate) use laminarmq_security::tls::ClientAuth;
-
-/// The certificates of the cluster's own authorities, in the directory `security`.
-pub(crate) const BUNDLE_FILE: &str = "ca.pem";
-
-/// The certificate that the node has issued to itself, with its key.
-pub(crate) const IDENTITY_FILE: &str = "server.key";
 
 /// The node's current certificate, and the authorities of its clients.
 #[derive(Debug)]
@@ -54,7 +49,7 @@ impl ServerTls {
             return Ok(this);
         }
         if let Some(path) = &settings.client_ca {
-            let clients = this.read_clients(path);
+            let clients = read(path).and_then(|it| this.parse_clients(&it));
             this.set_clients(clients.map_err(|error| format!("--tls-client-ca: {error}"))?);
         }
         match &settings.certificates {
@@ -68,9 +63,10 @@ impl ServerTls {
                 );
             }
             Some(Certificates::Managed { .. }) => {
-                this.bundle = Some(config.security_dir().join(BUNDLE_FILE));
+                let files = AuthorityFiles::of(&config.data_dir);
+                this.bundle = Some(files.bundle());
                 // That of the last run serves HTTP until the metadata is replayed.
-                let path = config.security_dir().join(IDENTITY_FILE);
+                let path = files.identity();
                 let identity = (this.read_identity(&path, &path)).or_else(|_| interim(this.now()));
                 this.set_identity(identity.map_err(|error| error.to_string())?);
             }
@@ -125,14 +121,12 @@ impl ServerTls {
         (self.clock.0)()
     }
 
-    /// Blocks.
-    pub(crate) fn read_identity(&self, cert: &Path, key: &Path) -> Result<Identity, TlsError> {
+    fn read_identity(&self, cert: &Path, key: &Path) -> Result<Identity, TlsError> {
         Identity::new(&read(cert)?, &read(key)?, self.now())
     }
 
-    /// Blocks.
-    pub(crate) fn read_clients(&self, path: &Path) -> Result<ClientAuthorities, TlsError> {
-        ClientAuthorities::new(&read(path)?, self.rules.clone())
+    pub(crate) fn parse_clients(&self, file: &Content) -> Result<ClientAuthorities, TlsError> {
+        ClientAuthorities::new(file, self.rules.clone())
     }
 
     pub(crate) fn set_identity(&self, identity: Identity) {
@@ -169,8 +163,8 @@ fn interim(now: i64) -> Result<Identity, TlsError> {
         .0)
 }
 
-/// A pipe could be read only once, and opening it again would block.
-fn read(path: &Path) -> Result<Content, TlsError> {
+/// Blocks. Rejects a pipe: it could be read only once, and opening it again would hang.
+pub(crate) fn read(path: &Path) -> Result<Content, TlsError> {
     if path.metadata().is_ok_and(|it| !it.is_file()) {
         let path = path.display();
         return Err(TlsError::new(format!(

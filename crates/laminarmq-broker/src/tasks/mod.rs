@@ -1,6 +1,7 @@
 //! Periodic work. The [supervisor](crate::base::supervisor) cancels a task when the node stops.
 
 pub(crate) mod balancer;
+pub(crate) mod certificates;
 pub(crate) mod clock_checks;
 pub(crate) mod compaction;
 pub(crate) mod features;

@@ -102,9 +102,9 @@ impl Certificate {
         if now > self.not_after {
             Err(format!("expired at {}; renew it", utc(self.not_after)))
         } else if now < self.not_before {
-            let (start, now) = (utc(self.not_before), utc(now));
+            let start = utc(self.not_before);
             Err(format!(
-                "is not valid before {start}; check the clock of this machine, which shows {now}"
+                "is not valid before {start}; check the clock of this machine"
             ))
         } else {
             Ok(())

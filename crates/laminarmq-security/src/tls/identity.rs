@@ -24,6 +24,12 @@ impl fmt::Debug for Identity {
     }
 }
 
+impl PartialEq for Identity {
+    fn eq(&self, other: &Self) -> bool {
+        self.chain == other.chain
+    }
+}
+
 impl Identity {
     /// `certificates` may be in any order, and may be the same file as `key`.
     pub fn new(certificates: &Content, key: &Content, now: i64) -> Result<Self, TlsError> {

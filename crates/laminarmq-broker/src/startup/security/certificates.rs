@@ -1,15 +1,33 @@
 //! Gets the certificate for clients, and keeps it current.
 
 use crate::base::supervisor::Supervisor;
+use crate::config::Certificates;
 use crate::disk::data_dir::DataDir;
 use crate::services::NodeContext;
 use crate::startup::StartError;
+use crate::tasks::certificates::{Managed, watch_files};
 use std::sync::Arc;
 
 pub(super) async fn prepare(
-    _tasks: &mut Supervisor,
-    _node: &Arc<NodeContext>,
+    tasks: &mut Supervisor,
+    node: &Arc<NodeContext>,
     _dir: &Arc<DataDir>,
 ) -> Result<(), StartError> {
+    if !node.config.has_tls() {
+        return Ok(());
+    }
+    let settings = &node.config.security;
+    let mut has_files = settings.client_ca.is_some();
+    if let Some(Certificates::Managed { lifetime }) = settings.certificates {
+        let managed = Managed::start(node, lifetime).await;
+        tasks.spawn("certificates", managed.map_err(StartError::Security)?.run());
+    } else {
+        has_files = true;
+    }
+    let expiry = node.security.tls.identity().map_or(0, |it| it.expiry());
+    node.metrics.security.certificate_expiry.set(expiry);
+    if has_files {
+        tasks.spawn("certificate files", watch_files(Arc::clone(node)));
+    }
     Ok(())
 }
