@@ -7,6 +7,7 @@
 )]
 
 pub mod node;
+pub mod oauth;
 pub mod sasl;
 mod secret;
 mod stream;

@@ -28,6 +28,15 @@ impl Client {
         }
     }
 
+    /// Only SCRAM uses it.
+    #[must_use]
+    pub fn with_cache(self, cache: &scram::SaltedCache) -> Self {
+        match self.0 {
+            State::Scram(client) => Self(State::Scram(client.with_cache(cache))),
+            _ => self,
+        }
+    }
+
     /// Takes the server's message, and returns the next one to send. `None`: the client is logged in.
     pub fn step(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, SaslError> {
         match &mut self.0 {

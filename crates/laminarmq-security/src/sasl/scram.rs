@@ -15,7 +15,7 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-pub use client::Client;
+pub use client::{Client, SaltedCache};
 pub use credential::{Credential, Hash, generate_salt, salted_password};
 pub use server::{ClientFirst, Server};
 

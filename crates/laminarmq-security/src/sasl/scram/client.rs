@@ -8,10 +8,39 @@ use crate::Secret;
 use crate::sasl::{SaslError, gs2, text};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use std::fmt;
+use std::sync::{Arc, Mutex};
+use zeroize::Zeroizing;
+
+/// The last salted password, so that many connections of one user derive it once. Clones share it.
+#[derive(Clone, Default)]
+pub struct SaltedCache(Arc<Mutex<Option<(Inputs, Salted)>>>);
+
+/// The hash, the password, the salt and the iterations.
+type Inputs = (Hash, Secret, Vec<u8>, u32);
+type Salted = Zeroizing<Vec<u8>>;
+
+impl SaltedCache {
+    fn derive(&self, inputs: Inputs) -> Salted {
+        let mut last = self.0.lock().expect("no holder panics");
+        last.take_if(|(known, _)| *known != inputs);
+        let (_, salted) = last.get_or_insert_with(|| {
+            let salted = salted_password(inputs.0, inputs.1.expose(), &inputs.2, inputs.3);
+            (inputs, salted)
+        });
+        salted.clone()
+    }
+}
+
+impl fmt::Debug for SaltedCache {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SaltedCache(..)")
+    }
+}
 
 pub struct Client {
     hash: Hash,
     password: Secret,
+    cache: SaltedCache,
     nonce: String,
     /// The first message without its header.
     first: String,
@@ -36,11 +65,18 @@ impl Client {
         let client = Self {
             hash,
             password: password.clone(),
+            cache: SaltedCache::default(),
             nonce,
             first,
             server_signature: None,
         };
         (client, message)
+    }
+
+    #[must_use]
+    pub fn with_cache(self, cache: &SaltedCache) -> Self {
+        let cache = cache.clone();
+        Self { cache, ..self }
     }
 
     /// Takes the server's message, and returns the next one to send. `None`: both sides have proved the password.
@@ -73,7 +109,7 @@ impl Client {
             return Err(SaslError::Iterations(iterations));
         }
         let hash = self.hash;
-        let salted = salted_password(hash, self.password.expose(), &salt, iterations);
+        let salted = (self.cache).derive((hash, self.password.clone(), salt.clone(), iterations));
         let credential = Credential::from_salted_password(hash, &salted, &salt, iterations);
         let last = format!("c={},r={nonce}", to_base64(gs2::HEADER.as_bytes()));
         let signed = format!("{},{challenge},{last}", self.first);

@@ -68,8 +68,10 @@ fn names_are_escaped_and_passwords_are_not_normalized() {
     let (user, composed, decomposed) = ("ü=2C,=", "\u{e4}", "a\u{308}");
     for hash in Hash::ALL {
         let credential = Credential::from_password(hash, composed, ITERATIONS_DEFAULT);
-        for (password, is_right) in [(composed, true), (decomposed, false)] {
-            let (mut client, first) = Client::start(hash, user, &Secret::new(password));
+        let cache = SaltedCache::default();
+        for (password, is_right) in [(composed, true), (composed, true), (decomposed, false)] {
+            let (client, first) = Client::start(hash, user, &Secret::new(password));
+            let mut client = client.with_cache(&cache);
             let server = Server::new(ClientFirst::parse(&first).unwrap(), credential.clone());
             assert_eq!(server.user(), user);
             let last = client.step(server.challenge()).unwrap().unwrap();

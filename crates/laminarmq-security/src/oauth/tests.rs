@@ -1,0 +1,150 @@
+use super::testing::{Signer, part};
+use super::*;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::rsa::{KeyPair, KeySize};
+use aws_lc_rs::signature::{KeyPair as _, RSA_PKCS1_SHA256};
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
+const NOW_MS: i64 = 1_000_000;
+
+fn claims() -> Value {
+    json!({"iss": "provider", "aud": "kafka", "sub": "shop", "exp": 1001})
+}
+
+fn verify(jwks: &str, token: &str) -> Result<Token, TokenError> {
+    let rules = Rules {
+        issuer: "provider".to_owned(),
+        audience: "kafka".to_owned(),
+        user_claim: "sub".to_owned(),
+    };
+    rules.verify(&KeySet::parse(jwks.as_bytes()).unwrap(), token, NOW_MS)
+}
+
+#[test]
+fn each_claim_is_checked() {
+    let signer = Signer::new("one");
+    let with = |name: &str, value: Value| {
+        let mut claims = claims();
+        claims[name] = value;
+        claims
+            .as_object_mut()
+            .unwrap()
+            .retain(|_, it| !it.is_null());
+        verify(&signer.jwks(), &signer.sign(&claims))
+    };
+    let (user, expires_ms) = ("shop".to_owned(), 1_000_500);
+    assert_eq!(with("exp", json!(1000.5)), Ok(Token { user, expires_ms }));
+    assert!(with("aud", json!(["other", "kafka"])).is_ok());
+    assert!(with("nbf", json!(1030)).is_ok());
+    assert_eq!(with("nbf", json!(1031)), Err(TokenError::Early));
+    assert_eq!(with("nbf", json!("soon")), Err(TokenError::Time("nbf")));
+    assert_eq!(with("exp", json!(1000)), Err(TokenError::Expired));
+    assert_eq!(with("exp", Value::Null), Err(TokenError::Time("exp")));
+    for wrong in [Value::Null, json!("other"), json!(["other"]), json!([])] {
+        let issuer = with("iss", wrong.clone());
+        assert_eq!(issuer, Err(TokenError::Issuer(wrong.clone())));
+        assert_eq!(with("aud", wrong.clone()), Err(TokenError::Audience(wrong)));
+    }
+    assert_eq!(with("sub", json!(7)), Err(TokenError::User("sub".into())));
+}
+
+#[test]
+fn only_the_key_decides_how_a_token_is_signed() {
+    let signer = Signer::new("one");
+    let with = |header| verify(&signer.jwks(), &signer.sign_with(&header, &claims()));
+    assert!(with(json!({"alg": "ES256"})).is_ok());
+    assert_eq!(with(json!({"alg": "none"})), Err(TokenError::Algorithm));
+    assert_eq!(with(json!({"alg": "HS256"})), Err(TokenError::Algorithm));
+    assert_eq!(with(json!({"alg": "RS256"})), Err(TokenError::Signature));
+    let other_id = with(json!({"alg": "ES256", "kid": "two"}));
+    assert_eq!(other_id, Err(TokenError::Signature));
+    let critical = with(json!({"alg": "ES256", "crit": ["b64"]}));
+    assert_eq!(critical, Err(TokenError::Malformed));
+    let foreign = Signer::new("one").sign(&claims());
+    assert_eq!(verify(&signer.jwks(), &foreign), Err(TokenError::Signature));
+    for token in ["", "a.b", "..", "a.b.c.d"] {
+        assert_eq!(verify(&signer.jwks(), token), Err(TokenError::Malformed));
+    }
+}
+
+#[test]
+fn an_rsa_key_is_found_among_unusable_ones() {
+    let pair = KeyPair::generate(KeySize::Rsa2048).unwrap();
+    let public = pair.public_key();
+    let n = part(public.modulus().big_endian_without_leading_zero());
+    let jwks = |name: &str, value: &str| {
+        let key = json!({"kty": "RSA", "n": n, "e": "AQAB", name: value});
+        let keys = json!({"keys": [{"kty": "oct", "k": "AAAA"}, {"kty": "new"}, 7, key]});
+        format!("\u{feff}{keys}\r\n")
+    };
+    let header = part(r#"{"alg":"RS256","kid":"one"}"#);
+    let signed = format!("{header}.{}", part(claims().to_string()));
+    let (mut signature, random) = (vec![0; 256], SystemRandom::new());
+    (pair.sign(
+        &RSA_PKCS1_SHA256,
+        &random,
+        signed.as_bytes(),
+        &mut signature,
+    ))
+    .unwrap();
+    let token = format!("{signed}.{}", part(signature));
+    assert!(verify(&jwks("alg", "RS256"), &token).is_ok());
+    for (name, value) in [("alg", "PS256"), ("use", "enc")] {
+        let verified = verify(&jwks(name, value), &token);
+        assert_eq!(verified, Err(TokenError::Signature));
+    }
+}
+
+#[test]
+fn keys_do_not_cross_a_network_unprotected() {
+    // Nothing is loaded here.
+    let is_valid = |location| KeySource::new(location, None).is_ok();
+    for location in [
+        "keys.json",
+        "file:///keys.json",
+        "https://provider.example/keys",
+        "http://localhost:1/keys",
+        "http://[::1]/keys",
+    ] {
+        assert!(is_valid(location), "{location}");
+    }
+    for location in [
+        "http://provider.example/keys",
+        "http://localhost.example/keys",
+        "https://user:password@provider.example/keys",
+        "ftp://127.0.0.1/keys",
+    ] {
+        assert!(!is_valid(location), "{location}");
+    }
+}
+
+#[test]
+fn a_download_is_bounded_and_follows_no_redirect() {
+    let load = |response: String| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/keys", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            let mut lines = BufReader::new(&stream).lines();
+            lines.find(|line| line.as_ref().unwrap().is_empty());
+            let _ = stream.write_all(response.as_bytes());
+        });
+        KeySource::new(&url, None).unwrap().load()
+    };
+    let ok = |body: String| {
+        format!(
+            "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        )
+    };
+    let jwks = Signer::new("one").jwks();
+    assert_eq!(load(ok(jwks.clone())).unwrap().len(), 1);
+    let large = load(ok(jwks + &" ".repeat(1 << 20)));
+    assert!(large.unwrap_err().contains("larger"));
+    let page = load(ok("<html>".to_owned()));
+    assert!(page.unwrap_err().contains("jwks_uri"));
+    let moved = load("HTTP/1.1 302 Found\r\nlocation: /other\r\ncontent-length: 0\r\n\r\n".into());
+    assert!(moved.unwrap_err().contains("redirects"));
+}
