@@ -5,6 +5,9 @@
 //! without lookups by timestamp and conversions to another codec, which need memory for the largest batch.
 
 use crate::config::BrokerConfig;
+use crate::limits::security::logins::{
+    PENDING_LOGIN_MEMORY_BYTES, PENDING_LOGINS_MAX, TLS_MEMORY_BYTES,
+};
 use crate::limits::{
     COMPACTION_BYTES_MAX, CONNECTION_MEMORY_BYTES, FETCH_BYTES_MAX, GROUP_STATE_BYTES_MIN,
     MEMORY_FIXED_BYTES, MEMORY_MIN, PARTITION_MEMORY_BYTES, PEER_QUEUE_BYTES, PEER_QUEUE_BYTES_MIN,
@@ -41,6 +44,9 @@ const _: () = assert!(
 );
 const _: () = assert!(MEMORY_FIXED_BYTES < MEMORY_MIN);
 
+/// Share of the connections that have not logged in, in percent, if a listener has TLS or SASL. It is taken first.
+const PENDING_LOGINS: u64 = 8;
+
 /// Share of the connections to other nodes, in percent, if there are any.
 const PEERS: u64 = 25;
 
@@ -63,26 +69,34 @@ pub(crate) struct Memory {
     pub(crate) producer_bytes: u64,
     /// Maximum bytes of entries in the send queue of one lane to another node.
     pub(crate) peer_queue_bytes: usize,
+    /// Maximum number of connections that have not finished their TLS handshake or their login.
+    pub(crate) pending_logins: usize,
 }
 
 impl Memory {
     /// Divides `limits.memory`: lowers every limit that exceeds its share.
     pub(crate) fn share_out(config: &mut BrokerConfig, nodes: usize) -> Self {
+        let count = |share: u64, each: u64| usize::try_from(share / each).unwrap_or(usize::MAX);
+        let all = config.limits.memory.saturating_sub(MEMORY_FIXED_BYTES);
+        let of_logins = u64::from(config.is_secured()) * all / 100 * PENDING_LOGINS;
+        let pending_logins = count(of_logins, PENDING_LOGIN_MEMORY_BYTES).min(PENDING_LOGINS_MAX);
+        let all = all - pending_logins as u64 * PENDING_LOGIN_MEMORY_BYTES;
+        let of_connection =
+            CONNECTION_MEMORY_BYTES + u64::from(config.has_tls()) * TLS_MEMORY_BYTES;
+
         let limits = &mut config.limits;
         let others = nodes.saturating_sub(1) as u64;
-        let all = limits.memory.saturating_sub(MEMORY_FIXED_BYTES);
         let of_peers = if others == 0 { 0 } else { all / 100 * PEERS };
         let share = |percent: u64| (all - of_peers) / 100 * percent;
         let lower = |limit: &mut u32, share: u64| {
             *limit = (*limit).min(u32::try_from(share).unwrap_or(u32::MAX));
         };
-        let count = |share: u64, each: u64| usize::try_from(share / each).unwrap_or(usize::MAX);
 
         lower(&mut limits.bytes_in_flight, share(REQUESTS));
         limits.frame_bytes = limits.frame_bytes.min(limits.bytes_in_flight);
         lower(&mut limits.fetch_bytes_in_flight, share(FETCHES));
         limits.tail_cache_bytes = limits.tail_cache_bytes.min(share(TAILS));
-        let connections = count(share(CONNECTIONS), CONNECTION_MEMORY_BYTES);
+        let connections = count(share(CONNECTIONS), of_connection);
         limits.connections = limits.connections.min(connections);
         let partitions = count(share(PARTITIONS), PARTITION_MEMORY_BYTES);
         limits.partitions = limits.partitions.min(partitions);
@@ -97,6 +111,7 @@ impl Memory {
             compaction_bytes: share(COMPACTION).min(COMPACTION_BYTES_MAX),
             producer_bytes: share(PRODUCERS),
             peer_queue_bytes: peer_queue.clamp(PEER_QUEUE_BYTES_MIN, PEER_QUEUE_BYTES),
+            pending_logins,
         }
     }
 }
@@ -131,6 +146,22 @@ mod tests {
                 + limits.connections as u64 * CONNECTION_MEMORY_BYTES
                 + limits.partitions as u64 * PARTITION_MEMORY_BYTES;
             assert!(sum <= memory, "{sum} of {memory}");
+        }
+    }
+
+    #[test]
+    fn logins_and_tls_take_their_memory_from_the_other_shares() {
+        for memory in [MEMORY_MIN, 256 << 20] {
+            let mut config = BrokerConfig::default();
+            config.limits.memory = memory;
+            config.security.protocol = Some(crate::config::SecurityProtocol::SaslSsl);
+            let shares = Memory::share_out(&mut config, 1);
+            let of_logins = shares.pending_logins as u64 * PENDING_LOGIN_MEMORY_BYTES;
+            let (plain, of_plain) = within(memory - of_logins);
+            assert_eq!(config.limits.bytes_in_flight, plain.limits.bytes_in_flight);
+            assert_eq!(config.limits.connections, plain.limits.connections / 2);
+            assert!(config.limits.connections >= 100 && shares.pending_logins >= 64);
+            assert_eq!(of_plain.pending_logins, 0);
         }
     }
 

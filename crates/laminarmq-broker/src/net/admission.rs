@@ -4,6 +4,12 @@
 //! A connection that has a request in progress, or was used within the last two seconds, is not closed: the new client
 //! waits.
 
+mod lobby;
+mod per_address;
+
+pub(crate) use lobby::{Seat, Waiting};
+pub(crate) use per_address::{Counted, PerAddress};
+
 use super::ClientInfo;
 use crate::base::env::pause;
 use crate::limits::{ADMISSION_ROUND, IDLE_ROUNDS_MIN};
@@ -90,6 +96,7 @@ impl Activity {
 /// See the module's documentation.
 #[derive(Debug)]
 pub(crate) struct Admission {
+    pub(crate) lobby: Arc<lobby::Lobby>,
     places: Arc<Semaphore>,
     served: Mutex<Served>,
 }
@@ -112,7 +119,12 @@ pub(crate) struct Place {
 
 impl Admission {
     pub(crate) fn new(connections: usize) -> Arc<Self> {
+        Self::with_lobby(connections, 64)
+    }
+
+    pub(crate) fn with_lobby(connections: usize, pending_logins: usize) -> Arc<Self> {
         Arc::new(Self {
+            lobby: lobby::Lobby::new(pending_logins),
             places: Arc::new(Semaphore::new(connections)),
             served: Mutex::default(),
         })
@@ -134,6 +146,11 @@ impl Admission {
 
     /// Waits until the limit admits another connection.
     pub(crate) async fn enter(self: &Arc<Self>) -> Place {
+        self.enter_with(Arc::default()).await
+    }
+
+    /// Like [`Self::enter`], for a connection that has logged in.
+    pub(crate) async fn enter_with(self: &Arc<Self>, activity: Arc<Activity>) -> Place {
         let permit = loop {
             let places = Arc::clone(&self.places);
             if let Ok(permit) = Arc::clone(&places).try_acquire_owned() {
@@ -145,7 +162,6 @@ impl Admission {
                 break permit.expect("the semaphore is never closed");
             }
         };
-        let activity = Arc::new(Activity::default());
         let mut served = self.served();
         served.last += 1;
         let number = served.last;

@@ -1,6 +1,9 @@
 //! The description of a client connection: its addresses, the names that the client reports, and its traffic.
 
+use crate::config::SecurityProtocol;
 use crate::limits::{CLIENT_ID_BYTES_KEPT, CLIENT_SOFTWARE_BYTES_KEPT};
+use laminarmq_core::access::Principal;
+use laminarmq_security::sasl::Mechanism;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,6 +13,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(crate) struct ClientInfo {
     opening: OnceLock<Opening>,
+    login: OnceLock<LoginInfo>,
     id: OnceLock<String>,
     software: OnceLock<Software>,
     bytes_received: AtomicU64,
@@ -25,6 +29,14 @@ pub(crate) struct Opening {
     pub(crate) time: Duration,
 }
 
+/// How the client of a listener with TLS or SASL has connected.
+#[derive(Debug)]
+pub(crate) struct LoginInfo {
+    pub(crate) principal: Principal,
+    pub(crate) protocol: SecurityProtocol,
+    pub(crate) mechanism: Option<Mechanism>,
+}
+
 /// The library of a client, from its ApiVersions request.
 #[derive(Debug)]
 pub(crate) struct Software {
@@ -35,6 +47,10 @@ pub(crate) struct Software {
 impl ClientInfo {
     pub(crate) fn record_opening(&self, opening: Opening) {
         self.opening.set(opening).expect("a connection opens once");
+    }
+
+    pub(crate) fn record_login(&self, login: LoginInfo) {
+        self.login.set(login).expect("a connection has one user");
     }
 
     /// Keeps the client id of the first request.
@@ -64,6 +80,11 @@ impl ClientInfo {
     /// `None` until the task of the connection has started.
     pub(crate) fn opening(&self) -> Option<Opening> {
         self.opening.get().copied()
+    }
+
+    /// `None` on a plaintext listener.
+    pub(crate) fn login(&self) -> Option<&LoginInfo> {
+        self.login.get()
     }
 
     pub(crate) fn id(&self) -> Option<&str> {

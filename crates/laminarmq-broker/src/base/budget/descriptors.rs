@@ -1,5 +1,6 @@
 //! Divides the file descriptors of the process.
 
+use crate::limits::security::logins::PENDING_LOGIN_DESCRIPTORS_PART;
 use crate::limits::{
     CONNECTION_DESCRIPTORS_PERCENT, DESCRIPTORS_FOR_USERS_MIN, DESCRIPTORS_RESERVED,
     HTTP_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX,
@@ -16,6 +17,8 @@ pub(crate) struct Descriptors {
     pub(crate) log_files: usize,
     /// Connections of Kafka clients.
     pub(crate) connections: usize,
+    /// Connections of Kafka clients that have not finished their TLS handshake or their login.
+    pub(crate) pending_logins: usize,
     /// Connections of the HTTP port.
     pub(crate) http: usize,
     /// Connections on the port for nodes that have not identified themselves.
@@ -38,6 +41,20 @@ impl Descriptors {
         })
     }
 
+    /// Takes up to `wanted` descriptors from connections and partition files.
+    pub(crate) fn with_pending_logins(self, wanted: usize) -> Self {
+        let both = self.connections + self.log_files;
+        let pending_logins = wanted.min(both / PENDING_LOGIN_DESCRIPTORS_PART);
+        let rest = both - pending_logins;
+        let connections = (self.connections).min(rest * CONNECTION_DESCRIPTORS_PERCENT / 100);
+        Self {
+            log_files: rest - connections,
+            connections,
+            pending_logins,
+            ..self
+        }
+    }
+
     fn share_out(limit: usize, connections: usize, nodes: usize) -> Option<Self> {
         let few = |max: usize| (limit / 32).clamp(2, max);
         let http = few(HTTP_CONNECTIONS_MAX);
@@ -54,6 +71,7 @@ impl Descriptors {
         Some(Self {
             log_files: rest - connections,
             connections,
+            pending_logins: 0,
             http,
             handshakes,
         })

@@ -6,29 +6,35 @@
 //! - An invalid request closes its connection, after the responses to earlier requests were written.
 
 use super::frame::{FrameError, FrameReader};
+use super::login::LoginEnd;
+use super::login::pending::Established;
+use super::login::session::Session;
 use super::outgoing::Received;
 use super::writer::{self, Queued, Work, WriteError};
+use crate::base::env::pause;
 use crate::base::supervisor::propagate;
 use crate::cluster::control;
 use crate::kafka::handlers::{
     self, Answer, HeaderCheck, Peer, Started, forwarding, produce_single,
 };
+use crate::limits::security::logins::DELETED_USER_DRAIN;
 use crate::net::{Activity, Opening};
+use crate::services::security::logins::{self, Identity};
 use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
 use bytes::Bytes;
+use laminarmq_core::access::Principal;
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Reader, RequestHeader};
+use laminarmq_security::ReadHalf;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinError};
 
 /// Why the broker closed a connection.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum CloseReason {
+pub(crate) enum CloseReason {
     #[error(transparent)]
     Frame(#[from] FrameError),
     #[error("invalid request: {0}")]
@@ -39,6 +45,8 @@ pub(super) enum CloseReason {
     Socket(#[from] io::Error),
     #[error(transparent)]
     Answer(#[from] WriteError),
+    #[error(transparent)]
+    Login(#[from] LoginEnd),
 }
 
 impl CloseReason {
@@ -50,17 +58,17 @@ impl CloseReason {
             Self::Version { .. } => "unsupported_version",
             Self::Socket(_) => "socket",
             Self::Answer(error) => error.word(),
+            Self::Login(end) => end.word(),
         }
     }
 }
 
 pub(super) async fn serve(
-    stream: TcpStream,
+    Established { stream, proof }: Established,
     context: Arc<NodeContext>,
     activity: Arc<Activity>,
 ) -> Result<(), CloseReason> {
-    stream.set_nodelay(true)?;
-    let (remote, local) = (stream.peer_addr()?, stream.local_addr()?);
+    let (remote, local) = (stream.socket().peer_addr()?, stream.socket().local_addr()?);
     let time = context.env.monotonic();
     activity.client.record_opening(Opening {
         remote,
@@ -71,8 +79,13 @@ pub(super) async fn serve(
     let (queue, queued) = mpsc::channel(context.config.limits.requests_in_flight);
     let (hangup, gone) = watch::channel(false);
     let (request_pending, is_pending) = watch::channel(false);
+    let session = proof.as_ref().and_then(Session::of);
+    let identity = proof.as_ref().map(|it| &it.identity);
     let peer = Peer {
-        caller: Caller::anonymous(Origin::Listener { remote, local }),
+        caller: Caller {
+            principal: identity.map_or(Principal::Anonymous, |it| it.principal.clone()),
+            origin: Origin::Listener { remote, local },
+        },
         gone,
         request_pending: is_pending,
         activity,
@@ -83,15 +96,34 @@ pub(super) async fn serve(
         Arc::clone(&context),
         peer.clone(),
         request_pending,
+        session.as_ref().map(Session::end),
     ));
     let _writer = AbortOnDrop(writer.abort_handle());
-    let reading = read_requests(read, queue, &context, &peer).await;
-    // Cancels fetches that wait for data on behalf of this client.
-    let _ = hangup.send(true);
-    let writing = outcome(writer.await);
-    reading?;
-    writing?;
-    Ok(())
+    let serving = async {
+        let reading = read_requests(read, queue, &context, &peer, identity, session).await;
+        // Cancels fetches that wait for data on behalf of this client.
+        let _ = hangup.send(true);
+        let writing = outcome(writer.await);
+        reading?;
+        Ok(writing?)
+    };
+    // The reader stops by itself, so that a user who deletes itself gets the response. But it may be waiting for the client.
+    let overdue = async {
+        deleted(&context, identity).await;
+        pause(DELETED_USER_DRAIN).await;
+    };
+    tokio::select! {
+        biased;
+        () = overdue => Err(LoginEnd::Deleted.into()),
+        served = serving => served,
+    }
+}
+
+async fn deleted(node: &NodeContext, identity: Option<&Identity>) {
+    match identity {
+        Some(identity) => logins::deleted(node, identity).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// Ends the writer, which has one half of the socket, when the connection is cancelled.
@@ -110,10 +142,12 @@ fn outcome(joined: Result<Result<(), WriteError>, JoinError>) -> Result<(), Writ
 
 /// Reads requests until the client disconnects or sends invalid data, or the broker stops.
 async fn read_requests(
-    socket: OwnedReadHalf,
+    socket: ReadHalf,
     queue: mpsc::Sender<Queued>,
     context: &Arc<NodeContext>,
     peer: &Peer,
+    identity: Option<&Identity>,
+    mut session: Option<Session>,
 ) -> Result<(), CloseReason> {
     let limits = &context.config.limits;
     let in_flight = Arc::clone(&context.frame_bytes);
@@ -122,15 +156,16 @@ async fn read_requests(
     let mut stopping = context.stopping.clone();
     let mut end = pin!(async {
         tokio::select! {
-            _ = stopping.wait_for(|stop| *stop) => {}
-            () = queue.closed() => {}
+            _ = stopping.wait_for(|stop| *stop) => Ok(()),
+            () = queue.closed() => Ok(()),
+            () = deleted(context, identity) => Err(LoginEnd::Deleted.into()),
         }
     });
     // Checks for shutdown and reads the clock once per read from the socket, not once per frame.
     loop {
         let mut next = tokio::select! {
             biased;
-            () = &mut end => None,
+            end = &mut end => return end,
             frame = frames.next() => frame?,
         };
         if next.is_none() {
@@ -138,7 +173,14 @@ async fn read_requests(
         }
         let arrived = context.metrics.now();
         while let Some(frame) = next {
-            let (api, work) = start(context, peer, frame.bytes).await?;
+            let (api, work) = match &mut session {
+                Some(session) if session.takes(&frame.bytes)? => {
+                    let (api, response) =
+                        Box::pin(session.renew(context, peer, frame.bytes)).await?;
+                    (api, Work::Other(Box::new(Answer::from(response).into())))
+                }
+                _ => start(context, peer, frame.bytes).await?,
+            };
             let request = Received {
                 api,
                 arrived,
@@ -150,6 +192,7 @@ async fn read_requests(
             };
             let Ok(place) = place else { return Ok(()) };
             place.send(Queued { work, request });
+            session.as_mut().map_or(Ok(()), Session::check)?;
             next = frames.ready();
         }
     }

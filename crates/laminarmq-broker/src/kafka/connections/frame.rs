@@ -17,6 +17,7 @@ use crate::limits::{
 };
 use crate::net::{Activity, Timer};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use laminarmq_security::tls::looks_like_tls;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +37,10 @@ pub(crate) struct Frame {
 pub(crate) enum FrameError {
     #[error("a frame of {length} bytes, {FRAME_BYTES_MIN} to {max} are allowed")]
     Length { length: i32, max: u32 },
+    #[error(
+        "the client starts a TLS handshake, but this listener has no TLS; change security.protocol of the client, or --security"
+    )]
+    Tls,
     #[error("the client disconnected in the middle of a request")]
     Cut,
     #[error("idle timeout: no request received (see --idle-timeout)")]
@@ -50,7 +55,7 @@ impl FrameError {
     /// The `reason` label of `laminarmq_connections_closed_total`.
     pub(super) fn word(&self) -> &'static str {
         match self {
-            Self::Length { .. } => "bad_frame",
+            Self::Length { .. } | Self::Tls => "bad_frame",
             Self::Cut => "cut",
             Self::Idle => "idle",
             Self::Slow => "slow",
@@ -158,6 +163,7 @@ impl<R: AsyncRead + Unpin> Input<R> {
         let announced = self.ahead.get_i32();
         let length = match u32::try_from(announced) {
             Ok(length) if (FRAME_BYTES_MIN..=self.frame_bytes_max).contains(&length) => length,
+            _ if looks_like_tls(&announced.to_be_bytes()) => return Err(FrameError::Tls),
             _ => {
                 return Err(FrameError::Length {
                     length: announced,

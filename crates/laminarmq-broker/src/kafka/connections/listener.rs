@@ -1,13 +1,12 @@
 //! Accepts client connections, up to the connection limit.
 
-use super::connection;
-use crate::net::{Place, Sockets};
+use super::accepted::{self, Accepted, log_limited};
+use crate::net::{PerAddress, Sockets};
 use crate::services::NodeContext;
+use crate::services::security::logins::LogLimit;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -30,6 +29,8 @@ impl Listener {
         let mut connections = JoinSet::new();
         let mut stopping = self.context.stopping.clone();
         let mut blockings = self.context.router.blockings();
+        let per_address = PerAddress::new(self.context.config.security.connections_per_address);
+        let log = Arc::new(LogLimit::default());
         let mut is_failing = false;
         loop {
             let accepted = tokio::select! {
@@ -51,13 +52,29 @@ impl Listener {
                 }
             };
             is_failing = false;
+            let Some(counted) = per_address.count(peer.ip()) else {
+                self.context.metrics.connections.closed("address_limit");
+                let reason = "its address has too many connections (see --connections-per-address)";
+                log_limited(&self.context, &log, peer, &reason);
+                continue;
+            };
             // At the connection limit, one client waits here and the others wait in the listen backlog.
-            let place = tokio::select! {
+            let entry = tokio::select! {
                 biased;
                 _ = stopping.wait_for(|stop| *stop) => break,
-                place = self.context.admission.enter() => place,
+                entry = accepted::enter(&self.context, &stream, peer) => entry,
             };
-            connections.spawn(serve(stream, peer, Arc::clone(&self.context), place));
+            let Ok(entry) = entry else {
+                self.context.metrics.connections.closed("socket");
+                continue;
+            };
+            let accepted = Accepted {
+                peer,
+                context: Arc::clone(&self.context),
+                log: Arc::clone(&log),
+                _counted: counted,
+            };
+            connections.spawn(accepted.serve(stream, entry));
         }
         drop(self.sockets);
         let all = async { while connections.join_next().await.is_some() {} };
@@ -92,30 +109,5 @@ impl Listener {
         self.context.admission.make_room();
         let mut stopping = self.context.stopping.clone();
         let _ = timeout(ACCEPT_RETRY, stopping.wait_for(|stop| *stop)).await;
-    }
-}
-
-async fn serve(stream: TcpStream, peer: SocketAddr, context: Arc<NodeContext>, place: Place) {
-    tracing::debug!(%peer, "connected");
-    let metrics = Arc::clone(&context.metrics);
-    let _open = metrics.connections.opened();
-    let activity = Arc::clone(&place.activity);
-    let served = tokio::select! {
-        served = connection::serve(stream, context, activity) => served,
-        () = place.activity.must_leave() => {
-            metrics.connections.closed("no_room");
-            tracing::debug!(%peer, "closed an idle connection to accept another client");
-            return;
-        }
-    };
-    match served {
-        Ok(()) => {
-            metrics.connections.closed("done");
-            tracing::debug!(%peer, "disconnected");
-        }
-        Err(reason) => {
-            metrics.connections.closed(reason.word());
-            tracing::info!(%peer, %reason, "closed the connection");
-        }
     }
 }

@@ -4,8 +4,9 @@
 //! connection waits for anything. A large response is not copied; it is sent immediately, in one vectored write with
 //! the small responses before it.
 
-use super::send_file::SendFile;
+use super::send_file::{SendFile, read_into};
 use super::writer::WriteError;
+use crate::limits::security::logins::TLS_CHUNK_BYTES;
 use crate::limits::{
     JOINED_BYTES_KEPT, JOINED_BYTES_MAX, JOINED_RESPONSE_BYTES_MAX, JOINED_RESPONSES_MAX,
     JOINED_SHARE_MAX, WRITE_STALL_MAX,
@@ -83,6 +84,10 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     where
         W: SendFile,
     {
+        if !self.socket.sends_files() {
+            // Boxed, so that other connections do not hold its state.
+            return Box::pin(self.push_in_chunks(parts)).await;
+        }
         let mut pieces = Vec::new();
         for part in parts {
             let slice = match part {
@@ -97,6 +102,33 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
             send(&mut self.socket, &mut self.timer, &slice).await?;
         }
         self.write_now(pieces).await
+    }
+
+    /// Gathers the parts in one buffer that stays in the cache of the CPU, so that each TLS record and each write is full.
+    async fn push_in_chunks(&mut self, parts: Vec<Sendable>) -> Result<(), WriteError> {
+        self.write_now(Vec::new()).await?;
+        let (mut chunk, mut filled) = (vec![0; TLS_CHUNK_BYTES], 0);
+        for part in parts {
+            let length = match &part {
+                Sendable::Memory(bytes) => bytes.len(),
+                Sendable::File(slice) => usize::try_from(slice.len()).expect("it is one batch"),
+            };
+            self.activity.client.record_sent(length as u64);
+            let mut done = 0;
+            while done < length {
+                let count = (length - done).min(TLS_CHUNK_BYTES - filled);
+                let into = filled..filled + count;
+                match &part {
+                    Sendable::Memory(bytes) => chunk[into].copy_from_slice(&bytes[done..][..count]),
+                    Sendable::File(it) => chunk = read_into(chunk, into, it, done as u64).await?,
+                }
+                (done, filled) = (done + count, (filled + count) % TLS_CHUNK_BYTES);
+                if filled == 0 {
+                    write(&mut self.socket, &mut self.timer, &chunk[..]).await?;
+                }
+            }
+        }
+        write(&mut self.socket, &mut self.timer, &chunk[..filled]).await
     }
 
     /// Writes the buffered responses, and `pieces` after them.
@@ -149,7 +181,9 @@ impl<W: AsyncWrite + Unpin> Outgoing<W> {
     /// Writes all buffered responses and shuts down the socket.
     pub(super) async fn close(mut self) -> Result<(), WriteError> {
         self.flush().await?;
-        let _ = self.socket.shutdown().await;
+        let _ = (self.timer)
+            .limit(WRITE_STALL_MAX, self.socket.shutdown())
+            .await;
         Ok(())
     }
 }
@@ -168,7 +202,9 @@ async fn write<W: AsyncWrite + Unpin, B: Buf>(
             return Err(io::Error::from(io::ErrorKind::WriteZero).into());
         }
     }
-    Ok(())
+    // TLS keeps what the socket has not accepted yet.
+    let flushed = timer.limit(WRITE_STALL_MAX, socket.flush()).await;
+    Ok(flushed.map_err(|_| WriteError::Stalled)??)
 }
 
 async fn send<W: SendFile>(

@@ -5,6 +5,8 @@
 //!   it. So a request that a client sends over the same connection as its fetches does not wait for their
 //!   `max_wait_ms`.
 
+use super::login::LoginEnd;
+use super::login::session::SessionEnd;
 use super::outgoing::{Outgoing, Received};
 use super::send_file::SendFile;
 use crate::kafka::handlers::{self, Answer, Frame, Peer, Started, produce_single};
@@ -12,7 +14,7 @@ use crate::net::Timer;
 use crate::services::NodeContext;
 use std::future::{Future, poll_fn};
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use tokio::io::AsyncWrite;
@@ -41,13 +43,15 @@ impl Work {
 
 /// Why no further responses can be written.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum WriteError {
+pub(crate) enum WriteError {
     #[error("write timeout: the client does not read its responses")]
     Stalled,
     #[error("cannot write to the socket: {0}")]
     Socket(#[from] io::Error),
     #[error("{0}")]
     Refused(String),
+    #[error(transparent)]
+    Login(LoginEnd),
 }
 
 impl WriteError {
@@ -57,6 +61,7 @@ impl WriteError {
             Self::Stalled => "stalled",
             Self::Socket(_) => "socket",
             Self::Refused(_) => "refused",
+            Self::Login(end) => end.word(),
         }
     }
 }
@@ -69,6 +74,7 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
     context: Arc<NodeContext>,
     peer: Peer,
     request_pending: watch::Sender<bool>,
+    mut session: Option<SessionEnd>,
 ) -> Result<(), WriteError> {
     let mut out = Outgoing::new(
         socket,
@@ -99,9 +105,13 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
                 }
             }
             Work::Other(started) => {
-                let finishing = handlers::finish(&context, &peer, *started, &mut timer);
+                let finishing = pin!(handlers::finish(&context, &peer, *started, &mut timer));
                 let answer = if may_wait {
                     out.flush().await?;
+                    if session.as_ref().is_some_and(SessionEnd::has_passed) {
+                        return Err(WriteError::Login(LoginEnd::Expired));
+                    }
+                    let finishing = within(session.as_mut(), &request_pending, finishing);
                     let (answer, found) =
                         watch_next_request(&mut queue, &request_pending, finishing).await;
                     next = found;
@@ -146,6 +156,22 @@ async fn wait<T, W: AsyncWrite + Unpin>(
     }
     out.flush().await?;
     Ok(future.await)
+}
+
+/// Finishes a fetch that may wait for records, and ends its wait when the session ends.
+async fn within<F: Future>(
+    session: Option<&mut SessionEnd>,
+    request_pending: &watch::Sender<bool>,
+    mut finishing: Pin<&mut F>,
+) -> F::Output {
+    if let Some(session) = session {
+        tokio::select! {
+            biased;
+            answer = &mut finishing => return answer,
+            () = session.passed() => request_pending.send_replace(true),
+        };
+    }
+    finishing.await
 }
 
 /// Finishes a fetch that may wait for records, and notifies it when a request other than a fetch arrives. Also returns

@@ -16,6 +16,7 @@ use laminarmq_kafka::messages::{
     CreateTopicsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
 };
 use laminarmq_kafka::{ErrorCode, Request, decode_response, encode_request};
+use laminarmq_security::Stream;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -88,7 +89,7 @@ pub(crate) async fn fixture_with(change: impl FnOnce(&mut BrokerConfig)) -> Fixt
 }
 
 pub(crate) struct Client {
-    pub(crate) stream: TcpStream,
+    pub(crate) stream: Stream,
     next_id: i32,
 }
 
@@ -97,7 +98,11 @@ impl Client {
         let stream = in_time("connecting", TcpStream::connect(address))
             .await
             .unwrap();
-        stream.set_nodelay(true).unwrap();
+        Self::over(Stream::Plain(stream))
+    }
+
+    pub(crate) fn over(stream: Stream) -> Self {
+        stream.socket().set_nodelay(true).unwrap();
         Self { stream, next_id: 0 }
     }
 
@@ -113,6 +118,7 @@ impl Client {
         in_time("writing", self.stream.write_all(bytes))
             .await
             .unwrap();
+        in_time("writing", self.stream.flush()).await.unwrap();
     }
 
     /// Returns the next response, which must belong to a request of this type.

@@ -2,7 +2,8 @@ use super::*;
 
 fn sum(shares: &Descriptors, nodes: usize) -> usize {
     let links = (nodes - 1) * LINKS_PER_NODE + shares.handshakes;
-    DESCRIPTORS_RESERVED + shares.log_files + shares.connections + shares.http + links
+    let clients = shares.connections + shares.pending_logins;
+    DESCRIPTORS_RESERVED + shares.log_files + clients + shares.http + links
 }
 
 #[test]
@@ -12,6 +13,13 @@ fn shares_add_up_to_the_limit() {
             let shares = Descriptors::of(limit, 4096, nodes).expect("enough");
             assert_eq!(sum(&shares, nodes), limit, "{shares:?}");
             assert!(shares.connections > 0 && shares.log_files > 0, "{shares:?}");
+            assert_eq!(shares.with_pending_logins(0), shares);
+            let secured = shares.with_pending_logins(1024);
+            assert_eq!(sum(&secured, nodes), limit, "{secured:?}");
+            assert!(
+                secured.pending_logins > 0 && secured.log_files > 0,
+                "{secured:?}"
+            );
         }
     }
 }
