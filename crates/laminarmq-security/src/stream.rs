@@ -2,6 +2,10 @@
 //!
 //! TLS buffers what is written: a writer must flush before it waits for anything else.
 
+mod blocking;
+
+pub use blocking::BlockingStream;
+
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
