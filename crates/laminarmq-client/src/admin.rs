@@ -11,6 +11,7 @@ use laminarmq_kafka::messages::{
 use laminarmq_kafka::{ErrorCode, Uuid};
 
 use super::{Client, ClientError};
+use crate::Right;
 
 /// A topic to create.
 #[derive(Debug, Clone, Default)]
@@ -63,11 +64,8 @@ impl Client {
         let result = response.topics.into_iter().find(|t| t.name == topic.name);
         let result = result.ok_or_else(|| no_answer(what()))?;
         if !result.error_code.is_none() {
-            return Err(ClientError::refused(
-                what(),
-                result.error_code,
-                result.error_message,
-            ));
+            let error = ClientError::refused(what(), result.error_code, result.error_message);
+            return Err(error.needing(Right::OnTopic("create", &topic.name), self.options()));
         }
         Ok(Created {
             id: result.topic_id,
@@ -101,7 +99,8 @@ impl Client {
         match result.error_code {
             ErrorCode::NONE => Ok(()),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Err(ClientError::NoSuchTopic(name.to_owned())),
-            code => Err(ClientError::refused(what(), code, result.error_message)),
+            code => Err(ClientError::refused(what(), code, result.error_message)
+                .needing(Right::OnTopic("alter", name), self.options())),
         }
     }
 
@@ -133,7 +132,8 @@ impl Client {
         match result.error_code {
             ErrorCode::NONE => Ok(()),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Err(ClientError::NoSuchTopic(name.to_owned())),
-            code => Err(ClientError::refused(what(), code, result.error_message)),
+            code => Err(ClientError::refused(what(), code, result.error_message)
+                .needing(Right::OnTopic("delete", name), self.options())),
         }
     }
 }

@@ -1,62 +1,117 @@
 //! Connections without a runtime, for a load generator that must take less processor time than the broker it measures.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use laminarmq_kafka::frame::{LEN_BYTES, parse_len};
+use laminarmq_security::BlockingStream;
 
-use crate::{BrokerAddress, FRAME_BYTES_MAX, transport};
+use crate::session::Session;
+use crate::{BrokerAddress, ClientError, ClientOptions, FRAME_BYTES_MAX, transport};
 
 /// Timeout of reads and writes while a response is pending. Longer than the timeout in produce requests.
 pub const SILENCE_MAX: Duration = Duration::from_secs(35);
 /// Size of the first read buffer.
 const FIRST_ROOM_BYTES: usize = 64 * 1024;
 
-/// A connection whose reads and writes wait for at most [`SILENCE_MAX`].
+/// A connection whose reads and writes wait for at most [`SILENCE_MAX`]. [`BlockingStream`] has the rules for polling it.
 #[derive(Debug)]
-pub struct Stream(TcpStream);
+pub struct Stream {
+    stream: BlockingStream,
+    session: Option<Box<Session>>,
+}
 
 impl Stream {
     /// Must not be called from an asynchronous task.
-    pub fn connect(broker: &BrokerAddress) -> io::Result<Self> {
+    pub fn connect(broker: &BrokerAddress, options: &ClientOptions) -> Result<Self, ClientError> {
+        let unusable = |error: io::Error| ClientError::Unreachable {
+            broker: broker.clone(),
+            reason: error.to_string(),
+        };
         let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_io()
-            .build()?;
-        let stream = runtime.block_on(transport::connect(broker))?.into_std()?;
-        stream.set_nonblocking(false)?;
-        stream.set_read_timeout(Some(SILENCE_MAX))?;
-        stream.set_write_timeout(Some(SILENCE_MAX))?;
-        Ok(Self(stream))
+            .enable_all()
+            .build();
+        let runtime = runtime.map_err(unusable)?;
+        // The broker may be under the load of the other connections.
+        let options = ClientOptions {
+            connect_timeout: SILENCE_MAX,
+            ..options.clone()
+        };
+        let opened = runtime.block_on(transport::open_silently(broker, &options))?;
+        let stream = opened.stream.into_blocking().map_err(unusable)?;
+        let socket = stream.socket();
+        socket
+            .set_read_timeout(Some(SILENCE_MAX))
+            .map_err(unusable)?;
+        socket
+            .set_write_timeout(Some(SILENCE_MAX))
+            .map_err(unusable)?;
+        let session = opened.session.map(Box::new);
+        Ok(Self { stream, session })
     }
 
     /// Sets whether reads and writes return at once, for a caller that polls many connections.
     pub fn set_nonblocking(&self, is_nonblocking: bool) -> io::Result<()> {
-        self.0.set_nonblocking(is_nonblocking)
+        self.stream.socket().set_nonblocking(is_nonblocking)
+    }
+
+    /// Whether a flush is needed, once the socket has space.
+    #[inline]
+    pub fn has_unsent(&self) -> bool {
+        self.stream.has_unsent()
+    }
+
+    /// Whether [`Self::renew_session`] must precede the next request.
+    #[inline]
+    pub fn is_renewal_due(&self) -> bool {
+        self.session.as_ref().is_some_and(|it| it.is_due())
+    }
+
+    /// Logs in again. The stream must block, and no response may be pending.
+    pub fn renew_session(&mut self) -> Result<(), ClientError> {
+        let Some(session) = &mut self.session else {
+            return Ok(());
+        };
+        let (broker, secret) = (session.broker.clone(), session.login.secret_blocking());
+        let mut frames = FrameReader::new(&mut self.stream);
+        let mut exchange = |request: Vec<Bytes>| {
+            frames.get_mut().write_all(&request.concat())?;
+            frames.get_mut().flush()?;
+            frames.read_frame()
+        };
+        let lost = |error| ClientError::lost(&broker, reason(&error));
+        let (mut dialog, mut request) = session.begin(&secret)?;
+        while let Some(next) = dialog.step(exchange(request).map_err(lost)?)? {
+            request = next;
+        }
+        Ok(())
     }
 }
 
 impl Read for Stream {
+    #[inline]
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer)
+        self.stream.read(buffer)
     }
 }
 
 impl Write for Stream {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes)
+        self.stream.write(bytes)
     }
 
+    #[inline]
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.stream.flush()
     }
 }
 
 impl AsFd for Stream {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
+        self.stream.socket().as_fd()
     }
 }
 

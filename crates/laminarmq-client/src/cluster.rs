@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use super::connection::Connection;
 use super::retry::Attempts;
-use super::{ClientError, ClientOptions};
+use super::{ClientError, ClientOptions, Right};
 use crate::clock;
 
 /// Kafka reports a topic as unknown while it creates it, like one that it will never create.
@@ -173,6 +173,8 @@ impl Client {
             };
             match answered {
                 Some(Ok((_, Ok(connection)))) => return Ok(connection),
+                // The other brokers have the same users, and would count more failed logins.
+                Some(Ok((_, Err(error)))) if error.is_rejected_login() => return Err(error),
                 Some(Ok((at, Err(error)))) => {
                     errors.insert(at, error);
                 }
@@ -180,7 +182,8 @@ impl Client {
                 None => break,
             }
         }
-        let first = errors.into_values().next();
+        // A broker that is down says less than one that expects other settings.
+        let first = errors.into_values().min_by_key(ClientError::retriable);
         Err(first.expect("there is a seed, and each candidate connects or fails"))
     }
 
@@ -288,9 +291,12 @@ impl Client {
                 }
                 _ => {
                     let what = format!("cannot use topic `{name}`");
-                    attempts
-                        .after(ClientError::refused(what, code, None))
-                        .await?;
+                    let right = match missing {
+                        Missing::Create => Right::Produce { topic: name },
+                        Missing::Refuse => Right::OnTopic("describe", name),
+                    };
+                    let error = ClientError::refused(what, code, None);
+                    attempts.after(error.needing(right, self.options())).await?;
                 }
             }
         }

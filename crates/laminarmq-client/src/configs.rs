@@ -14,6 +14,7 @@ use laminarmq_kafka::messages::{
 use super::cluster::Purpose;
 use super::retry::Attempts;
 use super::{Client, ClientError, Missing, Topic};
+use crate::Right;
 
 /// The resource type of topics in the protocol.
 const TOPIC: i8 = 2;
@@ -98,7 +99,9 @@ impl Client {
     pub async fn topic_settings(&self, topic: &str) -> Result<Option<Vec<Setting>>, ClientError> {
         match self.ask(&describe(topic)).await {
             Err(ClientError::Unsupported { .. }) => Ok(None),
-            response => settings(topic, response?).map(Some),
+            response => settings(topic, response?).map(Some).map_err(|error| {
+                error.needing(Right::OnTopic("describe-configs", topic), self.options())
+            }),
         }
     }
 
@@ -177,6 +180,7 @@ impl Client {
         let result = result
             .ok_or_else(|| ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
         done(what, topic, result.error_code, result.error_message)
+            .map_err(|error| error.needing(Right::OnTopic("alter-configs", topic), self.options()))
     }
 }
 

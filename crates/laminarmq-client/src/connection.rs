@@ -7,28 +7,32 @@
 //!
 //! `waiting` is always a prefix of the sent requests: the caller is queued before its response can be read.
 
-use std::sync::atomic::{AtomicI32, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crate::BrokerAddress;
-use bytes::{Buf as _, Bytes};
-use laminarmq_kafka::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use laminarmq_kafka::{ApiKey, ErrorCode, Request, decode_response, encode_request};
+use bytes::Bytes;
+use laminarmq_kafka::schema::Wire as _;
+use laminarmq_kafka::{ApiKey, Request, decode_response, encode_request};
+use laminarmq_security::{ReadHalf, WriteHalf};
 use tokio::io::BufReader;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 use super::frames::{FrameReader, write_pieces};
+use super::session::{self, Session};
 use super::versions::Versions;
-use super::{CLIENT_ID, ClientError, ClientOptions, transport};
+use super::{CLIENT_ID, ClientError, ClientOptions, Throttle, clock, transport};
 
 /// Maximum number of requests that are queued or in flight; further callers wait.
 const IN_FLIGHT_MAX: usize = 64;
 /// Size of the read buffer; small responses share a read.
 const READ_BUFFER_BYTES: usize = 64 * 1024;
+/// A command that is throttled for this long would seem to hang.
+const THROTTLE_REPORTED_MIN: Duration = Duration::from_secs(5);
 
 /// A caller that waits for the response with this correlation id.
 #[derive(Debug)]
@@ -51,85 +55,69 @@ pub struct Connection {
     versions: Versions,
     outgoing: mpsc::Sender<Outgoing>,
     next_correlation_id: AtomicI32,
-    /// The reason why the connection was lost.
-    lost: Arc<OnceLock<String>>,
-    query_timeout: Duration,
-    request_timeout: Duration,
+    loss: Arc<Loss>,
+    options: ClientOptions,
+    throttle: Mutex<Throttle>,
+    /// Until the first response, if there was no login.
+    may_need_login: AtomicBool,
+    /// A request without a response was sent, so the broker may throttle the connection without saying so.
+    has_unanswered: AtomicBool,
     tasks: [JoinHandle<()>; 2],
 }
 
+/// The reason why a connection was lost. The first one stays.
+#[derive(Debug)]
+struct Loss {
+    broker: BrokerAddress,
+    error: OnceLock<ClientError>,
+}
+
+impl Loss {
+    fn set(&self, error: ClientError) {
+        let _ = self.error.set(error);
+    }
+
+    fn get(&self) -> ClientError {
+        let known = self.error.get().cloned();
+        known.unwrap_or_else(|| ClientError::lost(&self.broker, "closed"))
+    }
+}
+
 impl Connection {
-    /// Connects, and requests the supported API versions. The kernel accepts connections of a process that hangs, so
-    /// only the response shows that the broker is alive.
     pub(super) async fn open(
         broker: &BrokerAddress,
         options: &ClientOptions,
     ) -> Result<Self, ClientError> {
-        let opened = timeout(options.connect_timeout, Self::dial(broker, options)).await;
-        opened.unwrap_or_else(|_| {
-            let seconds = options.connect_timeout.as_secs();
-            Err(ClientError::Unreachable {
-                broker: broker.clone(),
-                reason: format!("no response within {seconds} s"),
-            })
-        })
-    }
-
-    async fn dial(broker: &BrokerAddress, options: &ClientOptions) -> Result<Self, ClientError> {
-        let stream = transport::connect(broker).await;
-        let stream = stream.map_err(|error| ClientError::Unreachable {
-            broker: broker.clone(),
-            reason: error.to_string(),
-        })?;
-        let (read, write) = stream.into_split();
+        let (opened, versions) = transport::open(broker, options).await?;
+        let (read, stream) = opened.stream.into_split();
         let (outgoing, to_write) = mpsc::channel(IN_FLIGHT_MAX);
         let (waiting, to_answer) = mpsc::channel(IN_FLIGHT_MAX);
-        let lost = Arc::new(OnceLock::new());
-        let tasks = [
-            tokio::spawn(write_all(write, to_write, waiting, Arc::clone(&lost))),
-            tokio::spawn(answer_all(read, to_answer, Arc::clone(&lost))),
-        ];
-        let mut connection = Self {
+        let loss = Arc::new(Loss {
             broker: broker.clone(),
-            versions: Versions::default(),
+            error: OnceLock::new(),
+        });
+        let writer = Writer {
+            stream,
+            waiting,
+            loss: Arc::clone(&loss),
+        };
+        let may_need_login = AtomicBool::new(opened.session.is_none());
+        let tasks = [
+            tokio::spawn(writer.write_all(to_write, opened.session)),
+            tokio::spawn(answer_all(read, to_answer, Arc::clone(&loss))),
+        ];
+        Ok(Self {
+            broker: broker.clone(),
+            versions,
             outgoing,
-            next_correlation_id: AtomicI32::new(0),
-            lost,
-            query_timeout: options.query_timeout,
-            request_timeout: options.request_timeout,
+            next_correlation_id: AtomicI32::new(1),
+            loss,
+            options: options.clone(),
+            throttle: Mutex::default(),
+            may_need_login,
+            has_unanswered: AtomicBool::new(false),
             tasks,
-        };
-        connection.versions = Versions::of(&connection.ask_versions().await?);
-        Ok(connection)
-    }
-
-    /// Requests the supported API versions, in the newest request version. An old broker rejects it with a version 0
-    /// response; then the oldest version is used.
-    async fn ask_versions(&self) -> Result<ApiVersionsResponse, ClientError> {
-        let request = ApiVersionsRequest {
-            client_software_name: String::from(CLIENT_ID),
-            client_software_version: String::from(env!("CARGO_PKG_VERSION")),
-        };
-        let newest = <ApiVersionsRequest as laminarmq_kafka::Message>::VERSIONS.max;
-        let frame = self.exchange(CLIENT_ID, &request, newest).await?;
-        // The response header of this API is the same in all versions, and so is the error code that follows it.
-        let code = frame.get(4..6).map_or(0, |mut code| code.get_i16());
-        let response = if ErrorCode(code) == ErrorCode::UNSUPPORTED_VERSION {
-            let frame = self
-                .exchange(CLIENT_ID, &ApiVersionsRequest::default(), 0)
-                .await?;
-            self.decode::<ApiVersionsRequest>(frame, 0)?
-        } else {
-            self.decode::<ApiVersionsRequest>(frame, newest)?
-        };
-        if response.error_code.is_none() {
-            return Ok(response);
-        }
-        Err(ClientError::refused(
-            format!("{} does not return its API versions", self.broker),
-            response.error_code,
-            None,
-        ))
+        })
     }
 
     pub fn broker(&self) -> &BrokerAddress {
@@ -142,7 +130,7 @@ impl Connection {
 
     /// False after the connection was lost.
     pub(super) fn is_alive(&self) -> bool {
-        self.lost.get().is_none() && !self.outgoing.is_closed()
+        self.loss.error.get().is_none() && !self.outgoing.is_closed()
     }
 
     /// Sends a request and waits for its response.
@@ -157,8 +145,41 @@ impl Connection {
         request: &R,
     ) -> Result<R::Response, ClientError> {
         let version = self.versions.pick::<R>(&self.broker)?;
-        let frame = self.exchange(client_id, request, version).await?;
-        self.decode::<R>(frame, version)
+        let frame = match self.exchange(client_id, request, version).await {
+            Ok(frame) => frame,
+            Err(error) => return Err(self.explain(error).await),
+        };
+        if R::KEY != ApiKey::ApiVersions {
+            self.may_need_login.store(false, Ordering::Relaxed);
+        }
+        let response = self.decode::<R>(frame, version)?;
+        self.note_throttle(response.throttle_time_ms());
+        Ok(response)
+    }
+
+    /// A broker that requires a login closes the connection at the first request that needs one.
+    async fn explain(&self, error: ClientError) -> ClientError {
+        if matches!(error, ClientError::Lost { .. }) && self.may_need_login.load(Ordering::Relaxed)
+        {
+            let missing = transport::missing_login(&self.broker, &self.options).await;
+            return missing.unwrap_or(error);
+        }
+        error
+    }
+
+    fn note_throttle(&self, milliseconds: i32) {
+        static IS_REPORTED: AtomicBool = AtomicBool::new(false);
+        let mut throttle = self.throttle();
+        throttle.extend(milliseconds);
+        let remaining = throttle.remaining();
+        if remaining >= THROTTLE_REPORTED_MIN && !IS_REPORTED.swap(true, Ordering::Relaxed) {
+            let (broker, seconds) = (&self.broker, remaining.as_secs());
+            tracing::warn!("a quota is exceeded: {broker} delays this client by {seconds} s");
+        }
+    }
+
+    fn throttle(&self) -> MutexGuard<'_, Throttle> {
+        self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends a request without a response.
@@ -170,7 +191,11 @@ impl Connection {
             pieces,
             waiting: None,
         };
-        self.outgoing.send(outgoing).await.map_err(|_| self.loss())
+        self.has_unanswered.store(true, Ordering::Relaxed);
+        self.outgoing
+            .send(outgoing)
+            .await
+            .map_err(|_| self.loss.get())
     }
 
     async fn exchange<R: Request>(
@@ -189,32 +214,41 @@ impl Connection {
                 answer,
             }),
         };
-        let exchange = async {
-            self.outgoing
-                .send(outgoing)
-                .await
-                .map_err(|_| self.loss())?;
-            answered.await.map_err(|_| self.loss())
-        };
-        let after = if is_query(R::KEY) {
-            self.query_timeout
+        let mut exchange = pin!(async {
+            let sent = self.outgoing.send(outgoing).await;
+            sent.map_err(|_| self.loss.get())?;
+            answered.await.map_err(|_| self.loss.get())
+        });
+        let after = if is_query(R::KEY) && !self.has_unanswered.load(Ordering::Relaxed) {
+            self.options.query_timeout
         } else {
-            self.request_timeout
+            self.options.request_timeout
         };
-        timeout(after, exchange).await.unwrap_or_else(|_| {
-            // Responses arrive in order, so all other callers are blocked too.
-            self.give_up();
-            Err(ClientError::Timeout {
-                broker: self.broker.clone(),
-                api: R::KEY,
-                after,
-            })
+        let start = clock::now();
+        // Responses to earlier requests may postpone the deadline.
+        let deadline = || self.throttle().deadline(start, after);
+        loop {
+            let until = deadline();
+            match timeout_at(until.into(), &mut exchange).await {
+                Ok(result) => return result,
+                Err(_) if deadline() > until => {}
+                Err(_) => break,
+            }
+        }
+        // Responses arrive in order, so all other callers are blocked too.
+        self.give_up();
+        Err(ClientError::Timeout {
+            broker: self.broker.clone(),
+            api: R::KEY,
+            after,
         })
     }
 
     /// Closes the connection. The next caller opens a new one, possibly to another broker.
     pub(super) fn give_up(&self) {
-        let _ = self.lost.set(String::from("no response"));
+        self.may_need_login.store(false, Ordering::Relaxed);
+        self.loss
+            .set(ClientError::lost(&self.broker, "no response"));
         for task in &self.tasks {
             task.abort();
         }
@@ -231,14 +265,6 @@ impl Connection {
 
     fn correlation_id(&self) -> i32 {
         self.next_correlation_id.fetch_add(1, Ordering::Relaxed)
-    }
-
-    fn loss(&self) -> ClientError {
-        let reason = self.lost.get().map_or("closed", String::as_str);
-        ClientError::Lost {
-            broker: self.broker.clone(),
-            reason: reason.to_owned(),
-        }
     }
 }
 
@@ -266,43 +292,69 @@ fn is_query(api: ApiKey) -> bool {
     )
 }
 
-/// Writes frames until the connection is dropped or fails.
-async fn write_all(
-    mut stream: OwnedWriteHalf,
-    mut outgoing: mpsc::Receiver<Outgoing>,
+/// The half of a connection that sends.
+struct Writer {
+    stream: WriteHalf,
     waiting: mpsc::Sender<Waiting>,
-    lost: Arc<OnceLock<String>>,
-) {
-    while let Some(Outgoing {
-        pieces,
-        waiting: caller,
-    }) = outgoing.recv().await
-    {
-        if let Some(caller) = caller
-            && waiting.send(caller).await.is_err()
-        {
-            return; // The reader ended and has told why.
+    loss: Arc<Loss>,
+}
+
+impl Writer {
+    /// Writes frames until the connection is dropped or fails. Only this task can renew the session, since no other
+    /// request may be sent during a login.
+    async fn write_all(
+        mut self,
+        mut outgoing: mpsc::Receiver<Outgoing>,
+        mut session: Option<Session>,
+    ) {
+        while let Some(next) = outgoing.recv().await {
+            if let Some(session) = session.as_mut().filter(|it| it.is_due())
+                && let Err(error) = self.renew(session).await
+            {
+                return self.loss.set(error);
+            }
+            if let Err(error) = self.write(next).await {
+                return self.loss.set(error);
+            }
         }
-        if let Err(error) = write_pieces(&mut stream, pieces).await {
-            let _ = lost.set(error.to_string());
-            return;
+    }
+
+    async fn write(&mut self, Outgoing { pieces, waiting }: Outgoing) -> Result<(), ClientError> {
+        if let Some(caller) = waiting {
+            let queued = self.waiting.send(caller).await;
+            queued.map_err(|_| self.loss.get())?;
         }
+        let written = write_pieces(&mut self.stream, pieces).await;
+        written.map_err(|error| ClientError::broken(&self.loss.broker, &error))
+    }
+
+    /// The timeout of the caller whose request waits limits it.
+    async fn renew(&mut self, session: &mut Session) -> Result<(), ClientError> {
+        let secret = session.login.secret().await;
+        let (mut dialog, first) = session.begin(&secret)?;
+        let mut next = Some(first);
+        while let Some(pieces) = next {
+            let (answer, answered) = oneshot::channel();
+            let waiting = Some(Waiting {
+                correlation_id: session::CORRELATION_ID,
+                answer,
+            });
+            self.write(Outgoing { pieces, waiting }).await?;
+            next = dialog.step(answered.await.map_err(|_| self.loss.get())?)?;
+        }
+        Ok(())
     }
 }
 
 /// Passes each response to the next waiting caller. When this returns, the channels of the remaining callers are
 /// closed.
-async fn answer_all(
-    stream: OwnedReadHalf,
-    mut waiting: mpsc::Receiver<Waiting>,
-    lost: Arc<OnceLock<String>>,
-) {
+async fn answer_all(stream: ReadHalf, mut waiting: mpsc::Receiver<Waiting>, loss: Arc<Loss>) {
     let mut frames = FrameReader::new(BufReader::with_capacity(READ_BUFFER_BYTES, stream));
     let reason = loop {
         let frame = match frames.next().await {
             Ok(Some(frame)) => frame,
             Ok(None) => break String::from("closed by the broker"),
-            Err(error) => break error.to_string(),
+            Err(error) => return loss.set(ClientError::broken(&loss.broker, &error)),
         };
         let Ok(caller) = waiting.try_recv() else {
             break String::from("a response without a request");
@@ -317,7 +369,7 @@ async fn answer_all(
         // A cancelled caller does not affect the connection.
         let _ = caller.answer.send(frame);
     };
-    let _ = lost.set(reason);
+    loss.set(ClientError::lost(&loss.broker, reason));
 }
 
 #[cfg(test)]

@@ -1,12 +1,20 @@
 //! Errors of the client: whether a retry may help, and what to do next.
 
+mod acl;
+mod security;
+
+use std::io;
 use std::time::Duration;
 
-use crate::BrokerAddress;
+use crate::{BrokerAddress, ClientOptions};
 use laminarmq_kafka::batch::BatchError;
 use laminarmq_kafka::{ApiKey, DecodeError, EncodeError, ErrorCode};
 
-use super::frames::HTTP;
+use laminarmq_security::tls;
+
+pub use self::acl::Right;
+pub use self::security::SecurityError;
+use super::frames::{HTTP, TLS};
 
 /// The reason why a request or an operation failed.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -23,6 +31,12 @@ pub enum ClientError {
     Lost {
         broker: BrokerAddress,
         reason: String,
+    },
+    /// TLS or the login failed.
+    #[error("{broker} {error}")]
+    Security {
+        broker: BrokerAddress,
+        error: Box<SecurityError>,
     },
     /// Request timeout.
     #[error("{broker} did not respond to {} within {} s", .api.name(), .after.as_secs())]
@@ -71,6 +85,8 @@ pub enum ClientError {
         what: String,
         code: ErrorCode,
         message: Option<String>,
+        /// Replaces the hint of the code.
+        hint: Option<Box<str>>,
     },
     /// The input is not a valid record, with the reason.
     #[error("{0}")]
@@ -86,7 +102,45 @@ impl ClientError {
             what: what.into(),
             code,
             message,
+            hint: None,
         }
+    }
+
+    /// The error for a failed read or write.
+    pub(crate) fn broken(broker: &BrokerAddress, error: &io::Error) -> Self {
+        // With TLS 1.3, a broker rejects the certificate of a client only after the handshake.
+        match (tls::explain(error), error.to_string()) {
+            (Some(error), _) if !error.is_transient() => SecurityError::Tls(error).at(broker),
+            (_, reason) if reason == TLS => SecurityError::NeedsTls.at(broker),
+            (_, reason) => Self::lost(broker, reason),
+        }
+    }
+
+    pub(crate) fn lost(broker: &BrokerAddress, reason: impl Into<String>) -> Self {
+        Self::Lost {
+            broker: broker.clone(),
+            reason: reason.into(),
+        }
+    }
+
+    /// Names the right that the request needs, if the error is that it was denied.
+    #[must_use]
+    pub fn needing(mut self, right: Right<'_>, options: &ClientOptions) -> Self {
+        if self.is_denied()
+            && let Self::Refused { hint, .. } = &mut self
+        {
+            *hint = Some(right.hint(options).into());
+        }
+        self
+    }
+
+    pub(crate) fn is_rejected_login(&self) -> bool {
+        matches!(self, Self::Security { error, .. } if matches!(**error, SecurityError::Rejected { .. }))
+    }
+
+    /// Whether no ACL allows the request.
+    pub fn is_denied(&self) -> bool {
+        self.code().and_then(Right::guess).is_some()
     }
 
     /// Whether a retry may succeed, possibly with another broker.
@@ -98,6 +152,7 @@ impl ClientError {
             | Self::NoLeader { .. } => true,
             Self::Refused { code, .. } => code.retriable(),
             Self::Unsupported { .. }
+            | Self::Security { .. }
             | Self::Encode(_)
             | Self::Decode { .. }
             | Self::Batch { .. }
@@ -164,7 +219,14 @@ impl ClientError {
             }
             Self::NoLeader { .. } => String::from("wait for an election, then try again"),
             Self::RecordTooLarge { .. } => String::from("see --batch-bytes"),
-            Self::Refused { code, .. } => return refusal_hint(*code).map(String::from),
+            Self::Security { error, .. } => error.hint().to_owned(),
+            Self::Refused {
+                hint: Some(hint), ..
+            } => hint.to_string(),
+            Self::Refused { code, .. } => match Right::guess(*code) {
+                Some(right) => right.hint(&ClientOptions::default()),
+                None => refusal_hint(*code)?.to_owned(),
+            },
             Self::Encode(_) | Self::Decode { .. } | Self::Batch { .. } | Self::NoRecord(_) => {
                 return None;
             }
@@ -197,6 +259,9 @@ fn refusal(code: ErrorCode, message: Option<&str>) -> String {
         }
         ErrorCode::GROUP_MAX_SIZE_REACHED => "it has reached the maximum number of members",
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "members of the group subscribe to it",
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED
+        | ErrorCode::GROUP_AUTHORIZATION_FAILED
+        | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => "the ACLs do not allow it",
         _ => "",
     };
     match (message.filter(|message| !message.is_empty()), words) {

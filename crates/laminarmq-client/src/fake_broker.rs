@@ -28,10 +28,12 @@ use laminarmq_kafka::messages::*;
 use laminarmq_kafka::{
     AnyRequest, ApiKey, EncodeError, ErrorCode, Reader, Records, RequestHeader, encode_response,
 };
+use laminarmq_security::Stream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::fake_groups::{self, FakeGroup, Groups};
+use super::fake_logins::{Gate, Guard, Verdict};
 use super::fake_transactions;
 
 /// A fault that is injected in place of a normal response.
@@ -73,6 +75,7 @@ struct State {
     groups: Groups,
     /// The coordinator of all groups.
     coordinator: i32,
+    guard: Guard,
 }
 
 /// A running cluster; the test shares its state.
@@ -163,6 +166,11 @@ impl FakeBroker {
         self.with(|state| work(state.groups.entry(name.to_owned()).or_default()))
     }
 
+    /// Reads or changes the security of both nodes.
+    pub(crate) fn guard<T>(&self, work: impl FnOnce(&mut Guard) -> T) -> T {
+        self.with(|state| work(&mut state.guard))
+    }
+
     /// The number of received requests of `api`.
     pub(crate) fn count(&self, api: ApiKey) -> usize {
         self.with(|state| state.requests.iter().filter(|(of, _)| *of == api).count())
@@ -188,9 +196,22 @@ impl FakeBroker {
         work(&mut self.state.lock().expect("no test panics in here"))
     }
 
-    async fn serve(self, node: i32, mut stream: TcpStream) {
+    async fn serve(self, node: i32, socket: TcpStream) {
+        match self.guard(|guard| guard.tls.clone()) {
+            Some(tls) => {
+                if let Ok((stream, _)) = tls.accept(socket).await {
+                    self.respond(node, stream).await;
+                }
+            }
+            None => self.respond(node, Stream::Plain(socket)).await,
+        }
+    }
+
+    async fn respond(self, node: i32, mut stream: Stream) {
+        let mut gate = Gate::default();
         loop {
-            let Ok(length) = stream.read_u32().await else {
+            // The start of a TLS handshake reads as a larger length.
+            let Ok(length @ ..=0x0800_0000) = stream.read_u32().await else {
                 return;
             };
             let mut frame = vec![0; usize::try_from(length).expect("32 bits fit")];
@@ -214,7 +235,10 @@ impl FakeBroker {
                 header.api_key,
                 ApiKey::Produce | ApiKey::Fetch | ApiKey::ListOffsets | ApiKey::DeleteRecords
             );
+            let verdict = self.guard(|guard| gate.check(guard, &header, &request));
             let answer = match fault {
+                _ if matches!(verdict, Verdict::Close) => return,
+                _ if matches!(verdict, Verdict::Respond(_)) => verdict.into_response(),
                 _ if of_leader && !leads => {
                     self.answer(node, &header, request, ErrorCode::NOT_LEADER_OR_FOLLOWER)
                 }
@@ -230,10 +254,8 @@ impl FakeBroker {
                 Some(Fault::Refuse(code)) => self.answer(node, &header, request, code),
                 None => self.answer(node, &header, request, ErrorCode::NONE),
             };
-            for piece in answer {
-                if stream.write_all(&piece).await.is_err() {
-                    return;
-                }
+            if stream.write_all(&answer.concat()).await.is_err() || stream.flush().await.is_err() {
+                return;
             }
         }
     }

@@ -20,6 +20,9 @@ const SLICES_MAX: usize = 64;
 /// The error message for a peer that responds like a web server.
 pub(super) const HTTP: &str = "it speaks HTTP";
 
+/// The error message for a peer that responds with an alert of TLS.
+pub(super) const TLS: &str = "it speaks TLS";
+
 /// Reads frames from a stream.
 #[derive(Debug)]
 pub(super) struct FrameReader<R> {
@@ -46,6 +49,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.stream.read_exact(&mut prefix[1..]).await?;
         if &prefix == b"HTTP" {
             return Err(io::Error::new(ErrorKind::InvalidData, HTTP));
+        }
+        // As a length it would exceed the limit.
+        if prefix.starts_with(&[0x15, 0x03]) {
+            return Err(io::Error::new(ErrorKind::InvalidData, TLS));
         }
         let length = parse_len(prefix, FRAME_BYTES_MAX)
             .map_err(|error| io::Error::new(ErrorKind::InvalidData, error.to_string()))?;

@@ -7,6 +7,7 @@
 //! - Everything in flight is bounded: requests per connection, batches per partition, and fetched bytes that the
 //!   caller has not consumed.
 //! - Records of a partition keep their order: one batch at a time is in flight, and a retry sends the same bytes.
+//! - No request of a caller is sent before TLS and the login have succeeded. Their failures are not retried.
 //!
 //! ```text
 //! Producer -> queue per partition -\
@@ -38,6 +39,8 @@ mod fake_broker;
 #[cfg(test)]
 mod fake_groups;
 #[cfg(test)]
+mod fake_logins;
+#[cfg(test)]
 mod fake_transactions;
 mod features;
 mod frames;
@@ -52,7 +55,12 @@ mod producer;
 mod reassignments;
 mod records;
 mod retry;
+mod security;
+#[cfg(test)]
+mod security_tests;
+mod session;
 mod sizes;
+mod throttle;
 mod transport;
 mod versions;
 
@@ -62,9 +70,8 @@ pub use admin::NewTopic;
 pub use cluster::{Client, Missing, Topic};
 pub use configs::{Setting, SettingChange, SettingSource};
 pub use consumer::{Assignment, Consumer, Delivery, Isolation};
-pub use direct::exchange_frame;
 pub use disk_usage::{DiskSpace, DiskUsage};
-pub use error::ClientError;
+pub use error::{ClientError, Right, SecurityError};
 pub use features::FeatureLevels;
 pub use group::{
     AnnotatedOffsets, Committer, Coordinator, DescribedGroup, DescribedMember, Heartbeats,
@@ -78,7 +85,9 @@ pub use producer::{
 };
 pub use producer::{Unwritten, Written};
 pub use reassignments::Moves;
-pub use transport::BrokerAddress;
+pub use security::{Login, SecretSource, Security, Tls};
+pub use throttle::Throttle;
+pub use transport::{BrokerAddress, exchange_frame};
 
 /// The client id in requests.
 pub const CLIENT_ID: &str = "laminarmq";
@@ -86,7 +95,7 @@ pub const CLIENT_ID: &str = "laminarmq";
 /// Maximum size of a response, in bytes.
 pub const FRAME_BYTES_MAX: usize = 128 << 20;
 
-/// Timeouts and isolation level of a client.
+/// Timeouts, isolation level and security of a client.
 #[derive(Debug, Clone)]
 pub struct ClientOptions {
     /// For connecting, including the first response.
@@ -102,6 +111,7 @@ pub struct ClientOptions {
     pub delivery_timeout: Duration,
     /// For fetches and end offsets.
     pub isolation: Isolation,
+    pub security: Security,
 }
 
 impl Default for ClientOptions {
@@ -113,6 +123,7 @@ impl Default for ClientOptions {
             election_timeout: Duration::from_secs(4),
             delivery_timeout: Duration::from_secs(30),
             isolation: Isolation::default(),
+            security: Security::default(),
         }
     }
 }

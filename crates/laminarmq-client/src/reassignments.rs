@@ -11,6 +11,7 @@ use laminarmq_kafka::messages::{
 };
 
 use super::{Client, ClientError};
+use crate::Right;
 
 /// The moves in progress, by topic and partition.
 pub type Moves = BTreeMap<(String, i32), OngoingPartitionReassignment>;
@@ -26,11 +27,12 @@ impl Client {
             response => response?,
         };
         if !response.error_code.is_none() {
-            return Err(ClientError::refused(
+            let error = ClientError::refused(
                 "cannot list the moves",
                 response.error_code,
                 response.error_message,
-            ));
+            );
+            return Err(error.needing(Right::OnCluster("describe"), self.options()));
         }
         let topics = response.topics.into_iter();
         Ok(topics

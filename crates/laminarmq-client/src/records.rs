@@ -11,6 +11,7 @@ use super::admin::millis;
 use super::cluster::Purpose;
 use super::leaders::{Partial, Patience};
 use super::{Client, ClientError};
+use crate::Right;
 
 impl Client {
     /// Deletes all records before the given offset of each partition. Returns the new log start offsets of the
@@ -60,7 +61,8 @@ impl Client {
                 Ok(reported.low_watermark)
             } else {
                 let what = format!("cannot trim partition {partition} of `{topic}`");
-                Err(ClientError::refused(what, reported.error_code, None))
+                let error = ClientError::refused(what, reported.error_code, None);
+                Err(error.needing(Right::OnTopic("delete", topic), self.options()))
             };
             starts.answer(partition, start);
         }

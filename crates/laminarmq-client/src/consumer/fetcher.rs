@@ -17,6 +17,7 @@ use super::Assignment;
 use super::delivery::{Delivery, next_offset};
 use super::isolation::Aborted;
 use super::trouble::Trouble;
+use crate::Right;
 use crate::clock;
 use crate::{Client, ClientError};
 
@@ -269,7 +270,8 @@ impl Fetcher {
         let partition = reported.partition_index;
         if !reported.error_code.is_none() {
             let what = format!("cannot read partition {partition} of `{}`", self.topic);
-            return Err(ClientError::refused(what, reported.error_code, None));
+            let error = ClientError::refused(what, reported.error_code, None);
+            return Err(error.needing(Right::OnTopic("read", &self.topic), self.client.options()));
         }
         let data = reported.records.into_bytes();
         let next = next_offset(&data).map_err(|source| ClientError::Batch { partition, source })?;

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use crate::BrokerAddress;
+use crate::Right;
 use laminarmq_kafka::messages::find_coordinator::{Coordinator as Told, KEY_TYPE_GROUP};
 use laminarmq_kafka::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
-use laminarmq_kafka::{ErrorCode, Request};
+use laminarmq_kafka::{ApiKey, ErrorCode, Request};
 
 use crate::connection::Connection;
 use crate::retry::Attempts;
@@ -71,10 +72,27 @@ impl Coordinator {
                     if error.retriable() {
                         self.forget().await;
                     }
-                    attempts.after(error).await?;
+                    attempts.after(self.name_right(R::KEY, error)).await?;
                 }
             }
         }
+    }
+
+    fn name_right(&self, api: ApiKey, error: ClientError) -> ClientError {
+        let operation = match api {
+            ApiKey::DeleteGroups | ApiKey::OffsetDelete => "delete",
+            ApiKey::DescribeGroups | ApiKey::OffsetFetch => "describe",
+            _ => "read",
+        };
+        let right = match error.code() {
+            Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => Right::OnTopic("read", "TOPIC"),
+            _ => Right::OnGroup(operation, &self.group),
+        };
+        error.needing(right, &self.options)
+    }
+
+    pub(super) fn options(&self) -> &ClientOptions {
+        &self.options
     }
 
     /// Sends a request once.
@@ -115,11 +133,8 @@ impl Coordinator {
             ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, Some(message))
         })?;
         if !reported.error_code.is_none() {
-            return Err(ClientError::refused(
-                what(),
-                reported.error_code,
-                reported.error_message,
-            ));
+            let error = ClientError::refused(what(), reported.error_code, reported.error_message);
+            return Err(error.needing(Right::OnGroup("describe", &self.group), &self.options));
         }
         let Ok(port) = u16::try_from(reported.port) else {
             let message = format!("{} is not a valid port", reported.port);

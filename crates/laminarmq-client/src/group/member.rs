@@ -32,6 +32,7 @@ use super::offsets::{Committer, TopicOffsets};
 use super::protocol::{
     TopicPartitions, decode_assignment, decode_subscription, encode_assignment, encode_subscription,
 };
+use crate::Right;
 use crate::retry::Attempts;
 use crate::{Client, ClientError, ClientOptions, Missing};
 
@@ -115,7 +116,12 @@ impl Member {
                     | ErrorCode::MEMBER_ID_REQUIRED,
                 ) => {}
                 _ if error.retriable() => self.waiting.forget().await,
-                _ => return Err(error),
+                _ => {
+                    let (topic, group) = (self.topic.as_str(), self.waiting.group());
+                    return Err(
+                        error.needing(Right::Consume { topic, group }, self.waiting.options())
+                    );
+                }
             }
             attempts.again(error).await?;
         }

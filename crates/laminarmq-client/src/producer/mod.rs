@@ -24,6 +24,7 @@ pub use self::refused::Refused;
 pub use self::resume::written_by;
 use super::partitioner;
 use super::{Client, ClientError, Topic};
+use crate::Right;
 
 /// Maximum size of a record, in bytes: the highest limit that a broker can be configured to.
 const RECORD_BYTES_MAX: usize = 64 << 20;
@@ -310,7 +311,10 @@ pub async fn identity(client: &Client) -> Result<Option<Identity>, ClientError> 
             id: response.producer_id,
             epoch: response.producer_epoch,
         })),
-        code => Err(ClientError::refused("cannot get a producer id", code, None)),
+        code => {
+            let error = ClientError::refused("cannot get a producer id", code, None);
+            Err(error.needing(Right::Produce { topic: "TOPIC" }, client.options()))
+        }
     }
 }
 

@@ -21,6 +21,7 @@ use tokio::task::JoinHandle;
 use super::copied;
 use super::refused::Refusals;
 use super::{Acks, Identity, Sequences, Unwritten, Written};
+use crate::Right;
 use crate::retry::Attempts;
 use crate::{Client, ClientError};
 
@@ -392,7 +393,10 @@ impl Target {
             ErrorCode::NONE => Ok(Some(answer.base_offset).filter(|offset| *offset >= 0)),
             // An earlier attempt was written, and only its response was lost.
             ErrorCode::DUPLICATE_SEQUENCE_NUMBER => Ok(None),
-            code => Err(ClientError::refused(what(), code, answer.error_message)),
+            code => {
+                let error = ClientError::refused(what(), code, answer.error_message);
+                Err(error.needing(Right::Produce { topic: &self.topic }, self.client.options()))
+            }
         }
     }
 

@@ -8,6 +8,8 @@ const CORRELATION_ID_BYTES: usize = 4;
 /// The partition (4 bytes) and the error code (2) precede the base offset.
 const PARTITION_TO_OFFSET: usize = 6;
 const ERROR_CODE_TO_OFFSET: usize = 2;
+/// The end of a response: its throttle time, or the low bytes of that and an empty list of tags.
+const THROTTLE_BYTES: usize = 4;
 
 /// The response that acknowledges a batch of one topic.
 #[derive(Debug)]
@@ -43,6 +45,7 @@ impl AckPattern {
             && response.starts_with(&correlation_id.to_be_bytes())
             && response[topic.clone()] == self.response[topic]
             && response[error_code] == [0, 0]
+            && response.ends_with(&[0; THROTTLE_BYTES])
     }
 }
 

@@ -26,7 +26,7 @@ use super::values::Mark;
 use crate::failure::Failure;
 use laminarmq_client::blocking::{FrameReader, Stream};
 use laminarmq_client::clock;
-use laminarmq_client::{CLIENT_ID, FRAME_BYTES_MAX};
+use laminarmq_client::{CLIENT_ID, FRAME_BYTES_MAX, Throttle};
 
 /// Maximum time that a broker waits for records before it responds without any.
 const WAIT_MS: i32 = 100;
@@ -71,7 +71,7 @@ pub(super) fn workers(
     for leader in leaders.of::<FetchRequest>(&partitions)? {
         let own = leader.partitions.iter().map(|it| (*it, positions[it]));
         workers.push(Worker {
-            frames: FrameReader::new(connect(&leader.address)?),
+            frames: FrameReader::new(connect(&leader.address, leaders.client.options())?),
             version: leader.version,
             positions: own.collect(),
         });
@@ -109,6 +109,7 @@ struct Reader<'a> {
     work: &'a Work<'a>,
     correlation_id: i32,
     asked: Instant,
+    throttle: Throttle,
     consumed: Consumed,
     end_to_end: Histogram<u64>,
     read_back: ReadBack,
@@ -121,6 +122,7 @@ impl<'a> Reader<'a> {
             work,
             correlation_id: 0,
             asked: work.start,
+            throttle: Throttle::default(),
             consumed: Consumed::default(),
             end_to_end: histogram(),
             read_back: ReadBack::of(work.run),
@@ -216,11 +218,18 @@ impl<'a> Reader<'a> {
         let id = self.correlation_id;
         let pieces = encode_request(self.worker.version, id, Some(CLIENT_ID), &request)
             .map_err(|error| Failure::failed(format_args!("cannot write a request: {error}")))?;
+        // The broker would not read the request earlier, and the socket's timeout would run meanwhile.
+        while !self.throttle.remaining().is_zero() {
+            thread::park_timeout(self.throttle.remaining());
+        }
+        let stream = self.worker.frames.get_mut();
+        if stream.is_renewal_due() {
+            stream.renew_session()?;
+        }
         self.asked = clock::now();
-        self.worker
-            .frames
-            .get_mut()
+        stream
             .write_all(&pieces.concat())
+            .and_then(|()| stream.flush())
             .map_err(|error| Stop::lost("cannot send a fetch", &error))
     }
 
@@ -237,6 +246,7 @@ impl<'a> Reader<'a> {
             ))
             .into());
         }
+        self.throttle.extend(response.throttle_time_ms);
         // Before any position advances, so that a retry skips nothing.
         let all = response
             .responses

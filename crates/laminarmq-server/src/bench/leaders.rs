@@ -14,7 +14,7 @@ use crate::output;
 use laminarmq_client::BrokerAddress;
 use laminarmq_client::blocking::{Stream, reason};
 use laminarmq_client::clock;
-use laminarmq_client::{Client, ClientError};
+use laminarmq_client::{Client, ClientError, ClientOptions};
 
 /// A run fails if it makes no progress for this time after an interruption.
 const OUTAGE_MAX: Duration = Duration::from_secs(30);
@@ -37,6 +37,9 @@ impl Stop {
     pub(super) fn rejected(code: ErrorCode, what: impl Display, hint: &str) -> Self {
         match code.retriable() {
             true => Self::Interrupted(what.to_string()),
+            false if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED => Self::Failed(Failure::failed(what).hint(
+                "an administrator allows it with `laminarmq acl create --principal USER --operation all --topic TOPIC`",
+            )),
             false => Self::Failed(Failure::failed(what).hint(hint)),
         }
     }
@@ -51,9 +54,13 @@ impl Stop {
     }
 }
 
-pub(super) fn connect(address: &BrokerAddress) -> Result<Stream, Stop> {
-    Stream::connect(address)
-        .map_err(|error| Stop::lost(&format!("cannot connect to {address}"), &error))
+pub(super) fn connect(address: &BrokerAddress, options: &ClientOptions) -> Result<Stream, Stop> {
+    Stream::connect(address, options).map_err(|error| match error {
+        ClientError::Unreachable { reason, .. } => {
+            Stop::Interrupted(format!("cannot connect to {address}: {reason}"))
+        }
+        error => error.into(),
+    })
 }
 
 impl From<Failure> for Stop {

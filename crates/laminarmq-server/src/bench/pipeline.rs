@@ -21,7 +21,7 @@ use super::values::Mark;
 use crate::failure::Failure;
 use laminarmq_client::BrokerAddress;
 use laminarmq_client::blocking::{FrameReader, Stream};
-use laminarmq_client::{CLIENT_ID, ClientError, FRAME_BYTES_MAX};
+use laminarmq_client::{CLIENT_ID, ClientError, ClientOptions, FRAME_BYTES_MAX, Throttle};
 
 /// Small requests are joined until they reach this size. A larger request is not copied.
 const JOINED_BYTES_MAX: usize = 32 << 10;
@@ -62,16 +62,20 @@ pub(super) struct Pipeline {
     unsent: usize,
     /// The beginning of a response.
     received: BytesMut,
+    /// No batch is added until the session is renewed.
+    is_draining: bool,
+    pub(super) throttle: Throttle,
 }
 
 impl Pipeline {
     pub(super) fn connect(
         address: &BrokerAddress,
+        options: &ClientOptions,
         shape: &Shape<'_>,
         partitions: Vec<i32>,
         answers: Answers,
     ) -> Result<Self, Stop> {
-        let stream = connect(address)?;
+        let stream = connect(address, options)?;
         let unusable = |error| Stop::lost("cannot use the socket", &error);
         stream.set_nonblocking(true).map_err(unusable)?;
         let frames = Frames::new(shape).map_err(ClientError::Encode)?;
@@ -86,18 +90,37 @@ impl Pipeline {
             joined: Vec::new(),
             unsent: 0,
             received: BytesMut::new(),
+            is_draining: false,
+            throttle: Throttle::default(),
         })
     }
 
     /// Whether [`Self::push`] may be called.
     pub(super) fn has_room(&self, in_flight_max: usize) -> bool {
         let fits = self.joined.len() + self.frames.current().len() <= JOINED_BYTES_MAX;
-        self.in_flight.len() < in_flight_max && (self.unsent == 0 || fits)
+        self.in_flight.len() < in_flight_max && (self.unsent == 0 || fits) && !self.is_draining
     }
 
     /// Whether all batches are sent and acknowledged.
     pub(super) fn is_idle(&self) -> bool {
-        self.unsent == 0 && self.in_flight.is_empty()
+        !self.has_unsent() && self.in_flight.is_empty()
+    }
+
+    fn has_unsent(&self) -> bool {
+        self.unsent > 0 || self.stream.has_unsent()
+    }
+
+    /// Logs in again before the session ends, once the batches in flight are acknowledged.
+    pub(super) fn keep_session(&mut self) -> Result<(), Stop> {
+        self.is_draining = self.stream.is_renewal_due();
+        if self.is_draining && self.is_idle() {
+            let unusable = |error| Stop::lost("cannot use the socket", &error);
+            self.stream.set_nonblocking(false).map_err(unusable)?;
+            self.stream.renew_session()?;
+            self.stream.set_nonblocking(true).map_err(unusable)?;
+            self.is_draining = false;
+        }
+        Ok(())
     }
 
     /// Generates the request for a batch, and returns its size in bytes. [`Self::flush`] sends it.
@@ -119,7 +142,12 @@ impl Pipeline {
     /// Sends as much as the socket accepts.
     pub(super) fn flush(&mut self) -> Result<(), Stop> {
         if self.unsent == 0 {
-            return Ok(());
+            return match self.stream.flush() {
+                Err(error) if !is_temporary(&error) => {
+                    Err(Stop::lost("cannot send a batch", &error))
+                }
+                _ => Ok(()),
+            };
         }
         let bytes = match self.joined.is_empty() {
             true => self.frames.current(),
@@ -139,7 +167,7 @@ impl Pipeline {
     /// The events to wait for.
     pub(super) fn interest(&self) -> PollFd<'_> {
         let mut events = PollFlags::IN;
-        events.set(PollFlags::OUT, self.unsent > 0);
+        events.set(PollFlags::OUT, self.has_unsent());
         PollFd::new(&self.stream, events)
     }
 
@@ -150,11 +178,16 @@ impl Pipeline {
         mut acknowledged: impl FnMut(Batch),
     ) -> Result<(), Stop> {
         let no_answer = |error| Stop::lost("no response to a batch", &error);
-        match self.stream.read(buffer) {
-            Ok(0) => return Err(no_answer(ErrorKind::UnexpectedEof.into())),
-            Ok(count) => self.received.extend_from_slice(&buffer[..count]),
-            Err(error) if is_temporary(&error) => {}
-            Err(error) => return Err(no_answer(error)),
+        // After a read that fills the buffer, TLS may hold more, which `poll` would not report.
+        let mut count = buffer.len();
+        while count == buffer.len() && self.received.len() <= FRAME_BYTES_MAX {
+            count = match self.stream.read(buffer) {
+                Ok(0) => return Err(no_answer(ErrorKind::UnexpectedEof.into())),
+                Ok(count) => count,
+                Err(error) if is_temporary(&error) => 0,
+                Err(error) => return Err(no_answer(error)),
+            };
+            self.received.extend_from_slice(&buffer[..count]);
         }
         while let Some(prefix) = self.received.first_chunk::<LEN_BYTES>() {
             let Some(&(id, batch)) = self.in_flight.front() else {
@@ -171,7 +204,8 @@ impl Pipeline {
                     .as_ref()
                     .is_some_and(|ack| ack.matches(response, id))
                 {
-                    check(Bytes::copy_from_slice(response), version, id)?;
+                    let response = Bytes::copy_from_slice(response);
+                    self.throttle.extend(check(response, version, id)?);
                 }
                 self.received.advance(LEN_BYTES + length);
             } else {
@@ -191,6 +225,7 @@ impl Pipeline {
         let lost = |error| Stop::lost("cannot confirm that all batches were read", &error);
         self.stream.set_nonblocking(false).map_err(lost)?;
         self.stream.write_all(&pieces.concat()).map_err(lost)?;
+        self.stream.flush().map_err(lost)?;
         FrameReader::new(&mut self.stream)
             .read_frame()
             .map_err(lost)?;
@@ -211,8 +246,8 @@ fn undecodable(error: impl std::fmt::Display) -> Failure {
     Failure::failed(format_args!("a response cannot be decoded: {error}"))
 }
 
-/// Checks that a response is the expected one and has no error.
-fn check(frame: Bytes, version: i16, correlation_id: i32) -> Result<(), Stop> {
+/// Checks that a response is the expected one and has no error. Returns its throttle time.
+fn check(frame: Bytes, version: i16, correlation_id: i32) -> Result<i32, Stop> {
     let (answered, response) =
         decode_response::<ProduceRequest>(frame, version).map_err(undecodable)?;
     if answered != correlation_id {
@@ -224,7 +259,7 @@ fn check(frame: Bytes, version: i16, correlation_id: i32) -> Result<(), Stop> {
         .iter()
         .flat_map(|topic| &topic.partition_responses);
     let Some(rejected) = partitions.find(|partition| !partition.error_code.is_none()) else {
-        return Ok(());
+        return Ok(response.throttle_time_ms);
     };
     let code = rejected.error_code;
     let why = rejected.error_message.as_deref().unwrap_or_default();

@@ -151,6 +151,7 @@ impl Worker<'_> {
         let timestamp = clock::wall_ms();
         for number in (self.turn..self.turn + count).map(|number| number % count) {
             let mut time = None;
+            self.pipelines[number].keep_session()?;
             while self.pipelines[number].has_room(load.in_flight) {
                 let now = *time.get_or_insert_with(clock::now);
                 let Some(batch) = self.due(load, now) else {
@@ -164,6 +165,8 @@ impl Worker<'_> {
                 self.turn = number + 1;
             }
             self.pipelines[number].flush()?;
+            // Without acknowledgements, no event follows the last write before a renewal.
+            self.pipelines[number].keep_session()?;
         }
         Ok(())
     }
@@ -180,8 +183,14 @@ impl Worker<'_> {
     /// Waits until a socket is ready, or for `pause`. Returns the numbers of the readable connections.
     fn wait(&self, pause: Option<Duration>) -> io::Result<Vec<usize>> {
         let mut sockets: Vec<_> = self.pipelines.iter().map(Pipeline::interest).collect();
-        let timeout = pause.map_or(SILENCE_MAX, |pause| pause.min(SILENCE_MAX));
-        let timeout = Timespec::try_from(timeout).expect("less than a minute");
+        let throttled = self
+            .pipelines
+            .iter()
+            .map(|it| it.throttle.remaining())
+            .max();
+        let silence = SILENCE_MAX + throttled.unwrap_or_default();
+        let timeout = pause.map_or(silence, |pause| pause.min(silence));
+        let timeout = Timespec::try_from(timeout).expect("a throttle time is limited");
         match poll(&mut sockets, Some(&timeout)) {
             Ok(0) if pause.is_none() => return Err(ErrorKind::TimedOut.into()),
             Ok(_) | Err(Errno::INTR) => {}

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::leaders::{Stop, connect};
 use crate::failure::Failure;
-use laminarmq_client::BrokerAddress;
 use laminarmq_client::clock;
+use laminarmq_client::{BrokerAddress, ClientOptions};
 
 /// Size of a read, equal to that of a fetch.
 const READ_BYTES: usize = 1 << 20;
@@ -14,7 +14,7 @@ const READ_BYTES: usize = 1 << 20;
 /// Reads `bytes` bytes, or until the sender closes the connection. Returns their number and the
 /// elapsed time.
 pub(super) fn read_source(source: &BrokerAddress, bytes: u64) -> Result<(u64, Duration), Failure> {
-    let mut stream = connect(source).map_err(Stop::into_failure)?;
+    let mut stream = connect(source, &ClientOptions::default()).map_err(Stop::into_failure)?;
     let mut buffer = vec![0; READ_BYTES];
     let start = clock::now();
     let mut total = 0;

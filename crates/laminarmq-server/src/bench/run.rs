@@ -19,8 +19,8 @@ use super::{Check, Goal, Plan, Target, raw};
 use crate::failure::Failure;
 use crate::output::progress::{Progress, Unit};
 use crate::output::{Out, human};
-use laminarmq_client::BrokerAddress;
 use laminarmq_client::clock;
+use laminarmq_client::{BrokerAddress, ClientOptions};
 
 /// Update interval of the progress bar.
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -31,7 +31,11 @@ const RAW_TOPIC: &str = "bench";
 pub(super) const PRODUCE_VERSION: i16 = <ProduceRequest as Message>::VERSIONS.max;
 
 /// Runs `plan` against the cluster of `brokers` and prints the report.
-pub(crate) fn run(plan: &Plan, brokers: &[BrokerAddress]) -> Result<(), Failure> {
+pub(crate) fn run(
+    plan: &Plan,
+    brokers: &[BrokerAddress],
+    options: ClientOptions,
+) -> Result<(), Failure> {
     // Each producer needs a socket for each leader.
     crate::serve::raise_open_files_limit();
     let report = match &plan.target {
@@ -42,7 +46,7 @@ pub(crate) fn run(plan: &Plan, brokers: &[BrokerAddress]) -> Result<(), Failure>
             ..Report::default()
         },
         Target::Produce | Target::Consume | Target::Both => {
-            let session = Session::open(plan, brokers)?;
+            let session = Session::open(plan, brokers, options)?;
             let result = session.measure();
             session.clean_up();
             result?
@@ -70,7 +74,13 @@ pub(crate) fn run(plan: &Plan, brokers: &[BrokerAddress]) -> Result<(), Failure>
 fn raw_sink(plan: &Plan, sink: &BrokerAddress) -> Result<Report, Failure> {
     let shape = plan.shape(RAW_TOPIC, PRODUCE_VERSION);
     let one = |_| {
-        let pipeline = Pipeline::connect(sink, &shape, vec![0], Answers::Lengths);
+        let pipeline = Pipeline::connect(
+            sink,
+            &ClientOptions::default(),
+            &shape,
+            vec![0],
+            Answers::Lengths,
+        );
         // A sink has no successor to wait for.
         Ok(pipeline.map_err(Stop::into_failure)?)
     };

@@ -42,14 +42,18 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Connects, and finds or creates the topic.
-    pub(super) fn open(plan: &'a Plan, brokers: &[BrokerAddress]) -> Result<Self, Failure> {
+    pub(super) fn open(
+        plan: &'a Plan,
+        brokers: &[BrokerAddress],
+        options: ClientOptions,
+    ) -> Result<Self, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(|error| Failure::failed(format_args!("cannot start the runtime: {error}")))?;
         let run = random_run();
         let (client, topic, created) = runtime.block_on(async {
-            let client = Client::connect(brokers, ClientOptions::default()).await?;
+            let client = Client::connect(brokers, options).await?;
             let (topic, created) = topic(plan, &client, run).await?;
             Ok::<_, ClientError>((client, topic, created))
         })?;
@@ -158,6 +162,7 @@ impl<'a> Session<'a> {
                 partitions.rotate_left(turn);
                 pipelines.push(Pipeline::connect(
                     &leader.address,
+                    self.client.options(),
                     &shape,
                     partitions,
                     answers,

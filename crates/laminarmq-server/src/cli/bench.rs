@@ -221,7 +221,8 @@ pub(super) fn run(args: BenchArgs) -> Result<(), Failure> {
         json: args.json.json,
     };
     let bootstrap = args.brokers.bootstrap()?;
-    bench::run(&plan, &bootstrap.addresses).map_err(|failure| bootstrap.explain(failure))
+    let options = bootstrap.options(&laminarmq_client::ClientOptions::default());
+    bench::run(&plan, &bootstrap.addresses, options).map_err(|failure| bootstrap.explain(failure))
 }
 
 #[cfg(test)]

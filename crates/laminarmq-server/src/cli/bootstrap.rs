@@ -4,22 +4,26 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use laminarmq_broker::LocalBrokers;
-use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions};
+use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions, Security};
 
-use crate::config::address::KAFKA_PORT;
+use super::login::{self, Layers, Settings};
+use crate::config::address::{Brokers, KAFKA_PORT};
 use crate::failure::Failure;
 
 /// Maximum number of brokers of this machine that an error names.
 const LOCAL_BROKERS_SHOWN: usize = 5;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Bootstrap {
     /// Never empty.
     pub(super) addresses: Vec<BrokerAddress>,
     pub(super) source: Source,
+    /// The login of a profile that has all of the addresses.
+    pub(super) saved: Settings,
+    pub(super) security: Security,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum Source {
     /// The flag or variable of this name.
     Addresses(&'static str),
@@ -32,10 +36,51 @@ pub(super) enum Source {
 }
 
 impl Bootstrap {
+    pub(super) fn new(addresses: Vec<BrokerAddress>, source: Source) -> Self {
+        Self {
+            addresses,
+            source,
+            saved: Settings::default(),
+            security: Security::default(),
+        }
+    }
+
+    /// Decides TLS and login. A profile takes precedence over variables only if a flag has selected it, as its brokers do.
+    pub(super) fn secure(mut self, flags: Layers, variables: Layers) -> Result<Self, Failure> {
+        let saved = Layers::of(std::mem::take(&mut self.saved))?;
+        let mut layers = match self.source {
+            Source::Profile {
+                selected_by: Some(name),
+                ..
+            }
+            | Source::Addresses(name)
+                if name.starts_with('-') =>
+            {
+                flags.then(saved).then(variables)
+            }
+            _ => flags.then(variables).then(saved),
+        };
+        if let Some(local) = login::local(&self.addresses)?
+            && let Some(Brokers(addresses)) =
+                layers.add_local(local, matches!(self.source, Source::Default))?
+        {
+            self.addresses = addresses;
+        }
+        self.security = layers.security()?;
+        Ok(self)
+    }
+
     /// Creates a client; at least one of the brokers has responded.
     pub(super) async fn connect(&self, options: ClientOptions) -> Result<Client, Failure> {
-        let connected = Client::connect(&self.addresses, options).await;
+        let connected = Client::connect(&self.addresses, self.options(&options)).await;
         connected.map_err(|error| self.explain(error.into()))
+    }
+
+    pub(super) fn options(&self, others: &ClientOptions) -> ClientOptions {
+        ClientOptions {
+            security: self.security.clone(),
+            ..others.clone()
+        }
     }
 
     /// Whether all brokers of `other` are among these, so that both lead to the same cluster.
@@ -51,6 +96,9 @@ impl Bootstrap {
             {
                 self.unreachable(broker, reason, &LocalBrokers::find())
             }
+            Some(ClientError::Security { .. }) if self.source.flag() == "--to-brokers" => failure.also(
+                "the destination takes --to-user, --to-password-file, --to-tls-ca, --to-security and --to-command-config",
+            ),
             _ => failure,
         }
     }
@@ -173,7 +221,7 @@ mod tests {
             addresses: local.iter().filter_map(|it| it.parse().ok()).collect(),
             has_unbound: local.contains(&"?"),
         };
-        let bootstrap = Bootstrap { addresses, source };
+        let bootstrap = Bootstrap::new(addresses, source);
         let failure = bootstrap.unreachable(&bootstrap.addresses[0], "refused", &local);
         failure.render(false).unwrap()
     }

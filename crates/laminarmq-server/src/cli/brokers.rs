@@ -1,16 +1,20 @@
 //! The flags and variables that select the cluster of a command.
 //!
-//! The first of these that is set decides: `-b`, `--profile`, `LAMINARMQ_BROKERS`, `LAMINARMQ_PROFILE`, the current profile, and
-//! the default address. A source that is invalid is an error, and never a reason to use the next one.
+//! The first of these that is set decides: `-b`, `--profile`, the file of `--command-config`, `LAMINARMQ_BROKERS`,
+//! `LAMINARMQ_PROFILE`, the file of `LAMINARMQ_COMMAND_CONFIG`, the current profile, and the default address. A source that is
+//! invalid is an error, and never a reason to use the next one.
 
 pub(super) mod control;
+pub(super) mod denied;
 
 use std::io::{self, IsTerminal as _};
+use std::sync::OnceLock;
 
 use clap::Args;
 use laminarmq_client::{Client, ClientOptions, Isolation};
 
 use super::bootstrap::{Bootstrap, Source};
+use super::login::{Layers, LoginArgs, Settings, TargetLoginArgs};
 use super::profile::Profiles;
 use crate::config::address::{self, Brokers};
 use crate::config::typed;
@@ -19,6 +23,7 @@ use crate::output;
 
 const BROKERS_VARIABLE: &str = "LAMINARMQ_BROKERS";
 const PROFILE_VARIABLE: &str = "LAMINARMQ_PROFILE";
+const CONFIG_VARIABLE: &str = "LAMINARMQ_COMMAND_CONFIG";
 pub(super) const DEFAULT: &str = "127.0.0.1:9092";
 
 /// The cluster, for every command that connects to brokers.
@@ -36,11 +41,30 @@ pub(crate) struct BrokerArgs {
     /// Use the brokers of this profile; see `laminarmq profile` [env: LAMINARMQ_PROFILE]
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
+    #[command(flatten)]
+    pub(super) login: Box<LoginArgs>,
+    /// A command may connect twice, but can read a pipe or ask for a password only once.
+    #[arg(skip)]
+    selected: OnceLock<Box<Bootstrap>>,
 }
 
 impl BrokerArgs {
-    /// Selects the brokers, and reports sources that disagree.
+    /// Selects the brokers and the login, and reports sources that disagree.
     pub(super) fn bootstrap(&self) -> Result<Bootstrap, Failure> {
+        if let Some(selected) = self.selected.get() {
+            return Ok(Bootstrap::clone(selected));
+        }
+        let of_flags = Layers::of(self.login.settings()?)?;
+        let of_variables = Layers::of(Settings::of_environment()?)?;
+        let selected = self
+            .select(&of_flags, &of_variables)?
+            .secure(of_flags, of_variables)?;
+        Ok(Bootstrap::clone(
+            self.selected.get_or_init(|| Box::new(selected)),
+        ))
+    }
+
+    fn select(&self, of_flags: &Layers, of_variables: &Layers) -> Result<Bootstrap, Failure> {
         let flags = Choice {
             brokers: Some(Brokers::concat(&self.brokers)).filter(|it| !it.0.is_empty()),
             profile: self.profile.clone(),
@@ -49,17 +73,21 @@ impl BrokerArgs {
         if let Some(bootstrap) = flags.resolve()? {
             return Ok(bootstrap);
         }
-        if let Some(bootstrap) = Choice::of_environment()?.resolve()? {
+        if let Some(bootstrap) = of_file(of_flags, "--command-config")? {
+            return Ok(bootstrap);
+        }
+        let of_environment = match Choice::of_environment()?.resolve()? {
+            None => of_file(of_variables, CONFIG_VARIABLE)?,
+            found => found,
+        };
+        if let Some(bootstrap) = of_environment {
             note_overridden_profile(&bootstrap);
             return Ok(bootstrap);
         }
         let profiles = Profiles::load()?;
         let Some(name) = profiles.current() else {
             let Brokers(addresses) = address::parse_brokers(DEFAULT).expect("a valid address");
-            return Ok(Bootstrap {
-                addresses,
-                source: Source::Default,
-            });
+            return Ok(Bootstrap::new(addresses, Source::Default));
         };
         let bootstrap = of_profile(&profiles, name, None).map_err(|failure| {
             failure.also("`laminarmq profile use` changes the current profile")
@@ -82,7 +110,8 @@ impl BrokerArgs {
     }
 }
 
-/// The second cluster of a command that copies. Neither variables nor the current profile select it.
+/// The second cluster of a command that copies. Neither variables nor the current profile select it, and no
+/// credentials of the first cluster reach it.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct TargetArgs {
     /// Brokers of the destination cluster [default: the same cluster]
@@ -91,28 +120,48 @@ pub(crate) struct TargetArgs {
     /// Profile of the destination cluster
     #[arg(long, value_name = "NAME", conflicts_with = "to_brokers")]
     to_profile: Option<String>,
+    #[command(flatten)]
+    login: Box<TargetLoginArgs>,
 }
 
 impl TargetArgs {
     pub(crate) fn is_given(&self) -> bool {
-        self.to_brokers.is_some() || self.to_profile.is_some()
+        self.to_brokers.is_some()
+            || self.to_profile.is_some()
+            || *self.login != TargetLoginArgs::default()
     }
 
-    /// Creates a client for the destination. `None`: neither flag was given.
+    /// Creates a client for the destination. `None`: no flag was given.
     pub(crate) async fn connect(&self) -> Result<Option<Client>, Failure> {
         let flags = Choice {
             brokers: self.to_brokers.clone(),
             profile: self.to_profile.clone(),
             names: ["--to-brokers", "--to-profile"],
         };
-        match flags.resolve()? {
+        let of_flags = Layers::of(self.login.settings()?)?;
+        let selected = match flags.resolve()? {
+            None => of_file(&of_flags, "--to-command-config")?,
+            found => found,
+        };
+        match selected {
             Some(bootstrap) => {
+                let bootstrap = bootstrap.secure(of_flags, Layers::default())?;
                 let options = options(Isolation::ReadUncommitted);
                 bootstrap.connect(options).await.map(Some)
             }
+            None if self.is_given() => Err(Failure::usage(
+                "there is a login for the destination cluster, but no address",
+            )
+            .hint("add --to-brokers HOST:PORT")),
             None => Ok(None),
         }
     }
+}
+
+/// The brokers that a file of Kafka's clients names.
+fn of_file(layers: &Layers, name: &'static str) -> Result<Option<Bootstrap>, Failure> {
+    let brokers = layers.brokers()?;
+    Ok(brokers.map(|Brokers(addresses)| Bootstrap::new(addresses, Source::Addresses(name))))
 }
 
 fn options(isolation: Isolation) -> ClientOptions {
@@ -151,11 +200,17 @@ impl Choice {
             return Ok(profile);
         };
         let source = Source::Addresses(brokers_name);
-        let given = Bootstrap { addresses, source };
-        if let Some(profile) = profile.filter(|it| !it.includes(&given)) {
-            output::warn(format_args!(
-                "{brokers_name} overrides {profile_name}: using {given}, not {profile}"
-            ));
+        let mut given = Bootstrap::new(addresses, source);
+        match profile {
+            Some(profile) if profile.includes(&given) => given.saved = profile.saved,
+            Some(profile) => {
+                let has_login = profile.saved != Settings::default();
+                let login = if has_login { ", and not its login" } else { "" };
+                output::warn(format_args!(
+                    "{brokers_name} overrides {profile_name}: using {given}, not {profile}{login}"
+                ));
+            }
+            None => {}
         }
         Ok(Some(given))
     }
@@ -166,12 +221,13 @@ fn of_profile(
     name: &str,
     selected_by: Option<&'static str>,
 ) -> Result<Bootstrap, Failure> {
+    let source = Source::Profile {
+        name: name.to_owned(),
+        selected_by,
+    };
     Ok(Bootstrap {
-        addresses: profiles.brokers(name)?,
-        source: Source::Profile {
-            name: name.to_owned(),
-            selected_by,
-        },
+        saved: profiles.login(name)?,
+        ..Bootstrap::new(profiles.brokers(name)?, source)
     })
 }
 

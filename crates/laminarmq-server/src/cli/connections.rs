@@ -122,6 +122,8 @@ fn connection_json((node, it): &(i32, ClientConnection)) -> Value {
         "peer": it.peer,
         "local": it.local,
         "listener": it.listener,
+        "protocol": it.protocol,
+        "principal": it.principal,
         "client_id": it.client_id,
         "software_name": it.software_name,
         "software_version": it.software_version,
@@ -134,7 +136,7 @@ fn connection_json((node, it): &(i32, ClientConnection)) -> Value {
 }
 
 fn table(connections: &[(i32, ClientConnection)]) -> Table {
-    let mut table = Table::new(&[
+    let columns = [
         ("NODE", Align::Right),
         ("PEER", Align::Left),
         ("LISTENER", Align::Left),
@@ -146,10 +148,19 @@ fn table(connections: &[(i32, ClientConnection)]) -> Table {
         ("REQUESTS", Align::Right),
         ("IN", Align::Right),
         ("OUT", Align::Right),
-    ]);
+        ("PRINCIPAL", Align::Left),
+    ];
+    let is_named = |it: &ClientConnection| {
+        it.principal
+            .as_ref()
+            .is_some_and(|it| it != "User:ANONYMOUS")
+    };
+    let has_principals = connections.iter().any(|(_, it)| is_named(it));
+    let count = columns.len() - usize::from(!has_principals);
+    let mut table = Table::new(&columns[..count]);
     let text = |text: Option<&str>| text.filter(|it| !it.is_empty()).unwrap_or("-").to_owned();
     for (node, it) in connections {
-        table.row([
+        let cells = [
             node.to_string(),
             it.peer.to_string(),
             it.listener.clone().unwrap_or_else(|| it.local.to_string()),
@@ -161,7 +172,9 @@ fn table(connections: &[(i32, ClientConnection)]) -> Table {
             it.requests.to_string(),
             human::bytes(it.bytes_in),
             human::bytes(it.bytes_out),
-        ]);
+            text(it.principal.as_deref()),
+        ];
+        table.row(cells.into_iter().take(count));
     }
     table
 }

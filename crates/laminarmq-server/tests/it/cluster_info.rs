@@ -69,6 +69,8 @@ fn connections_are_listed_with_their_names_and_traffic() {
         "peer": stream.local_addr().unwrap(),
         "local": broker.address,
         "listener": null,
+        "protocol": first["protocol"],
+        "principal": first["principal"],
         "client_id": format!("{}...", &client_id[..252]),
         "software_name": "library",
         "software_version": "1.2",

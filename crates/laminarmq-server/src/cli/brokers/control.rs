@@ -45,7 +45,7 @@ pub(in crate::cli) async fn call_with<T: DeserializeOwned>(
             Err(ControlError::Unavailable(format!("{node}: {reason}")))
         }
         Err(error) if error.retriable() => Err(ControlError::Unavailable(error.to_string())),
-        Err(error) => Err(ControlError::Refused(match error.hint() {
+        Err(error) => Err(ControlError::Denied(match error.hint() {
             Some(hint) => format!("{error}: {hint}"),
             None => error.to_string(),
         })),

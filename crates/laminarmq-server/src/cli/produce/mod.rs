@@ -266,6 +266,12 @@ impl ProduceArgs {
 }
 
 pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
+    if args.brokers.login.reads_stdin() && args.value.is_none() && args.file().is_none() {
+        let what = "standard input cannot have both a secret and the records";
+        return Err(Failure::usage(what).hint("name a file for one of them"));
+    }
+    // Before the input is read, which may be the same terminal as that of a prompt.
+    args.brokers.bootstrap()?;
     // Before anything is read: all records that were read are sent, also after Ctrl-C.
     let mut interrupt = Interrupt::listen()?;
     let mut reading = Reading::new(&args);

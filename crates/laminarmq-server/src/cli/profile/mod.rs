@@ -1,6 +1,7 @@
-//! `laminarmq profile`: saves the brokers of clusters under names.
+//! `laminarmq profile`: saves the brokers and logins of clusters under names.
 
 mod profiles;
+mod saved_login;
 mod store;
 
 use clap::{Args, Subcommand};
@@ -8,6 +9,7 @@ use laminarmq_client::BrokerAddress;
 use serde_json::{Value, json};
 
 pub(super) use self::profiles::Profiles;
+use super::login::LoginArgs;
 use super::{JsonArgs, bootstrap, brokers};
 use crate::config::address::{self, Brokers};
 use crate::config::typed;
@@ -24,8 +26,10 @@ Examples:
   laminarmq topic list --profile prod
   laminarmq profile create staging -b staging:9092 --use
   laminarmq profile create prod -b 10.0.1.1:9092 --replace
+  laminarmq profile create shop -b kafka:9092 --user shop --tls-ca ca.pem     asks for the password
 
-Profiles are stored in ~/.config/laminarmq/profiles.toml, or below $XDG_CONFIG_HOME if it is set.";
+Profiles are stored in ~/.config/laminarmq/profiles.toml, or below $XDG_CONFIG_HOME if it is set.
+Only you can read that file. The login of a profile is sent only to its brokers.";
 
 const USE_EXAMPLES: &str = "\
 Examples:
@@ -46,7 +50,7 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ProfileCommand {
-    /// Save the brokers of a cluster under a name
+    /// Save the brokers and the login of a cluster under a name
     #[command(after_help = CREATE_EXAMPLES, alias = "add")]
     Create(CreateArgs),
     /// Select the current profile, for commands without -b and --profile
@@ -78,9 +82,11 @@ pub(super) struct CreateArgs {
     /// Also make it the current profile
     #[arg(long = "use")]
     select: bool,
-    /// Replace the brokers if the profile exists
+    /// Replace the brokers or the login if the profile exists
     #[arg(long)]
     replace: bool,
+    #[command(flatten)]
+    login: Box<LoginArgs>,
     #[command(flatten)]
     json: JsonArgs,
 }
@@ -139,6 +145,7 @@ fn parse_new_name(text: &str) -> Result<String, String> {
 
 fn create(args: &CreateArgs) -> Result<(), Failure> {
     let (name, Brokers(addresses)) = (&args.name, Brokers::concat(&args.brokers));
+    let login = saved_login::keys_of(&saved_login::complete(args.login.settings()?)?);
     let (existed, is_current) = Profiles::update(|profiles| {
         let existed = profiles.contains(name);
         if existed && !args.replace && !profiles.brokers(name).is_ok_and(|it| it == addresses) {
@@ -147,6 +154,7 @@ fn create(args: &CreateArgs) -> Result<(), Failure> {
                 Failure::failed(what).hint("replace them with --replace, or choose another name")
             );
         }
+        save_login(profiles, args, &addresses, &login)?;
         profiles.set_brokers(name, &addresses);
         if args.select {
             profiles.set_current(Some(name));
@@ -169,6 +177,32 @@ fn create(args: &CreateArgs) -> Result<(), Failure> {
         &text,
         &profile_json(name, &addresses, is_current),
     )
+}
+
+/// A saved login stays only while the profile gets no other broker.
+fn save_login(
+    profiles: &mut Profiles,
+    args: &CreateArgs,
+    addresses: &[BrokerAddress],
+    login: &toml::Table,
+) -> Result<(), Failure> {
+    let name = &args.name;
+    let known = profiles.brokers(name).unwrap_or_default();
+    let previous = profiles.replace_login(name, login.clone());
+    if previous.is_empty() || previous == *login {
+        return Ok(());
+    }
+    if login.is_empty() && addresses.iter().all(|it| known.contains(it)) {
+        profiles.replace_login(name, previous);
+    } else if login.is_empty() {
+        output::warn(format_args!(
+            "the login of profile `{name}` was for its previous brokers, and is removed; repeat its flags to keep it"
+        ));
+    } else if !args.replace {
+        let what = format_args!("profile `{name}` already exists, with another login");
+        return Err(Failure::failed(what).hint("replace it with --replace, or choose another name"));
+    }
+    Ok(())
 }
 
 fn select(args: &UseArgs) -> Result<(), Failure> {
@@ -207,23 +241,30 @@ fn delete(args: &DeleteArgs) -> Result<(), Failure> {
 
 fn list(format: JsonArgs) -> Result<(), Failure> {
     let profiles = Profiles::load()?;
-    let mut table = Table::new(&[
-        ("PROFILE", Align::Left),
-        ("CURRENT", Align::Left),
-        ("BROKERS", Align::Left),
-    ]);
-    let mut objects = Vec::new();
     let warn = |failure: Failure| drop(failure.tell(|what, _| output::warn(what)));
-    for name in profiles.names() {
+    let login = |name| saved_login::describe(&profiles.login(name).map_err(warn).ok()?);
+    let logins: Vec<_> = profiles.names().map(login).collect();
+    let has_logins = logins.iter().any(Option::is_some);
+    let columns = ["PROFILE", "CURRENT", "BROKERS", "LOGIN"].map(|it| (it, Align::Left));
+    let columns = &columns[..if has_logins { 4 } else { 3 }];
+    let (mut table, mut objects) = (Table::new(columns), Vec::new());
+    for (name, login) in profiles.names().zip(logins) {
         let addresses = profiles.brokers(name).map_err(warn).unwrap_or_default();
         let is_current = profiles.current() == Some(name);
         let mark = if is_current { "yes" } else { "-" };
-        table.row([
-            name.to_owned(),
-            mark.to_owned(),
-            bootstrap::join(&addresses),
-        ]);
-        objects.push(profile_json(name, &addresses, is_current));
+        let cells = [
+            name,
+            mark,
+            &bootstrap::join(&addresses),
+            login.as_deref().unwrap_or("-"),
+        ]
+        .map(String::from);
+        table.row(cells.into_iter().take(columns.len()));
+        let mut object = profile_json(name, &addresses, is_current);
+        if let Some(login) = login {
+            object["login"] = login.into();
+        }
+        objects.push(object);
     }
     match profiles.current() {
         Some(name) if profiles.contains(name) => warn_if_overridden(),

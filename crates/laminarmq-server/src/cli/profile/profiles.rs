@@ -5,6 +5,9 @@
 //!
 //! [profiles.prod]
 //! brokers = ["10.0.0.1:9092", "10.0.0.2:9092"]
+//! user = "shop"
+//! password = "..."
+//! tls-ca = "/etc/shop/ca.pem"
 //! ```
 //!
 //! - Unknown keys are kept, because later versions add some. They may be secrets, so errors do not quote lines.
@@ -17,7 +20,8 @@ use laminarmq_client::BrokerAddress;
 use serde::Deserialize;
 use toml::{Spanned, Table, Value};
 
-use super::store;
+use super::{saved_login, store};
+use crate::cli::login::{Password, Settings};
 use crate::config::address::{self, Brokers};
 use crate::failure::Failure;
 use crate::output;
@@ -52,7 +56,18 @@ impl Profiles {
     /// Reads the file. Without a file or a home directory there are no profiles.
     pub(in crate::cli) fn load() -> Result<Self, Failure> {
         match store::path() {
-            Some(path) => Self::parse(&path, &store::read(&path)?),
+            Some(path) => {
+                let profiles = Self::parse(&path, &store::read(&path)?)?;
+                let has_password = |name| {
+                    profiles
+                        .login(name)
+                        .is_ok_and(|it| matches!(it.password, Some(Password::Text(_))))
+                };
+                if profiles.names().any(has_password) {
+                    store::warn_if_readable(&path);
+                }
+                Ok(profiles)
+            }
             None => Ok(Self::default()),
         }
     }
@@ -143,6 +158,27 @@ impl Profiles {
                 "correct it with `laminarmq profile create {name} -b HOST:PORT --replace`"
             ))
         })
+    }
+
+    /// The default for an unknown profile.
+    pub(in crate::cli) fn login(&self, name: &str) -> Result<Settings, Failure> {
+        let profile = self
+            .document
+            .get("profiles")
+            .and_then(|it| it.get(name)?.as_table());
+        let settings = profile.map_or_else(|| Ok(Settings::default()), saved_login::read);
+        settings.map_err(|why| {
+            Failure::usage(format_args!("profile `{name}`: {why}"))
+                .hint("correct the file of profiles")
+        })
+    }
+
+    /// Replaces the keys of TLS and the login, and returns the previous ones.
+    pub(super) fn replace_login(&mut self, name: &str, keys: Table) -> Table {
+        let profile = table(table(&mut self.document, "profiles"), name);
+        let previous = saved_login::take(profile);
+        profile.extend(keys);
+        previous
     }
 
     pub(super) fn set_current(&mut self, name: Option<&str>) {

@@ -5,11 +5,13 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use crate::encoding;
 use crate::failure::Failure;
+use crate::output;
 
 /// Maximum size of the file: thousands of profiles.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -41,6 +43,19 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
             Ok(String::new())
         }
         Err(error) => Err(cannot_read(error.to_string())),
+    }
+}
+
+/// An editor or a copy may have changed the mode.
+pub(super) fn warn_if_readable(path: &Path) {
+    static WARNING: Once = Once::new();
+    if fs::metadata(path).is_ok_and(|it| it.permissions().mode() & 0o044 != 0) {
+        let path = path.display();
+        WARNING.call_once(|| {
+            output::warn(format_args!(
+                "other users can read the passwords in {path}; run `chmod 600` on it"
+            ));
+        });
     }
 }
 

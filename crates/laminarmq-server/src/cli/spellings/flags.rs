@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::ffi::OsString;
 
 use super::layout::Layout;
-use super::{Tool, VERBATIM, kafka, kcat, rpk, tables};
+use super::{Tool, VERBATIM, kafka, kcat, properties, rpk, tables};
 use crate::failure::Failure;
 
 /// What a flag of another tool stands for.
@@ -84,10 +84,11 @@ impl Command {
         words.any(|word| flags.contains(&split(word).0))
     }
 
-    /// The word after this flag.
+    /// The value of this flag, in the same word or the next.
     pub(super) fn value(&self, flag: &str) -> Option<&str> {
-        let at = self.rest.iter().position(|word| word == flag)?;
-        self.rest.get(at + 1)?.to_str()
+        let mut words = self.rest.iter().map(|word| word.to_str().unwrap_or(""));
+        let (_, attached) = words.by_ref().map(split).find(|(name, _)| *name == flag)?;
+        attached.or_else(|| words.next())
     }
 
     /// Adds what follows from all flags together.
@@ -98,7 +99,10 @@ impl Command {
             Tool::Own => {}
             Tool::Rpk => rpk::finish(self, first, second)?,
             Tool::Kcat => kcat::finish(self, first),
-            Tool::Kafka => kafka::finish(self, first, second)?,
+            Tool::Kafka => {
+                properties::of_file(self, first)?;
+                kafka::finish(self, first, second)?;
+            }
         }
         if self.never_commits && self.has(&["-g", "--group"]) {
             return Err(String::from(

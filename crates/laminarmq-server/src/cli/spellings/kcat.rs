@@ -145,7 +145,7 @@ fn command(mode: u8, parsed: Parsed) -> Result<Vec<OsString>, Failure> {
         _ => {}
     }
     for (letter, value) in flags {
-        words.push(OsString::from(format!("-{}", char::from(letter))));
+        words.push(flag(letter));
         if WITH_VALUE.contains(&letter) {
             words.push(value);
         }
@@ -270,11 +270,19 @@ fn query(flags: Vec<(u8, OsString)>) -> Result<Vec<OsString>, Failure> {
     let mut words = own(&["kcat-query"]);
     for (letter, value) in flags
         .into_iter()
-        .filter(|(letter, _)| b"tbX".contains(letter))
+        .filter(|(letter, _)| b"tbXF".contains(letter))
     {
-        words.extend([OsString::from(format!("-{}", char::from(letter))), value]);
+        words.extend([flag(letter), value]);
     }
     Ok(words)
+}
+
+/// `-F` of `consume` is another flag.
+fn flag(letter: u8) -> OsString {
+    match letter {
+        b'F' => OsString::from("--command-config"),
+        _ => OsString::from(format!("-{}", char::from(letter))),
+    }
 }
 
 /// The flags that mean something else in kcat than in our command.

@@ -124,6 +124,7 @@ fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Translated, Fai
             .is_some_and(|last| VERBATIM.iter().any(|flag| last == flag));
         words.push(if is_text { word } else { plain_dashes(word) });
     }
+    super::login::reject_secrets(&words, &VERBATIM)?;
     let has = |names: &[&str]| {
         words
             .iter()

@@ -13,7 +13,6 @@ pub(super) const ISOLATION: &[&str] = &["--isolation-level"];
 pub(super) const DECODING: &[&str] = &["--raw", "--encoding", "--input"];
 
 const NO_FILE: &str = "leave it out, and give the settings as flags";
-const NO_CONFIG: (&[&str], Means) = (&["--command-config"], Missing(NO_FILE));
 const SETTING: (&[&str], Means) = (&["-X"], With(properties::admin));
 const DRY: (&[&str], Means) = (&["--dry"], Words(&["--dry-run"]));
 const TOPIC: (&[&str], Means) = (&["--topic", "--topics", "--name", "-t"], Name);
@@ -63,7 +62,6 @@ const CONSUME: Table = &[
         &["--regex"],
         Missing("--grep REGEX finds records by their value; topics are read one at a time"),
     ),
-    (&["--consumer.config"], Missing(NO_FILE)),
     (
         &[
             "--fetch-max-bytes",
@@ -85,7 +83,6 @@ const CONSUME: Table = &[
         &["--skip-message-on-error", "--pretty-print", "-u"],
         Nothing,
     ),
-    NO_CONFIG,
 ];
 
 const PRODUCE: Table = &[
@@ -120,7 +117,7 @@ const PRODUCE: Table = &[
     ),
     (&["--headers"], Flag("--header")),
     (&["--key-separator", "--separator"], Flag("--key-delimiter")),
-    (&["--reader-config", "--producer.config"], Missing(NO_FILE)),
+    (&["--reader-config"], Missing(NO_FILE)),
     (
         &[
             "--delivery-timeout",
@@ -135,7 +132,6 @@ const PRODUCE: Table = &[
         NothingWithValue,
     ),
     (&["--sync", "--allow-auto-topic-creation"], Nothing),
-    NO_CONFIG,
 ];
 
 const CREATE: Table = &[
@@ -159,7 +155,6 @@ const CREATE: Table = &[
     DRY,
     OUTPUT,
     SETTING,
-    NO_CONFIG,
 ];
 
 const LIST: Table = &[
@@ -169,7 +164,6 @@ const LIST: Table = &[
     ),
     OUTPUT,
     SETTING,
-    NO_CONFIG,
 ];
 
 const DESCRIBE: Table = &[
@@ -200,7 +194,6 @@ const DESCRIBE: Table = &[
     ),
     OUTPUT,
     SETTING,
-    NO_CONFIG,
 ];
 
 const ALTER_CONFIG: Table = &[
@@ -219,7 +212,6 @@ const ALTER_CONFIG: Table = &[
     ),
     DRY,
     SETTING,
-    NO_CONFIG,
 ];
 
 const TRIM: Table = &[
@@ -231,15 +223,16 @@ const TRIM: Table = &[
         Missing("`laminarmq topic trim NAME --to OFFSET --partition N` trims one partition"),
     ),
     DRY,
+    SETTING,
 ];
 
 const FORCE: (&[&str], Means) = (&["--force"], Words(&["--yes"]));
 
-const DELETE: Table = &[TOPIC, FORCE, DRY, SETTING, NO_CONFIG];
+const DELETE: Table = &[TOPIC, FORCE, DRY, SETTING];
 
-const OTHER_OF_TOPICS: Table = &[TOPIC, DRY, SETTING, NO_CONFIG];
+const OTHER_OF_TOPICS: Table = &[TOPIC, DRY, SETTING];
 
-const LIST_GROUPS: Table = &[OUTPUT, SETTING, NO_CONFIG];
+const LIST_GROUPS: Table = &[OUTPUT, SETTING];
 
 const DESCRIBE_GROUP: Table = &[
     GROUP,
@@ -267,7 +260,6 @@ const DESCRIBE_GROUP: Table = &[
     (&["--timeout"], NothingWithValue),
     OUTPUT,
     SETTING,
-    NO_CONFIG,
 ];
 
 const SEEK: Table = &[
@@ -313,19 +305,14 @@ const SEEK: Table = &[
     ),
     DRY,
     SETTING,
-    NO_CONFIG,
 ];
 
-const DELETE_GROUP: Table = &[GROUP, FORCE, DRY, SETTING, NO_CONFIG];
+const DELETE_GROUP: Table = &[GROUP, FORCE, DRY, SETTING];
 
 // The command does not ask.
-const COPY_GROUP: Table = &[GROUP, (&["--force"], Words(&["--yes"])), SETTING, NO_CONFIG];
+const COPY_GROUP: Table = &[GROUP, (&["--force"], Words(&["--yes"])), SETTING];
 
-const KAFKA_TOPICS: Table = &[
-    (&["--topics", "--name", "-t"], Flag("--topic")),
-    SETTING,
-    NO_CONFIG,
-];
+const KAFKA_TOPICS: Table = &[(&["--topics", "--name", "-t"], Flag("--topic")), SETTING];
 
 const KAFKA_CONFIGS: Table = &[
     (&["--add-config"], With(add_configs)),
@@ -338,15 +325,10 @@ const KAFKA_CONFIGS: Table = &[
         Missing("--add-config KEY=VALUE,KEY=VALUE sets several"),
     ),
     SETTING,
-    NO_CONFIG,
 ];
 
 // In the other scripts it names addresses.
-const KAFKA_LOG_DIRS: Table = &[
-    (&["--broker-list"], Flag("--node-list")),
-    SETTING,
-    NO_CONFIG,
-];
+const KAFKA_LOG_DIRS: Table = &[(&["--broker-list"], Flag("--node-list")), SETTING];
 
 const CLUSTER: Table = &[
     (&["--print-topics", "-t"], Words(&["--topics"])),
@@ -377,13 +359,12 @@ const BENCH: Table = &[
         &["--producer-props", "--command-property"],
         WithEach(properties::bench),
     ),
-    (&["--producer.config", "--payload-file"], Missing(NO_FILE)),
+    (&["--payload-file"], Missing(NO_FILE)),
     (
         &["--print-metrics", "--hide-header", "--show-detailed-stats"],
         Nothing,
     ),
     SETTING,
-    NO_CONFIG,
 ];
 
 /// The number of words that name the command, and the flags that it knows beyond its own.

@@ -6,6 +6,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::{existing, replicas};
+use crate::cli::brokers::denied;
 use crate::cli::gaps::Gaps;
 use crate::cli::{BrokerArgs, JsonArgs, names};
 use crate::failure::Failure;
@@ -85,8 +86,9 @@ impl View {
             partition.leader = partition.leader.filter(|_| answers);
         }
         gaps.partitions(name, bounds.missing);
+        let settings = client.topic_settings(name).await;
         Ok(Self {
-            settings: client.topic_settings(name).await?,
+            settings: denied::or_nothing(settings, "the settings are not shown")?,
             bounds: bounds.found,
             topic,
         })

@@ -1,0 +1,151 @@
+//! How a client secures its connections: TLS, and the credentials of a login.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use laminarmq_security::Secret;
+use laminarmq_security::sasl::Mechanism;
+use laminarmq_security::sasl::scram::{Hash, SaltedCache};
+use laminarmq_security::tls::{ClientSettings, Connector, Pem, TlsError};
+
+/// The default is plaintext without a login.
+#[derive(Debug, Clone, Default)]
+pub struct Security {
+    pub tls: Option<Tls>,
+    pub login: Option<Arc<Login>>,
+}
+
+#[derive(Debug, Clone)]
+pub struct Tls {
+    pub(crate) connector: Connector,
+    ca_file: Option<PathBuf>,
+    verifies_host: bool,
+}
+
+/// The credentials for SASL, and what the connections of a client have learned about using them.
+#[derive(Debug)]
+pub struct Login {
+    /// `None`: the secret is a token.
+    user: Option<String>,
+    secret: SecretSource,
+    /// `None`: the best one that the broker has.
+    required: Option<Mechanism>,
+    /// Set if a broker lacks the first choice.
+    fallback: OnceLock<Mechanism>,
+    pub(crate) salted: SaltedCache,
+}
+
+/// A password or token.
+#[derive(Clone)]
+pub enum SecretSource {
+    Fixed(Secret),
+    /// Called for each login, on a thread that may block, so that a command outlives the secret that it started with.
+    Current(Arc<dyn Fn() -> Secret + Send + Sync>),
+}
+
+impl Tls {
+    /// Reads the files of the settings.
+    pub fn new(settings: &ClientSettings) -> Result<Self, TlsError> {
+        Ok(Self {
+            connector: Connector::new(settings)?,
+            ca_file: match &settings.ca {
+                Some(Pem::File(path)) => std::path::absolute(path).ok(),
+                _ => None,
+            },
+            verifies_host: settings.verify_host,
+        })
+    }
+
+    /// An absolute path, if the authorities are from a file.
+    pub fn ca_file(&self) -> Option<PathBuf> {
+        self.ca_file.clone()
+    }
+}
+
+impl Security {
+    /// The user of a login with a password.
+    pub fn user(&self) -> Option<&str> {
+        self.login.as_ref()?.user()
+    }
+
+    /// Whether nobody but the broker that was meant can read the connection.
+    pub(crate) fn is_verified(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.verifies_host)
+    }
+}
+
+impl Login {
+    pub fn password(user: String, password: SecretSource, required: Option<Mechanism>) -> Self {
+        Self {
+            user: Some(user),
+            required,
+            ..Self::token(password)
+        }
+    }
+
+    pub fn token(token: SecretSource) -> Self {
+        Self {
+            user: None,
+            secret: token,
+            required: Some(Mechanism::OAuthBearer),
+            fallback: OnceLock::new(),
+            salted: SaltedCache::default(),
+        }
+    }
+
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
+    pub(crate) fn mechanism(&self) -> Mechanism {
+        let chosen = self.required.or_else(|| self.fallback.get().copied());
+        chosen.unwrap_or(Mechanism::Scram(Hash::Sha512))
+    }
+
+    /// Chooses among the mechanisms of a broker that lacks the first choice. Returns whether one of them can be used.
+    /// PLAIN sends the password itself, and whoever can change an unverified connection could ask for it.
+    pub(crate) fn fall_back(&self, offered: &[String], is_verified: bool) -> bool {
+        let is_offered = |it: Mechanism| offered.iter().any(|name| name == it.name());
+        let others = [Mechanism::Scram(Hash::Sha256), Mechanism::Plain].into_iter();
+        let mut usable = others.filter(|it| is_verified || *it != Mechanism::Plain);
+        match usable.find(|it| is_offered(*it)) {
+            Some(other) if self.required.is_none() => {
+                is_offered(*self.fallback.get_or_init(|| other))
+            }
+            _ => false,
+        }
+    }
+
+    pub(crate) async fn secret(&self) -> Secret {
+        let source = self.secret.clone();
+        if let SecretSource::Fixed(secret) = source {
+            return secret;
+        }
+        match tokio::task::spawn_blocking(move || source.get()).await {
+            Ok(secret) => secret,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            // The runtime is shutting down, and drops this task too.
+            Err(_) => std::future::pending().await,
+        }
+    }
+
+    pub(crate) fn secret_blocking(&self) -> Secret {
+        self.secret.get()
+    }
+}
+
+impl SecretSource {
+    fn get(&self) -> Secret {
+        match self {
+            Self::Fixed(secret) => secret.clone(),
+            Self::Current(read) => read(),
+        }
+    }
+}
+
+impl fmt::Debug for SecretSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SecretSource(..)")
+    }
+}
