@@ -26,6 +26,9 @@ pub(crate) struct Supervisor {
     stop: watch::Sender<bool>,
     tasks: JoinSet<()>,
     threads: Vec<thread::JoinHandle<()>>,
+    /// Becomes true when `tasks` and `threads` have ended.
+    stopped: watch::Sender<bool>,
+    last_tasks: JoinSet<()>,
 }
 
 impl Supervisor {
@@ -35,6 +38,8 @@ impl Supervisor {
             stop: watch::Sender::new(false),
             tasks: JoinSet::new(),
             threads: Vec::new(),
+            stopped: watch::Sender::new(false),
+            last_tasks: JoinSet::new(),
         }
     }
 
@@ -73,6 +78,21 @@ impl Supervisor {
         Ok(())
     }
 
+    /// Runs `work` at the stop, after all other work has ended.
+    pub(crate) fn finally(
+        &mut self,
+        name: &'static str,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let mut stopped = self.stopped.subscribe();
+        let work = async move {
+            let _ = stopped.wait_for(|it| *it).await;
+            work.await;
+        };
+        self.last_tasks
+            .spawn(watched(name, self.failure.clone(), Box::pin(work)));
+    }
+
     /// Stops all work and waits for its end.
     pub(crate) async fn stop(&mut self) {
         self.stop.send_replace(true);
@@ -81,6 +101,8 @@ impl Supervisor {
             // Its panic has already been reported.
             let _ = blocking(|| thread.join()).await;
         }
+        self.stopped.send_replace(true);
+        while self.last_tasks.join_next().await.is_some() {}
     }
 }
 

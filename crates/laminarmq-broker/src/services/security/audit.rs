@@ -1,13 +1,44 @@
-//! The audit log.
+//! The audit log: JSON lines about administrative requests, logins and denials.
+//!
+//! - A request only puts its line into a bounded [`queue`]. A thread writes the [`file`], so no disk can stop a request.
+//! - Whoever reaches a port can cause logins and denials at any rate. The queue summarizes them.
+//! - Each event is in a line, or in the count of one.
+
+mod file;
+mod line;
+mod queue;
+mod writer;
 
 use super::Setup;
+use crate::services::{NodeContext, Origin, RequestContext};
+use line::Fields;
+use queue::{Class, Entry};
+use std::path::PathBuf;
+use std::sync::Arc;
+use writer::Mailbox;
+pub(crate) use writer::{flush, start};
+
+const LOGIN: &str = "Login";
 
 #[derive(Debug)]
-pub(crate) struct Audit {}
+pub(crate) struct Audit {
+    /// `None` if the node has no audit log.
+    log: Option<(PathBuf, Arc<Mailbox>)>,
+}
 
 impl Audit {
-    pub(super) fn new(_setup: Setup<'_>) -> Result<Self, String> {
-        Ok(Self {})
+    pub(super) fn new(setup: Setup<'_>) -> Result<Self, String> {
+        let config = setup.config;
+        let default = (config.has_logins()).then(|| config.security_dir().join("audit.log"));
+        let path = config.security.audit_log.clone().or(default);
+        let log = path.map(|path| (path, Arc::default()));
+        Ok(Self { log })
+    }
+}
+
+impl Drop for Audit {
+    fn drop(&mut self) {
+        self.log.iter().for_each(|(_, mailbox)| mailbox.close());
     }
 }
 
@@ -33,5 +64,76 @@ pub(crate) enum Outcome {
     WouldBeDenied,
 }
 
+impl Outcome {
+    fn word(self) -> &'static str {
+        match self {
+            Self::Allowed => "allowed",
+            Self::Denied => "denied",
+            Self::WouldBeDenied => "would_be_denied",
+        }
+    }
+}
+
+/// Whether events are recorded.
+pub(crate) fn is_on(node: &NodeContext) -> bool {
+    node.security.audit.log.is_some()
+}
+
 /// Queues a line. It never waits for the disk.
-pub(crate) fn record(_context: crate::services::RequestContext<'_>, _event: Event<'_>) {}
+pub(crate) fn record(context: RequestContext<'_>, event: Event<'_>) {
+    record_with(context, event, None);
+}
+
+/// Like [`record`]. `claimed_user` is the name that the client has sent, or empty.
+pub(crate) fn record_failed_login(context: RequestContext<'_>, claimed_user: &str, detail: &str) {
+    let event = Event {
+        request: LOGIN,
+        operation: "",
+        resource: "",
+        outcome: Outcome::Denied,
+        detail,
+    };
+    record_with(context, event, Some(claimed_user));
+}
+
+fn record_with(context: RequestContext<'_>, event: Event<'_>, claimed_user: Option<&str>) {
+    let Some((_, mailbox)) = &context.node.security.audit.log else {
+        return;
+    };
+    let address = context.caller.address();
+    let ip = address.map(|it| it.ip().to_canonical().to_string());
+    let source = Fields::default()
+        .text("principal", &context.caller.principal.to_string())
+        .text("address", &ip.unwrap_or_default());
+    let listener = match context.caller.origin {
+        Origin::Listener { .. } if context.listener().name.is_empty() => "kafka",
+        Origin::Listener { .. } => &context.listener().name,
+        Origin::NodePort { .. } => "nodes",
+        Origin::Internal => "",
+        Origin::Http { .. } => "http",
+    };
+    let mut fields = Fields::default()
+        .text("listener", listener)
+        .text("client_id", context.client_id)
+        .text("request", event.request)
+        .text("operation", event.operation)
+        .text("resource", event.resource)
+        .text("outcome", event.outcome.word())
+        .detail(event.detail);
+    if let Some(name) = claimed_user {
+        fields = fields.text("claimed_user", name);
+    }
+    let class = match (event.request == LOGIN, event.outcome) {
+        (false, Outcome::Allowed) => None,
+        (false, _) => Some(Class::Denial),
+        (true, Outcome::Allowed) => Some(Class::Login),
+        (true, _) => Some(Class::FailedLogin),
+    };
+    let entry = Entry {
+        source,
+        port: address.map(|it| it.port()),
+        fields,
+        class,
+    };
+    mailbox.put(context.node, entry);
+}
