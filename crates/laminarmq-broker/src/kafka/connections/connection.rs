@@ -88,6 +88,7 @@ pub(super) async fn serve(
         },
         gone,
         request_pending: is_pending,
+        meter: Arc::default(),
         activity,
     };
     let writer = tokio::spawn(writer::run(
@@ -193,6 +194,7 @@ async fn read_requests(
             let Ok(place) = place else { return Ok(()) };
             place.send(Queued { work, request });
             session.as_mut().map_or(Ok(()), Session::check)?;
+            peer.meter.pause(context).await;
             next = frames.ready();
         }
     }
@@ -212,7 +214,10 @@ async fn start(
         let client_id = SingleProduce::client_id(&frame);
         client.record_id(client_id);
         let context = RequestContext::new(context, &peer.caller).with_client_id(client_id);
-        let started = produce_single::start(context, request, frame_length).await;
+        let admitted = peer.meter.admit(context, ApiKey::Produce, frame_length);
+        admitted.await.map_err(WriteError::Refused)?;
+        let starting = pin!(produce_single::start(context, request, frame_length));
+        let started = peer.meter.timed(context, ApiKey::Produce, starting).await;
         return Ok((ApiKey::Produce, Work::SingleProduce(started)));
     }
     // Boxed, because each small produce request would otherwise copy the state of the largest handler.
@@ -236,6 +241,10 @@ async fn start_other(
     peer.activity.client.record_id(header.client_id.as_deref());
     let api = header.api_key;
     context.metrics.requests.received(api);
+    let named =
+        RequestContext::new(context, &peer.caller).with_client_id(header.client_id.as_deref());
+    let admitted = peer.meter.admit(named, api, frame_length);
+    admitted.await.map_err(WriteError::Refused)?;
     let started = match handlers::check_header(&header, &reader) {
         HeaderCheck::Served => {
             let request = AnyRequest::decode(&header, &mut reader)?;

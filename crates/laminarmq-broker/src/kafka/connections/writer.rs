@@ -99,7 +99,7 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
                     wait(&mut out, started.ready(&mut timer)).await?;
                 }
                 match started.finish(&context) {
-                    Ok(Some(finished)) => finished.put(&context, out.joined()),
+                    Ok(Some(finished)) => finished.put_for(&context, &peer, out.joined()),
                     Ok(None) => Ok(()),
                     Err(reason) => Err(reason),
                 }

@@ -12,6 +12,7 @@ use super::{Frame, Peer, read_replica, wait_of};
 use crate::limits::FETCH_WAIT_MAX;
 use crate::services::partitions::{Batches, Bounds, PartitionService, Target};
 use crate::services::security::access::{Permit, Topic, op};
+use crate::services::security::throttles::FetchBytes;
 use crate::services::{NodeContext, RequestContext};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{ReadFrom, ShardError};
@@ -35,11 +36,28 @@ pub(super) struct Fetched {
     share: Option<OwnedSemaphorePermit>,
 }
 
+/// Fetches as much as the client's quota allows.
 pub(super) async fn handle(
     context: RequestContext<'_>,
     peer: &Peer,
-    request: FetchRequest,
+    mut request: FetchRequest,
 ) -> Fetched {
+    let meter = &peer.meter;
+    match meter.admit_fetch(context, interrupted(context, peer)).await {
+        FetchBytes::Any => {}
+        FetchBytes::AtMost(bytes) => request.max_bytes = request.max_bytes.min(bytes),
+        FetchBytes::None => return Fetched::default(),
+    }
+    let fetched = fetch(context, peer, request).await;
+    meter.fetched(context, || {
+        let topics = fetched.response.responses.iter();
+        let partitions = topics.flat_map(|topic| &topic.partitions);
+        partitions.map(|it| it.records.len() as u64).sum()
+    });
+    fetched
+}
+
+async fn fetch(context: RequestContext<'_>, peer: &Peer, request: FetchRequest) -> Fetched {
     // A full fetch has the session epoch 0 (requests a new session, which this broker does not create) or
     // -1 (no session).
     if !matches!(request.session_epoch, 0 | -1) {
@@ -161,6 +179,16 @@ fn readable(
 }
 
 impl Respond for Fetched {
+    fn throttled(
+        mut self,
+        context: RequestContext<'_>,
+        peer: &Peer,
+        header: &RequestHeader,
+    ) -> Self {
+        self.response = self.response.throttled(context, peer, header);
+        self
+    }
+
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
         let share = self.share;
         let frame = encode(context.node, header, &self.response, self.records);

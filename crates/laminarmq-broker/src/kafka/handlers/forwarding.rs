@@ -101,6 +101,7 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
         gone: never.clone(),
         request_pending: never,
         activity: Arc::default(),
+        meter: Arc::default(),
     };
     match run(node, &peer, &header, request, frame_length).await {
         Response::Ready(Ok(Answer {

@@ -119,9 +119,10 @@ pub(crate) async fn finish(
     let answer = match response {
         Response::Ready(answer) => answer,
         Response::AfterAppends(header, started) => {
-            let Some(response) = produce::finish(&node.metrics, started, timer).await? else {
+            let Some(mut response) = produce::finish(&node.metrics, started, timer).await? else {
                 return Ok(None);
             };
+            response.throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
             encode(node, &header, &response).map(Answer::from)
         }
     };
@@ -138,5 +139,8 @@ fn run<'a>(
 ) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>> {
     let context =
         RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
-    Box::pin(table::run(context, peer, header, request, frame_length))
+    Box::pin(async move {
+        let handler = std::pin::pin!(table::run(context, peer, header, request, frame_length));
+        peer.meter.timed(context, header.api_key, handler).await
+    })
 }

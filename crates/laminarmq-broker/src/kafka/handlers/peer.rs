@@ -2,6 +2,7 @@
 
 use crate::net::Activity;
 use crate::services::Caller;
+use crate::services::security::throttles::Meter;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -15,4 +16,5 @@ pub(crate) struct Peer {
     pub(crate) request_pending: watch::Receiver<bool>,
     /// Tracks whether the connection is idle.
     pub(crate) activity: Arc<Activity>,
+    pub(crate) meter: Arc<Meter>,
 }

@@ -2,11 +2,12 @@
 //! without the nested lists of topics and partitions.
 
 use super::produce::{StartedPartition, failed_silently, wait_max};
-use super::{encode, unwritable};
+use super::{Peer, encode, unwritable};
 use crate::net::Timer;
 use crate::services::partitions::Wait;
 use crate::services::security::access::{Topic, op};
 use crate::services::{NodeContext, RequestContext};
+use laminarmq_kafka::ApiKey;
 use laminarmq_kafka::messages::ProduceResponse;
 use laminarmq_kafka::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, TopicProduceResponse,
@@ -86,9 +87,15 @@ impl Started {
 
 impl Finished {
     /// Appends the response to `out`. An error closes the connection.
-    pub(crate) fn put(self, node: &NodeContext, out: &mut Vec<u8>) -> Result<(), String> {
+    pub(crate) fn put_for(
+        self,
+        node: &NodeContext,
+        peer: &Peer,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         let Self { to, response } = self;
-        if response.error_code.is_none() {
+        let throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
+        if response.error_code.is_none() && throttle_time_ms == 0 {
             to.put_appended(
                 out,
                 response.base_offset,
@@ -102,6 +109,7 @@ impl Finished {
                 name: to.topic().to_owned(),
                 partition_responses: vec![response],
             }],
+            throttle_time_ms,
             ..ProduceResponse::default()
         };
         let pieces = encode(node, &to.header(), &response).map_err(|error| unwritable(&error))?;

@@ -1,6 +1,6 @@
 //! Encodes responses.
 
-use super::produce;
+use super::{Peer, produce};
 use crate::services::{NodeContext, RequestContext};
 use bytes::Bytes;
 use laminarmq_kafka::{EncodeError, Message, RequestHeader, encode_response};
@@ -35,11 +35,26 @@ pub(crate) enum Response {
 }
 
 /// The result of a handler.
-pub(super) trait Respond {
+pub(super) trait Respond: Sized {
+    /// Sets the throttle time, if the response is complete.
+    fn throttled(self, _: RequestContext<'_>, _: &Peer, _: &RequestHeader) -> Self {
+        self
+    }
+
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response;
 }
 
 impl<M: Message> Respond for M {
+    fn throttled(
+        mut self,
+        context: RequestContext<'_>,
+        peer: &Peer,
+        header: &RequestHeader,
+    ) -> Self {
+        self.set_throttle_time_ms(peer.meter.throttle_time_ms(context.node, header.api_key));
+        self
+    }
+
     fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
         Response::Ready(encode(context.node, header, &self).map(Answer::from))
     }

@@ -16,7 +16,7 @@ use super::replicas::{
     alter_log_dirs, elect_leaders, producers, quorum, reassignments, topic_partitions,
 };
 use super::response::{Respond, Response};
-use super::security::{self, acls, delegation_tokens, scram_credentials};
+use super::security::{self, acls, client_quotas, delegation_tokens, scram_credentials};
 use super::{
     Peer, api_versions, create_topics, delete_topics, fetch, find_coordinator, init_producer_id,
     list_offsets, metadata, produce, transactions,
@@ -40,7 +40,6 @@ macro_rules! requests {
         pub(super) fn turn(request: &AnyRequest) -> Turn {
             match request {
                 $(AnyRequest::$api(_) => Turn::$turn,)+
-                _ => Turn::Request,
             }
         }
 
@@ -55,9 +54,8 @@ macro_rules! requests {
             match request {
                 $(AnyRequest::$api($request) => {
                     let $context = $context.with_request(stringify!($api));
-                    $handler.respond($context, header)
+                    $handler.throttled($context, $peer, header).respond($context, header)
                 })+
-                _ => unreachable!("the request has no row yet"),
             }
         }
     };
@@ -124,6 +122,8 @@ requests! {
     AlterUserScramCredentials(it), Request => scram_credentials::alter(context, it).await;
     SaslHandshake(_), Request => security::misplaced_handshake();
     SaslAuthenticate(_), Request => security::misplaced_token();
+    DescribeClientQuotas(it), Request => client_quotas::describe(context, &it);
+    AlterClientQuotas(it), Request => client_quotas::alter(context, it).await;
     CreateDelegationToken(_), Request => delegation_tokens::create();
     RenewDelegationToken(_), Request => delegation_tokens::renew();
     ExpireDelegationToken(_), Request => delegation_tokens::expire();
