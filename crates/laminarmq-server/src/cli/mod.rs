@@ -1,5 +1,6 @@
 //! The command line: parses arguments and runs the commands.
 
+mod acl;
 mod authority;
 mod bench;
 mod bootstrap;
@@ -39,6 +40,7 @@ mod topic;
 mod topic_config;
 mod transfer;
 mod usage;
+mod user;
 mod version;
 mod watch;
 
@@ -112,6 +114,12 @@ enum Command {
     /// Read records, and follow new ones until Ctrl-C
     #[command(after_help = consume::EXAMPLES)]
     Consume(consume::ConsumeArgs),
+    /// Create and delete users, and replace their passwords
+    #[command(subcommand, alias = "users")]
+    User(user::UserCommand),
+    /// Allow and deny operations to users, and explain decisions
+    #[command(subcommand, alias = "acls")]
+    Acl(Box<acl::AclCommand>),
     /// Limit the bytes and requests of users and clients
     #[command(alias = "quotas")]
     Quota(quota::QuotaArgs),
@@ -161,6 +169,8 @@ impl Command {
             Self::Cluster(command) => command.json(),
             Self::Produce(args) => args.json.json,
             Self::Consume(args) => args.json.json,
+            Self::User(command) => command.json(),
+            Self::Acl(command) => command.json(),
             Self::Quota(args) => args.json(),
             Self::Profile(command) => command.json(),
             Self::Config(command) => command.json(),
@@ -178,6 +188,8 @@ impl Command {
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),
+            Self::User(command) => on_client_runtime(user::run(command)),
+            Self::Acl(command) => on_client_runtime(acl::run(*command)),
             Self::Quota(args) => on_client_runtime(quota::run(args)),
             Self::Profile(command) => profile::run(&command),
             Self::Config(command) => config::run(&command),

@@ -22,7 +22,10 @@ const STOP: &str = "Ctrl-C or SIGTERM stops a broker; a service with `systemctl 
 const SEEK: &str =
     "`laminarmq group seek GROUP --to start` moves a group; also to end, an offset or @TIME";
 const MEMBERS: &str = "`laminarmq group describe GROUP` shows members, offsets and lag";
-const NO_SECURITY: &str = "TLS, authentication and ACLs are not supported";
+const LOGIN: &str = "--user NAME --password-file FILE logs in, and --tls-ca FILE names the authority of the brokers";
+const NEW_PASSWORD: &str = "a password is generated, unless --new-password-file FILE has one";
+const GRANT: &str = "`laminarmq acl create --principal NAME --produce --topic TOPIC` allows something, `laminarmq acl list` shows what is allowed";
+const PREFIXES: &str = "--topic NAME and --group NAME are literal names, --topic-prefix TEXT and --group-prefix TEXT are prefixes";
 const JOIN: &str = "`laminarmq serve --join HOST:PORT` on the new machine adds a node";
 
 /// The command, the guessed words after it, and the lead.
@@ -59,7 +62,10 @@ const LEADS: &[(&str, &[&str], &str)] = &[
     ("", &["init", "settings"], "`laminarmq config example` prints a settings file; `laminarmq serve` needs none"),
     ("", &["delete", "remove", "rm", "drop", "purge", "truncate", "empty"],
         "the noun comes first: `laminarmq topic --help` and `laminarmq group --help` list the commands"),
-    ("", &["acl", "acls", "user", "users", "auth"], NO_SECURITY),
+    ("", &["auth", "security", "secure", "tls", "sasl"],
+        "`laminarmq serve --secure` turns on TLS and logins; `laminarmq user --help` and `laminarmq acl --help` list the commands"),
+    ("", &["grant", "allow", "deny", "permission", "permissions", "role", "roles"], GRANT),
+    ("", &["password", "passwd"], "`laminarmq user password NAME` replaces a password"),
     ("", &["benchmark", "perf"], "`laminarmq bench` measures throughput and latency"),
     ("", &["show"], "the noun comes first: `laminarmq topic list`, `laminarmq group list`, `laminarmq cluster info`"),
     ("topic", &["rename", "mv"], RENAME),
@@ -95,6 +101,23 @@ const LEADS: &[(&str, &[&str], &str)] = &[
     ("cluster", &["use", "switch", "connect"], PROFILES),
     ("cluster", &["stop", "shutdown", "restart"], STOP),
     ("cluster", &["config"], "`laminarmq config show` prints the settings of `serve`"),
+    ("user", &["new", "make"], "`laminarmq user create NAME` creates a user"),
+    ("user", &["update", "alter", "set", "reset", "rotate", "change-password"], "`laminarmq user password NAME` replaces the password"),
+    ("user", &["grant", "allow", "acl", "acls", "describe", "show", "info", "permissions"], GRANT),
+    ("user create", &["--new-password", "--secret", "-p"], NEW_PASSWORD),
+    ("user password", &["--new-password", "--secret", "-p"], NEW_PASSWORD),
+    ("user create", &["--mechanism", "--iterations"], "a user gets SCRAM-SHA-256 and SCRAM-SHA-512, and can also log in with PLAIN"),
+    ("acl", &["grant", "allow", "new", "set"], GRANT),
+    ("acl", &["deny", "forbid"], "`laminarmq acl create --deny` creates an ACL that denies"),
+    ("acl", &["revoke", "remove"], "`laminarmq acl delete --principal NAME` lists the ACLs of a user, and asks"),
+    ("acl", &["test", "can-i", "can"], "`laminarmq acl explain --principal NAME --operation read --topic TOPIC` shows the decision"),
+    ("acl create", &["--allow-principal", "--deny-principal", "--allow-host", "--deny-host", "--allow"],
+        "--principal NAME and --host ADDRESS say for whom; an ACL allows, unless --deny is given"),
+    ("acl create", &["--resource-pattern-type", "--prefix", "--prefixed", "--pattern"], PREFIXES),
+    ("acl list", &["--resource-pattern-type", "--prefix", "--prefixed", "--pattern"], PREFIXES),
+    ("acl delete", &["--resource-pattern-type", "--prefix", "--prefixed", "--pattern"], PREFIXES),
+    ("acl create", &["--read", "--write"], "--consume and --produce give what clients need, --operation read,write only these two"),
+    ("acl create", &["--idempotent"], "--produce is enough for an idempotent producer"),
     ("config", &["get", "list", "print", "view", "check", "validate"],
         "`laminarmq config show` checks and prints the settings of `serve`"),
     ("config", &["set", "edit", "init", "generate", "default", "defaults"],
@@ -178,17 +201,7 @@ const OF_CLIENTS: &[(&[&str], &str)] = &[
         &["--context", "--cluster"],
         "--profile NAME selects a cluster; `laminarmq profile list` lists them",
     ),
-    (
-        &[
-            "--user",
-            "--username",
-            "--password",
-            "--tls",
-            "--ssl",
-            "--sasl",
-        ],
-        NO_SECURITY,
-    ),
+    (&["--ssl", "--sasl", "--login", "--ca", "--cacert"], LOGIN),
 ];
 
 /// The lead for an unknown `word` after the command `path`.
@@ -200,7 +213,8 @@ pub(super) fn find(path: &[&str], word: &str) -> Option<&'static str> {
         .find(|(known, guesses, _)| *known == command && is_guess(guesses));
     let connects = matches!(
         path,
-        ["topic" | "group" | "cluster", _] | ["produce" | "consume" | "bench"]
+        ["topic" | "group" | "cluster" | "user" | "acl" | "quota", _]
+            | ["produce" | "consume" | "bench"]
     );
     let shared = OF_CLIENTS
         .iter()

@@ -154,6 +154,10 @@ fn tip(error: &Error, path: &[&str], command: &Command) -> Option<String> {
             command,
         )),
         ErrorKind::UnknownArgument => for_flag(flag, path, command),
+        // `user create --user shop`
+        ErrorKind::MissingRequiredArgument if path.first() == Some(&"user") => Some(String::from(
+            "the name follows the command; --user is the login of the command itself",
+        )),
         // `--partitions = 3`
         ErrorKind::ValueValidation | ErrorKind::InvalidValue
             if value.starts_with('=') && flag.starts_with("--") =>
@@ -265,7 +269,7 @@ mod tests {
             "empt",
             "purg",
         ] {
-            for noun in ["topic", "group"] {
+            for noun in ["topic", "group", "user", "acl"] {
                 let listed = format!("`laminarmq {noun} --help` lists the commands");
                 assert_eq!(tip(&format!("{noun} {word}")), listed);
             }
