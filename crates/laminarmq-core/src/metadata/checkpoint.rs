@@ -119,7 +119,7 @@ impl StateMachine for MetadataState {
     }
 }
 
-fn encode_state(state: &MetadataState) -> Vec<u8> {
+pub(super) fn encode_state(state: &MetadataState) -> Vec<u8> {
     let mut out = Encoder(state.level.0.to_le_bytes().to_vec());
     out.u64(state.next_group);
     out.u64(state.next_producer_id);

@@ -1,6 +1,6 @@
 //! Commands that nodes send to the leader of the metadata group.
 
-use super::{Command, NodeCommand};
+use super::{Command, NodeCommand, SecurityCommand};
 use crate::ids::NodeId;
 use bytes::Bytes;
 
@@ -12,6 +12,7 @@ pub fn is_command_of(node: NodeId, bytes: &[u8]) -> bool {
             Command::RegisterNode { node: about, .. } | Command::ReplaceNode { node: about, .. },
         ) => about == node.get().unsigned_abs(),
         Ok(Command::Nodes(NodeCommand::Describe(about, _))) => about == node,
+        Ok(Command::Security(SecurityCommand::NodeKeys(command))) => command.may_be_forwarded(),
         // Every node stops at a config that it cannot apply.
         Ok(Command::AlterResource { resource, settings }) => resource.check(&settings).is_ok(),
         other => other.is_ok(),

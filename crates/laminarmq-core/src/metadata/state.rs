@@ -310,7 +310,19 @@ impl MetadataState {
         if !self.level.has(Feature::Security) {
             return Err(SecurityRejection::Level);
         }
-        self.security.apply(command)
+        if let SecurityCommand::NodeKeys(it) = &command {
+            it.check(&self.registry)?;
+        }
+        self.security.apply(command)?;
+        self.require_tls_if_due();
+        Ok(())
+    }
+
+    /// Follows the registration of the last key, or the removal of the last node without one.
+    fn require_tls_if_due(&mut self) {
+        if self.security.node_keys.is_requirement_due(&self.registry) {
+            Arc::make_mut(&mut self.security.node_keys).require_tls();
+        }
     }
 
     fn create_topic(&mut self, create: CreateTopic) -> Applied {

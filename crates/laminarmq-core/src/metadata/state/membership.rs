@@ -57,6 +57,7 @@ impl MetadataState {
         }
         if let Some(node) = removed {
             self.security.remove_node(node);
+            self.require_tls_if_due();
         }
         self.nodes
             .retain(|node, _| self.registry.state_of(*node).is_some());
