@@ -27,7 +27,7 @@ use std::fmt::Display;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -42,6 +42,12 @@ pub const SECURITY_LEVEL: i16 = Feature::Security.level().0.cast_signed();
 
 /// In the place of Kafka's API key and version.
 pub(crate) const MAGIC: &[u8; 4] = b"LMQC";
+
+/// The start of what a port with TLS responds to plaintext.
+const TLS_ALERT: [u8; 2] = [21, 3];
+
+const NEEDS_TLS: &str = "the port has TLS: a secured cluster is joined with --secure and --join-token-file, at the port for nodes \
+    of one of its nodes; `laminarmq cluster token` prints the token";
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Request {
@@ -266,8 +272,19 @@ pub(crate) fn frame(prefix: &[u8], message: &impl Serialize) -> Bytes {
 }
 
 /// Reads a message of at most `max` bytes.
-pub(crate) async fn read_frame(stream: &mut TcpStream, max: u32) -> io::Result<Vec<u8>> {
+pub(crate) async fn read_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    max: u32,
+) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await?;
+    read_body(stream, length, max).await
+}
+
+async fn read_body(
+    stream: &mut (impl AsyncRead + Unpin),
+    length: u32,
+    max: u32,
+) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if length > max || stream.take(length.into()).read_to_end(&mut bytes).await? != length as usize
     {
@@ -276,7 +293,7 @@ pub(crate) async fn read_frame(stream: &mut TcpStream, max: u32) -> io::Result<V
     Ok(bytes)
 }
 
-async fn connect(address: &HostPort) -> io::Result<TcpStream> {
+pub(super) async fn connect(address: &HostPort) -> io::Result<TcpStream> {
     let mut result = Err(io::Error::other("the name has no address"));
     for address in resolve(address.host.clone(), address.port).await? {
         let connected = timeout(PEER_CONNECT_WAIT_MAX, TcpStream::connect(address)).await;
@@ -288,28 +305,43 @@ async fn connect(address: &HostPort) -> io::Result<TcpStream> {
     result
 }
 
-/// Sends a request on a new connection. Also returns the local address of that.
+/// Sends an encoded request, and reads the response.
+pub(super) async fn exchange<T: DeserializeOwned>(
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    request: &[u8],
+) -> io::Result<Result<T, ControlError>> {
+    stream.write_all(request).await?;
+    stream.flush().await?;
+    let response = match stream.read_u32().await {
+        Ok(length) if length.to_be_bytes().starts_with(&TLS_ALERT) => {
+            return Ok(Err(ControlError::Denied(NEEDS_TLS.to_owned())));
+        }
+        Ok(length) => read_body(stream, length, CONTROL_RESPONSE_BYTES_MAX).await,
+        Err(error) => Err(error),
+    };
+    let response = response
+        .ok()
+        .and_then(|it| serde_json::from_slice(&it).ok());
+    response.ok_or_else(|| {
+        io::Error::other(
+            "no valid response; check that it is a port of laminarmq for clients or nodes, in this version; a secured cluster is \
+             joined with --secure and --join-token-file, at its port for nodes",
+        )
+    })
+}
+
+/// Sends a request on a new connection without TLS. Also returns the local address of that.
 pub async fn call<T: DeserializeOwned>(
     address: &HostPort,
     request: &Request,
 ) -> Result<(T, IpAddr), ControlError> {
-    let exchange = async {
+    let calling = async {
         let mut stream = connect(address).await?;
         let local = stream.local_addr()?.ip().to_canonical();
-        stream.write_all(&request.encode()).await?;
-        let response = read_frame(&mut stream, CONTROL_RESPONSE_BYTES_MAX)
-            .await
-            .ok();
-        let response = response
-            .and_then(|bytes| serde_json::from_slice::<Result<T, ControlError>>(&bytes).ok());
-        let invalid = || {
-            io::Error::other(
-                "no valid response; check that it is a port of laminarmq for clients or nodes, in this version",
-            )
-        };
-        io::Result::Ok(response.ok_or_else(invalid)?.map(|value| (value, local)))
+        let response = exchange(&mut stream, &request.encode()).await?;
+        io::Result::Ok(response.map(|value| (value, local)))
     };
-    let exchanged = timeout(CONTROL_WAIT_MAX, exchange)
+    let exchanged = timeout(CONTROL_WAIT_MAX, calling)
         .await
         .unwrap_or_else(|elapsed| Err(elapsed.into()));
     exchanged.map_err(|error| ControlError::unavailable(format_args!("{address}: {error}")))?

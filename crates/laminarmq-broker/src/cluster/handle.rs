@@ -2,8 +2,10 @@
 
 use super::bootstrap::{self};
 use super::client_addresses::ClientAddresses;
-use super::inbox::{ControlHandler, PeerInbox};
+use super::inbox::PeerInbox;
+use super::port_requests::PortRequests;
 use super::receive_budget::ReceiveBudget;
+use super::trust::{KeyFiles, PortRequest, Trust};
 use super::{BootstrapError, Cluster, Contacts, EpochReports, KnownNodes, LeaderCache, Rooms};
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
@@ -14,7 +16,6 @@ use crate::config::{ClusterConfig, HostPort, Member};
 use crate::disk::data_dir::{DataDir, cluster_id_of};
 use crate::limits::MOVE_REPORTS_LEN;
 use crate::net::Sockets;
-use bytes::Bytes;
 use laminarmq_core::cluster::{AddressBook, DirectoryIds, NodeLiveness};
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::moves::MoveCommand;
@@ -29,6 +30,8 @@ pub(crate) struct StartingNodes {
     pub(crate) book: AddressBook,
     /// `None`: the node has a list of nodes instead, which has their addresses.
     pub(crate) contacts: Option<Contacts>,
+    pub(crate) trust: Arc<Trust>,
+    pub(crate) key_files: KeyFiles,
 }
 
 /// The connections of a node to the others, and the tasks that need them.
@@ -36,7 +39,7 @@ pub(crate) struct StartingNodes {
 pub(crate) struct ClusterHandle {
     pub(crate) cluster: Cluster,
     router: Arc<OnceLock<Arc<Router>>>,
-    control: Arc<OnceLock<ControlHandler>>,
+    requests: Arc<PortRequests>,
     /// The other end of [`Cluster::move_reports`], until the node serves.
     reports: Option<mpsc::Receiver<MoveCommand>>,
     /// Follows the nodes of the cluster, also while this node starts and closes its logs.
@@ -69,72 +72,73 @@ fn fnv1a(bytes: &[u8]) -> u128 {
 /// Connects to the other nodes. `clients` has the addresses of this node for Kafka clients, by listener. A node with a new data directory waits until it has reached all of them.
 pub(crate) async fn join(
     config: &ClusterConfig,
-    StartingNodes { book, contacts }: StartingNodes,
+    starting: StartingNodes,
     clients: BTreeMap<String, HostPort>,
     (sockets, limits): (Sockets, PeerLimits),
     env: &Env,
     failure: &FailStop,
     dir: &mut DataDir,
 ) -> Result<ClusterHandle, BootstrapError> {
-    let leaders = Arc::new(LeaderCache::new());
+    let (book, trust) = (starting.book, starting.trust);
     let directories = Arc::new(directory_ids(dir, &book));
     let others = book.registry.others(config.node.0);
     let liveness = Arc::new(NodeLiveness::new(config.node.0, others.clone()));
-    let epochs = Arc::new(EpochReports::new(dir.epochs()));
-    let rooms = Arc::new(Rooms::new(others.into_iter()));
-    let own_address = config.own_address().expect("the settings were checked");
-    let cluster_id = dir.meta().cluster_id.clone();
-    let nodes = KnownNodes::new(book, cluster_id, config.node.0, own_address.clone());
+    let (me, cluster_id) = (config.node.0, dir.meta().cluster_id.clone());
+    let own_address = config
+        .own_address()
+        .expect("the settings were checked")
+        .clone();
+    let nodes = KnownNodes::new(book, cluster_id, me, own_address, Arc::clone(&trust));
     let nodes = Arc::new(nodes);
-    let control = Arc::default();
     let (move_reports, reports) = mpsc::channel(MOVE_REPORTS_LEN);
-    let client_addresses = Arc::new(ClientAddresses::new(config.node.0, clients));
-    let router = Arc::new(OnceLock::new());
-    let inbox = PeerInbox {
-        me: config.node.0,
-        nodes: Arc::clone(&nodes),
-        control: Arc::clone(&control),
-        leaders: Arc::clone(&leaders),
-        directories: Arc::clone(&directories),
-        epochs: Arc::clone(&epochs),
-        liveness: Arc::clone(&liveness),
-        rooms: Arc::clone(&rooms),
+    let inbox = Arc::new(PeerInbox {
+        me,
+        requests: Arc::new(PortRequests::new(Arc::clone(&nodes), Arc::clone(&trust))),
+        nodes,
+        leaders: Arc::new(LeaderCache::new()),
+        directories,
+        epochs: Arc::new(EpochReports::new(dir.epochs())),
+        liveness,
+        rooms: Arc::new(Rooms::new(others.into_iter())),
         slow_disks: Arc::default(),
         forwarded: Arc::default(),
-        client_addresses: Arc::clone(&client_addresses),
+        client_addresses: Arc::new(ClientAddresses::new(me, clients)),
         budget: ReceiveBudget::new(limits.queue_bytes),
         time: dir.time(),
-        router: Arc::clone(&router),
-    };
+        router: Arc::default(),
+    });
     let peer_config = PeerConfig {
-        node: config.node.0,
+        node: me,
         cluster_id: dir.meta().cluster_id.clone(),
         feature_level: FeatureLevel::SUPPORTED.0,
         directory: dir.meta().directory_id.clone().unwrap_or_default(),
         listen: sockets,
         nodes: BTreeMap::new(),
+        trust: Arc::clone(&trust),
         limits,
         failure: failure.clone(),
     };
     let cluster = Cluster {
-        me: config.node.0,
-        nodes,
+        me,
+        nodes: Arc::clone(&inbox.nodes),
         move_reports,
         slow_disks: Arc::clone(&inbox.slow_disks),
         forwarded: Arc::clone(&inbox.forwarded),
-        peers: Peers::start(peer_config, env.clone(), Arc::new(inbox)),
-        leaders,
-        directories,
-        epochs,
-        liveness,
-        rooms,
-        client_addresses,
+        peers: Peers::start(peer_config, env.clone(), Arc::clone(&inbox) as _),
+        trust,
+        key_files: Arc::new(starting.key_files),
+        leaders: Arc::clone(&inbox.leaders),
+        directories: Arc::clone(&inbox.directories),
+        epochs: Arc::clone(&inbox.epochs),
+        liveness: Arc::clone(&inbox.liveness),
+        rooms: Arc::clone(&inbox.rooms),
+        client_addresses: Arc::clone(&inbox.client_addresses),
     };
     let handle = ClusterHandle {
-        tasks: follow_nodes(&cluster, contacts, dir, failure),
+        tasks: follow_nodes(&cluster, starting.contacts, dir, env, failure),
         cluster,
-        router,
-        control,
+        router: Arc::clone(&inbox.router),
+        requests: Arc::clone(&inbox.requests),
         reports: Some(reports),
     };
     if let Err(error) = bootstrap::wait_for_nodes(&handle.cluster, dir, env).await {
@@ -148,11 +152,18 @@ fn follow_nodes(
     cluster: &Cluster,
     contacts: Option<Contacts>,
     dir: &DataDir,
+    env: &Env,
     failure: &FailStop,
 ) -> Supervisor {
     let mut tasks = Supervisor::new(failure.clone());
     let nodes = super::nodes::run(cluster.clone(), dir.root().to_owned(), tasks.stopping());
     tasks.spawn_graceful("nodes", nodes);
+    if cluster.trust.own_key().is_some() {
+        let saving = super::enrollment::save(cluster.clone(), tasks.stopping());
+        tasks.spawn_graceful("keys of nodes", saving);
+        let enrolling = super::enrollment::run(cluster.clone(), contacts.clone(), env.clone());
+        tasks.spawn("key registration", enrolling);
+    }
     if let Some(contacts) = contacts {
         tasks.spawn(
             "node search",
@@ -180,11 +191,10 @@ impl ClusterHandle {
     /// Starts to answer requests about the membership with `respond`. Returns the reports of partitions about their moves.
     pub(crate) fn serve(
         &mut self,
-        respond: impl Fn(SocketAddr, Bytes) -> Option<AnswerFuture> + Send + Sync + 'static,
+        respond: impl Fn(SocketAddr, PortRequest) -> Option<AnswerFuture> + Send + Sync + 'static,
     ) -> mpsc::Receiver<MoveCommand> {
-        self.control
-            .set(ControlHandler(Box::new(respond)))
-            .expect("a node begins to serve once");
+        let first = self.requests.respond.set(Box::new(respond));
+        assert!(first.is_ok(), "a node begins to serve once");
         self.reports.take().expect("a node begins to serve once")
     }
 

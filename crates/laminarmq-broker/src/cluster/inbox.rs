@@ -4,6 +4,7 @@
 //! - Until the shards are started, Raft messages are dropped. Raft tolerates lost messages. The same applies to messages of
 //!   a node that has not saved the epoch of this node's data directory.
 
+use super::port_requests::PortRequests;
 use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
@@ -14,8 +15,8 @@ use super::{
 use crate::base::routing::{
     MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here,
 };
-use crate::cluster::control::{self, ControlError};
 use crate::cluster::peer::{AnswerFuture, Delivered, Inbox, RequestKind};
+use crate::cluster::trust::Visitor;
 use crate::disk::timekeeping::{self, Timekeeper};
 use bytes::Bytes;
 use laminarmq_core::cluster::{DirectoryIds, NodeLiveness};
@@ -26,23 +27,11 @@ use laminarmq_core::shard::{Input, ShardError};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-/// See [`Inbox::control`]. `None`: the node has stopped.
-pub(super) struct ControlHandler(
-    pub(super) Box<dyn Fn(SocketAddr, Bytes) -> Option<AnswerFuture> + Send + Sync>,
-);
-
-impl std::fmt::Debug for ControlHandler {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("ControlHandler")
-    }
-}
-
 /// See the module's documentation.
 pub(super) struct PeerInbox {
     pub(super) me: NodeId,
     pub(super) nodes: Arc<KnownNodes>,
-    /// Empty until the node serves.
-    pub(super) control: Arc<OnceLock<ControlHandler>>,
+    pub(super) requests: Arc<PortRequests>,
     pub(super) leaders: Arc<LeaderCache>,
     pub(super) directories: Arc<DirectoryIds>,
     pub(super) epochs: Arc<EpochReports>,
@@ -125,20 +114,16 @@ impl Inbox for PeerInbox {
     }
 
     fn control(&self, remote: SocketAddr, request: Bytes) -> AnswerFuture {
-        if let Some(control::Request::Locate) = control::Request::decode(&request) {
-            let response = control::frame(&[], &Ok::<_, ControlError>(self.nodes.location()));
-            return Box::pin(async { response });
-        }
-        let not_ready = async {
-            control::frame(
-                &[],
-                &Err::<(), _>(ControlError::unavailable("the node is not ready")),
-            )
-        };
-        self.control
-            .get()
-            .and_then(|it| it.0(remote, request))
-            .unwrap_or_else(|| Box::pin(not_ready))
+        self.requests.plaintext(remote, request)
+    }
+
+    fn secured_request(
+        &self,
+        remote: SocketAddr,
+        visitor: Visitor,
+        request: &[u8],
+    ) -> AnswerFuture {
+        self.requests.secured(remote, visitor, request)
     }
 
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
@@ -146,7 +131,7 @@ impl Inbox for PeerInbox {
         match Rpc::from_number(kind.0) {
             Some(Rpc::Nodes) => {
                 self.nodes.on_message(from, &bytes);
-                let answer = self.nodes.message();
+                let answer = self.nodes.message(from);
                 Box::pin(async { answer })
             }
             _ if self.nodes.was_removed(from) => Box::pin(async { Bytes::new() }),

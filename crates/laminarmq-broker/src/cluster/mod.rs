@@ -14,6 +14,7 @@ mod client_addresses;
 #[doc(hidden)]
 pub mod control;
 mod end_offsets;
+mod enrollment;
 mod epochs;
 mod error;
 mod forwarded;
@@ -28,6 +29,7 @@ mod liveness;
 mod nodes;
 mod offline;
 pub(crate) mod peer;
+mod port_requests;
 mod quorum;
 mod receive_budget;
 mod rejection;
@@ -36,6 +38,7 @@ mod room;
 mod rpc;
 mod sizes;
 mod slow_disks;
+pub(crate) mod trust;
 
 pub(crate) use bootstrap::was_replaced;
 pub(crate) use client_addresses::ClientAddresses;
@@ -57,7 +60,7 @@ pub(crate) use liveness::run as send_ticks;
 pub(crate) use nodes::Contacts;
 use nodes::KnownNodes;
 pub(crate) use quorum::{Quorum, QuorumMember};
-pub(crate) use rejection::run as watch_rejections;
+pub(crate) use rejection::{check_membership, run as watch_rejections};
 pub(crate) use reports::client_addresses::report as report_client_addresses;
 pub(crate) use reports::full_disk::report as report_full_disk;
 pub(crate) use reports::isr::report as report_in_sync_replicas;
@@ -85,6 +88,8 @@ pub(crate) struct Cluster {
     /// Takes the reports of partitions about their moves.
     pub(crate) move_reports: mpsc::Sender<MoveCommand>,
     pub(crate) peers: Peers,
+    pub(crate) trust: Arc<trust::Trust>,
+    key_files: Arc<trust::KeyFiles>,
     pub(crate) leaders: Arc<LeaderCache>,
     /// The known data directory ids of the nodes.
     pub(crate) directories: Arc<DirectoryIds>,
@@ -103,18 +108,6 @@ impl Cluster {
     /// All nodes except this one.
     pub(crate) fn others(&self) -> std::vec::IntoIter<NodeId> {
         self.nodes.with(|it| it.others(self.me)).into_iter()
-    }
-
-    /// Sends a control request to another node, over TLS with the registered keys of both nodes. It never uses plaintext.
-    #[allow(clippy::unused_async)]
-    pub(crate) async fn call_secure<T: serde::de::DeserializeOwned>(
-        &self,
-        node: NodeId,
-        _request: &control::Request,
-    ) -> Result<T, control::ControlError> {
-        Err(control::ControlError::unavailable(format_args!(
-            "node {node} has no key yet"
-        )))
     }
 
     /// Returns the nodes that should not lead because their disks are slow, this one included.

@@ -5,16 +5,17 @@ mod exchange;
 mod search;
 
 use super::control::Location;
+use super::trust::Trust;
 use crate::config::HostPort;
 use bytes::Bytes;
 pub(super) use exchange::run;
 use laminarmq_core::cluster::AddressBook;
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{Registry, is_node_text};
+use laminarmq_core::metadata::{KeyBook, Registry, is_node_text};
 pub(crate) use search::{Contacts, run as search};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 
 #[derive(Debug)]
@@ -24,6 +25,8 @@ pub(crate) struct KnownNodes {
     location: Mutex<Location>,
     /// The address that this node reports.
     pub(crate) own_address: HostPort,
+    me: NodeId,
+    trust: Arc<Trust>,
 }
 
 /// Request and response of `Rpc::Nodes`.
@@ -31,6 +34,9 @@ pub(crate) struct KnownNodes {
 struct Message {
     address: String,
     registry: Registry,
+    /// Only on authenticated links.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    keys: Option<KeyBook>,
 }
 
 impl KnownNodes {
@@ -39,6 +45,7 @@ impl KnownNodes {
         cluster_id: String,
         me: NodeId,
         own_address: HostPort,
+        trust: Arc<Trust>,
     ) -> Self {
         Self {
             location: Mutex::new(Location {
@@ -47,12 +54,23 @@ impl KnownNodes {
             }),
             book: watch::Sender::new(book),
             own_address,
+            me,
+            trust,
         }
     }
 
     /// Calls `read` with the newest registry, under a lock.
     pub(crate) fn with<T>(&self, read: impl FnOnce(&Registry) -> T) -> T {
         read(&self.book.borrow().registry)
+    }
+
+    /// The addresses at which this node connects to the nodes.
+    pub(super) fn addresses(&self) -> BTreeMap<NodeId, HostPort> {
+        let book = self.book.borrow();
+        let addresses = book.addresses();
+        addresses
+            .filter_map(|(node, it)| Some((node, it.parse().ok()?)))
+            .collect()
     }
 
     pub(super) fn changes(&self) -> watch::Receiver<AddressBook> {
@@ -75,10 +93,13 @@ impl KnownNodes {
         self.lock_location().clone()
     }
 
-    pub(super) fn message(&self) -> Bytes {
+    pub(super) fn message(&self, to: NodeId) -> Bytes {
         let message = Message {
             address: self.own_address.to_string(),
             registry: self.with(Registry::clone),
+            keys: self
+                .trust
+                .with(|it| it.secures(self.me, to).then(|| it.book.clone())),
         };
         serde_json::to_vec(&message)
             .expect("plain fields always serialise")
@@ -87,10 +108,17 @@ impl KnownNodes {
 
     /// Handles the message of another node. Invalid input is ignored.
     pub(super) fn on_message(&self, from: NodeId, bytes: &[u8]) {
-        if let Ok(Message { address, registry }) = serde_json::from_slice(bytes)
+        if let Ok(Message {
+            address,
+            registry,
+            keys,
+        }) = serde_json::from_slice(bytes)
             && registry.is_valid()
             && is_node_text(&address)
         {
+            if let Some(keys) = keys.filter(|_| self.trust.with(|it| it.secures(self.me, from))) {
+                self.trust.learn(&keys);
+            }
             self.book
                 .send_if_modified(|book| book.learn(&registry) | book.report(from, &address));
             let mut location = self.lock_location();

@@ -9,13 +9,14 @@ use super::{BootstrapError, Cluster};
 use crate::base::failure::FailStop;
 use crate::base::node_id::NodeId;
 use crate::cluster::peer::Rejection;
+use crate::cluster::trust::Standing;
 use crate::limits::{REJECTED_CHECK_EVERY, REJECTED_WAIT_MAX};
 use tokio::time::interval;
 
 /// Returns whether a node rejects this starting process. This is an error after [`REJECTED_WAIT_MAX`]: until
 /// then, the node may not have noticed that the previous process of this node has ended.
 pub(super) fn is_rejected(cluster: &Cluster) -> Result<bool, BootstrapError> {
-    check_not_removed(cluster)?;
+    check_membership(cluster)?;
     let rejections = cluster.peers.rejections();
     match rejections.iter().find(|it| it.lasted >= REJECTED_WAIT_MAX) {
         Some(rejection) => Err(error(cluster, rejection)),
@@ -35,12 +36,18 @@ pub(super) fn check_not_expected(cluster: &Cluster) -> Result<(), BootstrapError
     }
 }
 
-fn check_not_removed(cluster: &Cluster) -> Result<(), BootstrapError> {
-    match cluster.nodes.was_removed(cluster.me) {
-        true => Err(BootstrapError::Removed {
+/// Fails if this node was removed, or cannot register its key.
+pub(crate) fn check_membership(cluster: &Cluster) -> Result<(), BootstrapError> {
+    if cluster.nodes.was_removed(cluster.me) || cluster.trust.standing() == Standing::Removed {
+        return Err(BootstrapError::Removed {
             node: NodeId(cluster.me),
+        });
+    }
+    match cluster.trust.failure() {
+        Some(reason) => Err(BootstrapError::Join {
+            reason: reason.to_owned(),
         }),
-        false => Ok(()),
+        None => Ok(()),
     }
 }
 
@@ -57,7 +64,7 @@ pub(crate) async fn run(cluster: Cluster, failure: FailStop) {
     let mut pace = interval(REJECTED_CHECK_EVERY);
     loop {
         pace.tick().await;
-        if let Err(error) = check_not_removed(&cluster) {
+        if let Err(error) = check_membership(&cluster) {
             return failure.set(&error.to_string());
         }
         let rejections = cluster.peers.rejections();

@@ -1,22 +1,36 @@
 //! Control requests that arrive on the port for nodes.
 
+use super::security::tokens;
 use super::{Caller, NodeContext, Origin, RequestContext, membership};
+use crate::cluster::control;
 use crate::cluster::peer::AnswerFuture;
-use bytes::Bytes;
+use crate::cluster::trust::PortRequest;
+use laminarmq_core::access::Principal;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Returns their handler. It returns `None` once the node has stopped.
 pub(crate) fn responder(
     node: &Arc<NodeContext>,
-) -> impl Fn(SocketAddr, Bytes) -> Option<AnswerFuture> + Send + Sync + use<> {
+) -> impl Fn(SocketAddr, PortRequest) -> Option<AnswerFuture> + Send + Sync + use<> {
     // The context owns the connections, which own the handler.
     let node = Arc::downgrade(node);
     move |remote, request| {
         let node = node.upgrade()?;
-        let caller = Caller::anonymous(Origin::NodePort { remote });
+        let origin = Origin::NodePort { remote };
         Some(Box::pin(async move {
-            membership::respond(RequestContext::new(&node, &caller), &request).await
+            match request {
+                PortRequest::Control(principal, request) => {
+                    let caller = Caller { principal, origin };
+                    membership::respond(RequestContext::new(&node, &caller), &request).await
+                }
+                PortRequest::Register(registration) => {
+                    let principal = Principal::Candidate;
+                    let caller = Caller { principal, origin };
+                    let context = RequestContext::new(&node, &caller).with_request("RegisterKey");
+                    control::frame(&[], &tokens::register(context, &registration).await)
+                }
+            }
         }))
     }
 }

@@ -181,8 +181,9 @@ impl Start {
             let dir = blocking(move || Ok(DataDir::open(&root, &env, &Owner::alone())?)).await?;
             return Ok((Arc::new(dir), None));
         };
-        let settings = cluster.clone();
-        let (mut dir, book) = blocking(move || Ok(discovery.open(&root, &settings, &env)?)).await?;
+        let (settings, keys) = (cluster.clone(), self.config.security_dir());
+        let (mut dir, book) =
+            blocking(move || discovery.open((&root, keys), &settings, &env)).await?;
         let sockets = peers.open(LISTEN_BACKLOG).map_err(StartError::peers)?;
         let limits = PeerLimits {
             handshakes: self.descriptors.handshakes,

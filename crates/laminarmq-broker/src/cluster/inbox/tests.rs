@@ -42,15 +42,18 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
     assert!(cell.set(router).is_ok());
     let dir = tempfile::tempdir().expect("a directory");
     let epochs = Arc::new(EpochReports::of_files_in(dir.path()));
+    let trust = Arc::new(crate::cluster::trust::Trust::plain(Env::system()));
+    let nodes = Arc::new(KnownNodes::new(
+        laminarmq_core::cluster::AddressBook::of_founders([two]),
+        "cluster".to_owned(),
+        NodeId::ALONE,
+        "a:1".parse().expect("an address"),
+        Arc::clone(&trust),
+    ));
     let inbox = PeerInbox {
         me: NodeId::new(1).expect("positive"),
-        nodes: Arc::new(KnownNodes::new(
-            laminarmq_core::cluster::AddressBook::of_founders([two]),
-            "cluster".to_owned(),
-            NodeId::ALONE,
-            "a:1".parse().expect("an address"),
-        )),
-        control: Arc::default(),
+        requests: Arc::new(PortRequests::new(Arc::clone(&nodes), trust)),
+        nodes,
         leaders: Arc::new(LeaderCache::new()),
         directories: Arc::new(DirectoryIds::of("d", BTreeMap::new())),
         epochs,

@@ -61,24 +61,25 @@ pub(in crate::cluster) async fn run(
     }
 }
 
-/// Exchanges the nodes on each new connection, and while the node sends no heartbeats: it may have removed this one.
+/// Exchanges the nodes on each new connection, after a change of the keys, and while the node sends no heartbeats: it may have removed this one.
 struct Exchange {
     to: Recipient,
-    /// The number of the connection on which the nodes were last exchanged.
-    informed: Option<u64>,
+    /// The number of the connection on which the nodes were last exchanged, and the revision of the keys then.
+    informed: Option<(u64, u64)>,
 }
 
 impl Report for Exchange {
     async fn send(&mut self, _: Scope) -> Next {
         let Recipient { cluster, node } = &self.to;
-        let connection = cluster.peers.connections_to(*node);
+        let keys = cluster.trust.with(|it| it.book.revision);
+        let connection = cluster.peers.connections_to(*node).map(|it| (it, keys));
         // A node that has not started its shards counts no ticks, so it notices no missing heartbeats.
         let is_silent =
             cluster.liveness.ticks() == 0 || cluster.liveness.unreachable_nodes().contains(node);
         if self.to.supports(Feature::Membership)
             && (self.informed != connection || is_silent)
             && let Ok(response) = cluster
-                .call(*node, Rpc::Nodes, cluster.nodes.message())
+                .call(*node, Rpc::Nodes, cluster.nodes.message(*node))
                 .await
         {
             cluster.nodes.on_message(*node, &response);

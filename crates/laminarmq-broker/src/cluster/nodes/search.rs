@@ -4,7 +4,8 @@
 //! is none, and the metadata cannot help: it has no quorum if all have moved. So a node that misses another one asks its contacts,
 //! and the nodes that it has reached, which addresses were reported to them. The handshake verifies every address.
 
-use crate::cluster::control::{self, ControlError, Description, Location, Request};
+use crate::cluster::control::{ControlError, Description, Location, Request};
+use crate::cluster::trust::Trust;
 use crate::cluster::{BootstrapError, Cluster};
 use crate::config::HostPort;
 use crate::limits::{JOIN_RETRY_WAIT, PEER_ADDRESSES_MAX, PEER_CONNECT_WAIT_MAX};
@@ -13,6 +14,7 @@ use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::is_node_text;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -27,8 +29,12 @@ type Responses = Vec<(HostPort, Location)>;
 impl Contacts {
     /// Fails if the contacts that respond at once all belong to other clusters. Next to one of this cluster, such a contact is
     /// no mistake: the address of a former node may have been reused.
-    pub(crate) async fn check_cluster(&self, own: &str) -> Result<(), BootstrapError> {
-        let responses = ask_all(self.0.clone(), JOIN_RETRY_WAIT).await;
+    pub(crate) async fn check_cluster(
+        &self,
+        own: &str,
+        trust: &Arc<Trust>,
+    ) -> Result<(), BootstrapError> {
+        let responses = ask_all(trust, self.0.clone(), JOIN_RETRY_WAIT).await;
         other_cluster(&responses, own).map_or(Ok(()), |reason| Err(BootstrapError::Join { reason }))
     }
 }
@@ -46,12 +52,14 @@ fn other_cluster(responses: &Responses, own: &str) -> Option<String> {
     ))
 }
 
-async fn ask(address: HostPort) -> Option<Location> {
-    match control::call::<Location>(&address, &Request::Locate).await {
+async fn ask(trust: Arc<Trust>, address: HostPort) -> Option<Location> {
+    match trust.call::<Location>(&address, &Request::Locate).await {
         Ok((location, _)) => Some(location),
         // An earlier version, which can still name its cluster.
         Err(ControlError::Refused(_)) => {
-            let described = control::call::<Description>(&address, &Request::Describe).await;
+            let described = trust
+                .call::<Description>(&address, &Request::Describe)
+                .await;
             Some(Location {
                 cluster_id: described.ok()?.0.cluster_id,
                 addresses: BTreeMap::new(),
@@ -62,21 +70,27 @@ async fn ask(address: HostPort) -> Option<Location> {
 }
 
 /// Asks each address of a name: it may stand for all nodes, including this one.
-async fn ask_name(name: HostPort, wait: Duration) -> Responses {
+async fn ask_name(trust: Arc<Trust>, name: HostPort, wait: Duration) -> Responses {
     let Ok(Ok(found)) = timeout(wait, resolve(name.host.clone(), name.port)).await else {
         return Vec::new();
     };
     let mut asking = JoinSet::new();
     for address in found.into_iter().take(PEER_ADDRESSES_MAX) {
         let (host, port) = (address.ip().to_string(), address.port());
-        asking.spawn(timeout(wait, ask(HostPort { host, port })));
+        asking.spawn(timeout(
+            wait,
+            ask(Arc::clone(&trust), HostPort { host, port }),
+        ));
     }
     let locations = asking.join_all().await.into_iter().flatten().flatten();
     locations.map(|it| (name.clone(), it)).collect()
 }
 
-async fn ask_all(names: Vec<HostPort>, wait: Duration) -> Responses {
-    let asking: JoinSet<_> = names.into_iter().map(|it| ask_name(it, wait)).collect();
+async fn ask_all(trust: &Arc<Trust>, names: Vec<HostPort>, wait: Duration) -> Responses {
+    let asking: JoinSet<_> = names
+        .into_iter()
+        .map(|it| ask_name(Arc::clone(trust), it, wait))
+        .collect();
     asking.join_all().await.into_iter().flatten().collect()
 }
 
@@ -124,14 +138,17 @@ pub(crate) async fn run(cluster: Cluster, contacts: Contacts) {
         if cluster.missing_nodes().is_empty() {
             continue;
         }
-        let mut responses = ask_all(contacts.0.clone(), PEER_CONNECT_WAIT_MAX).await;
+        let mut responses =
+            ask_all(&cluster.trust, contacts.0.clone(), PEER_CONNECT_WAIT_MAX).await;
         let mistake = other_cluster(&responses, &own);
         if let Some(reason) = mistake.as_ref().filter(|_| mistake != logged) {
             tracing::error!(reason, "--join names a node of another cluster");
         }
         logged = mistake;
         if let Some(informant) = cluster.informant(round) {
-            responses.extend(ask_name(informant, PEER_CONNECT_WAIT_MAX).await);
+            responses.extend(
+                ask_name(Arc::clone(&cluster.trust), informant, PEER_CONNECT_WAIT_MAX).await,
+            );
         }
         for (_, location) in responses.iter().filter(|(_, it)| it.cluster_id == own) {
             cluster.learn_addresses(location);

@@ -5,27 +5,29 @@
 //!   closed.
 
 use super::frame::{Frame, FrameKind, FrameReader, seal};
-use super::handshake::{HandshakeError, Hello, Reason};
+use super::handshake::{HandshakeError, Hello, Identity, Reason};
 use super::incoming::Incoming;
 use super::outgoing::write;
 use super::sessions::{Caller, Session, Sessions};
 use super::shared::Shared;
 use crate::cluster::control;
+use crate::cluster::trust::{Admitted, Credential, Visitor};
 use crate::limits::{
     CONTROL_REQUEST_BYTES_MAX, CONTROL_WAIT_MAX, PEER_FRAME_BYTES_MAX, PEER_HELLO_BYTES_MAX,
     PEER_HELLO_WAIT_MAX,
 };
 use crate::net::Sockets;
 use laminarmq_replica::codec::GatherWriter;
+use laminarmq_security::{ReadHalf, Stream, WriteHalf};
 use std::collections::VecDeque;
 use std::future::pending;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
@@ -86,24 +88,30 @@ async fn serve(
     sessions: Arc<Sessions>,
     shared: Arc<Shared>,
 ) {
-    if let Err(error) = stream.set_nodelay(true) {
-        tracing::debug!(%address, %error, "cannot use the socket");
-        return;
-    }
-    let mut start = [0; 8];
-    match timeout(PEER_HELLO_WAIT_MAX, stream.peek(&mut start)).await {
-        // A request is sent with one write. If its start is split nevertheless, it is rejected below, and sent again.
-        Ok(Ok(_)) if start.ends_with(control::MAGIC) => {
-            return drop(timeout(CONTROL_WAIT_MAX, serve_control(stream, address, &shared)).await);
+    let (stream, credential) = match timeout(PEER_HELLO_WAIT_MAX, open(stream, address, &shared))
+        .await
+    {
+        Ok(Ok(Opened::Link(stream, credential))) => (stream, credential),
+        Ok(Ok(Opened::Request(stream, visitor))) => {
+            let serving = serve_request(stream, visitor, address, &shared);
+            return drop(timeout(CONTROL_WAIT_MAX, serving).await);
         }
-        Ok(Ok(_)) => {}
-        Ok(Err(_)) | Err(_) => return,
-    }
+        Ok(Err(error)) => {
+            return tracing::debug!(%address, %error, "closed a connection to the port for nodes");
+        }
+        Err(_) => return,
+    };
     let (read, mut socket) = stream.into_split();
     let mut reader = FrameReader::new(read, PEER_HELLO_BYTES_MAX);
     let greeted = timeout(
         PEER_HELLO_WAIT_MAX,
-        handshake(&mut reader, &mut socket, address, &sessions, &shared),
+        handshake(
+            &mut reader,
+            &mut socket,
+            (address, credential),
+            &sessions,
+            &shared,
+        ),
     );
     let Ok(Some(mut session)) = greeted.await else {
         return;
@@ -125,6 +133,11 @@ async fn serve(
         last_frame: session.last_frame.clone(),
     };
     let end = tokio::select! {
+        biased;
+        () = shared.us.trust.distrusts(shared.us.node, from, credential) => {
+            tracing::info!(node = %from, ?lane, "closed a connection from the node, because the keys of the nodes have changed");
+            return;
+        }
         end = link.run(reader, socket) => end,
         _ = &mut session.replaced => {
             tracing::debug!(node = %from, ?lane, "another connection from the node replaces this one");
@@ -136,22 +149,74 @@ async fn serve(
     }
 }
 
-async fn serve_control(
-    mut stream: TcpStream,
+/// What a connection is for.
+enum Opened {
+    Link(Stream, Credential),
+    /// `None`: without TLS.
+    Request(Stream, Option<Visitor>),
+}
+
+/// Tells the protocols apart by their first bytes, and performs the handshake of TLS.
+async fn open(stream: TcpStream, address: SocketAddr, shared: &Shared) -> io::Result<Opened> {
+    stream.set_nodelay(true)?;
+    let mut start = [0; 8];
+    // Each start is sent with one write. If it is split nevertheless, it is rejected as a hello, and sent again.
+    stream.peek(&mut start).await?;
+    match start {
+        _ if start.ends_with(control::MAGIC) => Ok(Opened::Request(Stream::Plain(stream), None)),
+        // As the length of a frame, this is more than a hello has.
+        [22, 3, 1..=4, ..] => match shared.us.trust.accept(stream).await? {
+            Admitted::Link(stream, credential) => Ok(Opened::Link(stream, credential)),
+            Admitted::Request(stream, visitor) => Ok(Opened::Request(stream, Some(visitor))),
+            Admitted::No(claimed) => {
+                if let Some(node) = claimed {
+                    let _ = shared.other_cluster.set((node, address.ip()));
+                }
+                Err(io::Error::other(
+                    "it has neither a registered key nor a valid token",
+                ))
+            }
+        },
+        _ => Ok(Opened::Link(Stream::Plain(stream), Credential::None)),
+    }
+}
+
+async fn serve_request(
+    mut stream: Stream,
+    visitor: Option<Visitor>,
     remote: SocketAddr,
     shared: &Shared,
-) -> std::io::Result<()> {
+) -> io::Result<()> {
     let request = control::read_frame(&mut stream, CONTROL_REQUEST_BYTES_MAX).await?;
-    stream
-        .write_all(&shared.inbox.control(remote, request.into()).await)
-        .await
+    let response = match visitor {
+        Some(visitor) => shared.inbox.secured_request(remote, visitor, &request),
+        None => shared.inbox.control(remote, request.into()),
+    };
+    stream.write_all(&response.await).await?;
+    stream.shutdown().await
+}
+
+/// Comes before all other checks of a hello, whose errors name the cluster and this node.
+fn authenticate(
+    hello: &Hello,
+    credential: Credential,
+    us: &Identity,
+) -> Result<(), HandshakeError> {
+    match credential {
+        _ if us.trust.admits(us.node, hello.node, credential) => Ok(()),
+        Credential::None => Err(HandshakeError::secured()),
+        Credential::Key(_) | Credential::Founder(_) => Err(HandshakeError::wrong_node(format!(
+            "the key is not the registered one of node {}",
+            hello.node
+        ))),
+    }
 }
 
 /// Performs the handshake. `None`: the connection was rejected, and the other end was notified.
 async fn handshake(
-    reader: &mut FrameReader<OwnedReadHalf>,
-    socket: &mut OwnedWriteHalf,
-    address: SocketAddr,
+    reader: &mut FrameReader<ReadHalf>,
+    socket: &mut WriteHalf,
+    (address, credential): (SocketAddr, Credential),
     sessions: &Arc<Sessions>,
     shared: &Shared,
 ) -> Option<Session> {
@@ -166,7 +231,8 @@ async fn handshake(
     };
     let session = match &hello {
         None => Err(HandshakeError::no_hello()),
-        Some(hello) => hello.check(us).and_then(|_| {
+        Some(hello) => authenticate(hello, credential, us).and_then(|()| {
+            hello.check(us)?;
             let caller = Caller {
                 process: hello.process.clone(),
                 address,
@@ -186,7 +252,9 @@ async fn handshake(
             written.is_ok().then_some(session)
         }
         (Err(error), hello) => {
-            if let Some(hello) = hello.filter(|_| error.reason == Reason::Cluster) {
+            if let Some(hello) =
+                hello.filter(|_| matches!(error.reason, Reason::Cluster | Reason::Secured))
+            {
                 let _ = shared.other_cluster.set((hello.node, address.ip()));
             }
             if sessions.is_new_complaint(&error) {

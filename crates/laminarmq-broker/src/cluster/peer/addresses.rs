@@ -4,12 +4,14 @@
 //! that worked last is tried first.
 
 use super::NodeId;
-use super::handshake::Identity;
+use super::handshake::{HandshakeError, Identity, Reason};
 use super::outgoing::{LinkError, Outgoing, handshake};
+use crate::cluster::trust::Credential;
 use crate::config::HostPort;
 use crate::limits::{PEER_ADDRESSES_MAX, PEER_CONNECT_WAIT_MAX, PEER_HELLO_WAIT_MAX};
 use crate::net::resolve;
 use laminarmq_core::envelope::Lane;
+use laminarmq_security::Stream;
 use std::net::SocketAddr;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -76,14 +78,42 @@ async fn open(
     to: NodeId,
     lane: Lane,
 ) -> Result<Outgoing, LinkError> {
+    let has_key = us.trust.own_key().is_some();
+    if us.trust.admits(us.node, to, Credential::None) {
+        let plain = (Stream::Plain(connect(address).await?), Credential::None);
+        match in_time(handshake(plain, us, to, lane)).await {
+            // The other node has learned of a key before this one.
+            Err(LinkError::Refused(HandshakeError {
+                reason: Reason::Secured,
+                ..
+            })) if has_key => {}
+            opened => return opened,
+        }
+    } else if !has_key {
+        return Err(LinkError::Refused(HandshakeError::secured()));
+    }
+    let socket = connect(address).await?;
+    let opening = async {
+        let secured = us.trust.open_link(socket, us.node, to).await?;
+        handshake(secured, us, to, lane).await
+    };
+    in_time(opening).await
+}
+
+async fn connect(address: SocketAddr) -> Result<TcpStream, LinkError> {
     let stream = timeout(PEER_CONNECT_WAIT_MAX, TcpStream::connect(address))
         .await
         .map_err(|_| LinkError::Silent)?
         .map_err(LinkError::Connect)?;
     stream.set_nodelay(true).map_err(LinkError::Connect)?;
-    timeout(PEER_HELLO_WAIT_MAX, handshake(stream, us, to, lane))
-        .await
-        .map_err(|_| LinkError::Silent)?
+    Ok(stream)
+}
+
+async fn in_time(
+    opening: impl Future<Output = Result<Outgoing, LinkError>>,
+) -> Result<Outgoing, LinkError> {
+    let opened = timeout(PEER_HELLO_WAIT_MAX, opening).await;
+    opened.map_err(|_| LinkError::Silent)?
 }
 
 /// Returns the addresses in the order to try them: the one that worked last, then IPv4 and IPv6 alternately. If one

@@ -64,7 +64,7 @@ pub(super) async fn keep(
                 node.lost(lane, dropped);
                 was_lost = end.is_err();
                 if end.is_ok() {
-                    // The plan changed.
+                    // The plan or the keys have changed.
                     continue;
                 }
             }

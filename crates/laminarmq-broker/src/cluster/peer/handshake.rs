@@ -12,6 +12,7 @@
 //! nodes support.
 
 use super::NodeId;
+use crate::cluster::trust::{ONLY_WITH_KEY, Trust};
 use bytes::{Buf, Bytes};
 use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
@@ -38,6 +39,7 @@ pub(super) struct Identity {
     pub(super) required_level: Arc<AtomicU16>,
     /// Its directory gets another id when the node rejoins.
     pub(super) process: Arc<Mutex<Process>>,
+    pub(super) trust: Arc<Trust>,
 }
 
 /// Identifies the process of a node. Two processes can have the same node id by mistake, for example after a service file
@@ -198,6 +200,8 @@ pub(crate) enum Reason {
     Busy = 6,
     /// Another process with the same node id is running.
     Duplicate = 7,
+    /// The link needs TLS.
+    Secured = 8,
 }
 
 /// A rejected handshake: the reason, and a human-readable text that says how to correct it.
@@ -218,6 +222,13 @@ impl HandshakeError {
         Self {
             reason: Reason::NoHello,
             text: "this port is for nodes of the cluster; clients have another one".to_owned(),
+        }
+    }
+
+    pub(super) fn secured() -> Self {
+        Self {
+            reason: Reason::Secured,
+            text: ONLY_WITH_KEY.to_owned(),
         }
     }
 
@@ -259,6 +270,7 @@ impl HandshakeError {
             5 => Reason::SameNode,
             6 => Reason::Busy,
             7 => Reason::Duplicate,
+            8 => Reason::Secured,
             // Later versions may define further reasons.
             _ => Reason::NoHello,
         };

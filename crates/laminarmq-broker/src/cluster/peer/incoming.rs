@@ -18,11 +18,11 @@ use crate::limits::{PEER_CALL_BYTES_MAX, PEER_CALLS_BYTES_MAX, PEER_DELIVER_LEN}
 use bytes::Bytes;
 use laminarmq_core::envelope::{Envelope, Lane};
 use laminarmq_replica::codec::{CodecError, GatherWriter};
+use laminarmq_security::{ReadHalf, WriteHalf};
 use std::collections::VecDeque;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -64,8 +64,8 @@ impl Incoming {
     /// Runs until the other node closes the connection or sends invalid data.
     pub(super) async fn run(
         self,
-        reader: FrameReader<OwnedReadHalf>,
-        socket: OwnedWriteHalf,
+        reader: FrameReader<ReadHalf>,
+        socket: WriteHalf,
     ) -> Result<(), IncomingError> {
         // Capacity for the response to each call, and for some pongs.
         let (back, queue) = mpsc::channel(self.limits.calls + 4);
@@ -77,7 +77,7 @@ impl Incoming {
 
     async fn read_all(
         &self,
-        mut reader: FrameReader<OwnedReadHalf>,
+        mut reader: FrameReader<ReadHalf>,
         back: mpsc::Sender<Back>,
     ) -> Result<(), IncomingError> {
         let mut executor = CallExecutor::new(self, back.clone());
@@ -224,7 +224,7 @@ impl CallExecutor {
 }
 
 async fn write_back(
-    mut socket: OwnedWriteHalf,
+    mut socket: WriteHalf,
     mut queue: mpsc::Receiver<Back>,
     stall: Duration,
 ) -> Result<(), LinkError> {

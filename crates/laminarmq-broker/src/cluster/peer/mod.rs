@@ -18,7 +18,8 @@
 //! - Record batches are not copied: they are written from the buffer that holds them, and received into a buffer of
 //!   their own.
 //! - A connection carries no messages before both ends have verified the cluster id and both node ids. This detects
-//!   configuration mistakes; it is not authentication.
+//!   configuration mistakes. What authenticates a node is decided by [`super::trust`], before the hello and for as long as the
+//!   connection lasts.
 //! - Invalid input closes its own connection and affects no other.
 //!
 //! The wire format is documented in `docs/formats/peer-frames.md`.
@@ -51,6 +52,7 @@ use laminarmq_core::envelope::Envelope;
 pub(crate) use peers::Peers;
 pub(crate) use shared::{PeerConfig, PeerLimits, Rejection};
 
+use super::trust::Visitor;
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
 use std::collections::VecDeque;
@@ -104,6 +106,16 @@ pub(crate) trait Inbox: Send + Sync + 'static {
 
     /// Handles a [request about the membership](crate::cluster::control). Resolves to the whole response.
     fn control(&self, _remote: SocketAddr, _request: Bytes) -> AnswerFuture {
+        Box::pin(async { Bytes::new() })
+    }
+
+    /// Like [`Self::control`], for a request over TLS.
+    fn secured_request(
+        &self,
+        _remote: SocketAddr,
+        _visitor: Visitor,
+        _request: &[u8],
+    ) -> AnswerFuture {
         Box::pin(async { Bytes::new() })
     }
 

@@ -8,6 +8,7 @@ use super::messages::Encoder;
 use super::queue::Item;
 use super::shared::{Node, PeerLimits, Plan, Shared};
 use super::throttle::CatchUpThrottle;
+use crate::cluster::trust::{Credential, GreetingError};
 use crate::limits::{
     PEER_CALL_BYTES_MAX, PEER_FINISH_MAX, PEER_HELLO_BYTES_MAX, PEER_HELLO_WAIT_MAX,
 };
@@ -15,13 +16,12 @@ use crate::net::BufList;
 use bytes::Buf;
 use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
+use laminarmq_security::{ReadHalf, Stream, WriteHalf};
 use std::future::pending;
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
 
@@ -47,6 +47,8 @@ pub(super) enum LinkError {
     Refused(HandshakeError),
     #[error("wrong node: {0}")]
     Wrong(HandshakeError),
+    #[error(transparent)]
+    Greeting(#[from] GreetingError),
     #[error("the other end is not a laminarmq node")]
     NoHello,
     #[error(transparent)]
@@ -66,7 +68,7 @@ impl LinkError {
     pub(super) fn rejection(&self) -> Option<&str> {
         match self {
             Self::Refused(HandshakeError {
-                reason: Reason::Duplicate | Reason::Version,
+                reason: Reason::Duplicate | Reason::Version | Reason::Secured,
                 text,
             }) => Some(text),
             _ => None,
@@ -77,15 +79,16 @@ impl LinkError {
 /// A connection after a successful handshake.
 #[derive(Debug)]
 pub(super) struct Outgoing {
-    reader: FrameReader<OwnedReadHalf>,
-    socket: OwnedWriteHalf,
+    reader: FrameReader<ReadHalf>,
+    socket: WriteHalf,
     /// Highest feature level that the other node supports.
     pub(super) feature_level: u16,
+    credential: Credential,
 }
 
 /// Performs the handshake on a new connection.
 pub(super) async fn handshake(
-    stream: TcpStream,
+    (stream, credential): (Stream, Credential),
     us: &Identity,
     to: NodeId,
     lane: Lane,
@@ -112,6 +115,7 @@ pub(super) async fn handshake(
                 reader,
                 socket,
                 feature_level: hello.feature_level,
+                credential,
             })
         }
         FrameKind::Refusal => {
@@ -123,7 +127,7 @@ pub(super) async fn handshake(
 }
 
 impl Outgoing {
-    /// Sends queued messages until the connection is lost or the plan changes.
+    /// Sends queued messages until the connection is lost, the plan changes, or the keys no longer admit it.
     pub(super) async fn run(
         self,
         shared: &Shared,
@@ -132,18 +136,22 @@ impl Outgoing {
         plan: &mut watch::Receiver<Plan>,
     ) -> Result<(), LinkError> {
         let Self {
-            mut reader, socket, ..
+            mut reader,
+            socket,
+            credential,
+            ..
         } = self;
         let unanswered = AtomicU32::new(0);
         tokio::select! {
             end = write_all(socket, shared, node, lane, plan, &unanswered) => end,
             end = read_all(&mut reader, node, lane, &unanswered) => end,
+            () = shared.us.trust.distrusts(shared.us.node, node.id, credential) => Ok(()),
         }
     }
 }
 
 async fn read_all(
-    reader: &mut FrameReader<OwnedReadHalf>,
+    reader: &mut FrameReader<ReadHalf>,
     node: &Node,
     lane: Lane,
     unanswered: &AtomicU32,
@@ -165,7 +173,7 @@ async fn read_all(
 }
 
 async fn write_all(
-    mut socket: OwnedWriteHalf,
+    mut socket: WriteHalf,
     shared: &Shared,
     node: &Node,
     lane: Lane,
@@ -217,7 +225,7 @@ async fn drain(node: &Node, lane: Lane, ready: Option<Instant>, into: &mut Vec<I
 
 /// Sends the remaining messages and closes the connection.
 async fn finish(
-    socket: &mut OwnedWriteHalf,
+    socket: &mut WriteHalf,
     node: &Node,
     lane: Lane,
     limits: &PeerLimits,
@@ -276,5 +284,9 @@ pub(super) async fn write<W: AsyncWrite + Unpin>(
             return Err(LinkError::Write(io::ErrorKind::WriteZero.into()));
         }
     }
-    Ok(())
+    // TLS keeps what the socket has not accepted yet.
+    let flushed = timeout(stall, socket.flush()).await;
+    flushed
+        .map_err(|_| LinkError::Stalled)?
+        .map_err(LinkError::Write)
 }

@@ -41,6 +41,7 @@ impl Peers {
                 cluster_id: config.cluster_id,
                 feature_level: config.feature_level,
                 required_level: Arc::default(),
+                trust: config.trust,
                 process: Arc::new(Mutex::new(Process {
                     run: env.next_u64(),
                     directory: config.directory,

@@ -9,6 +9,7 @@ use super::{Inbox, NodeId};
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::supervisor::watched;
+use crate::cluster::trust::Trust;
 use crate::config::HostPort;
 use crate::limits;
 use crate::net::Sockets;
@@ -36,6 +37,7 @@ pub(crate) struct PeerConfig {
     pub(crate) listen: Sockets,
     /// The other nodes; see [`Peers::set_nodes`].
     pub(crate) nodes: BTreeMap<NodeId, HostPort>,
+    pub(crate) trust: Arc<Trust>,
     pub(crate) limits: PeerLimits,
     /// Receives the panic of a task that accepts or opens connections.
     pub(crate) failure: FailStop,

@@ -1,12 +1,14 @@
 //! Asks running nodes about their cluster, and joins it.
 
 use crate::cluster::BootstrapError;
-use crate::cluster::control::{self, ControlError, Description, Request};
+use crate::cluster::control::{ControlError, Description, Request};
+use crate::cluster::trust::{KnownKeys, NodeRequest, Trust};
 use crate::config::HostPort;
 use crate::limits::JOIN_RETRY_WAIT;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::Registry;
 use std::net::IpAddr;
+use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -17,6 +19,8 @@ pub(super) struct Contact {
     /// The address from which this node has reached it.
     pub(super) local: IpAddr,
     pub(super) cluster: Description,
+    /// `None`: this node is not secured.
+    pub(super) keys: Option<KnownKeys>,
 }
 
 fn check(registry: &Registry) -> Result<(), ControlError> {
@@ -34,10 +38,13 @@ async fn persist<T, F: Future<Output = Result<T, ControlError>>>(
 ) -> Result<T, BootstrapError> {
     let (mut pace, mut logged) = (interval(JOIN_RETRY_WAIT), String::new());
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut was_denied = false;
     loop {
         pace.tick().await;
         match attempt().await {
             Ok(value) => return Ok(value),
+            // A new token may not have reached that node yet.
+            Err(ControlError::Denied(_)) if !was_denied => was_denied = true,
             Err(ControlError::Refused(reason) | ControlError::Denied(reason)) => {
                 return Err(BootstrapError::Join { reason });
             }
@@ -58,8 +65,9 @@ impl Contact {
     pub(super) async fn find(
         contacts: &[HostPort],
         cluster_id: Option<&str>,
+        trust: &Arc<Trust>,
     ) -> Result<Self, ControlError> {
-        timeout(JOIN_RETRY_WAIT, Self::first(contacts, cluster_id))
+        timeout(JOIN_RETRY_WAIT, Self::first(contacts, cluster_id, trust))
             .await
             .map_err(ControlError::unavailable)?
     }
@@ -67,26 +75,50 @@ impl Contact {
     pub(super) async fn wait_for(
         contacts: &[HostPort],
         cluster_id: Option<&str>,
+        trust: &Arc<Trust>,
     ) -> Result<Self, BootstrapError> {
-        persist(|| Self::first(contacts, cluster_id)).await
+        persist(|| Self::first(contacts, cluster_id, trust)).await
     }
 
-    async fn first(contacts: &[HostPort], cluster_id: Option<&str>) -> Result<Self, ControlError> {
+    async fn first(
+        contacts: &[HostPort],
+        cluster_id: Option<&str>,
+        trust: &Arc<Trust>,
+    ) -> Result<Self, ControlError> {
         let mut asking = JoinSet::new();
         for address in contacts {
-            asking.spawn(Self::ask(address.clone(), cluster_id.map(str::to_owned)));
+            asking.spawn(Self::ask(
+                address.clone(),
+                cluster_id.map(str::to_owned),
+                Arc::clone(trust),
+            ));
         }
         let mut result = Err(ControlError::unavailable("no node has responded"));
         while result.is_err()
             && let Some(Ok(next)) = asking.join_next().await
         {
-            result = next;
+            // A contact that is down must not hide that another one rejects the token.
+            if !matches!(
+                (&result, &next),
+                (
+                    Err(ControlError::Denied(_)),
+                    Err(ControlError::Unavailable(_))
+                )
+            ) {
+                result = next;
+            }
         }
         result
     }
 
-    async fn ask(address: HostPort, cluster_id: Option<String>) -> Result<Self, ControlError> {
-        let (cluster, local) = control::call::<Description>(&address, &Request::Describe).await?;
+    async fn ask(
+        address: HostPort,
+        cluster_id: Option<String>,
+        trust: Arc<Trust>,
+    ) -> Result<Self, ControlError> {
+        let (cluster, local) = trust
+            .call::<Description>(&address, &Request::Describe)
+            .await?;
         check(&cluster.registry)?;
         if let Some(wanted) = cluster_id.filter(|id| *id != cluster.cluster_id) {
             let found = &cluster.cluster_id;
@@ -94,10 +126,15 @@ impl Contact {
                 "{address} belongs to cluster {found}, not {wanted}; correct --join or --cluster-id"
             )));
         }
+        let keys = match trust.own_key() {
+            Some(_) => Some(trust.ask(&address, &NodeRequest::Keys).await?.0),
+            None => None,
+        };
         Ok(Self {
             address,
             local,
             cluster,
+            keys,
         })
     }
 
@@ -107,6 +144,7 @@ impl Contact {
         node: Option<NodeId>,
         own: &HostPort,
         directory: &str,
+        trust: &Trust,
     ) -> Result<NodeId, BootstrapError> {
         if let Some(known) = node.filter(|it| self.cluster.registry.nodes.contains_key(it)) {
             return Ok(known);
@@ -132,7 +170,7 @@ impl Contact {
             attempts += 1;
             async move {
                 let ((node, registry), _) =
-                    control::call::<(NodeId, Registry)>(address, request).await?;
+                    trust.call::<(NodeId, Registry)>(address, request).await?;
                 check(&registry).map(|()| (node, registry))
             }
         });

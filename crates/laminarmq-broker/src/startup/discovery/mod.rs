@@ -10,18 +10,21 @@ mod moved;
 use crate::base::env::Env;
 use crate::base::node_id;
 use crate::cluster::control::Location;
+use crate::cluster::trust::{self, KeyFiles, Trust};
 use crate::cluster::{BootstrapError, Contacts, StartingNodes, cluster_id};
-use crate::config::{BrokerConfig, ClusterConfig, Member};
+use crate::config::{BrokerConfig, ClusterConfig, JoinConfig, Member};
 use crate::disk::data_dir::{
     DataDir, DataDirError, Owner, StoredCluster, cluster_id_of, is_recovered, save_nodes,
 };
+use crate::startup::blocking::blocking;
 use crate::startup::error::StartError;
 use contacts::Contact;
 use laminarmq_core::cluster::AddressBook;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::limits::REPLICATION_DEFAULT;
 pub(crate) use moved::announce_during;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -34,6 +37,37 @@ pub(crate) struct Discovery {
     /// `None`: the cluster assigns it.
     node: Option<NodeId>,
     directory: String,
+    trust: Arc<Trust>,
+    /// Whether the data directory belongs to a cluster, or has the data of a single node.
+    is_member: bool,
+}
+
+/// Reads the keys and the passes of this node.
+async fn load_trust(
+    config: &BrokerConfig,
+    env: &Env,
+    member: Option<&StoredCluster>,
+    has_contacts: bool,
+) -> Result<Arc<Trust>, StartError> {
+    let directory = match member.and_then(|it| Some((it.meta.as_ref()?, &it.book))) {
+        None => trust::Directory {
+            cluster_id: None,
+            begins: true,
+            has_others: has_contacts,
+        },
+        Some((meta, book)) => trust::Directory {
+            cluster_id: Some(meta.cluster_id.clone()),
+            begins: meta.directory_id.is_none()
+                || (is_recovered(&meta.cluster_id) && book.is_none()),
+            has_others: match book {
+                Some(book) => book.registry.nodes.len() > 1,
+                None => has_contacts,
+            },
+        },
+    };
+    let (config, env) = (config.clone(), env.clone());
+    let loading = move || trust::load(&config, env, &directory).map_err(StartError::Security);
+    blocking(loading).await.map(Arc::new)
 }
 
 impl Discovery {
@@ -67,15 +101,25 @@ impl Discovery {
             .zip(wanted.as_ref())
             .is_some_and(|(it, id)| it.cluster_id != *id && is_recovered(id));
         let is_member = stored.is_used && !is_outdated;
+        let member = is_member.then_some(&stored);
+        let trust = load_trust(config, env, member, !contacts.is_empty()).await?;
         let joined = config.join.as_ref().map(|_| Contacts(contacts.clone()));
         if let Some((joined, meta)) = joined.as_ref().zip(meta).filter(|_| is_member) {
-            joined.check_cluster(&meta.cluster_id).await?;
+            joined.check_cluster(&meta.cluster_id, &trust).await?;
         }
-        let contact = match config.join {
+        // A token is of a cluster that exists.
+        let may_found =
+            config.join.is_none() && (trust.own_key().is_none() || trust.own_secret().is_some());
+        let contact = match may_found {
             _ if is_member || contacts.is_empty() => None,
-            Some(_) => Some(Contact::wait_for(&contacts, wanted.as_deref()).await?),
-            None => Contact::find(&contacts, wanted.as_deref()).await.ok(),
+            false => Some(Contact::wait_for(&contacts, wanted.as_deref(), &trust).await?),
+            true => Contact::find(&contacts, wanted.as_deref(), &trust)
+                .await
+                .ok(),
         };
+        if let Some(keys) = contact.as_ref().and_then(|it| it.keys.as_ref()) {
+            trust.adopt(keys);
+        }
         let discovery = Self {
             node: given
                 .map(|it| it.0)
@@ -86,23 +130,30 @@ impl Discovery {
             stored,
             contact,
             contacts: joined,
+            trust,
+            is_member,
         };
         if let Some(join) = config.join.clone() {
-            let book = discovery.stored.book.as_ref().zip(discovery.node);
-            let (listen, peer) = address::choose(&join, discovery.contact.as_ref(), book).await;
-            address::adapt_listeners(config, &join, &listen, &peer);
-            let node = node_id::NodeId(discovery.node.unwrap_or(NodeId::ALONE));
-            config.cluster = Some(ClusterConfig {
-                node,
-                members: vec![Member { node, peer }],
-                listen: Some(listen),
-                default_replication: join
-                    .default_replication
-                    .unwrap_or(u16::try_from(REPLICATION_DEFAULT).expect("a few")),
-                cluster_id: wanted,
-            });
+            discovery.describe(config, &join, wanted).await;
         }
         Ok(Some(discovery))
+    }
+
+    /// Sets the addresses and the cluster of a node that has no list of nodes.
+    async fn describe(&self, config: &mut BrokerConfig, join: &JoinConfig, wanted: Option<String>) {
+        let book = self.stored.book.as_ref().zip(self.node);
+        let (listen, peer) = address::choose(join, self.contact.as_ref(), book).await;
+        address::adapt_listeners(config, join, &listen, &peer);
+        let node = node_id::NodeId(self.node.unwrap_or(NodeId::ALONE));
+        config.cluster = Some(ClusterConfig {
+            node,
+            members: vec![Member { node, peer }],
+            listen: Some(listen),
+            default_replication: join
+                .default_replication
+                .unwrap_or(u16::try_from(REPLICATION_DEFAULT).expect("a few")),
+            cluster_id: wanted,
+        });
     }
 
     /// The number of nodes that are known so far.
@@ -131,7 +182,11 @@ impl Discovery {
             own.peer.port = port;
         }
         if let Some(contact) = &mut self.contact {
-            own.node = node_id::NodeId(contact.join(self.node, &own.peer, &self.directory).await?);
+            own.node = node_id::NodeId(
+                contact
+                    .join(self.node, &own.peer, &self.directory, &self.trust)
+                    .await?,
+            );
             config.node = own.node;
         }
         Ok(())
@@ -144,7 +199,8 @@ impl Discovery {
         let registered = self.stored.book.as_ref()?.registry.nodes.get(&node)?;
         let cluster_id = self.stored.meta.as_ref()?.cluster_id.clone();
         let has_moved = self.contacts.is_some() && registered.profile.address != address;
-        has_moved.then(|| Location {
+        // The ports for clients would tell it to anyone.
+        (has_moved && self.trust.own_key().is_none()).then(|| Location {
             cluster_id,
             addresses: [(node, address)].into(),
         })
@@ -153,10 +209,10 @@ impl Discovery {
     /// Opens the data directory, and returns it with the known nodes. Blocks.
     pub(crate) fn open(
         self,
-        root: &Path,
+        (root, security_dir): (&Path, PathBuf),
         config: &ClusterConfig,
         env: &Env,
-    ) -> Result<(DataDir, StartingNodes), DataDirError> {
+    ) -> Result<(DataDir, StartingNodes), StartError> {
         let (node, meta) = (config.node.0, self.stored.meta.as_ref());
         let id = match (&config.cluster_id, &self.contact, meta) {
             (Some(id), ..) => id.clone(),
@@ -176,6 +232,12 @@ impl Discovery {
         if !is_member && stored.is_used == self.stored.is_used {
             dir.record_cluster(id, self.directory)?;
         }
+        // Before the directory counts as used: without the files, its next start would take the cluster for one without TLS.
+        if !self.is_member {
+            KeyFiles::discard(&security_dir).map_err(StartError::Security)?;
+        }
+        let key_files = KeyFiles::create(security_dir, dir.meta().cluster_id.clone(), &self.trust);
+        let key_files = key_files.map_err(StartError::Security)?;
         let mut book = stored.book.unwrap_or_else(|| match stored.is_used {
             true => AddressBook::of_founders(
                 dir.meta()
@@ -195,7 +257,12 @@ impl Discovery {
             book.learn(&contact.cluster.registry);
             save_nodes(root, &book)?;
         }
-        let contacts = self.contacts;
-        Ok((dir, StartingNodes { book, contacts }))
+        let starting = StartingNodes {
+            book,
+            contacts: self.contacts,
+            trust: self.trust,
+            key_files,
+        };
+        Ok((dir, starting))
     }
 }

@@ -11,6 +11,7 @@ use super::handshake::{Hello, Identity, Process};
 use super::*;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
+use crate::cluster::trust::Trust;
 use crate::config::HostPort;
 use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::GatherWriter;
@@ -151,6 +152,7 @@ async fn node_with(number: i32, port: u16, cluster: &str, limits: PeerLimits) ->
         directory: "registered".to_owned(),
         listen: listen.into(),
         nodes: BTreeMap::new(),
+        trust: Arc::new(Trust::plain(Env::system())),
         limits,
         failure: FailStop::new(),
     };
@@ -310,6 +312,7 @@ fn identity(number: i32, cluster: &str) -> Identity {
         cluster_id: cluster.to_owned(),
         feature_level: 1,
         required_level: Arc::default(),
+        trust: Arc::new(Trust::plain(Env::system())),
         process: Arc::new(Mutex::new(Process {
             run: 9,
             directory: "d".to_owned(),
