@@ -132,7 +132,9 @@ impl Start {
             .expected_nodes()
             .max(discovery.map_or(1, Discovery::nodes));
         let memory = Memory::share_out(&mut config, nodes);
-        let descriptors = config.share_descriptors(nodes)?;
+        let descriptors = config
+            .share_descriptors(nodes)?
+            .with_pending_logins(memory.pending_logins);
         tracing::info!(
             memory = config.limits.memory,
             connections = descriptors.connections,
@@ -303,7 +305,10 @@ impl Start {
             producer_ids: ProducerIds::default(),
             cluster,
             listeners,
-            admission: Admission::new(self.descriptors.connections),
+            admission: Admission::with_lobby(
+                self.descriptors.connections,
+                self.descriptors.pending_logins,
+            ),
             stopping: tasks.stopping(),
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
