@@ -5,11 +5,13 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use laminarmq_security::sasl::Mechanism;
 use tokio::io::AsyncRead;
 use tokio::sync::Semaphore;
 
 use crate::cluster::peer;
 use crate::kafka::connections::frame::FrameReader;
+use crate::kafka::connections::login::exchange::{Exchange, Step};
 use crate::limits::{BYTES_IN_FLIGHT_DEFAULT, IDLE_DEFAULT};
 
 /// Reads request frames from a socket like a client connection.
@@ -76,4 +78,21 @@ pub fn read_peer_frame(kind: u8, body: Bytes) -> bool {
 /// Encodes again what [`read_peer_frame`] can decode.
 pub fn rewrite_peer_frame(kind: u8, body: Bytes) -> Option<Vec<u8>> {
     peer::reencode::reencode(kind, body)
+}
+
+/// Passes frames to a connection that has not logged in, until it would be closed. Returns what each has led to: `versions`,
+/// `selected`, `message` or `refused`.
+pub fn login_steps(frames: impl IntoIterator<Item = Bytes>) -> Vec<&'static str> {
+    let mut exchange = Exchange::new(Mechanism::ALL.to_vec());
+    let mut steps = Vec::new();
+    for frame in frames {
+        match exchange.step(frame) {
+            Ok((_, Step::Versions(..))) => steps.push("versions"),
+            Ok((_, Step::Selected(_))) => steps.push("selected"),
+            Ok((_, Step::Message(..))) => steps.push("message"),
+            Ok((_, Step::Refused(..))) => return [steps, vec!["refused"]].concat(),
+            Err(_) => break,
+        }
+    }
+    steps
 }

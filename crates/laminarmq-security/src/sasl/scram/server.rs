@@ -64,7 +64,9 @@ impl Server {
         Self::with_nonce(first, credential, &generate_nonce())
     }
 
-    pub(super) fn with_nonce(first: ClientFirst, credential: Credential, own: &str) -> Self {
+    /// For tests and fuzzers, whose runs must be identical.
+    #[doc(hidden)]
+    pub fn with_nonce(first: ClientFirst, credential: Credential, own: &str) -> Self {
         let nonce = [&first.nonce, own].concat();
         let (salt, iterations) = (to_base64(&credential.salt), credential.iterations);
         Self {
