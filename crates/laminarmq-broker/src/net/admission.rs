@@ -118,10 +118,6 @@ pub(crate) struct Place {
 }
 
 impl Admission {
-    pub(crate) fn new(connections: usize) -> Arc<Self> {
-        Self::with_lobby(connections, 64)
-    }
-
     pub(crate) fn with_lobby(connections: usize, pending_logins: usize) -> Arc<Self> {
         Arc::new(Self {
             lobby: lobby::Lobby::new(pending_logins),

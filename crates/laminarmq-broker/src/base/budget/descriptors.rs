@@ -46,7 +46,7 @@ impl Descriptors {
         let both = self.connections + self.log_files;
         let pending_logins = wanted.min(both / PENDING_LOGIN_DESCRIPTORS_PART);
         let rest = both - pending_logins;
-        let connections = (self.connections).min(rest * CONNECTION_DESCRIPTORS_PERCENT / 100);
+        let connections = self.connections.min(for_connections(rest));
         Self {
             log_files: rest - connections,
             connections,
@@ -67,7 +67,7 @@ impl Descriptors {
         let fixed = DESCRIPTORS_RESERVED + http + others * LINKS_PER_NODE + handshakes;
         let rest = limit.checked_sub(fixed + DESCRIPTORS_FOR_USERS_MIN)?;
         let rest = rest + DESCRIPTORS_FOR_USERS_MIN;
-        let connections = connections.min(rest * CONNECTION_DESCRIPTORS_PERCENT / 100);
+        let connections = connections.min(for_connections(rest));
         Some(Self {
             log_files: rest - connections,
             connections,
@@ -76,6 +76,10 @@ impl Descriptors {
             handshakes,
         })
     }
+}
+
+fn for_connections(rest: usize) -> usize {
+    rest * CONNECTION_DESCRIPTORS_PERCENT / 100
 }
 
 #[cfg(test)]

@@ -107,15 +107,12 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
             Work::Other(started) => {
                 let finishing = pin!(handlers::finish(&context, &peer, *started, &mut timer));
                 let answer = if may_wait {
-                    out.flush().await?;
-                    if session.as_ref().is_some_and(SessionEnd::has_passed) {
-                        return Err(WriteError::Login(LoginEnd::Expired));
-                    }
                     let finishing = within(session.as_mut(), &request_pending, finishing);
+                    out.flush().await?;
                     let (answer, found) =
                         watch_next_request(&mut queue, &request_pending, finishing).await;
                     next = found;
-                    answer
+                    answer?
                 } else {
                     wait(&mut out, finishing).await?
                 };
@@ -158,20 +155,23 @@ async fn wait<T, W: AsyncWrite + Unpin>(
     Ok(future.await)
 }
 
-/// Finishes a fetch that may wait for records, and ends its wait when the session ends.
+/// Finishes a fetch that may wait for records, and ends its wait when the session ends. It does not begin after that.
 async fn within<F: Future>(
     session: Option<&mut SessionEnd>,
     request_pending: &watch::Sender<bool>,
     mut finishing: Pin<&mut F>,
-) -> F::Output {
+) -> Result<F::Output, WriteError> {
     if let Some(session) = session {
+        if session.has_passed() {
+            return Err(WriteError::Login(LoginEnd::Expired));
+        }
         tokio::select! {
             biased;
-            answer = &mut finishing => return answer,
+            answer = &mut finishing => return Ok(answer),
             () = session.passed() => request_pending.send_replace(true),
         };
     }
-    finishing.await
+    Ok(finishing.await)
 }
 
 /// Finishes a fetch that may wait for records, and notifies it when a request other than a fetch arrives. Also returns

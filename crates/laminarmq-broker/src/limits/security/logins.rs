@@ -29,7 +29,7 @@ pub(crate) const SILENT_GRACE: Duration = Duration::from_millis(20);
 /// The same for each step of a TLS handshake or a login.
 pub(crate) const STEP_GRACE: Duration = Duration::from_millis(250);
 
-/// Maximum number of steps that get this time. TLS, two ApiVersions requests and SCRAM have eight.
+/// Maximum number of steps that get this time. TLS, two ApiVersions requests and SCRAM have seven.
 pub(crate) const LOGIN_STEPS_MAX: u32 = 10;
 
 /// Maximum time that a login waits for the verification of its password, or for new keys of the OAuth provider.

@@ -8,7 +8,7 @@ async fn is_notified(place: &Place) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn idle_connections_are_closed_unused_ones_first() {
-    let admission = Admission::new(4);
+    let admission = Admission::with_lobby(4, 0);
     let [busy, used, silent, newer] = [
         admission.enter().await,
         admission.enter().await,
@@ -32,7 +32,7 @@ async fn idle_connections_are_closed_unused_ones_first() {
 
 #[tokio::test(start_paused = true)]
 async fn connection_beyond_limit_waits_for_idle_one() {
-    let admission = Admission::new(1);
+    let admission = Admission::with_lobby(1, 0);
     let first = admission.enter().await;
     first.activity.begin();
     let second = tokio::spawn({
@@ -53,7 +53,7 @@ async fn connection_beyond_limit_waits_for_idle_one() {
 
 #[tokio::test]
 async fn idle_time_counts_the_rounds_since_the_last_request() {
-    let admission = Admission::new(1);
+    let admission = Admission::with_lobby(1, 0);
     let place = admission.enter().await;
     let idle_after = |rounds| {
         (0..rounds).for_each(|_| admission.look());

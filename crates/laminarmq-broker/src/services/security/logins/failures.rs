@@ -49,14 +49,7 @@ impl Failure {
             Self::Busy(reason) => ("", *reason),
         };
         node.metrics.security.login_failed();
-        let event = audit::Event {
-            request: "Login",
-            operation: "",
-            resource: "",
-            outcome: audit::Outcome::Denied,
-            detail: reason,
-        };
-        audit::record(RequestContext::new(node, &caller), event);
+        audit::record_failed_login(RequestContext::new(node, &caller), user, reason);
         if let Some(suppressed) = failures.log.admit(now) {
             let peer = caller.address().map(tracing::field::display);
             tracing::warn!(peer, user, reason, suppressed, "a login failed");
