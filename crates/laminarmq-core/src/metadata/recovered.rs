@@ -106,6 +106,10 @@ impl RecoveredMetadata {
 }
 
 impl NewMetadata {
+    pub fn security(&self) -> &super::SecurityState {
+        self.state.security()
+    }
+
     /// Records the last index of each recovered log, in the order of the topics and their partitions. Later replicas thus skip
     /// the membership changes of the old cluster.
     pub fn set_last_indexes(&mut self, last: impl Iterator<Item = u64>) {

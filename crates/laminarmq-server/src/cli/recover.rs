@@ -23,7 +23,8 @@ Examples:
 
 Use it if most nodes of a cluster are lost permanently, or to restore backups that were taken at different times. Stop all brokers
 first, and copy the data directories that are left to one machine. They are only read. Of each partition, the copy with the
-newest records is used. Records that only the lost nodes had are lost; records at the end that were not acknowledged may be kept.";
+newest records is used. Records that only the lost nodes had are lost; records at the end that were not acknowledged may be kept.
+Users, ACLs, quotas and the certificate authority are kept; join tokens and the keys of nodes are not.";
 
 /// Maximum number of remarks that are printed about single partitions.
 const NOTES_MAX: usize = 50;
@@ -208,16 +209,24 @@ fn print_plan(plan: &RecoveryPlan, args: &RecoverArgs, out: &mut Out) -> Result<
 }
 
 fn print_next(plan: &RecoveryPlan, target: &RecoveryTarget, out: &mut Out) -> Result<(), Failure> {
+    let flags = (plan.security_flags()).map_or_else(String::new, |it| format!(" {it}"));
     if target.nodes.is_empty() {
         return out.line(format_args!(
-            "recovered; start the broker with `laminarmq serve --data-dir {}`",
+            "recovered; start the broker with `laminarmq serve --data-dir {}{flags}`",
             target.directory.display()
         ));
     }
     let id = plan.cluster_id();
+    let secret = match plan.security_flags() {
+        Some(_) => " --cluster-secret-file FILE",
+        None => "",
+    };
     out.line(format_args!(
-        "recovered; move each directory to its node, and start all nodes with `--cluster-id {id}`"
+        "recovered; move each directory to its node, and start all nodes with `--cluster-id {id}{flags}{secret}`"
     ))?;
+    if !secret.is_empty() {
+        out.line("FILE has a new secret, the same on all nodes: `(umask 077; openssl rand -hex 32 > FILE)` makes one")?;
+    }
     for (node, directory) in target.directories() {
         out.line(format_args!("node {node}  {}", directory.display()))?;
     }
@@ -244,6 +253,7 @@ fn plan_json(plan: &RecoveryPlan, target: &RecoveryTarget, written: bool) -> Val
     json!({
         "recovered": written,
         "cluster_id": cluster,
+        "security_flags": plan.security_flags(),
         "directories": directories.collect::<Vec<_>>(),
         "partitions": partitions.collect::<Vec<_>>(),
         "notes": plan.notes(),

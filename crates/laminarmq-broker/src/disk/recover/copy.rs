@@ -46,6 +46,10 @@ impl Ownership {
     /// Changes the owner of a new data directory and everything in it. Does nothing if this process may not do that.
     pub(super) fn apply(self, root: &Path) -> io::Result<()> {
         self.give_all(&root.join("topics"))?;
+        let security = root.join("security");
+        if security.exists() {
+            self.give_all(&security)?;
+        }
         self.give_files(root)?;
         self.give(root)
     }

@@ -15,6 +15,7 @@ mod copy;
 mod error;
 mod paths;
 mod progress;
+mod security;
 mod sources;
 mod write;
 
@@ -33,6 +34,7 @@ use copy::Ownership;
 use laminarmq_core::ids::{self, METADATA_GROUP};
 use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
 use laminarmq_replica::{EntryKind, GroupId, LogIndex, Term};
+use security::Inherited;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -79,6 +81,7 @@ pub struct RecoveryPlan {
     notes: Vec<String>,
     term: Term,
     owner: Ownership,
+    security: Option<Inherited>,
 }
 
 impl RecoveryPlan {
@@ -177,6 +180,7 @@ impl RecoveryPlan {
         );
         let margin = RECOVERED_TERMS.min((Term::MAX.get() - term.get()) / 2);
         Ok(Self {
+            security: Inherited::read(&dirs, metadata.security(), &mut notes)?,
             cluster_id: recovered_cluster_id(&dirs[0].meta.cluster_id, &env),
             target,
             env,
@@ -200,6 +204,12 @@ impl RecoveryPlan {
     #[must_use]
     pub fn notes(&self) -> &[String] {
         &self.notes
+    }
+
+    /// The flags of `serve` with which the old cluster was secured, if it was. The new nodes need them too.
+    #[must_use]
+    pub fn security_flags(&self) -> Option<&str> {
+        self.security.as_ref().map(|it| it.marker.flags.as_str())
     }
 
     /// Id of the new cluster. Its nodes must be configured with it.

@@ -4,6 +4,7 @@ use super::candidate::Candidate;
 use super::copy::{can_link, copy_log, segment_file};
 use super::{Meter, OnProgress, RecoverError, RecoveryPlan};
 use crate::base::parallel::in_parallel;
+use crate::disk::authority_files::AuthorityFiles;
 use crate::disk::data_dir::{Meta, Owner, PartitionMeta, PartitionName, UnfinishedDir};
 use laminarmq::{Append, Log, LogOptions, poll_ready};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
@@ -53,6 +54,9 @@ impl RecoveryPlan {
         }
         if let Err(error) = self.fill(&nodes, progress) {
             for node in nodes {
+                if self.security.is_some() {
+                    let _ = fs::remove_dir_all(AuthorityFiles::of(node.dir.root()).directory());
+                }
                 if let Err(error) = node.dir.discard() {
                     tracing::warn!(%error, "cannot remove the unfinished data directory");
                 }
@@ -90,6 +94,11 @@ impl RecoveryPlan {
         let stored = self.logs.iter().flatten().flat_map(|log| &log.segments);
         let meter = Meter::new(stored.map(|segment| segment.store_bytes).sum(), progress);
         self.check_space()?;
+        if let Some(security) = &self.security {
+            nodes
+                .iter()
+                .try_for_each(|new| security.write(new.dir.root()))?;
+        }
         let all: Vec<usize> = (0..self.partitions.len()).collect();
         let written = in_parallel(&all, |number| self.write_partition(*number, nodes, &meter));
         let mut states: BTreeMap<NodeId, Vec<GroupState>> = BTreeMap::new();
@@ -209,8 +218,11 @@ impl RecoveryPlan {
         let path = new
             .dir
             .create_partition(&PartitionName::metadata(), &meta)?;
-        self.write_commands(&path)
-            .map_err(|reason| RecoverError::Write { path, reason })?;
+        let written = self.write_commands(&path);
+        if self.security.is_some() {
+            super::security::make_private(&path);
+        }
+        written.map_err(|reason| RecoverError::Write { path, reason })?;
         let replicas = self.target.node_ids();
         let replicas = replicas.iter().map(|node| node.first_replica());
         Ok(GroupState {
