@@ -138,6 +138,7 @@ fn describe(problem: &CertificateError) -> String {
             "expired at {}; renew it, or check the clock of this machine",
             time(not_after)
         ),
+        CertificateError::Expired => "has expired; renew it".to_owned(),
         CertificateError::NotValidYetContext { not_before, .. } => format!(
             "is not valid before {}; check the clocks of both machines",
             time(not_before)

@@ -12,6 +12,8 @@ mod server;
 mod subject;
 #[doc(hidden)]
 pub mod testing;
+#[cfg(test)]
+mod tests;
 mod trust;
 
 pub use authority::Authority;

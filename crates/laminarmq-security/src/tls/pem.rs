@@ -1,4 +1,4 @@
-//! Finds certificates and keys in files as people have them, and names the formats that need a conversion.
+//! Finds certificates and keys in files of any common form, and names the formats that need a conversion.
 
 use super::{Certificate, TlsError};
 use crate::Secret;

@@ -30,7 +30,7 @@ pub(super) fn all(config: &BrokerConfig) -> Vec<String> {
     valid.into_iter().collect()
 }
 
-/// Asks no name server, which could hang, or make the node vouch for a name that is not its own.
+/// Asks no name server, which could hang, or make the node certify a name that is not its own.
 fn of_machine() -> Vec<String> {
     let mut hosts = names(
         read("/proc/sys/kernel/hostname").trim(),
