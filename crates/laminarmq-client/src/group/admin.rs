@@ -172,6 +172,8 @@ impl Client {
             Ok(topic) => Ok(topic.partitions.iter().map(|it| it.leader).collect()),
             // There are no groups before this topic exists.
             Err(ClientError::NoSuchTopic(_)) => Ok(Vec::new()),
+            // Few users may describe this topic. For the others, any group may be missing.
+            Err(error) if error.is_denied() => Ok(vec![None]),
             Err(error) => Err(error),
         }
     }

@@ -156,7 +156,7 @@ impl Layers {
     pub(in crate::cli) fn security(&self) -> Result<Security, Failure> {
         let has_sasl = self.first(Settings::sasl).unwrap_or(false);
         let has_password_flag = self.0.first().is_some_and(|it| it.password.is_some());
-        if has_password_flag && self.first(Settings::sasl).is_none_or(|it| !it) {
+        if has_password_flag && !has_sasl {
             let what = "a password is given, but no user";
             return Err(Failure::usage(what).hint("name the user with --user NAME"));
         }

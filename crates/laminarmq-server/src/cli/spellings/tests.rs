@@ -493,3 +493,34 @@ fn commands_are_shown_as_a_shell_takes_them() {
         r"laminarmq produce t 'it'\''s' '' '%k\n'"
     );
 }
+
+#[test]
+fn logins_of_other_tools() {
+    check(&[
+        (
+            "kcat -L -F k.conf",
+            "cluster info --topics --command-config k.conf",
+        ),
+        (
+            "topic list -X security.protocol=SASL_SSL -X sasl.username=a -X ssl.ca.location=ca.pem",
+            "topic list --security SASL_SSL --user a --tls-ca ca.pem",
+        ),
+        (
+            "topic list -X tls.enabled=true -X user=a",
+            "topic list --tls --user a",
+        ),
+    ]);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "group.id=shop\nauto.offset.reset=earliest\n").unwrap();
+    let config = format!("--consumer.config={}", file.path().display());
+    let of_kafka = translated(&format!("kafka-console-consumer --topic t {config}")).unwrap();
+    assert!(
+        of_kafka.contains("-g shop") && of_kafka.contains("-o start"),
+        "{of_kafka}"
+    );
+    // A file that an application shares must not make this command commit for its group.
+    assert_eq!(
+        translated(&format!("consume t {config}")),
+        Ok(format!("consume t {config}"))
+    );
+}
