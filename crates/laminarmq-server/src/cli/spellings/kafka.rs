@@ -232,7 +232,10 @@ pub(super) fn translate(words: &[OsString]) -> Result<Option<Vec<OsString>>, Fai
         (None, Some(_)) => Err(Failure::usage(format_args!(
             "`{typed}` has no counterpart in laminarmq"
         ))
-        .hint("`laminarmq --help` lists all commands")),
+        .hint(match name == "acls" {
+            true => "`laminarmq acl --help` shows our commands",
+            false => "`laminarmq --help` lists all commands",
+        })),
         (_, None) => Ok(None),
     }
 }
