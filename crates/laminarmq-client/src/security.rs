@@ -104,7 +104,7 @@ impl Login {
     }
 
     /// Chooses among the mechanisms of a broker that lacks the first choice. Returns whether one of them can be used.
-    /// PLAIN sends the password itself, and whoever can change an unverified connection could ask for it.
+    /// PLAIN sends the password itself, and an impostor on an unverified connection could ask for it.
     pub(crate) fn fall_back(&self, offered: &[String], is_verified: bool) -> bool {
         let is_offered = |it: Mechanism| offered.iter().any(|name| name == it.name());
         let others = [Mechanism::Scram(Hash::Sha256), Mechanism::Plain].into_iter();

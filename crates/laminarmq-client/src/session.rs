@@ -19,7 +19,7 @@ use crate::{BrokerAddress, CLIENT_ID, ClientError, Login, SecurityError, clock};
 pub(crate) const HANDSHAKE_VERSION: i16 = 1;
 /// Of all requests of a login, of which only one is in flight.
 pub(crate) const CORRELATION_ID: i32 = i32::MAX;
-/// A session is renewed after this part of its lifetime. The rest is for the requests that are on their way.
+/// A session is renewed after this part of its lifetime. The rest is for the requests in flight.
 const RENEWAL_FRACTION: f64 = 0.7;
 
 /// The login of one connection.

@@ -97,7 +97,7 @@ impl Layers {
         self.0.iter().find_map(field)
     }
 
-    /// Adds what a broker on this machine has left for its operator. Whoever gives any credentials, even incomplete ones,
+    /// Adds what a broker on this machine has left for its operator. A command with any credentials, even incomplete ones,
     /// gets only its CA. Returns the address that the file's protocol and certificate are for, if the command is to use it.
     pub(in crate::cli) fn add_local(
         &mut self,
