@@ -2,6 +2,7 @@
 
 mod addresses;
 mod disks;
+mod nodes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use crate::failure::Failure;
 use crate::output::{Out, human};
 use addresses::SharedAddress;
 use disks::DiskProblems;
-use laminarmq_client::{ClientError, Cluster, Moves, Topic};
+use laminarmq_client::{Client, ClientError, Cluster, Moves, Topic};
 
 /// Nodes that do not respond, with the error.
 pub(super) type Silent = BTreeMap<i32, ClientError>;
@@ -85,6 +86,7 @@ impl Missing {
     /// Adds what the registry of the nodes shows, if the cluster has one.
     async fn check_nodes(
         &mut self,
+        client: &Client,
         cluster: &Cluster,
         silent: &Silent,
         members: Option<&Description>,
@@ -95,7 +97,7 @@ impl Missing {
             let lagging = voters.filter(|node| !it.voters_in_sync.contains(node));
             self.voters = lagging.map(|it| it.get()).collect();
             self.blocked.clone_from(&it.blocked);
-            responders = addresses::responders(&cluster.nodes, silent).await;
+            responders = addresses::who_responds(client, &cluster.nodes, silent).await;
         }
         let registry = members.map(|it| &it.registry);
         self.addresses = addresses::find_shared(&cluster.nodes, &responders, registry);
@@ -150,7 +152,7 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
     let (moving, members) = (client.moves().await?, moves::describe(&client).await);
     let mut missing = Missing::find(&cluster, &topics, &silent, &moving);
     missing
-        .check_nodes(&cluster, &silent, members.as_ref())
+        .check_nodes(&client, &cluster, &silent, members.as_ref())
         .await;
     missing.disks = DiskProblems::find(&client, &cluster.nodes, &silent).await?;
     let moving: Vec<_> = moving
@@ -162,6 +164,7 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
     } else {
         Vec::new()
     };
+    let links = nodes::Links::find(&client, members.is_some()).await;
     let mut out = Out::stdout();
     if as_json {
         let nodes = missing
@@ -182,6 +185,8 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
             "slow_disks": missing.disks.slow_json(),
             "corrupt_replicas": missing.disks.corrupt_json(),
             "unknown_disks": missing.disks.unknown_json(),
+            "tls_between_nodes": links.name(),
+            "nodes_without_key": links.without_key(),
             "moving_partitions": moving,
             "nodes_that_may_stop": may_stop,
         }))?;
@@ -194,6 +199,7 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
                 moving.join(" ")
             ))?;
         }
+        links.print(&mut out)?;
         if cluster.nodes.len() > 1 {
             out.line(format_args!("  {}", advice(&cluster, &missing, &may_stop)))?;
         }
