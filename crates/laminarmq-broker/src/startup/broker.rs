@@ -1,15 +1,16 @@
 //! The steps of a start.
 
+use super::blocking::blocking;
 use super::discovery::{Discovery, announce_during};
 use super::ports::Ports;
 use super::running::{Running, Workers, record_failure};
 use super::threads::{Engine, Joined, Started};
-use super::{StartError, background, security};
+use super::{StartError, background, secured, security};
 use crate::base::budget::{Descriptors, byte_budget};
 use crate::base::env::Env;
 use crate::base::failure::{BrokerFailure, FailStop};
 use crate::base::log_levels::LogLevels;
-use crate::base::supervisor::{self, Supervisor};
+use crate::base::supervisor::Supervisor;
 use crate::cluster::peer::PeerLimits;
 use crate::cluster::{self, Cluster, ClusterHandle};
 use crate::config::{BrokerConfig, Memory};
@@ -47,6 +48,7 @@ impl Broker {
     /// Like [`Broker::start`], with the given sources of time and randomness.
     pub async fn start_with(config: BrokerConfig, env: Env) -> Result<Running, StartError> {
         config.validate()?;
+        secured::before_start(&config).await?;
         match Box::pin(Self::attempt(config.clone(), env.clone())).await {
             // The directory has recorded the loss. The node needs new replica ids before it opens any replica.
             Err(error) if error.is_state_lost() => Box::pin(Self::attempt(config, env)).await,
@@ -349,14 +351,4 @@ impl Start {
             workers,
         }
     }
-}
-
-/// Runs blocking disk I/O outside of the async tasks.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
-) -> Result<T, StartError> {
-    supervisor::blocking(work).await.unwrap_or_else(|| {
-        let reason = "the runtime ended".to_owned();
-        Err(BrokerFailure { reason }.into())
-    })
 }
