@@ -12,7 +12,7 @@ use std::fmt;
 use std::num::NonZeroU32;
 use zeroize::Zeroizing;
 
-/// Whoever takes the address of a node receives a proof, and can test guesses against it. Random letters and digits of this
+/// A stranger who takes the address of a node receives a proof, and can test guesses against it. Random letters and digits of this
 /// length have 142 bits.
 pub const SECRET_CHARACTERS_MIN: usize = 24;
 

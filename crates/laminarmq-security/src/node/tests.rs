@@ -31,7 +31,7 @@ async fn a_proof_and_its_confirmation_count_on_one_connection_only() {
 }
 
 #[test]
-fn wrong_files_are_told_apart() {
+fn wrong_files_get_their_own_errors() {
     let (pass, text) = Pass::generate();
     let read = |text: &str| Pass::from_token(&Secret::new(text)).map(|it| it.verifier().id());
     let text = text.expose();

@@ -85,7 +85,10 @@ pub(crate) fn load(
             ),
         }
     }
-    match needs_pass && directory.has_others && trust.own_passes().next().is_none() {
+    // A recovered cluster has no tokens.
+    let needs_secret = directory.begins && directory.cluster_id.is_some();
+    let has_pass = trust.secret.is_some() || (trust.token.is_some() && !needs_secret);
+    match needs_pass && directory.has_others && !has_pass {
         true => Err(NEEDS_PASS.to_owned()),
         false => Ok(trust),
     }

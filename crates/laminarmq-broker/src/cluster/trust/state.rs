@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::watch;
 
-/// What a node without a key is told. It is the same for every cluster.
+/// The error that a node without a key receives. It is the same for every cluster.
 pub(crate) const ONLY_WITH_KEY: &str = "the cluster is secured, and its nodes need keys: run `laminarmq cluster token > token` on \
     one of them, and start this node with --secure and --join-token-file token";
 

@@ -23,7 +23,7 @@ pub struct KeyBook {
     /// Whether all nodes have had keys at some time. Nodes then accept only TLS with these keys.
     pub is_required: bool,
     pub keys: BTreeMap<NodeId, PublicKey>,
-    /// The latest keys that were deleted, oldest first. They give no right: their owners are told why they are rejected.
+    /// The latest keys that were deleted, oldest first. They give no right: their owners learn why they are rejected.
     pub former: Vec<(PublicKey, FormerKey)>,
 }
 
