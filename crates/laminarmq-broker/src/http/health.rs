@@ -49,6 +49,17 @@ impl fmt::Display for NotReady {
     }
 }
 
+impl NotReady {
+    /// For clients that have not logged in. The full text may name topics and files.
+    pub(super) fn without_names(&self) -> String {
+        match self {
+            Self::Failed(_) => "failed: see the log of the broker".to_owned(),
+            Self::Behind(Behind::Partitions { .. }) => "catching up with its partitions".to_owned(),
+            Self::Phase(_) | Self::Behind(Behind::Metadata) => self.to_string(),
+        }
+    }
+}
+
 /// Health of the broker: written by the broker, read by the HTTP port. Cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Health {
@@ -72,6 +83,11 @@ impl Health {
 
     fn phase(&self) -> Phase {
         Phase::ALL[usize::from(self.phase.load(Ordering::Acquire))]
+    }
+
+    /// Stays true during the shutdown.
+    pub(super) fn has_started(&self) -> bool {
+        self.phase() >= Phase::Serving
     }
 
     /// Whether there was no fatal error.

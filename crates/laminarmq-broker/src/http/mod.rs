@@ -12,13 +12,19 @@
 //! - It does not depend on resources that clients wait for: neither mailboxes nor the connection limit.
 //! - Connections, request headers, concurrent pages and the lifetime of a connection are limited, see
 //!   [`crate::limits`]. Further connections wait in the listen backlog.
+//! - On a secured broker they replace others instead, so that strangers cannot keep the probes out. With TLS the port speaks HTTPS,
+//!   and plain HTTP for the probes. With logins only the probes answer without one.
 
+mod authorization;
+mod guard;
 mod health;
 mod page;
 mod routes;
 mod server;
 mod serving;
 
+#[cfg(feature = "test-util")]
+pub(crate) use authorization::Authorization;
 pub(crate) use health::{Health, Phase};
 pub(crate) use routes::AppState;
 pub(crate) use server::HttpServer;

@@ -1,16 +1,20 @@
 //! Routes and handlers of the HTTP port.
 
+use super::guard::{Access, Guard, Logins, Peer, Rejection};
 use super::health::{Health, NotReady};
 use super::page::Page;
 use super::serving::Serving;
+use crate::config::BrokerConfig;
 use crate::limits::{PAGE_WAIT_MAX, PAGES_MAX};
 use crate::metrics::Metrics;
+use crate::net::tls::ServerTls;
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{Extension, Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, Uri, header};
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -19,6 +23,8 @@ use tokio::time::timeout;
 #[derive(Debug)]
 pub(crate) struct AppState {
     pub(super) health: Health,
+    pub(super) guard: Guard,
+    pub(super) tls: Arc<ServerTls>,
     metrics: Arc<Metrics>,
     /// Set once the broker has started.
     serving: OnceLock<Serving>,
@@ -28,13 +34,15 @@ pub(crate) struct AppState {
 
 impl AppState {
     pub(crate) fn new(
-        _config: &crate::config::BrokerConfig,
-        _tls: Arc<crate::net::tls::ServerTls>,
+        config: &BrokerConfig,
+        tls: Arc<ServerTls>,
         health: Health,
         metrics: Arc<Metrics>,
     ) -> Self {
         Self {
             health,
+            guard: Guard::new(config),
+            tls,
             metrics,
             serving: OnceLock::new(),
             places: Arc::new(Semaphore::new(PAGES_MAX)),
@@ -50,15 +58,112 @@ impl AppState {
 
 const PATHS: &str = "/metrics, /livez and /readyz";
 
+/// The router has only what [`ROUTES`] lists, so no route is without a rule.
+pub(super) struct Route {
+    pub(super) path: &'static str,
+    pub(super) access: Access,
+    handler: fn() -> MethodRouter<Arc<AppState>>,
+}
+
+pub(super) const ROUTES: [Route; 4] = [
+    Route {
+        path: "/",
+        access: Access::Login,
+        handler: || get(index),
+    },
+    Route {
+        path: "/livez",
+        access: Access::Probe,
+        handler: || get(livez),
+    },
+    Route {
+        path: "/readyz",
+        access: Access::Probe,
+        handler: || get(readyz),
+    },
+    Route {
+        path: "/metrics",
+        access: Access::Metrics,
+        handler: || get(metrics),
+    },
+];
+
+/// Each request must have its [`Peer`] as an extension.
 pub(super) fn router(state: Arc<AppState>) -> Router {
-    Router::new()
-        .route("/", get(index))
-        .route("/livez", get(livez))
-        .route("/readyz", get(readyz))
-        .route("/metrics", get(metrics))
+    let add = |router: Router<_>, route: &Route| router.route(route.path, (route.handler)());
+    (ROUTES.iter().fold(Router::new(), add))
         .method_not_allowed_fallback(method_not_allowed)
         .fallback(not_found)
+        .layer(middleware::from_fn_with_state(Arc::clone(&state), admit))
         .with_state(state)
+}
+
+async fn admit(
+    State(state): State<Arc<AppState>>,
+    Extension(peer): Extension<Arc<Peer>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (head, body) = request.into_parts();
+    let is_read = matches!(head.method, Method::GET | Method::HEAD);
+    let route = ROUTES
+        .iter()
+        .find(|it| is_read && it.path == head.uri.path());
+    let access = route.map_or(Access::Login, |it| it.access);
+    let node = state.serving.get().map(|it| &*it.context);
+    match state
+        .guard
+        .admit(access, (&peer, &head.headers), (&state.health, node))
+        .await
+    {
+        Ok(()) => next.run(Request::from_parts(head, body)).await,
+        Err(rejection) => reject(&rejection, state.guard.logins),
+    }
+}
+
+fn reject(rejection: &Rejection, logins: Logins) -> Response {
+    const BASIC: &str = "Basic realm=\"laminarmq\", charset=\"UTF-8\"";
+    const BEARER: &str = "Bearer realm=\"laminarmq\"";
+    let (login, challenges): (_, &[_]) = match logins {
+        Logins::None | Logins::Certificates => ("log in with a client certificate", &[]),
+        Logins::Passwords => ("log in with a user and a password", &[BASIC]),
+        Logins::PasswordsAndTokens => (
+            "log in with a user and a password, or with a token",
+            &[BASIC, BEARER],
+        ),
+    };
+    let (status, why) = match rejection {
+        Rejection::NeedsTls if logins == Logins::None => (StatusCode::BAD_REQUEST, "use https://"),
+        // Without a challenge, to which a client would respond with its password.
+        Rejection::NeedsTls => {
+            return text(
+                StatusCode::UNAUTHORIZED,
+                format!("use https://, and {login}\n"),
+            );
+        }
+        Rejection::NeedsLogin => (StatusCode::UNAUTHORIZED, login),
+        Rejection::Failed(why) => (StatusCode::UNAUTHORIZED, why.as_str()),
+        Rejection::Denied(why) => (StatusCode::FORBIDDEN, why.as_str()),
+        Rejection::Starting => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the broker is starting, and cannot verify logins yet; try again",
+        ),
+        Rejection::Busy => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "too many logins; try again",
+        ),
+    };
+    let mut response = text(status, format!("{why}\n"));
+    for challenge in challenges
+        .iter()
+        .filter(|_| status == StatusCode::UNAUTHORIZED)
+    {
+        let value = HeaderValue::from_static(challenge);
+        response
+            .headers_mut()
+            .append(header::WWW_AUTHENTICATE, value);
+    }
+    response
 }
 
 fn text(status: StatusCode, text: impl Into<Body>) -> Response {
@@ -93,7 +198,7 @@ async fn index() -> Response {
 }
 
 async fn livez(State(state): State<Arc<AppState>>) -> Response {
-    health("live", state.health.live())
+    health("live", state.health.live(), state.guard)
 }
 
 /// A parameter instead of another path, so that a probe with it still succeeds after a return to an earlier version.
@@ -106,17 +211,19 @@ async fn readyz(State(state): State<Arc<AppState>>, uri: Uri) -> Response {
         let serving = state.serving.get().filter(|_| must_catch_up);
         serving.map_or(Ok(()), |it| it.caught_up().map_err(NotReady::Behind))
     });
-    health("ready", ready)
+    health("ready", ready, state.guard)
 }
 
-fn health(word: &str, state: Result<(), NotReady>) -> Response {
-    match state {
-        Ok(()) => text(StatusCode::OK, format!("{word}\n")),
-        Err(why) => text(
-            StatusCode::SERVICE_UNAVAILABLE,
-            format!("not {word}: {why}\n"),
-        ),
-    }
+fn health(word: &str, state: Result<(), NotReady>, guard: Guard) -> Response {
+    let why = match state {
+        Ok(()) => return text(StatusCode::OK, format!("{word}\n")),
+        Err(why) if guard.is_secured() => why.without_names(),
+        Err(why) => why.to_string(),
+    };
+    text(
+        StatusCode::SERVICE_UNAVAILABLE,
+        format!("not {word}: {why}\n"),
+    )
 }
 
 async fn metrics(State(state): State<Arc<AppState>>) -> Response {

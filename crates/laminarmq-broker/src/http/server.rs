@@ -1,23 +1,29 @@
 //! Accepts and serves HTTP connections, with limits for each.
 
+use super::guard::{Logins, Peer, Transport};
 use super::routes::{AppState, router};
 use crate::base::supervisor::Supervisor;
 use crate::limits::{
-    HTTP_BUFFER_BYTES, HTTP_CONNECTION_LIFE_MAX, HTTP_FINISH_MAX, HTTP_HEADERS_MAX, HTTP_IDLE_MAX,
+    HTTP_BUFFER_BYTES, HTTP_CONNECTION_LIFE_MAX, HTTP_FINISH_MAX, HTTP_HANDSHAKE_WAIT_MAX,
+    HTTP_HEADERS_MAX, HTTP_IDLE_MAX,
 };
+use crate::net::tls::ClientAuth;
 use crate::net::{ListenError, Port, Sockets};
 use axum::Router;
 use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use laminarmq_security::Stream;
+use std::cmp::Reverse;
 use std::future::pending;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 /// Length of the listen backlog.
@@ -25,6 +31,9 @@ const BACKLOG: u32 = 64;
 
 /// Pause after a failed accept, usually because the system has no more file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// The first byte of a TLS handshake. No HTTP method begins with it.
+const TLS_HANDSHAKE: u8 = 0x16;
 
 /// The HTTP server. Dropping it closes the port.
 #[derive(Debug)]
@@ -43,7 +52,7 @@ impl HttpServer {
         let sockets = port.open(BACKLOG)?;
         let addresses = sockets.addresses().to_vec();
         let mut task = Supervisor::new(state.health.failure.clone());
-        task.spawn("HTTP port", accept(sockets, router(state), connections));
+        task.spawn("HTTP port", accept(sockets, state, connections));
         Ok(Self { addresses, task })
     }
 
@@ -59,24 +68,53 @@ impl HttpServer {
     }
 }
 
-async fn accept(sockets: Sockets, router: Router, connections_max: usize) {
-    let places = Arc::new(Semaphore::new(connections_max));
+/// A connection, as the accepting task knows it.
+struct Open {
+    task: AbortHandle,
+    address: IpAddr,
+    is_trusted: Arc<AtomicBool>,
+}
+
+async fn accept(sockets: Sockets, state: Arc<AppState>, connections_max: usize) {
+    let router = router(Arc::clone(&state));
     let mut connections = JoinSet::new();
+    // Oldest first.
+    let mut open: Vec<Open> = Vec::new();
     loop {
-        // Acquired before accepting: at the limit, further connections wait in the listen backlog.
-        let place = Arc::clone(&places);
-        let place = place
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
-        let accepted = sockets.accept().await;
         while connections.try_join_next().is_some() {}
-        match accepted {
-            Ok((stream, _)) => {
-                let router = router.clone();
-                connections.spawn(async move {
-                    serve(stream, router).await;
-                    drop(place);
+        open.retain(|it| !it.task.is_finished());
+        if connections.len() >= connections_max {
+            if let Some(victim) = victim(&open).filter(|_| state.guard.is_secured()) {
+                victim.task.abort();
+            }
+            // Further connections wait in the listen backlog.
+            connections.join_next().await;
+            continue;
+        }
+        match sockets.accept().await {
+            Ok((socket, remote)) => {
+                let (state, router) = (Arc::clone(&state), router.clone());
+                let is_trusted = Arc::<AtomicBool>::default();
+                let trusted = Arc::clone(&is_trusted);
+                let task = connections.spawn(async move {
+                    if let Some((stream, transport)) = begin(socket, remote, &state).await {
+                        serve(
+                            stream,
+                            Peer {
+                                remote,
+                                transport,
+                                is_trusted: trusted,
+                            },
+                            router,
+                        )
+                        .await;
+                    }
+                });
+                let address = remote.ip();
+                open.push(Open {
+                    task,
+                    address,
+                    is_trusted,
                 });
             }
             Err(error) => {
@@ -87,13 +125,63 @@ async fn accept(sockets: Sockets, router: Router, connections_max: usize) {
     }
 }
 
-async fn serve(stream: TcpStream, router: Router) {
+/// The oldest connection of the address that has the most, among those without a login if there are any. Never the newest.
+fn victim(open: &[Open]) -> Option<&Open> {
+    let (_, older) = open.split_last()?;
+    older.iter().min_by_key(|it| {
+        let of_address = open.iter().filter(|other| other.address == it.address);
+        (
+            it.is_trusted.load(Ordering::Relaxed),
+            Reverse(of_address.count()),
+        )
+    })
+}
+
+/// Makes the handshake if the client begins one. `None`: it has failed.
+async fn begin(
+    socket: TcpStream,
+    remote: SocketAddr,
+    state: &AppState,
+) -> Option<(Stream, Transport)> {
+    if !state.guard.has_tls {
+        return Some((Stream::Plain(socket), Transport::Plain));
+    }
+    let auth = match state.guard.logins {
+        // The probes need none.
+        Logins::Certificates => ClientAuth::Optional,
+        _ => ClientAuth::None,
+    };
+    let handshake = async {
+        let mut first = [0];
+        socket.peek(&mut first).await.ok()?;
+        if first != [TLS_HANDSHAKE] {
+            return Some((Stream::Plain(socket), Transport::Plain));
+        }
+        // The handshake is written in parts.
+        let _ = socket.set_nodelay(true);
+        let accepted = state.tls.accept(socket, auth).await;
+        let accepted = accepted.inspect_err(
+            |error| tracing::debug!(%remote, %error, "a handshake on the HTTP port has failed"),
+        );
+        accepted
+            .ok()
+            .map(|(stream, user)| (stream, Transport::Tls(user)))
+    };
+    timeout(HTTP_HANDSHAKE_WAIT_MAX, handshake).await.ok()?
+}
+
+async fn serve(stream: Stream, peer: Peer, router: Router) {
+    let (peer, router) = (Arc::new(peer), TowerToHyperService::new(router));
+    let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(Arc::clone(&peer));
+        router.call(request)
+    });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HTTP_IDLE_MAX)
         .max_headers(HTTP_HEADERS_MAX)
         .max_buf_size(HTTP_BUFFER_BYTES)
-        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
+        .serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
     // An invalid request closes its own connection and affects no other.
     if timeout(HTTP_CONNECTION_LIFE_MAX, connection.as_mut())
@@ -111,19 +199,23 @@ mod tests {
     use super::*;
     use crate::base::env::Env;
     use crate::base::failure::FailStop;
-    use crate::config::BuildInfo;
+    use crate::config::{BrokerConfig, BuildInfo, SecurityProtocol};
     use crate::http::Health;
+    use crate::http::routes::ROUTES;
     use crate::limits::HTTP_CONNECTIONS_MAX;
     use crate::metrics::Metrics;
+    use crate::net::tls::ServerTls;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::time::Instant;
 
     async fn server() -> HttpServer {
-        let health = Health::new(FailStop::new());
+        server_with(&BrokerConfig::default(), FailStop::new()).await
+    }
+
+    async fn server_with(config: &BrokerConfig, failure: FailStop) -> HttpServer {
         let metrics = Arc::new(Metrics::new(&Env::system(), BuildInfo::default()));
-        let config = crate::config::BrokerConfig::default();
-        let tls = Arc::new(crate::net::tls::ServerTls::new(&config, &Env::system()).unwrap());
-        let state = Arc::new(AppState::new(&config, tls, health, metrics));
+        let tls = Arc::new(ServerTls::new(config, &Env::system()).unwrap());
+        let state = Arc::new(AppState::new(config, tls, Health::new(failure), metrics));
         let address = "127.0.0.1:0".parse().unwrap();
         let port = Port::reserve(&address, "--http", Duration::MAX).await;
         HttpServer::start(port.unwrap(), state, HTTP_CONNECTIONS_MAX).unwrap()
@@ -131,6 +223,93 @@ mod tests {
 
     async fn connect(server: &HttpServer) -> TcpStream {
         TcpStream::connect(server.addresses()[0]).await.unwrap()
+    }
+
+    fn with_logins() -> BrokerConfig {
+        let mut config = BrokerConfig::default();
+        config.security.protocol = Some(SecurityProtocol::SaslPlaintext);
+        config
+    }
+
+    async fn ask(server: &HttpServer, line: &str, headers: &str) -> String {
+        let mut peer = connect(server).await;
+        let request = format!("{line} HTTP/1.1\r\nHost: x\r\n{headers}Connection: close\r\n\r\n");
+        peer.write_all(request.as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        peer.read_to_string(&mut answer).await.unwrap();
+        answer
+    }
+
+    #[tokio::test]
+    async fn only_the_probes_answer_without_a_login_and_they_name_nothing() {
+        let failure = FailStop::new();
+        let server = server_with(&with_logins(), failure.clone()).await;
+        failure.set("cannot sync /data/topics/payroll-0");
+        let others = [
+            "/nothing",
+            "/metrics/",
+            "//metrics",
+            "/livez/../metrics",
+            "/%6detrics",
+        ];
+        for path in ROUTES.iter().map(|it| it.path).chain(others) {
+            for method in ["GET", "HEAD", "POST", "OPTIONS"] {
+                let answer = ask(&server, &format!("{method} {path}"), "").await;
+                let is_probe =
+                    ["/livez", "/readyz"].contains(&path) && ["GET", "HEAD"].contains(&method);
+                let status = if is_probe {
+                    "HTTP/1.1 503 "
+                } else {
+                    "HTTP/1.1 401 "
+                };
+                assert!(answer.starts_with(status), "{method} {path}: {answer}");
+                assert!(
+                    !answer.contains("payroll") && !answer.contains("laminarmq_"),
+                    "{answer}"
+                );
+            }
+        }
+        let early = ask(&server, "GET /metrics", "Authorization: Basic YTpi\r\n").await;
+        assert!(
+            early.starts_with("HTTP/1.1 503 ") && early.contains("starting"),
+            "{early}"
+        );
+    }
+
+    #[tokio::test]
+    async fn idle_strangers_do_not_keep_a_probe_waiting() {
+        let server = server_with(&with_logins(), FailStop::new()).await;
+        let mut idle = Vec::new();
+        for _ in 0..HTTP_CONNECTIONS_MAX + 10 {
+            idle.push(connect(&server).await);
+        }
+        // None of them times out before.
+        let answer = timeout(HTTP_IDLE_MAX / 2, ask(&server, "GET /livez", "")).await;
+        assert!(answer.unwrap().starts_with("HTTP/1.1 200 "));
+    }
+
+    #[tokio::test]
+    async fn a_crowded_address_loses_its_connections_first_and_users_last() {
+        let mut tasks = JoinSet::new();
+        let mut victim_of = |connections: &[(u8, bool)]| {
+            let one = |(host, is_trusted): &(u8, bool)| Open {
+                task: tasks.spawn(async {}),
+                address: [10, 0, 0, *host].into(),
+                is_trusted: Arc::new(AtomicBool::new(*is_trusted)),
+            };
+            let open: Vec<_> = connections.iter().map(one).collect();
+            let victim = victim(&open).unwrap();
+            open.iter().position(|it| std::ptr::eq(it, victim)).unwrap()
+        };
+        assert_eq!(
+            victim_of(&[(1, false), (2, false), (2, false), (3, false)]),
+            1
+        );
+        assert_eq!(
+            victim_of(&[(2, true), (2, true), (1, false), (2, false)]),
+            2
+        );
+        assert_eq!(victim_of(&[(1, true), (1, true), (2, false)]), 0);
     }
 
     // The paused clock advances only when all tasks are idle, then jumps to the next deadline: these tests take no real

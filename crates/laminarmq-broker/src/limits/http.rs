@@ -28,3 +28,9 @@ pub const GROUP_METRICS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Maximum time that a scrape waits for other scrapes.
 pub const PAGE_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Maximum time from the accept of a connection to a port with TLS until its first byte and its handshake are complete.
+pub(crate) const HTTP_HANDSHAKE_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Maximum time that a request waits for the verification of its credentials.
+pub(crate) const HTTP_LOGIN_WAIT_MAX: Duration = Duration::from_secs(20);
