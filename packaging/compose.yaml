@@ -3,7 +3,7 @@
 #     docker compose -f packaging/compose.yaml up
 #
 # Clients on this machine connect to localhost:19092. Containers in the network laminarmq_default connect to node1:9092. Each
-# listener has its own addresses, so that both kinds of clients reach all nodes.
+# listener has its own addresses, so that both kinds of clients reach all nodes. compose.secure.yaml adds TLS and logins.
 name: laminarmq
 
 x-node: &node

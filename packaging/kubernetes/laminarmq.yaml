@@ -2,7 +2,7 @@
 #
 #     kubectl apply -f packaging/kubernetes/laminarmq.yaml
 #
-# Clients connect to laminarmq:9092 in the same namespace. There is no authentication: restrict access with a NetworkPolicy.
+# Clients connect to laminarmq:9092 in the same namespace. There is no authentication: kustomization.yaml adds it.
 apiVersion: v1
 kind: Service
 metadata:

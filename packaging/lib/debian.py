@@ -12,6 +12,7 @@ Architecture: {architecture}
 Maintainer: {maintainer}
 Installed-Size: {kibibytes}
 Depends: passwd
+Recommends: ca-certificates
 Section: net
 Priority: optional
 Description: message queue that speaks the Kafka protocol

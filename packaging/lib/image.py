@@ -1,13 +1,23 @@
 """The container image: an archive in OCI layout, which `docker load`, `podman load` and `ctr images import` read."""
 import datetime
+import glob
 import hashlib
 import json
 
-from .archive import Directory, File, gzipped, tar, with_parents
+from .archive import Directory, File, gzipped, read, tar, with_parents
 
 # A fixed id, so that Kubernetes can verify that the user is not root.
 USER = 65532
 DATA = "var/lib/laminarmq"
+# With them the broker verifies OAuth providers, and the commands verify brokers with public certificates.
+ROOTS = "etc/ssl/certs/ca-certificates.crt"
+# Of Debian's package ca-certificates. The bundle in /etc may also have private authorities of the building machine.
+PUBLIC_ROOTS = "/usr/share/ca-certificates/mozilla"
+
+
+def public_roots():
+    """Empty on a system that does not have them."""
+    return b"".join(read(path).rstrip() + b"\n" for path in sorted(glob.glob(f"{PUBLIC_ROOTS}/*.crt")))
 
 
 def digest(data):
@@ -43,11 +53,12 @@ def settings(release):
     }
 
 
-def oci_archive(release, binary):
+def oci_archive(release, binary, roots):
     layer = tar(with_parents([
         File("usr/bin/laminarmq", binary, 0o755),
         File("etc/passwd", f"root:x:0:0::/:\nlaminarmq:x:{USER}:{USER}::/{DATA}:\n".encode()),
         File("etc/group", f"root:x:0:\nlaminarmq:x:{USER}:\n".encode()),
+        File(ROOTS, roots),
         Directory(DATA, 0o750, USER),
         Directory("tmp", 0o1777),
     ]), release.time)

@@ -91,3 +91,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
           action: "Raise the limit of open files (`LimitNOFILE` of the service)."
+      - alert: LaminarmqCertificateExpires
+        expr: (laminarmq_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: "Replace the files of `--tls-cert` and `--tls-key`. With `--secure`, the log says why it was not renewed."
+      - alert: LaminarmqLoginsFail
+        expr: rate(laminarmq_logins_total{result="failed"}[5m]) > 0.1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} rejects {{ $value | humanize }} logins per second"
+          action: "The audit log names the users and their addresses."
+      - alert: LaminarmqAuditLogIncomplete
+        expr: increase(laminarmq_audit_lines_dropped_total[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Events are missing in the audit log of {{ $labels.instance }}"
+          action: "Check the disk of the audit log, and look in it for a client that is denied again and again."
