@@ -1,8 +1,8 @@
 //! Settings of TLS, logins and authorization.
 
 mod check;
+mod derived;
 
-use super::BrokerConfig;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
@@ -127,6 +127,8 @@ pub struct SecurityConfig {
     pub listener_protocols: BTreeMap<String, SecurityProtocol>,
     /// Needed if a listener has TLS.
     pub certificates: Option<Certificates>,
+    /// Further host names and IP addresses for a managed certificate, such as those of a load balancer.
+    pub certificate_names: BTreeSet<String>,
     /// The certificate authorities of clients. Listeners with [`SecurityProtocol::Ssl`] then require a certificate.
     pub client_ca: Option<PathBuf>,
     /// How the subject of a client's certificate becomes a user, as Kafka's `ssl.principal.mapping.rules`.
@@ -161,6 +163,7 @@ impl Default for SecurityConfig {
             protocol: None,
             listener_protocols: BTreeMap::new(),
             certificates: None,
+            certificate_names: BTreeSet::new(),
             client_ca: None,
             principal_rules: "DEFAULT".to_owned(),
             admin_password_file: None,
@@ -184,55 +187,5 @@ impl SecurityConfig {
     pub fn protocol_of(&self, listener: &str) -> SecurityProtocol {
         let own = self.listener_protocols.get(listener).copied();
         own.or(self.protocol).unwrap_or_default()
-    }
-}
-
-impl BrokerConfig {
-    fn any_protocol(&self, test: impl Fn(SecurityProtocol) -> bool) -> bool {
-        let mut listeners = self.listeners().into_iter();
-        listeners.any(|it| test(self.security.protocol_of(&it.name)))
-    }
-
-    /// Whether a listener has TLS or logins. The links between nodes are then secured too.
-    #[must_use]
-    pub fn is_secured(&self) -> bool {
-        self.any_protocol(|it| it != SecurityProtocol::Plaintext)
-    }
-
-    /// Whether a listener has TLS.
-    #[must_use]
-    pub fn has_tls(&self) -> bool {
-        self.any_protocol(SecurityProtocol::has_tls)
-    }
-
-    /// Whether a listener has SASL.
-    #[must_use]
-    pub fn has_sasl(&self) -> bool {
-        self.any_protocol(SecurityProtocol::has_sasl)
-    }
-
-    /// Whether a listener has logins. ACLs then apply on all ports.
-    #[must_use]
-    pub fn has_logins(&self) -> bool {
-        let has_client_ca = self.security.client_ca.is_some();
-        self.any_protocol(|it| it.has_sasl() || (it.has_tls() && has_client_ca))
-    }
-
-    /// The directory with the keys, certificates and passwords of this node.
-    #[must_use]
-    pub fn security_dir(&self) -> PathBuf {
-        self.data_dir.join("security")
-    }
-
-    /// The file with the password that this node has generated for the user `admin`. Only one node of a cluster has it.
-    #[must_use]
-    pub fn generated_password_file(&self) -> PathBuf {
-        self.security_dir().join("admin.password")
-    }
-
-    /// The settings with which commands on this machine connect and log in, in the format of Kafka's clients.
-    #[must_use]
-    pub fn operator_file(&self) -> PathBuf {
-        self.security_dir().join("operator.properties")
     }
 }

@@ -9,7 +9,7 @@
 use crate::config::{BrokerConfig, HostPort, ListenerConfig};
 use crate::net::Port;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 /// The listeners of a running broker.
 #[derive(Debug)]
@@ -29,17 +29,21 @@ pub(crate) struct Listener {
 impl Listeners {
     /// `ports` has the port of each configured listener.
     pub(crate) fn new(config: &BrokerConfig, ports: &[Port]) -> Self {
+        let security = &config.security;
         let listener = |(config, port): (ListenerConfig, &Port)| {
             let port = port.addresses()[0].port();
             let own = HostPort {
                 host: config.listen.host,
                 port,
             };
+            // A certificate for a host name is not valid for the IP address that a client has used.
+            let is_name = own.host.parse::<IpAddr>().is_err();
+            let needs_name = is_name && security.protocol_of(&config.name).has_tls();
             Listener {
                 name: config.name,
                 port,
-                for_other_nodes: config.advertise.clone().unwrap_or(own),
-                advertise: config.advertise,
+                for_other_nodes: config.advertise.clone().unwrap_or_else(|| own.clone()),
+                advertise: config.advertise.or(needs_name.then_some(own)),
             }
         };
         let listeners: Vec<_> = config

@@ -22,8 +22,8 @@ pub(super) async fn before_start(config: &BrokerConfig) -> Result<(), StartError
         ) {
             (Some(before), _) => check(&config, &before)?,
             // Otherwise a mistake would show only after the other nodes have started.
-            (None, Some(path)) => drop(read_admin_password(path)?),
-            (None, None) => {}
+            (None, Some(path)) if !is_pipe(path) => drop(read_admin_password(path)?),
+            (None, _) => {}
         }
         if config.is_secured() {
             FirstStart::mark_if_new(&config.data_dir)?;
@@ -31,6 +31,12 @@ pub(super) async fn before_start(config: &BrokerConfig) -> Result<(), StartError
         Ok(())
     })
     .await
+}
+
+/// Such a file can be read only once: `--admin-password-file <(command)`.
+pub(super) fn is_pipe(path: &Path) -> bool {
+    path.metadata()
+        .is_ok_and(|it| !it.is_file() && !it.is_dir())
 }
 
 pub(super) fn read_admin_password(path: &Path) -> Result<Secret, StartError> {

@@ -84,7 +84,7 @@ impl Resolved {
         Ok(resolved)
     }
 
-    /// Reads only the data directory, and whether the user has named it. The working directory may belong to somebody else, so
+    /// Reads only the data directory, and whether the user has named it. The working directory may belong to another user, so
     /// its settings file does not count as naming it.
     pub(crate) fn data_dir(flags: &ServeFlags) -> Option<(PathBuf, bool)> {
         let named = flags.config.as_deref().map(home::expand).transpose().ok()?;

@@ -16,7 +16,7 @@ const HEADER: &str = "\
 ";
 
 /// Values for the settings that have no default, or one that depends on the machine.
-const EXAMPLES: [(&str, &str); 26] = [
+const EXAMPLES: [(&str, &str); 27] = [
     ("advertise", "broker.example.com:9092"),
     ("join", "10.0.0.1:9094"),
     ("cluster", "1@10.0.0.1:9094,2@10.0.0.2:9094,3@10.0.0.3:9094"),
@@ -29,6 +29,7 @@ const EXAMPLES: [(&str, &str); 26] = [
     ("tls-cert", "/etc/laminarmq/certificate.pem"),
     ("tls-key", "/etc/laminarmq/key.pem"),
     ("tls-client-ca", "/etc/laminarmq/clients.pem"),
+    ("certificate-names", "kafka.example.com"),
     ("certificate-lifetime", "30d"),
     ("admin-password-file", "/etc/laminarmq/admin.password"),
     ("oauth-jwks", "https://login.example.com/jwks"),

@@ -201,3 +201,143 @@ pub(super) fn parse_location(text: &str) -> Result<String, String> {
     };
     Err(String::from(problem))
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, Command, FromArgMatches as _};
+
+    use super::*;
+    use crate::config::{Resolved, ServeFlags};
+
+    fn load(line: &str) -> Result<BrokerConfig, String> {
+        let command = ServeFlags::augment_args(Command::new("serve"));
+        let matches = command.try_get_matches_from(["serve"].into_iter().chain(line.split(' ')));
+        let flags = ServeFlags::from_arg_matches(&matches.map_err(|it| it.to_string())?).unwrap();
+        let resolved = Resolved::from_layers(&flags, &|_| None, None);
+        let resolved = resolved.and_then(|it| it.check_secret_files().map(|()| it));
+        let broker = resolved
+            .map_err(|it| it.render(false).unwrap())?
+            .settings
+            .broker;
+        broker.validate().map_err(|it| it.to_string())?;
+        Ok(broker)
+    }
+
+    #[test]
+    fn protocols_have_the_spellings_of_kafka_and_of_flags() {
+        for text in [
+            "sasl_ssl,a=plaintext",
+            "SASL_SSL, A:PLAINTEXT",
+            "a = plaintext; sasl-tls\r\n",
+        ] {
+            let parsed = Protocols::parse(text).unwrap().text();
+            assert_eq!(parsed.as_deref(), Some("sasl_ssl,a=plaintext"), "{text:?}");
+        }
+        for text in [
+            "",
+            "sasl",
+            "ssl,plaintext",
+            "a=ssl,A=plaintext",
+            "a=",
+            "=ssl=a",
+        ] {
+            assert!(Protocols::parse(text).is_err(), "{text:?}");
+        }
+        let named = load("--listen PLAINTEXT://a:1,SASL_PLAINTEXT://a:2").unwrap();
+        assert_eq!(
+            named.security.protocol_of("plaintext"),
+            SecurityProtocol::Plaintext
+        );
+        assert!(named.has_sasl());
+        let own = load("--secure --tls-cert a.pem --tls-key a.key").unwrap();
+        assert!(
+            own.has_sasl() && matches!(own.security.certificates, Some(Certificates::Files { .. }))
+        );
+    }
+
+    #[test]
+    fn subjects_of_certificates_keep_their_commas() {
+        for (text, users) in [
+            ("User:b; user:a;", &["a", "b"][..]),
+            ("a, b,User:c", &["a", "b", "c"][..]),
+            ("User:CN=a, O=x\\, y;b", &["CN=a,O=x\\, y", "b"][..]),
+            ("CN=a,O=x,User:CN=b,c", &["CN=a,O=x", "CN=b", "c"][..]),
+        ] {
+            assert_eq!(Vec::from_iter(parse_users(text).unwrap()), users);
+        }
+        assert!(parse_users("User:*").is_err());
+    }
+
+    #[test]
+    fn settings_that_contradict_or_have_no_effect_are_errors_with_the_fix() {
+        for (line, says) in [
+            (
+                "--security ssl",
+                "add --tls-cert and --tls-key, or --secure",
+            ),
+            ("--secure --tls-cert a.pem", "needs `tls-key`"),
+            ("--secure --tls-key a.key", "needs `tls-cert`"),
+            (
+                "--tls-cert a.pem --tls-key a.key",
+                "--tls-cert has no effect",
+            ),
+            (
+                "--secure --security plaintext",
+                "--secure contradicts --security",
+            ),
+            ("--secure --tls-client-ca a.pem", "add --security ssl"),
+            (
+                "--secure --tls-principal-rules RULE:x",
+                "add --tls-client-ca",
+            ),
+            ("--admin-password-file a.txt", "no listener has SASL"),
+            (
+                "--secure --security ssl --acl-mode log",
+                "no listener has logins",
+            ),
+            ("--super-users a", "no listener has logins"),
+            ("--oauth-jwks a", "no listener has SASL"),
+            (
+                "--secure --oauth-jwks a --oauth-issuer b",
+                "needs --oauth-audience",
+            ),
+            ("--secure --oauth-user-claim a", "needs --oauth-jwks"),
+            ("--secure --security a=ssl", "write --security ssl"),
+            (
+                "--secure --listen a://h:1,b://h:2 --security c=ssl",
+                "has only a, b",
+            ),
+            (
+                "--listen SSL://h:1 --security ssl=plaintext",
+                "another name",
+            ),
+            ("--listen SSL://h:1", "TLS needs a certificate"),
+            ("--join h:1 --join-token-file a.token", "add --secure"),
+            ("--secure --cluster-secret-file a.secret", "in no cluster"),
+            ("--certificate-lifetime 1d", "only with `secure`"),
+            ("--secure --certificate-names a:1", "without a port"),
+            ("--audit-log --secure", "the path is missing"),
+        ] {
+            let error = load(line).expect_err(line);
+            assert!(error.contains(says), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn no_error_repeats_a_secret_that_was_given_instead_of_its_file() {
+        for line in [
+            "--admin-password-file hunter2",
+            "--admin-password-file -hunter2",
+            "--admin-password-file=--hunter2",
+            "--admin-password-file $hunter2",
+            "--admin-password-file /hunter2",
+            "--join h:1 --join-token-file a/hunter2.b",
+            "--tls-cert a.pem --tls-key -----BEGIN\nhunter2",
+            "--tls-key a.key --tls-cert -----BEGIN\nhunter2",
+            "--oauth-jwks https://a:hunter2@localhost/keys",
+        ] {
+            let error = load(&format!("--secure {line}")).expect_err(line);
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+    }
+}

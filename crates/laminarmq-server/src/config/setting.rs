@@ -46,6 +46,8 @@ pub(crate) enum Kind {
         set: fn(&mut ServeSettings, String),
     },
     Protocols(fn(&mut ServeSettings, Protocols)),
+    /// Host names and IP addresses.
+    Hosts(fn(&mut ServeSettings, BTreeSet<String>)),
     Users(fn(&mut ServeSettings, BTreeSet<String>)),
     Switch(fn(&mut ServeSettings, bool)),
     Count {
@@ -120,12 +122,22 @@ impl Setting {
                     Some(parsed.map_err(|why| format!("{why}, or `{OFF}`"))?),
                 );
             }
+            // In `--audit-log --secure`, the second flag must not be lost.
+            Kind::File(_) | Kind::SecretFile(_)
+                if text.starts_with("--") && !text.starts_with("---") =>
+            {
+                return Err(String::from("the path is missing before the next flag"));
+            }
             Kind::Path(set) | Kind::File(set) => set(settings, parse_path(text)?),
             Kind::SecretFile(set) => set(settings, PathBuf::from(text)),
             Kind::Location(set) => set(settings, security::parse_location(text)?),
             Kind::Text { .. } if text.is_empty() => return Err(String::from("it is empty")),
             Kind::Text { set, .. } => set(settings, text.to_owned()),
             Kind::Protocols(set) => set(settings, Protocols::parse(text)?),
+            Kind::Hosts(set) => set(
+                settings,
+                typed::items(text).map(str::to_lowercase).collect(),
+            ),
             Kind::Users(set) => set(settings, security::parse_users(text)?),
             Kind::Switch(set) => {
                 let on = typed::switch(text);
@@ -232,6 +244,7 @@ impl Setting {
             Kind::Listeners(_)
                 | Kind::Nodes(_)
                 | Kind::Brokers(_)
+                | Kind::Hosts(_)
                 | Kind::Protocols(_)
                 | Kind::Users(_)
         )
@@ -247,6 +260,7 @@ impl Setting {
             Kind::File(_) | Kind::SecretFile(_) => "FILE",
             Kind::Location(_) => "URL|FILE",
             Kind::Protocols(_) => "[NAME=]PROTOCOL,...",
+            Kind::Hosts(_) => "HOST,...",
             Kind::Users(_) => "USER;...",
             Kind::Switch(_) => "true|false",
             Kind::Count { .. } => "N",
@@ -282,6 +296,7 @@ impl Setting {
             | Kind::SecretFile(_)
             | Kind::Location(_)
             | Kind::Text { .. }
+            | Kind::Hosts(_)
             | Kind::Protocols(_)
             | Kind::Users(_)
             | Kind::Filter(_)

@@ -182,6 +182,21 @@ pub(crate) static SETTINGS: &[Setting] = &[
         get: |s| Some(s.broker.security.principal_rules.clone()),
     },
     Setting {
+        name: "certificate-names",
+        help: "Further host names and IP addresses for the certificates of `secure`, such as those of a load balancer",
+        kind: Kind::Hosts(|s, names| s.broker.security.certificate_names = names),
+        get: |s| {
+            let all: Vec<_> = s
+                .broker
+                .security
+                .certificate_names
+                .iter()
+                .cloned()
+                .collect();
+            (!all.is_empty()).then(|| all.join(","))
+        },
+    },
+    Setting {
         name: "certificate-lifetime",
         help: "How long the certificates of `secure` are valid; they renew themselves; unset: 90 days",
         kind: Kind::Period(|s, period| s.security.lifetime = Some(period)),
@@ -581,7 +596,9 @@ mod tests {
                 Kind::Filter(_) => String::from("warn,laminarmq=debug"),
                 Kind::Nodes(_) => String::from("1@a:1,2@[::1]:2"),
                 Kind::Brokers(_) => String::from("a:1,[::1]:2"),
-                Kind::ClusterId(_) | Kind::Name(_) | Kind::Text { .. } => String::from("a-name_1"),
+                Kind::ClusterId(_) | Kind::Name(_) | Kind::Hosts(_) | Kind::Text { .. } => {
+                    String::from("a-name_1")
+                }
                 Kind::Choice { names, .. } => names[1].to_owned(),
             };
             let mut after = ServeSettings::default();

@@ -6,9 +6,10 @@
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Read as _, Write as _};
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs as _, UdpSocket};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use laminarmq_broker::{BrokerConfig, Running, SecurityProtocol};
 use laminarmq_client::BrokerAddress;
@@ -21,6 +22,7 @@ const IN_DATA_DIR: &str = "running.json";
 const PREFIX: &str = "broker-";
 const SUFFIX: &str = ".json";
 const POINTER_BYTES_MAX: u64 = 64 << 10;
+const LOOPBACK_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The settings of the Debian package's service.
 const PACKAGE_SETTINGS: &str = "/etc/laminarmq/laminarmq.toml";
 
@@ -59,7 +61,12 @@ pub(super) fn publish(config: &BrokerConfig, broker: &Running) -> Published {
         pointer.listening[0].port(),
         laminarmq_security::Secret::generate().expose()
     );
-    let of_user = state_dir().map(|it| it.join(name));
+    // The home of a service is its data directory, which must be empty once its visible files are deleted.
+    let data_dir =
+        std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
+    let of_user = state_dir()
+        .filter(|it| !it.starts_with(data_dir))
+        .map(|it| it.join(name));
     for path in of_user
         .into_iter()
         .chain([config.security_dir().join(IN_DATA_DIR)])
@@ -76,12 +83,18 @@ pub(super) fn publish(config: &BrokerConfig, broker: &Running) -> Published {
 
 /// Returns the `operator.properties` of the broker that runs on this machine at `address`. Blocks.
 pub(crate) fn find(address: &BrokerAddress) -> Option<PathBuf> {
-    let among = |pointers: Vec<Pointer>| choose(&pointers, address).map(|it| it.properties.clone());
+    let among = |pointers: Vec<Pointer>| {
+        choose(&pointers, address, KAFKA_PORT).map(|it| it.properties.clone())
+    };
     let of_user = pointers_of_user().filter_map(|path| Pointer::read(&path, false));
     among(of_user.collect()).or_else(|| among(pointers_of_settings()))
 }
 
-fn choose<'a>(pointers: &'a [Pointer], address: &BrokerAddress) -> Option<&'a Pointer> {
+fn choose<'a>(
+    pointers: &'a [Pointer],
+    address: &BrokerAddress,
+    default_port: u16,
+) -> Option<&'a Pointer> {
     let BrokerAddress { host, port } = address;
     let has_port = |it: &&Pointer| it.listening.iter().any(|own| own.port() == *port);
     let on_port: Vec<_> = pointers.iter().filter(has_port).collect();
@@ -100,8 +113,17 @@ fn choose<'a>(pointers: &'a [Pointer], address: &BrokerAddress) -> Option<&'a Po
         .find(|it| resolved.iter().any(|at| it.listens_at(*at)));
     let found = found.or_else(|| pointers.iter().find(is_advertised));
     // A node of a cluster listens only on the address that it has for the other nodes.
-    let is_default = *port == KAFKA_PORT && ["127.0.0.1", "localhost"].contains(&host.as_str());
-    found.or(on_port.first().copied().filter(|_| is_default))
+    let is_default = *port == default_port && ["127.0.0.1", "localhost"].contains(&host.as_str());
+    found.or_else(|| {
+        let elsewhere = on_port.first().copied().filter(|_| is_default)?;
+        resolved.iter().all(is_closed).then_some(elsewhere)
+    })
+}
+
+/// A command for another broker, or for a tunnel, must not reach this one instead.
+fn is_closed(address: &SocketAddr) -> bool {
+    let connected = TcpStream::connect_timeout(address, LOOPBACK_WAIT_MAX);
+    connected.is_err_and(|error| error.kind() != io::ErrorKind::TimedOut)
 }
 
 impl Pointer {
@@ -217,4 +239,40 @@ fn pointers_of_settings() -> Vec<Pointer> {
         })
     };
     flags.filter_map(pointer).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_finds_only_the_broker_that_is_there() {
+        let other_program = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = other_program.local_addr().unwrap().port();
+        let pointer = |ip: &str, port: u16| Pointer {
+            listening: vec![SocketAddr::new(ip.parse().unwrap(), port)],
+            advertised: vec![format!("Node.example:{}", port + 1)],
+            properties: PathBuf::from(ip),
+        };
+        let pointers = [
+            pointer("127.0.0.2", port),
+            pointer("127.0.0.3", port),
+            pointer("0.0.0.0", 7),
+        ];
+        let find = |host: &str, at: u16| {
+            let address = BrokerAddress {
+                host: host.to_owned(),
+                port: at,
+            };
+            choose(&pointers, &address, port).map(|it| it.properties.to_str().unwrap())
+        };
+        assert_eq!(find("127.0.0.3", port), Some("127.0.0.3"));
+        assert_eq!(find("127.0.0.4", port), None);
+        assert_eq!(find("127.0.0.1", 7), Some("0.0.0.0"));
+        assert_eq!(find("192.0.2.1", 7), None, "another machine");
+        assert_eq!(find("node.example", 8), Some("0.0.0.0"));
+        assert_eq!(find("127.0.0.1", port), None);
+        drop(other_program);
+        assert_eq!(find("127.0.0.1", port), Some("127.0.0.2"));
+    }
 }

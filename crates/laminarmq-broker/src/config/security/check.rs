@@ -3,16 +3,21 @@
 
 use super::{AclMode, Certificates, OAuthConfig, SecurityConfig, SecurityProtocol};
 use crate::config::BrokerConfig;
+use std::net::IpAddr;
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Apple's systems reject server certificates that are valid for longer.
 const LIFETIME_MAX: Duration = Duration::from_secs(825 * 24 * 3600);
 
+/// Each handshake sends all of them.
+const NAMES_MAX: usize = 64;
+
 /// What a setting needs to have an effect.
 #[derive(Debug, Clone, Copy)]
 enum Need {
     Tls,
+    Managed,
     Ssl,
     Sasl,
     Logins,
@@ -25,6 +30,10 @@ impl Need {
     fn is_met(self, config: &BrokerConfig) -> bool {
         match self {
             Self::Tls => config.has_tls(),
+            Self::Managed => matches!(
+                config.security.certificates,
+                Some(Certificates::Managed { .. })
+            ),
             Self::Ssl => config.any_protocol(|it| it == SecurityProtocol::Ssl),
             Self::Sasl => config.has_sasl(),
             Self::Logins => config.has_logins(),
@@ -38,6 +47,10 @@ impl Need {
     fn explanation(self) -> (&'static str, &'static str) {
         match self {
             Self::Tls => ("no listener has TLS", "--secure or --security ssl"),
+            Self::Managed => (
+                "the broker makes no certificate",
+                "--secure without --tls-cert",
+            ),
             Self::Ssl => (
                 "only listeners with the protocol ssl ask for certificates, and there is none",
                 "--security ssl (for one listener: --security NAME=ssl)",
@@ -59,6 +72,7 @@ impl SecurityConfig {
     fn needs(&self) -> impl Iterator<Item = (&'static str, Need)> {
         let default = Self::default();
         let has_files = matches!(self.certificates, Some(Certificates::Files { .. }));
+        let has_names = !self.certificate_names.is_empty();
         let has_rules = self.principal_rules != default.principal_rules;
         let has_super_users = self.super_users != default.super_users;
         let has_failures = self.failed_logins_per_minute != default.failed_logins_per_minute;
@@ -68,6 +82,7 @@ impl SecurityConfig {
         let is_logging = self.acl_mode == AclMode::Log;
         [
             (has_files, "--tls-cert", Need::Tls),
+            (has_names, "--certificate-names", Need::Managed),
             (self.client_ca.is_some(), "--tls-client-ca", Need::Ssl),
             (has_rules, "--tls-principal-rules", Need::ClientCa),
             (has_password, "--admin-password-file", Need::Sasl),
@@ -96,8 +111,25 @@ impl SecurityConfig {
         if self.failed_logins_per_minute == 0 {
             return Err("--failed-logins must be at least 1".to_owned());
         }
+        if self.certificate_names.len() > NAMES_MAX {
+            return Err(format!(
+                "--certificate-names has more than {NAMES_MAX} names"
+            ));
+        }
+        if let Some(name) = self.certificate_names.iter().find(|it| !is_host(it)) {
+            return Err(format!(
+                "--certificate-names: {name:?} is neither a host name nor an IP address; write it without a port"
+            ));
+        }
         self.oauth.as_ref().map_or(Ok(()), OAuthConfig::check)
     }
+}
+
+/// The lengths are those of DNS.
+fn is_host(name: &str) -> bool {
+    let is_allowed = |it: u8| it.is_ascii_alphanumeric() || matches!(it, b'-' | b'_');
+    let is_label = |it: &str| (1..=63).contains(&it.len()) && it.bytes().all(is_allowed);
+    name.parse::<IpAddr>().is_ok() || (name.len() <= 253 && name.split('.').all(is_label))
 }
 
 impl OAuthConfig {

@@ -10,15 +10,15 @@ use crate::base::supervisor::Supervisor;
 use crate::disk::data_dir::DataDir;
 use crate::limits::REGISTER_RETRY_WAIT;
 use crate::services::NodeContext;
+use crate::services::security::logins::{credentials_of, hash_of};
 use crate::startup::StartError;
 use crate::startup::blocking::blocking;
-use crate::startup::secured::read_admin_password;
+use crate::startup::secured::{is_pipe, read_admin_password};
 use laminarmq_core::metadata::{
     ADMIN, Applied, Command, Credentials, SecurityCommand, SecurityRejection, UserCommand, Users,
 };
-use laminarmq_core::metadata::{ScramCredential, ScramMechanism};
 use laminarmq_core::shard::ShardError;
-use laminarmq_security::sasl::scram::{Credential, Hash, ITERATIONS_DEFAULT};
+use laminarmq_security::sasl::scram::Credential;
 use laminarmq_security::{Secret, random, write_private};
 use std::path::Path;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ fn check_password_files(node: &NodeContext) -> Result<(), StartError> {
     let users = users(node);
     let is_valid = |password: &Secret| users.get(ADMIN).is_some_and(|it| matches(it, password));
     let given = node.config.security.admin_password_file.as_deref();
-    match given.map(Secret::read) {
+    match given.filter(|it| !is_pipe(it)).map(Secret::read) {
         Some(Ok(password)) if !is_valid(&password) => tracing::warn!(
             "ignoring --admin-password-file: it sets only the first password of a cluster, and admin has a different one; \
              {HOW_TO_CHANGE}"
@@ -144,26 +144,4 @@ async fn commit(node: &NodeContext, command: UserCommand) -> Result<(), StartErr
         }
         pause(REGISTER_RETRY_WAIT).await;
     }
-}
-
-fn hash_of(mechanism: ScramMechanism) -> Hash {
-    match mechanism {
-        ScramMechanism::Sha256 => Hash::Sha256,
-        ScramMechanism::Sha512 => Hash::Sha512,
-    }
-}
-
-fn credentials_of(password: &Secret) -> Credentials {
-    let credential = |mechanism| {
-        let it =
-            Credential::from_password(hash_of(mechanism), password.expose(), ITERATIONS_DEFAULT);
-        let stored = ScramCredential {
-            iterations: it.iterations,
-            salt: it.salt,
-            stored_key: it.stored_key,
-            server_key: it.server_key,
-        };
-        (mechanism, stored)
-    };
-    ScramMechanism::ALL.map(credential).into()
 }

@@ -5,8 +5,6 @@ mod administration;
 mod audit;
 mod certificates;
 mod common;
-mod http;
 mod logins;
 mod nodes;
 mod quotas;
-mod startup;

@@ -3,9 +3,11 @@
 //! The password stays the same across restarts, so that running commands keep working. Deleting the file replaces it at the next
 //! start.
 
-use super::{commit, credentials_of, matches, save, users};
-use crate::config::{BrokerConfig, Certificates, SecurityProtocol};
+use super::{commit, matches, save, users};
+use crate::config::{Certificates, HostPort, SecurityProtocol};
+use crate::net::listeners::Listener;
 use crate::services::NodeContext;
+use crate::services::security::logins::credentials_of;
 use crate::startup::StartError;
 use crate::startup::blocking::blocking;
 use laminarmq_core::ids::NodeId;
@@ -13,7 +15,7 @@ use laminarmq_core::metadata::{OPERATOR_PREFIX, UserCommand};
 use laminarmq_security::Secret;
 use std::fmt::Write as _;
 use std::fs;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -57,9 +59,10 @@ fn password_in(properties: &Secret) -> Option<Secret> {
 /// The listener for commands.
 #[derive(Debug)]
 struct Endpoint {
-    address: String,
+    address: HostPort,
     protocol: SecurityProtocol,
     truststore: Option<PathBuf>,
+    verifies_host: bool,
 }
 
 impl Endpoint {
@@ -76,29 +79,63 @@ impl Endpoint {
                     .map(|it| config.security.protocol_of(&it.name));
                 Some((protocols.position(|it| it == protocol)?, protocol))
             })?;
-        let mut address = listeners[at].listen.clone();
-        address.port = node.listeners.all()[at].port;
-        if address
+        let port = node.listeners.all()[at].port;
+        let local = local_hosts(&listeners[at].listen.host).map(|host| HostPort { host, port });
+        let mut endpoint = Self {
+            address: local.clone().next().expect("one or more"),
+            protocol,
+            truststore: truststore(node).filter(|_| protocol.has_tls()),
+            verifies_host: true,
+        };
+        if protocol.has_tls()
+            && matches!(
+                config.security.certificates,
+                Some(Certificates::Files { .. })
+            )
+        {
+            endpoint.fit_certificate(node, &node.listeners.all()[at], local);
+        }
+        Some(endpoint)
+    }
+
+    /// Chooses an address that a certificate of one's own names.
+    fn fit_certificate(
+        &mut self,
+        node: &NodeContext,
+        listener: &Listener,
+        local: impl Iterator<Item = HostPort>,
+    ) {
+        let names = node.security.tls.names();
+        let is_named = |address: &HostPort| names.iter().any(|name| covers(name, &address.host));
+        let advertised = &listener.for_other_nodes;
+        // Clients then get the address that they have used, which is loopback for commands.
+        let is_any = advertised
             .host
             .parse()
-            .is_ok_and(|ip: IpAddr| ip.is_unspecified())
-        {
-            "localhost".clone_into(&mut address.host);
+            .is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        let has_ip = names.iter().any(|it| it.parse::<IpAddr>().is_ok());
+        if !(is_named(advertised) || (is_any && has_ip)) {
+            tracing::warn!(
+                %advertised,
+                certificate = ?names,
+                "the certificate does not name the address that clients get, so they will reject it; set --advertise to one of \
+                 its names"
+            );
         }
-        Some(Self {
-            address: address.to_string(),
-            protocol,
-            truststore: truststore(config).filter(|_| protocol.has_tls()),
-        })
+        if let Some(address) = local.chain([advertised.clone()]).find(is_named) {
+            self.address = address;
+        }
+        // A single node is on this machine, and need not prove that. Other nodes must.
+        self.verifies_host = node.cluster.is_some() || is_named(advertised);
     }
 
     fn properties(&self, node: NodeId, password: &Secret) -> Secret {
         let protocol = self.protocol.as_str().to_ascii_uppercase();
         let mut text = format!(
-            "# Written at each start of the node. Whoever can read this file may do everything in the cluster.\n\
+            "# Written at each start of the node. A user who can read this file may do everything in the cluster.\n\
              bootstrap.servers={}\n\
              security.protocol={protocol}\n",
-            escaped(&self.address)
+            escaped(&self.address.to_string())
         );
         if let Some(path) = &self.truststore {
             let path = escaped(&path.to_string_lossy());
@@ -106,6 +143,9 @@ impl Endpoint {
                 text,
                 "ssl.truststore.type=PEM\nssl.truststore.location={path}\n"
             );
+        }
+        if !self.verifies_host {
+            text.push_str("ssl.endpoint.identification.algorithm=\n");
         }
         if self.protocol.has_sasl() {
             let _ = write!(
@@ -120,10 +160,31 @@ impl Endpoint {
     }
 }
 
+/// The hosts at which a listener is reached on this machine.
+fn local_hosts(listen: &str) -> impl Iterator<Item = String> + Clone {
+    let hosts = match listen.parse::<IpAddr>() {
+        Ok(ip) if ip.is_unspecified() && ip.is_ipv4() => vec!["127.0.0.1", "localhost"],
+        Ok(ip) if ip.is_unspecified() => vec!["::1", "localhost"],
+        Ok(ip) if ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST => {
+            vec![listen, "localhost"]
+        }
+        _ => vec![listen],
+    };
+    hosts.into_iter().map(str::to_owned)
+}
+
+/// Whether a name in a certificate is valid for a host. A wildcard stands for one label.
+fn covers(name: &str, host: &str) -> bool {
+    match (name.strip_prefix("*."), host.split_once('.')) {
+        (Some(domain), Some((_, parent))) => domain.eq_ignore_ascii_case(parent),
+        _ => name.eq_ignore_ascii_case(host),
+    }
+}
+
 /// With files of one's own, commands trust what the file with the chain has.
-fn truststore(config: &BrokerConfig) -> Option<PathBuf> {
-    let path = match config.security.certificates.as_ref()? {
-        Certificates::Managed { .. } => config.security_dir().join("ca.pem"),
+fn truststore(node: &NodeContext) -> Option<PathBuf> {
+    let path = match node.config.security.certificates.as_ref()? {
+        Certificates::Managed { .. } => node.security.tls.connect_ca()?,
         Certificates::Files { cert, .. } => cert.clone(),
     };
     Some(std::path::absolute(&path).unwrap_or(path))
