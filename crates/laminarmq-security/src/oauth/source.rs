@@ -45,7 +45,7 @@ impl KeySource {
             Some("http") if is_loopback(&uri) => {}
             _ => {
                 return Err(
-                    "the URL must start with https://, because whoever can change the keys can log in as anyone; \
+                    "the URL must start with https://, because an attacker who changes the keys can log in as anyone; \
                      http:// is allowed for loopback addresses",
                 );
             }

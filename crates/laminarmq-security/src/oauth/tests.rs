@@ -1,11 +1,16 @@
 use super::testing::{Signer, part};
 use super::*;
+use crate::tls::testing::Ca;
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::rsa::{KeyPair, KeySize};
 use aws_lc_rs::signature::{KeyPair as _, RSA_PKCS1_SHA256};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::sync::Arc;
 
 const NOW_MS: i64 = 1_000_000;
 
@@ -147,4 +152,35 @@ fn a_download_is_bounded_and_follows_no_redirect() {
     assert!(page.unwrap_err().contains("jwks_uri"));
     let moved = load("HTTP/1.1 302 Found\r\nlocation: /other\r\ncontent-length: 0\r\n\r\n".into());
     assert!(moved.unwrap_err().contains("redirects"));
+}
+
+#[test]
+fn a_download_with_tls_trusts_only_the_configured_authority() {
+    let (ca, directory) = (Ca::new("provider"), tempfile::tempdir().unwrap());
+    let issued = ca.server(&["127.0.0.1"]);
+    let chain = vec![CertificateDer::from_pem_slice(issued.cert.as_bytes()).unwrap()];
+    let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
+    let builder = ServerConfig::builder_with_provider(crate::tls::provider());
+    let builder = builder.with_safe_default_protocol_versions().unwrap();
+    let config = Arc::new((builder.with_no_client_auth().with_single_cert(chain, key)).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("https://{}/keys", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for socket in listener.incoming().take(2) {
+            let tls = ServerConnection::new(Arc::clone(&config)).unwrap();
+            let mut stream = StreamOwned::new(tls, socket.unwrap());
+            let mut lines = BufReader::new(&mut stream).lines().map_while(Result::ok);
+            if lines.any(|line| line.is_empty()) {
+                let _ =
+                    stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 11\r\n\r\n{\"keys\":[]}");
+            }
+        }
+    });
+    let load = |ca: &Ca| {
+        let file = ca.write(directory.path(), "ca");
+        KeySource::new(&url, Some(&file)).unwrap().load()
+    };
+    assert!(load(&ca).unwrap().is_empty());
+    let error = load(&Ca::new("other")).unwrap_err();
+    assert!(error.contains("certificate"), "{error}");
 }

@@ -28,7 +28,7 @@ use base64::engine::general_purpose::STANDARD;
 pub const ITERATIONS_MIN: u32 = 4096;
 pub const ITERATIONS_MAX: u32 = 16_384;
 
-/// Kafka's default. Unknown users appear to have it, so a user with another number can be told from them.
+/// Kafka's default. Unknown users appear to have it, so a user with another number is recognizable.
 pub const ITERATIONS_DEFAULT: u32 = 4096;
 
 /// Letters and digits, which the parsers of all clients accept.

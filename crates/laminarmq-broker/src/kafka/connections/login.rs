@@ -91,7 +91,7 @@ struct Login {
 enum Stage {
     Start,
     Talking(Conversation),
-    /// The client was told that its token is invalid. Its acknowledgment gets the error.
+    /// The client has received the reason for its invalid token. Its acknowledgment gets the error.
     TokenRejected,
 }
 
@@ -177,7 +177,7 @@ impl Login {
         link.waits(Waiting::ToClose);
         pause((began + delay).saturating_sub(node.env.monotonic())).await;
         Ok(match (failure, mechanism) {
-            // Clients give up after an error of the login, but retry after the end of a connection.
+            // Clients stop after an error of the login, but retry after the end of a connection.
             (Failure::Busy(_), _) => (Vec::new(), failed),
             (_, Mechanism::OAuthBearer) => {
                 let reason = oauth_bearer::INVALID_TOKEN.into();

@@ -8,92 +8,27 @@ mod accounts;
 mod conversation;
 mod failures;
 mod log_limit;
+mod outcome;
 mod passwords;
+mod state;
 mod tokens;
+mod verify;
 
 pub(crate) use accounts::{credential_of_salted, credentials_of, hash_of};
 pub(crate) use conversation::{Conversation, Progress};
-pub(crate) use failures::Failure;
 pub(crate) use log_limit::LogLimit;
-pub(crate) use tokens::{load_keys, refresh_keys};
+pub(crate) use outcome::{Failure, Identity, LoginError, Validity, external_user};
+pub(crate) use state::Logins;
 
-use super::Setup;
 use super::audit::{self, Event, Outcome};
 use crate::base::env::pause;
-use crate::limits::security::logins::EXTERNAL_USER_BYTES_MAX;
+use crate::limits::security::logins::FAILURE_DELAY;
 use crate::services::{Caller, NodeContext, Origin, RequestContext};
 use laminarmq_core::access::Principal;
-use laminarmq_core::metadata::OPERATOR_PREFIX;
-use laminarmq_security::sasl::Mechanism;
-use laminarmq_security::{Secret, random};
+use laminarmq_security::Secret;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-
-#[derive(Debug)]
-pub(crate) struct Logins {
-    passwords: passwords::Passwords,
-    tokens: Option<tokens::Tokens>,
-    failures: failures::Failures,
-    /// Used until the cluster has a decoy key.
-    decoy_key: [u8; 32],
-    /// Spares the connections the other changes of the metadata.
-    users_changed: watch::Sender<()>,
-}
-
-/// Who has logged in, and for how long that holds.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Identity {
-    pub(crate) principal: Principal,
-    pub(crate) validity: Validity,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Validity {
-    /// While the user with this number, or the operator's node, exists.
-    Account(Option<u64>),
-    /// Until this time, in milliseconds since the epoch.
-    Until(i64),
-}
-
-impl Identity {
-    /// The time until it expires, if it does.
-    pub(crate) fn remaining(&self, now_ms: i64) -> Option<Duration> {
-        let Validity::Until(end_ms) = self.validity else {
-            return None;
-        };
-        let remaining = u64::try_from(end_ms.saturating_sub(now_ms));
-        Some(Duration::from_millis(remaining.unwrap_or(0)))
-    }
-}
-
-/// What a client may know about its failed login.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum LoginError {
-    #[error("invalid credentials")]
-    Rejected,
-    #[error("the broker cannot verify the credentials now; try again")]
-    Busy,
-}
-
-impl Logins {
-    pub(super) fn new(setup: Setup<'_>) -> Result<Self, String> {
-        let config = &setup.config.security;
-        Ok(Self {
-            passwords: passwords::Passwords::new(),
-            tokens: config.oauth.as_ref().map(tokens::Tokens::new).transpose()?,
-            failures: failures::Failures::new(config.failed_logins_per_minute),
-            decoy_key: random(),
-            users_changed: watch::Sender::new(()),
-        })
-    }
-
-    pub(crate) fn mechanisms(&self) -> Vec<Mechanism> {
-        let is_on = |it: &Mechanism| *it != Mechanism::OAuthBearer || self.tokens.is_some();
-        Mechanism::ALL.into_iter().filter(is_on).collect()
-    }
-}
 
 /// Verifies the password of a client of the HTTP port. A failure is delayed.
 pub(crate) async fn verify_password(
@@ -102,7 +37,7 @@ pub(crate) async fn verify_password(
     name: &str,
     password: &Secret,
 ) -> Result<Principal, LoginError> {
-    let verifying = passwords::verify(node, remote.ip(), name, password);
+    let verifying = verify::password(node, remote.ip(), name, password);
     conclude(node, remote, verifying).await
 }
 
@@ -112,7 +47,7 @@ pub(crate) async fn verify_token(
     remote: SocketAddr,
     token: &Secret,
 ) -> Result<Principal, LoginError> {
-    conclude(node, remote, tokens::verify(node, remote.ip(), token)).await
+    conclude(node, remote, verify::token(node, remote.ip(), token)).await
 }
 
 /// Returns the principal of a verified certificate on the HTTP port.
@@ -146,18 +81,26 @@ async fn conclude(
     }
 }
 
-/// The principal of a name that a certificate authority or an OAuth provider vouches for.
-pub(crate) fn external_user(name: &str) -> Result<Principal, Failure> {
-    let problem = if name.is_empty() || name.len() > EXTERNAL_USER_BYTES_MAX {
-        "the name of the user is empty or too long"
-    } else if name.contains(char::is_control) {
-        "the name of the user has a control character"
-    } else if name.starts_with(OPERATOR_PREFIX) {
-        "the name of the user is reserved for the commands on a node's machine"
-    } else {
-        return Ok(Principal::User(name.into()));
-    };
-    Err(Failure::rejected(name, problem))
+impl Failure {
+    /// Returns the time that must pass between the client's message and the response.
+    pub(crate) fn report(&self, node: &NodeContext, origin: Origin) -> Duration {
+        let (failures, now) = (&node.security.logins.failures, node.env.monotonic());
+        let caller = Caller::anonymous(origin);
+        let (user, reason) = match self {
+            Self::Rejected { user, reason } => (user.as_str(), reason.as_str()),
+            Self::Busy(reason) => ("", *reason),
+        };
+        node.metrics.security.login_failed();
+        audit::record_failed_login(RequestContext::new(node, &caller), user, reason);
+        if let Some(suppressed) = failures.log.admit(now) {
+            let peer = caller.address().map(tracing::field::display);
+            tracing::warn!(peer, user, reason, suppressed, "a login failed");
+        }
+        match (self, caller.address()) {
+            (Self::Rejected { .. }, Some(address)) => failures.count(address.ip(), now),
+            _ => FAILURE_DELAY,
+        }
+    }
 }
 
 /// Counts and audits the login of a connection. `method` is a mechanism, or says what else was proved.
@@ -194,5 +137,19 @@ pub(crate) async fn watch_users(node: Arc<NodeContext>) {
         if image.changed().await.is_err() {
             return;
         }
+    }
+}
+
+/// Reads the keys of the OAuth provider, if they are in a file.
+pub(crate) async fn load_keys(node: &NodeContext) -> Result<(), String> {
+    match &node.security.logins.tokens {
+        Some(tokens) => tokens.load_file().await,
+        None => Ok(()),
+    }
+}
+
+pub(crate) async fn refresh_keys(node: Arc<NodeContext>) {
+    if let Some(tokens) = &node.security.logins.tokens {
+        tokens.refresh().await;
     }
 }

@@ -1,6 +1,6 @@
 //! The broker's side of a SASL mechanism: it takes the messages of a client until they prove an identity.
 
-use super::{Failure, Identity, accounts, passwords, tokens};
+use super::{Failure, Identity, accounts, verify};
 use crate::services::NodeContext;
 use laminarmq_core::access::Principal;
 use laminarmq_security::sasl::scram::{ClientFirst, Server};
@@ -31,7 +31,7 @@ impl Conversation {
         match self {
             Self::First(Mechanism::Plain) => {
                 let login = plain::decode(message)?;
-                let identity = passwords::verify(node, address, &login.user, &login.password);
+                let identity = verify::password(node, address, &login.user, &login.password);
                 Ok(Progress::Proved(Vec::new(), identity.await?))
             }
             Self::First(Mechanism::Scram(hash)) => {
@@ -52,7 +52,7 @@ impl Conversation {
             }
             Self::First(Mechanism::OAuthBearer) => {
                 let login = oauth_bearer::decode(message)?;
-                let identity = tokens::verify(node, address, &login.token).await?;
+                let identity = verify::token(node, address, &login.token).await?;
                 let claimed = login.authorization_id.map(|it| Principal::User(it.into()));
                 if claimed.is_some_and(|it| it != identity.principal) {
                     return Err(SaslError::OtherAuthorizationId.into());
@@ -60,11 +60,5 @@ impl Conversation {
                 Ok(Progress::Proved(Vec::new(), identity))
             }
         }
-    }
-}
-
-impl From<SaslError> for Failure {
-    fn from(error: SaslError) -> Self {
-        Self::rejected("", error.to_string())
     }
 }

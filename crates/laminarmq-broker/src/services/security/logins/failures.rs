@@ -1,11 +1,9 @@
-//! Reports failed logins, and counts them per address and minute.
+//! Counts failed logins per address and minute.
 
-use super::{LogLimit, LoginError};
+use super::LogLimit;
 use crate::limits::security::logins::{
-    EXTERNAL_USER_BYTES_MAX, FAILING_ADDRESSES_MAX, FAILURE_DELAY, REPEATED_FAILURE_DELAY,
+    FAILING_ADDRESSES_MAX, FAILURE_DELAY, REPEATED_FAILURE_DELAY,
 };
-use crate::services::security::audit;
-use crate::services::{Caller, NodeContext, Origin, RequestContext};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard};
@@ -13,59 +11,11 @@ use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Why a login failed. The reasons are for the logs, not for the client.
-#[derive(Debug)]
-pub(crate) enum Failure {
-    Rejected {
-        /// As the client claims; empty if it is not known.
-        user: String,
-        reason: String,
-    },
-    /// The credentials may be right.
-    Busy(&'static str),
-}
-
-impl Failure {
-    pub(crate) fn rejected(user: &str, reason: impl Into<String>) -> Self {
-        Self::Rejected {
-            user: user[..user.floor_char_boundary(EXTERNAL_USER_BYTES_MAX)].to_owned(),
-            reason: reason.into(),
-        }
-    }
-
-    pub(crate) fn error(&self) -> LoginError {
-        match self {
-            Self::Rejected { .. } => LoginError::Rejected,
-            Self::Busy(_) => LoginError::Busy,
-        }
-    }
-
-    /// Returns the time that must pass between the client's message and the response.
-    pub(crate) fn report(&self, node: &NodeContext, origin: Origin) -> Duration {
-        let (failures, now) = (&node.security.logins.failures, node.env.monotonic());
-        let caller = Caller::anonymous(origin);
-        let (user, reason) = match self {
-            Self::Rejected { user, reason } => (user.as_str(), reason.as_str()),
-            Self::Busy(reason) => ("", *reason),
-        };
-        node.metrics.security.login_failed();
-        audit::record_failed_login(RequestContext::new(node, &caller), user, reason);
-        if let Some(suppressed) = failures.log.admit(now) {
-            let peer = caller.address().map(tracing::field::display);
-            tracing::warn!(peer, user, reason, suppressed, "a login failed");
-        }
-        match (self, caller.address()) {
-            (Self::Rejected { .. }, Some(address)) => failures.count(address.ip(), now),
-            _ => FAILURE_DELAY,
-        }
-    }
-}
-
 #[derive(Debug)]
 pub(super) struct Failures {
     per_minute: u32,
     minute: Mutex<Minute>,
-    log: LogLimit,
+    pub(super) log: LogLimit,
 }
 
 #[derive(Debug, Default)]
@@ -93,7 +43,7 @@ impl Failures {
     }
 
     /// Returns the delay of this failure.
-    fn count(&self, address: IpAddr, now: Duration) -> Duration {
+    pub(super) fn count(&self, address: IpAddr, now: Duration) -> Duration {
         let delay = match self.is_beyond_limit(address, now) {
             true => REPEATED_FAILURE_DELAY,
             false => FAILURE_DELAY,

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_minute_reports_what_was_left_out() {
+    fn the_next_minute_reports_the_suppressed_lines() {
         let limit = LogLimit::default();
         let lines = (0..LOGIN_LOG_LINES_MAX + 3).filter_map(|_| limit.admit(Duration::ZERO));
         assert_eq!(lines.count(), LOGIN_LOG_LINES_MAX as usize);

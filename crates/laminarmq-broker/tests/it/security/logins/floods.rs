@@ -8,7 +8,7 @@ use laminarmq_broker::limits::MEMORY_MIN;
 const FLOOD: usize = 200;
 
 #[tokio::test]
-async fn connections_without_a_login_displace_nobody() {
+async fn connections_without_a_login_displace_only_each_other() {
     let node = Secured::start_with(SaslPlaintext, |config| {
         (config.limits.memory, config.limits.connections) = (MEMORY_MIN, 2);
     })

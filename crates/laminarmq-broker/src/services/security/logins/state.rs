@@ -1,0 +1,38 @@
+//! What all logins of a node share.
+
+use super::failures::Failures;
+use super::passwords::Passwords;
+use super::tokens::Tokens;
+use crate::services::security::Setup;
+use laminarmq_security::random;
+use laminarmq_security::sasl::Mechanism;
+use tokio::sync::watch;
+
+#[derive(Debug)]
+pub(crate) struct Logins {
+    pub(super) passwords: Passwords,
+    pub(super) tokens: Option<Tokens>,
+    pub(super) failures: Failures,
+    /// Used until the cluster has a decoy key.
+    pub(super) decoy_key: [u8; 32],
+    /// Spares the connections the other changes of the metadata.
+    pub(super) users_changed: watch::Sender<()>,
+}
+
+impl Logins {
+    pub(crate) fn new(setup: Setup<'_>) -> Result<Self, String> {
+        let config = &setup.config.security;
+        Ok(Self {
+            passwords: Passwords::new(),
+            tokens: config.oauth.as_ref().map(Tokens::new).transpose()?,
+            failures: Failures::new(config.failed_logins_per_minute),
+            decoy_key: random(),
+            users_changed: watch::Sender::new(()),
+        })
+    }
+
+    pub(crate) fn mechanisms(&self) -> Vec<Mechanism> {
+        let is_on = |it: &Mechanism| *it != Mechanism::OAuthBearer || self.tokens.is_some();
+        Mechanism::ALL.into_iter().filter(is_on).collect()
+    }
+}
