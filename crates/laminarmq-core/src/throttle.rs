@@ -19,7 +19,7 @@ const BUCKETS_MAX: usize = 10_000;
 /// Maximum number of buckets that one user opens by client ids that only a default matches.
 const USER_BUCKETS_MAX: usize = 2000;
 
-/// Client ids that only a default matches are told apart by this many bytes.
+/// Client ids that only a default matches share a bucket if this many bytes are equal.
 const CLIENT_ID_BYTES_MAX: usize = 256;
 
 /// Minimum time between two searches for full buckets.

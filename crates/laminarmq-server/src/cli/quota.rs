@@ -4,6 +4,7 @@ mod entity;
 mod requests;
 
 use clap::{Args, Subcommand};
+use laminarmq_client::Client;
 use serde_json::Value;
 
 use self::entity::EntityArgs;
@@ -98,6 +99,22 @@ struct DeleteArgs {
     common: Common,
 }
 
+impl Common {
+    /// `--user NAME` in place of `--principal NAME` is a login without a password, which is a usage error.
+    async fn connect(&self) -> Result<Client, Failure> {
+        let has_user = self.entity.entity().user.is_some();
+        self.brokers
+            .connect()
+            .await
+            .map_err(|failure| match failure {
+                Failure::Usage(_) if !has_user => {
+                    failure.also("the user of a quota is --principal, not --user")
+                }
+                _ => failure,
+            })
+    }
+}
+
 impl QuotaArgs {
     pub(super) fn json(&self) -> bool {
         match &self.command {
@@ -128,7 +145,7 @@ async fn set(args: &SetArgs) -> Result<(), Failure> {
         return Err(Failure::usage("no limit is given")
             .hint("add --produce, --consume or --request-percent, for example `--produce 10MB`"));
     }
-    let client = args.common.brokers.connect().await?;
+    let client = args.common.connect().await?;
     let quota = requests::alter(&client, entity, &changes).await?;
     let mut out = Out::stdout();
     match args.common.json.json {
@@ -145,7 +162,7 @@ async fn set(args: &SetArgs) -> Result<(), Failure> {
 }
 
 async fn list(args: &Common) -> Result<(), Failure> {
-    let client = args.brokers.connect().await?;
+    let client = args.connect().await?;
     let quotas = requests::describe(&client, &args.entity.entity()).await?;
     let mut out = Out::stdout();
     if args.json.json {
@@ -166,7 +183,7 @@ async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         (REQUESTS, args.request_percent),
     ];
     let is_all = chosen.iter().all(|(_, is_chosen)| !is_chosen);
-    let client = args.common.brokers.connect().await?;
+    let client = args.common.connect().await?;
     let quotas = requests::describe(&client, &entity).await?;
     let present = quotas.iter().filter(|it| it.entity == entity);
     let keys = present.flat_map(|it| it.values.keys().map(String::as_str));

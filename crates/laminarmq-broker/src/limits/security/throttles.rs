@@ -11,7 +11,7 @@ pub(crate) const FETCH_QUOTA_TIME: Duration = Duration::from_secs(1);
 /// Maximum number of entities in an AlterClientQuotas request.
 pub(crate) const QUOTA_ALTERATIONS_MAX: usize = 5000;
 
-/// How long it waits for a change. The request has no timeout of its own, and clients give up after 30 seconds.
+/// How long it waits for a change. The request has no timeout of its own, and clients time out after 30 seconds.
 pub(crate) const QUOTA_CHANGE_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Size of the queued lines of the audit log, beyond which further ones are dropped. Logins and denials get half of it.

@@ -1,46 +1,22 @@
 //! The audit log: JSON lines about administrative requests, logins and denials.
 //!
-//! - A request only puts its line into a bounded [`queue`]. A thread writes the [`file`], so no disk can stop a request.
-//! - Whoever reaches a port can cause logins and denials at any rate. The queue summarizes them.
+//! - A request only puts its line into a bounded queue. A thread writes the file, so no disk can stop a request.
+//! - Any client can cause logins and denials at any rate. The queue summarizes them.
 //! - Each event is in a line, or in the count of one.
 
 mod file;
 mod line;
+mod mailbox;
 mod queue;
 mod writer;
 
-use super::Setup;
 use crate::services::{NodeContext, Origin, RequestContext};
-use line::Fields;
+use line::{Fields, Stamp};
+pub(crate) use mailbox::Audit;
 use queue::{Class, Entry};
-use std::path::PathBuf;
-use std::sync::Arc;
-use writer::Mailbox;
 pub(crate) use writer::{flush, start};
 
 const LOGIN: &str = "Login";
-
-#[derive(Debug)]
-pub(crate) struct Audit {
-    /// `None` if the node has no audit log.
-    log: Option<(PathBuf, Arc<Mailbox>)>,
-}
-
-impl Audit {
-    pub(super) fn new(setup: Setup<'_>) -> Result<Self, String> {
-        let config = setup.config;
-        let default = (config.has_logins()).then(|| config.security_dir().join("audit.log"));
-        let path = config.security.audit_log.clone().or(default);
-        let log = path.map(|path| (path, Arc::default()));
-        Ok(Self { log })
-    }
-}
-
-impl Drop for Audit {
-    fn drop(&mut self) {
-        self.log.iter().for_each(|(_, mailbox)| mailbox.close());
-    }
-}
 
 /// One line of the audit log, besides the time and the caller.
 #[derive(Debug, Clone, Copy)]
@@ -72,11 +48,6 @@ impl Outcome {
             Self::WouldBeDenied => "would_be_denied",
         }
     }
-}
-
-/// Whether events are recorded.
-pub(crate) fn is_on(node: &NodeContext) -> bool {
-    node.security.audit.log.is_some()
 }
 
 /// Queues a line. It never waits for the disk.
@@ -135,5 +106,7 @@ fn record_with(context: RequestContext<'_>, event: Event<'_>, claimed_user: Opti
         fields,
         class,
     };
-    mailbox.put(context.node, entry);
+    let node = context.node;
+    let dropped = mailbox.put(Stamp::now(&node.env, node.node_id), entry);
+    node.metrics.security.audit_lines_dropped.inc_by(dropped);
 }

@@ -1,52 +1,15 @@
 //! Holds clients to their quotas. The buckets belong to the node; each connection has a [`Meter`].
 
 mod meter;
+mod shared;
 
 pub(crate) use meter::{FetchBytes, Meter};
+pub(crate) use shared::Throttles;
 
-use super::Setup;
-use crate::limits::security::throttles::HELD_BYTES_DIVISOR;
 use crate::services::NodeContext;
 use laminarmq_core::throttle::Buckets;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::{Semaphore, SemaphorePermit};
-
-#[derive(Debug)]
-pub(crate) struct Throttles {
-    /// Whether the cluster has a quota. Without one, requests read nothing else here.
-    is_on: AtomicBool,
-    buckets: Mutex<Buckets>,
-    /// The unused part of `held_bytes_max`.
-    held_bytes: Semaphore,
-    /// Requests that wait for their quota keep their bytes in flight, which other clients need.
-    held_bytes_max: u32,
-}
-
-impl Throttles {
-    pub(super) fn new(setup: Setup<'_>) -> Result<Self, String> {
-        let held_bytes_max = setup.config.limits.bytes_in_flight / HELD_BYTES_DIVISOR;
-        Ok(Self {
-            is_on: AtomicBool::new(false),
-            buckets: Mutex::default(),
-            held_bytes: Semaphore::new(held_bytes_max as usize),
-            held_bytes_max,
-        })
-    }
-
-    fn buckets(&self) -> MutexGuard<'_, Buckets> {
-        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns `None` if too many requests wait already.
-    fn hold(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
-        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        (self
-            .held_bytes
-            .try_acquire_many(bytes.min(self.held_bytes_max)))
-        .ok()
-    }
-}
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 #[inline]
 fn is_on(node: &NodeContext) -> bool {

@@ -1,7 +1,10 @@
 //! The audit log of a running broker.
 
+use super::common::{SCRAM, Secured};
 use crate::common::*;
 use laminarmq_broker::Broker;
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::DescribeClientQuotasRequest;
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -34,6 +37,38 @@ async fn administrative_requests_are_in_the_log_after_a_shutdown() {
     }
     let mode = fs::metadata(&path).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn secured_node_logs_logins_and_counts_repeated_denials() {
+    let node = Secured::start().await;
+    let mut shop = node.user("shop").await;
+    for _ in 0..30 {
+        let response = shop.ask(1, &super::quotas::quota_of("shop")).await;
+        let code = response.entries[0].error_code;
+        assert_eq!(code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    }
+    let listed = shop.ask(1, &DescribeClientQuotasRequest::default()).await;
+    assert_eq!(listed.error_code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    let mut stranger = node.connect().await;
+    assert!(stranger.log_in(SCRAM, "shop", "a guess").await.is_err());
+    stop(node.broker).await;
+
+    let text = fs::read_to_string(node.config.security_dir().join("audit.log")).unwrap();
+    let counts = |principal: &str, request: &str, outcome: &str| -> Vec<u64> {
+        let lines = text
+            .lines()
+            .map(|it| serde_json::from_str::<Value>(it).unwrap());
+        lines
+            .filter(|it| it["principal"] == principal && it["request"] == request)
+            .filter(|it| it["outcome"] == outcome)
+            .map(|it| it["count"].as_u64().unwrap_or(1))
+            .collect()
+    };
+    assert_eq!(counts("User:shop", "AlterClientQuotas", "denied"), [1, 29]);
+    assert_eq!(counts("User:shop", "Login", "allowed"), [1]);
+    assert!(!counts("User:ANONYMOUS", "Login", "denied").is_empty());
+    assert!(!text.contains("a guess"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

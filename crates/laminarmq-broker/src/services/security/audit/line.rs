@@ -1,5 +1,6 @@
 //! The text of audit lines. Whatever a client sends, a line is one JSON object of bounded size, and safe to print.
 
+use crate::base::env::Env;
 use crate::limits::security::throttles::{AUDIT_DETAIL_BYTES_MAX, AUDIT_FIELD_BYTES_MAX};
 use std::fmt::Write;
 
@@ -60,6 +61,11 @@ pub(super) struct Stamp {
 }
 
 impl Stamp {
+    pub(super) fn now(env: &Env, node: i32) -> Self {
+        let time_ms = env.now_ms();
+        Self { time_ms, node }
+    }
+
     /// Returns a line, with its end.
     pub(super) fn line(self, parts: &[&Fields]) -> String {
         let (time, node) = (utc(self.time_ms), self.node);

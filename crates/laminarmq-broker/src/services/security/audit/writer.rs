@@ -2,7 +2,7 @@
 
 use super::file::AuditFile;
 use super::line::Stamp;
-use super::queue::{Entry, Queue};
+use super::mailbox::{Mailbox, State};
 use crate::base::env::Env;
 use crate::base::supervisor::spawn_blocking_thread;
 use crate::limits::security::throttles::{AUDIT_SUMMARY_EVERY, AUDIT_TICK, AUDIT_WAIT_MAX};
@@ -12,51 +12,9 @@ use std::collections::VecDeque;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-
-/// What requests share with the writer, which never holds the lock during I/O.
-#[derive(Debug, Default)]
-pub(super) struct Mailbox {
-    state: Mutex<State>,
-    changed: Condvar,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    queue: Queue,
-    /// Asks for a summary, and learns whether everything was written.
-    flush: Option<oneshot::Sender<bool>>,
-    is_closed: bool,
-}
-
-impl Mailbox {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn put(&self, node: &NodeContext, entry: Entry) {
-        let queue = &mut self.state().queue;
-        let (was_empty, dropped) = (queue.is_empty(), queue.dropped());
-        queue.add(stamp(&node.env, node.node_id), entry);
-        (node.metrics.security.audit_lines_dropped).inc_by(queue.dropped() - dropped);
-        if was_empty && !queue.is_empty() {
-            self.changed.notify_one();
-        }
-    }
-
-    /// Ends the writer, after a last attempt to write everything.
-    pub(super) fn close(&self) {
-        self.state().is_closed = true;
-        self.changed.notify_one();
-    }
-}
-
-fn stamp(env: &Env, node: i32) -> Stamp {
-    let time_ms = env.now_ms();
-    Stamp { time_ms, node }
-}
 
 /// Opens the file, and starts to write. The error says what to do.
 pub(crate) async fn start(node: &NodeContext) -> Result<(), String> {
@@ -134,7 +92,7 @@ impl Writer {
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             let (flush, is_closed) = (state.flush.take(), state.is_closed);
             let is_last = flush.is_some() || is_closed;
-            let (now, stamp) = (self.env.monotonic(), stamp(&self.env, self.node));
+            let (now, stamp) = (self.env.monotonic(), Stamp::now(&self.env, self.node));
             if is_last || now >= summarized + AUDIT_SUMMARY_EVERY {
                 summarized = now;
                 let dropped = state.queue.dropped();

@@ -164,7 +164,7 @@ impl Meter {
             return Ok(());
         };
         sleep(context.node, wait.min(throttle_max(produce))).await;
-        // The client would give up before its turn. Nothing was charged, so its retries do not add to the debt.
+        // The client would time out before its turn. Nothing was charged, so its retries do not add to the debt.
         match wait <= throttle_max(produce) {
             true => Ok(()),
             false => Err(overdrawn(context)),
