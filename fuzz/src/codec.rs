@@ -19,7 +19,7 @@ pub(crate) fn memory(len: usize) -> u64 {
 }
 
 /// APIs that follow the others, so that these keep their numbers in the inputs of the corpus.
-const LATER: [ApiKey; 20] = [
+const LATER: [ApiKey; 23] = [
     ApiKey::SaslHandshake,
     ApiKey::DescribeAcls,
     ApiKey::CreateAcls,
@@ -40,6 +40,9 @@ const LATER: [ApiKey; 20] = [
     ApiKey::ListTransactions,
     ApiKey::ListConfigResources,
     ApiKey::DescribeTopicPartitions,
+    ApiKey::SaslAuthenticate,
+    ApiKey::AlterClientQuotas,
+    ApiKey::AlterUserScramCredentials,
 ];
 
 /// Every API of the codec.

@@ -9,8 +9,10 @@
 
 pub mod batch;
 pub mod canary;
+pub mod credentials;
 pub mod frames;
 pub mod index_image;
+pub mod login_frames;
 pub mod peer_frames;
 pub mod raft_state;
 pub mod request;
@@ -23,10 +25,12 @@ mod codec;
 mod memory;
 
 /// The targets with seeds, and their names.
-pub const SEEDS: [(&str, fn() -> Vec<Vec<u8>>); 8] = [
+pub const SEEDS: [(&str, fn() -> Vec<Vec<u8>>); 10] = [
     ("batch", batch::seeds),
+    ("credentials", credentials::seeds),
     ("frames", frames::seeds),
     ("index_image", index_image::seeds),
+    ("login_frames", login_frames::seeds),
     ("peer_frames", peer_frames::seeds),
     ("raft_state", raft_state::seeds),
     ("request", request::seeds),
