@@ -1,0 +1,198 @@
+//! The rights of control requests.
+
+use super::{Right, SECRET, World, allow, deny, has};
+use crate::common::Client;
+use laminarmq_broker::control::authorities::AuthorityRequest;
+use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason};
+use laminarmq_broker::control::tokens::{PublicKey, TokenRequest, TokenVerifier};
+use laminarmq_broker::control::{ControlError, NodeId, NodeState, Request, Subject};
+use laminarmq_core::metadata::Operation::{Alter, ClusterAction, Delete, Describe, Read, Write};
+use laminarmq_core::metadata::ResourceType::{Cluster, Topic};
+use laminarmq_core::metadata::{Operation, Permission};
+use serde_json::Value;
+
+#[derive(Debug, Clone, Copy)]
+enum Needs {
+    Right(Right),
+    Login,
+    /// No ACL allows it.
+    NodeKey,
+}
+
+/// Does not compile if a request has no row. [`requests`] must have one of each.
+fn needs(request: &Request) -> Needs {
+    Needs::Right(match request {
+        Request::Describe
+        | Request::Locate
+        | Request::Progress(_)
+        | Request::Disk
+        | Request::Connections { .. }
+        | Request::Token(TokenRequest::List | TokenRequest::Adoption)
+        | Request::Explain(ExplainRequest::Decision(Question {
+            principal: Some(_), ..
+        })) => (Describe, Cluster),
+        Request::Join { .. } => (ClusterAction, Cluster),
+        Request::SetState { .. }
+        | Request::Rebalance { .. }
+        | Request::AlterReplication { .. }
+        | Request::Token(TokenRequest::Add { .. } | TokenRequest::Revoke { .. })
+        | Request::Authority(AuthorityRequest::Rotate { .. } | AuthorityRequest::Activate { .. }) => {
+            (Alter, Cluster)
+        }
+        Request::Discard { .. } => (Delete, Topic),
+        Request::Authority(AuthorityRequest::List)
+        | Request::Explain(ExplainRequest::Decision(Question {
+            principal: None, ..
+        })) => return Needs::Login,
+        Request::Authority(AuthorityRequest::Key { .. } | AuthorityRequest::Progress { .. }) => {
+            return Needs::NodeKey;
+        }
+    })
+}
+
+fn requests() -> Vec<Request> {
+    let (node, number) = (NodeId::new(2).unwrap(), 1);
+    let verifier = TokenVerifier {
+        public: PublicKey([7; 32]),
+        confirmation_key: [8; 32],
+    };
+    vec![
+        Request::Describe,
+        Request::Locate,
+        Request::Join {
+            node: None,
+            address: "127.0.0.1:1".to_owned(),
+            directory: "d".to_owned(),
+        },
+        Request::SetState {
+            node,
+            state: NodeState::Leaving,
+        },
+        Request::Progress(Subject::Cluster),
+        Request::Rebalance {
+            dry_run: true,
+            includes_pinned: false,
+        },
+        Request::AlterReplication {
+            topic: SECRET.to_owned(),
+            replicas: 1,
+            dry_run: true,
+        },
+        Request::Disk,
+        Request::Discard {
+            topic: SECRET.to_owned(),
+            partition: 0,
+            fingerprint: 0,
+        },
+        Request::Connections { before: None },
+        Request::Token(TokenRequest::Add {
+            verifier,
+            lifetime_ms: 60_000,
+        }),
+        Request::Token(TokenRequest::List),
+        Request::Token(TokenRequest::Revoke { id: "x".to_owned() }),
+        Request::Token(TokenRequest::Adoption),
+        Request::Authority(AuthorityRequest::List),
+        Request::Authority(AuthorityRequest::Rotate { number }),
+        Request::Authority(AuthorityRequest::Activate { number }),
+        Request::Authority(AuthorityRequest::Key { number }),
+        Request::Authority(AuthorityRequest::Progress { number }),
+        question(Some("User:admin"), None, Read, "t"),
+        question(None, None, Read, "t"),
+    ]
+}
+
+fn question(
+    principal: Option<&str>,
+    host: Option<&str>,
+    operation: Operation,
+    topic: &str,
+) -> Request {
+    Request::Explain(ExplainRequest::Decision(Question {
+        principal: principal.map(str::to_owned),
+        host: host.map(|it| it.parse().unwrap()),
+        operation: operation as i8,
+        resource_type: Topic as i8,
+        name: topic.to_owned(),
+    }))
+}
+
+/// `None`: the node has closed the connection.
+async fn call(client: &mut Client, request: &Request) -> Option<Result<Value, ControlError>> {
+    client.write(&request.encode()).await;
+    let frame = client.receive_frame().await?;
+    assert!(!has(&frame, SECRET) || has(&request.encode(), SECRET));
+    Some(serde_json::from_slice(&frame).unwrap())
+}
+
+async fn denial(client: &mut Client, request: &Request) -> Option<String> {
+    match call(client, request).await.unwrap() {
+        Err(ControlError::Denied(why)) => Some(why),
+        _ => None,
+    }
+}
+
+#[tokio::test]
+async fn each_control_request_needs_a_login_and_its_right() {
+    let mut world = World::start().await;
+    for request in requests() {
+        let response = call(&mut world.node.connect().await, &request).await;
+        let is_refused = matches!(response, None | Some(Err(ControlError::Denied(_))));
+        assert!(is_refused, "{request:?}: {response:?}");
+        let rights = match needs(&request) {
+            Needs::Right(right) => {
+                world.deny_only(right).await;
+                let why = denial(&mut world.shop, &request).await;
+                let missing = format!("User:shop lacks the right {:?} on {:?}:", right.0, right.1);
+                assert!(
+                    why.is_some_and(|it| it.starts_with(&missing)),
+                    "{request:?}"
+                );
+                vec![right]
+            }
+            Needs::Login => Vec::new(),
+            Needs::NodeKey => {
+                assert!(
+                    denial(&mut world.admin, &request).await.is_some(),
+                    "{request:?}"
+                );
+                continue;
+            }
+        };
+        world.allow_only(&rights).await;
+        assert_eq!(denial(&mut world.shop, &request).await, None, "{request:?}");
+    }
+    world.node.stop().await;
+}
+
+async fn explain(client: &mut Client, request: Request) -> Explanation {
+    serde_json::from_value(call(client, &request).await.unwrap().unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn explanation_names_the_rule_that_decides() {
+    let mut world = World::start().await;
+    let mut from_afar = deny((Write, Topic), "orders");
+    from_afar.host = "192.0.2.0/24".to_owned();
+    world
+        .set_acls(vec![allow((Write, Topic), "*"), from_afar])
+        .await;
+    let (shop, afar) = (Some("User:shop"), Some("192.0.2.7"));
+
+    let own = explain(&mut world.shop, question(shop, None, Describe, "orders")).await;
+    assert!(own.is_allowed && own.is_enforced);
+    assert!(
+        matches!(own.reason, Reason::Rule(it) if it.name == "*" && it.operation == Write as i8)
+    );
+    let none = explain(&mut world.shop, question(None, None, Read, "orders")).await;
+    assert_eq!((none.is_allowed, none.reason), (false, Reason::NoRule));
+
+    let elsewhere = question(shop, afar, Write, "orders");
+    assert!(denial(&mut world.shop, &elsewhere).await.is_some());
+    let denied = explain(&mut world.admin, elsewhere).await;
+    assert!(!denied.is_allowed);
+    assert!(matches!(denied.reason, Reason::Rule(it) if it.permission == Permission::Deny as i8));
+    let admin = explain(&mut world.admin, question(None, None, Write, "orders")).await;
+    assert_eq!(admin.reason, Reason::SuperUser);
+    world.node.stop().await;
+}
