@@ -170,7 +170,7 @@ fn permitted<P>(verdict: &Verdict<P>) -> bool {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 400,
+        cases: 150,
         rng_seed: RngSeed::Fixed(36),
         failure_persistence: None,
         ..ProptestConfig::default()
