@@ -1,8 +1,9 @@
 //! Lists the connections of clients to this node.
 
-use super::RequestContext;
 use super::security::access::{Cluster, Permit, op};
+use super::{Principal, RequestContext};
 use crate::cluster::control::{ClientConnection, ConnectionPage};
+use crate::config::SecurityProtocol;
 use crate::limits::CONNECTIONS_PER_PAGE;
 use crate::net::Activity;
 use std::net::SocketAddr;
@@ -33,6 +34,11 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
     }
     let age = context.node.env.monotonic().saturating_sub(opening.time);
     let listener = &context.node.listeners.of(opening.local).name;
+    let protocol = context.node.config.security.protocol_of(listener);
+    let principal = client
+        .login()
+        .map_or(&Principal::Anonymous, |it| &it.principal);
+    let is_known = client.login().is_some() || protocol == SecurityProtocol::Plaintext;
     Some(ClientConnection {
         peer: canonical(opening.remote),
         local: canonical(opening.local),
@@ -45,8 +51,8 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
         requests: activity.requests(),
         bytes_in: client.bytes_received(),
         bytes_out: client.bytes_sent(),
-        principal: None,
-        protocol: None,
+        principal: Some(principal.to_string()).filter(|_| is_known),
+        protocol: Some(protocol.to_string()),
     })
 }
 

@@ -15,19 +15,14 @@ pub(super) fn user_of(entry: &AclEntry) -> Option<&str> {
     entry.principal.strip_prefix("User:")
 }
 
+/// It consists of sorted slices, because a map for each user and name would take ten times the memory.
 #[derive(Debug, Default)]
-pub struct AclIndex {
-    users: BTreeMap<Box<str>, Types>,
-    everyone: Types,
-}
+pub struct AclIndex(Box<[(Box<str>, ResourceType, Names)]>);
 
-type Types = BTreeMap<ResourceType, Names>;
-
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Names {
     all: Hosts,
-    literals: BTreeMap<Box<str>, Hosts>,
-    /// Sorted by their texts.
+    literals: Box<[(Box<str>, Hosts)]>,
     prefixes: Vec<Prefix>,
 }
 
@@ -42,31 +37,45 @@ struct Prefix {
 #[derive(Debug, Default)]
 struct Hosts {
     any: Rights,
-    ranges: BTreeMap<IpNet, Rights>,
-    /// The prefix lengths of `ranges`.
-    lengths: BTreeSet<u8>,
+    ranges: Box<[(IpNet, Rights)]>,
+    /// The distinct prefix lengths of `ranges`.
+    lengths: Box<[u8]>,
+}
+
+/// An ACL that can match someone.
+struct Rule<'a> {
+    user: &'a str,
+    pattern: &'a ResourcePattern,
+    host: Host,
+    rights: Rights,
 }
 
 impl AclIndex {
     pub fn new(acls: &Acls) -> Self {
-        let mut index = Self::default();
-        for (pattern, entry) in acls.iter() {
-            let (Some(user), Some(host)) = (user_of(entry), parse_host(&entry.host)) else {
-                continue;
-            };
-            let types = match user {
-                WILDCARD => &mut index.everyone,
-                user => index.users.entry(user.into()).or_default(),
-            };
-            let names = types.entry(pattern.resource_type).or_default();
-            names.hosts_of(pattern).add(host, Rights::of(entry));
-        }
-        index
+        let rules = acls.iter().filter_map(|(pattern, entry)| {
+            Some(Rule {
+                user: user_of(entry)?,
+                pattern,
+                host: parse_host(&entry.host)?,
+                rights: Rights::of(entry),
+            })
+        });
+        let mut rules: Vec<_> = rules.collect();
+        rules.sort_by_key(|it| (it.user, it.pattern));
+        let key = |it: &Rule<'_>| it.pattern.resource_type;
+        let runs = rules.chunk_by(|a, b| a.user == b.user && key(a) == key(b));
+        Self(
+            runs.map(|it| (it[0].user.into(), key(&it[0]), Names::new(it)))
+                .collect(),
+        )
     }
 
     fn names(&self, user: &str, resource_type: ResourceType) -> impl Iterator<Item = &Names> {
-        let types = self.users.get(user).into_iter().chain([&self.everyone]);
-        types.filter_map(move |it| it.get(&resource_type))
+        [user, WILDCARD].into_iter().filter_map(move |user| {
+            let wanted = (user, resource_type);
+            let found = self.0.binary_search_by(|it| (&*it.0, it.1).cmp(&wanted));
+            Some(&self.0[found.ok()?].2)
+        })
     }
 
     /// What all ACLs that match allow and deny.
@@ -78,7 +87,7 @@ impl AclIndex {
     ) -> Rights {
         let names = self.names(user, resource_type);
         names.fold(Rights::default(), |all, it| {
-            let literal = it.literals.get(name).map(|it| it.rights(address));
+            let literal = it.literal(name).map(|it| it.rights(address));
             all | it.rights_below(name, address) | literal.unwrap_or_default()
         })
     }
@@ -115,25 +124,34 @@ impl AclIndex {
 }
 
 impl Names {
-    /// Prefixes must arrive in order, as they do from [`Acls::iter`].
-    fn hosts_of(&mut self, pattern: &ResourcePattern) -> &mut Hosts {
-        match (pattern.pattern_type, pattern.name.as_str()) {
-            (PatternType::Literal, WILDCARD) => &mut self.all,
-            (PatternType::Literal, name) => self.literals.entry(name.into()).or_default(),
-            (PatternType::Prefixed, text) => {
-                let last = self.prefixes.last().map(|it| &*it.text);
-                assert!(last <= Some(text), "the ACLs are sorted by their patterns");
-                if last != Some(text) {
-                    self.prefixes.push(Prefix {
-                        text: text.into(),
-                        hosts: Hosts::default(),
-                        parent: self.longest_prefix(text),
-                    });
-                }
-                let last = self.prefixes.last_mut();
-                &mut last.expect("it is the prefix of the pattern").hosts
+    /// The rules are sorted by their patterns.
+    fn new(rules: &[Rule<'_>]) -> Self {
+        let mut names = Self {
+            all: Hosts::default(),
+            literals: Box::default(),
+            prefixes: Vec::new(),
+        };
+        let mut literals = Vec::new();
+        for rules in rules.chunk_by(|a, b| a.pattern == b.pattern) {
+            let (pattern, hosts) = (rules[0].pattern, Hosts::new(rules));
+            match (pattern.pattern_type, pattern.name.as_str()) {
+                (PatternType::Literal, WILDCARD) => names.all = hosts,
+                (PatternType::Literal, name) => literals.push((name.into(), hosts)),
+                (PatternType::Prefixed, text) => names.prefixes.push(Prefix {
+                    text: text.into(),
+                    hosts,
+                    parent: names.longest_prefix(text),
+                }),
             }
         }
+        names.literals = literals.into();
+        names.prefixes.shrink_to_fit();
+        names
+    }
+
+    fn literal(&self, name: &str) -> Option<&Hosts> {
+        let found = self.literals.binary_search_by(|it| (*it.0).cmp(name));
+        Some(&self.literals[found.ok()?].1)
     }
 
     /// A prefix of `name` is also one of all texts between the two, so it is an ancestor of the last text up to `name`.
@@ -157,22 +175,29 @@ impl Names {
 }
 
 impl Hosts {
-    fn add(&mut self, host: Host, rights: Rights) {
-        let all = match host {
-            Host::Any => &mut self.any,
-            Host::Range(range) => {
-                self.lengths.insert(range.prefix_len());
-                self.ranges.entry(range).or_default()
-            }
-        };
-        *all = *all | rights;
+    fn new(rules: &[Rule<'_>]) -> Self {
+        let (mut any, mut ranges) = (Rights::default(), BTreeMap::new());
+        for rule in rules {
+            let all = match rule.host {
+                Host::Any => &mut any,
+                Host::Range(range) => ranges.entry(range).or_default(),
+            };
+            *all = *all | rule.rights;
+        }
+        let lengths: BTreeSet<_> = ranges.keys().map(IpNet::prefix_len).collect();
+        Self {
+            any,
+            ranges: ranges.into_iter().collect(),
+            lengths: lengths.into_iter().collect(),
+        }
     }
 
     fn rights(&self, address: Option<IpAddr>) -> Rights {
         let matching = self.lengths.iter().filter_map(|length| {
             let range = IpNet::new(address?.to_canonical(), *length).ok()?;
-            self.ranges.get(&range.trunc())
+            let found = self.ranges.binary_search_by_key(&range.trunc(), |it| it.0);
+            Some(self.ranges[found.ok()?].1)
         });
-        matching.fold(self.any, |all, it| all | *it)
+        matching.fold(self.any, |all, it| all | it)
     }
 }
