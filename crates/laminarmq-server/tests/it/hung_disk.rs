@@ -16,8 +16,8 @@ use crate::common::{laminarmq, said};
 const SERVE: &str = "serve --cluster-listen 127.0.0.1:0 --shards 2 --flush-threads 1 \
                      --rebalance-delay none --leader-rebalance-delay 1s";
 
-/// Starts a node on which these calls hang for the log of `t-0`, after the first few.
-fn faulty(directory: &Path, calls: &str, http: u16) -> Broker {
+/// Runs the binary so that these calls hang for the log of `t-0`, after the first few.
+pub(crate) fn traced(directory: &Path, calls: &str) -> Command {
     let directory = directory.canonicalize().expect("it exists");
     let mut command = Command::new("strace");
     command.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e"]);
@@ -25,17 +25,22 @@ fn faulty(directory: &Path, calls: &str, http: u16) -> Broker {
     let log = directory.join("data/topics/t-0/00000000000000000001.log");
     command.arg("-P").arg(log);
     command.arg(laminarmq(&directory).get_program());
+    command.current_dir(directory).stdin(Stdio::null());
+    command
+}
+
+fn faulty(directory: &Path, calls: &str, http: u16) -> Broker {
+    let mut command = traced(directory, calls);
     command.args(SERVE.split_whitespace());
     command.args(["--http", &format!("127.0.0.1:{http}")]);
-    command.current_dir(directory).stdin(Stdio::null());
     Broker::start_with(&mut command, "127.0.0.1:0")
 }
 
 /// The strace of a node. Dropping it ends the fault.
-struct Fault(Pid);
+pub(crate) struct Fault(Pid);
 
 impl Fault {
-    fn of(node: &Broker) -> Self {
+    pub(crate) fn of(node: &Broker) -> Self {
         let status = fs::read_to_string(format!("/proc/{}/status", node.process.pid()));
         let status = status.expect("the node runs");
         let tracer = status.lines().find_map(|it| it.strip_prefix("TracerPid:"));

@@ -47,7 +47,7 @@ pub(crate) async fn forward(
 ) -> Option<Answer> {
     let cluster = context.node.cluster.as_ref();
     let cluster = cluster.filter(|it| is_forwarded(request) && it.slow_disks.is_own_hung())?;
-    let authorizer = &context.node.security.access.authorizer;
+    let authorizer = &context.node.security.authorizer;
     let principal = &context.caller.principal;
     let mut request = Forwarded {
         listener: context.listener().name.clone(),
@@ -76,7 +76,7 @@ pub(crate) fn responder(
 }
 
 async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
-    let authorizer = &node.security.access.authorizer;
+    let authorizer = &node.security.authorizer;
     let principal = match forwarded.login {
         Some(it) if it.enforcement == authorizer.enforcement_for(&it.principal) => it.principal,
         Some(_) => return None,

@@ -1,35 +1,14 @@
 //! Asks the authorizer for permits, counts denials, and writes them and the allowed changes to the audit log.
 
-use super::Setup;
 use super::audit::{self, Event, Outcome};
 use crate::cluster::control::ControlError;
-use crate::config::AclMode;
 use crate::services::RequestContext;
-use laminarmq_core::access::{Authorizer, Enforcement, Op, Principal, Resource, Subject, Verdict};
 pub(crate) use laminarmq_core::access::{
     Cluster, Denied, Group, Permit, Topic, TransactionalId, op,
 };
+use laminarmq_core::access::{Enforcement, Op, Principal, Resource, Subject, Verdict};
 use laminarmq_core::metadata::{Image, Operation};
 use std::sync::Arc;
-
-#[derive(Debug)]
-pub(crate) struct Access {
-    pub(crate) authorizer: Authorizer,
-}
-
-impl Access {
-    #[expect(clippy::unnecessary_wraps, reason = "like the other parts")]
-    pub(super) fn new(setup: Setup<'_>) -> Result<Self, String> {
-        let security = &setup.config.security;
-        let enforcement = match (setup.config.has_logins(), security.acl_mode) {
-            (false, _) => Enforcement::Off,
-            (true, AclMode::Log) => Enforcement::Log,
-            (true, AclMode::Enforce) => Enforcement::Enforce,
-        };
-        let authorizer = Authorizer::new(enforcement, security.super_users.clone());
-        Ok(Self { authorizer })
-    }
-}
 
 impl From<Denied> for ControlError {
     fn from(denied: Denied) -> Self {
@@ -97,7 +76,7 @@ impl RequestContext<'_> {
 
     /// The latest metadata, if permits that were obtained with `image` may no longer be valid.
     pub(crate) fn acls_changed_since(self, image: &Image) -> Option<Arc<Image>> {
-        if self.node.security.access.authorizer.enforcement() == Enforcement::Off {
+        if self.node.security.authorizer.enforcement() == Enforcement::Off {
             return None;
         }
         let latest = self.node.image.borrow();
@@ -107,7 +86,7 @@ impl RequestContext<'_> {
 
     /// The operations that the caller may perform, as Kafka's bit field.
     pub(crate) fn operations(self, resource: &impl Resource) -> i32 {
-        let (authorizer, image) = (&self.node.security.access.authorizer, self.node.image());
+        let (authorizer, image) = (&self.node.security.authorizer, self.node.image());
         let operations = authorizer.operations(image.acl_index(), self.subject(), resource);
         operations.bits()
     }
@@ -127,7 +106,7 @@ impl RequestContext<'_> {
         operation: O,
         resource: R,
     ) -> Verdict<Permit<O, R>> {
-        let authorizer = &self.node.security.access.authorizer;
+        let authorizer = &self.node.security.authorizer;
         authorizer.authorize(image.acl_index(), self.subject(), operation, resource)
     }
 

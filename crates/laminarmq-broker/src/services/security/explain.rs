@@ -29,7 +29,7 @@ pub(crate) fn handle(
         principal: &principal,
         address: host,
     };
-    let authorizer = &context.node.security.access.authorizer;
+    let authorizer = &context.node.security.authorizer;
     let reason = authorizer.explain(&context.node.image(), subject, operation, resource);
     Ok(Explanation {
         principal: principal.to_string(),

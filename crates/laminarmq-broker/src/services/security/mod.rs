@@ -8,14 +8,14 @@ pub(crate) mod authorities;
 pub(crate) mod explain;
 pub(crate) mod logins;
 pub(crate) mod quotas;
+mod setup;
 pub(crate) mod throttles;
 pub(crate) mod tokens;
 pub(crate) mod users;
 
-use crate::base::env::Env;
-use crate::config::{BrokerConfig, Memory};
-use crate::metrics::Metrics;
 use crate::net::tls::ServerTls;
+use laminarmq_core::access::Authorizer;
+pub(crate) use setup::Setup;
 use std::sync::Arc;
 
 /// What all connections of a node share.
@@ -23,18 +23,9 @@ use std::sync::Arc;
 pub(crate) struct Security {
     pub(crate) tls: Arc<ServerTls>,
     pub(crate) logins: logins::Logins,
-    pub(crate) access: access::Access,
+    pub(crate) authorizer: Authorizer,
     pub(crate) throttles: throttles::Throttles,
     pub(crate) audit: audit::Audit,
-}
-
-/// What the parts of [`Security`] are made from. The data directory is open and locked.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Setup<'a> {
-    pub(crate) config: &'a BrokerConfig,
-    pub(crate) env: &'a Env,
-    pub(crate) memory: &'a Memory,
-    pub(crate) metrics: &'a Arc<Metrics>,
 }
 
 impl Security {
@@ -43,7 +34,7 @@ impl Security {
         Ok(Self {
             tls,
             logins: logins::Logins::new(setup)?,
-            access: access::Access::new(setup)?,
+            authorizer: setup.authorizer(),
             throttles: throttles::Throttles::new(setup)?,
             audit: audit::Audit::new(setup)?,
         })

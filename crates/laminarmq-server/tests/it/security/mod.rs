@@ -1,5 +1,6 @@
 //! Secured brokers and the commands for them.
 
+mod access;
 mod administration;
 mod certificates;
 mod common;

@@ -124,7 +124,7 @@ async fn denied_batch_neither_blocks_nor_reorders_its_producer() {
     assert_eq!(early.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     for sequence in 1..=2 {
         let response = world.shop.produce(SECRET, 1, stamped(id, sequence)).await;
-        assert_eq!(response.base_offset, sequence.into());
+        assert_eq!(response.base_offset, i64::from(sequence));
     }
     // Without acknowledgements, closing is the only way to tell the client.
     world
