@@ -29,19 +29,12 @@ class Cluster:
             node.address = listen(self.plain[number], self.secure[number])
             self.more()
             node.start()
-            common.eventually("replicas in sync", lambda number=number: is_in_sync(health_at[number]))
+            common.eventually("a healthy cluster", lambda at=health_at[number]: common.succeeds(at, "cluster", "health"))
             self.more()
 
     def more(self):
         for writer in self.writers:
             writer.more()
-
-
-def is_in_sync(address):
-    """Health also names an adoption that is not complete."""
-    return "--join-token-file" in (report := common.run(address, "cluster", "health", status=None)) and (
-        "in sync" not in report and "respond" not in report
-    ) or common.succeeds(address, "cluster", "health")
 
 
 def describes_cluster(port):
