@@ -7,7 +7,7 @@ use std::time::Duration;
 /// Maximum number of ACLs, filters, users or credentials in one request, as in Kafka.
 pub(crate) const ADMIN_ENTRIES_MAX: usize = 10_000;
 
-/// How long a change may take. These requests have no timeout of their own, and clients give up after 30 seconds.
+/// How long a change may take. These requests have no timeout of their own, and clients time out after 30 seconds.
 pub(crate) const ADMIN_CHANGE_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Maximum length of the name of a resource in an ACL, and of a user, which may be the subject of a certificate.

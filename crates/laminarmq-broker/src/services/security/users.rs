@@ -2,12 +2,13 @@
 
 use super::access::{Cluster, Permit, op};
 use super::administration::{AdminError, Entry, catch_up, commit_all};
+use super::logins::{credential_of_salted, hash_of};
 use crate::services::RequestContext;
 use laminarmq_core::metadata::{
     CredentialChanges, OPERATOR_PREFIX, SALT_BYTES_MAX, ScramCredential, ScramMechanism,
     SecurityCommand, USER_BYTES_MAX, USER_NAME_BYTES_MAX, UserCommand, Users,
 };
-use laminarmq_security::sasl::scram::{Credential, Hash, ITERATIONS_MAX, ITERATIONS_MIN};
+use laminarmq_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
 use std::collections::BTreeMap;
 
 /// A result for each distinct user, by name.
@@ -149,25 +150,20 @@ fn credential(
     if !(1..=SALT_BYTES_MAX).contains(&salted.salt.len()) {
         return unacceptable(format!("the salt must have 1 to {SALT_BYTES_MAX} bytes"));
     }
-    let hash = match mechanism {
-        ScramMechanism::Sha256 => Hash::Sha256,
-        ScramMechanism::Sha512 => Hash::Sha512,
-    };
     // No password could match one of another length, but anybody could log in with an empty one.
-    let bytes = hash.output_bytes();
+    let bytes = hash_of(mechanism).output_bytes();
     if salted.password.len() != bytes {
         return unacceptable(format!(
             "the salted password of {} must have {bytes} bytes",
             name_of(mechanism)
         ));
     }
-    let derived = Credential::from_salted_password(hash, salted.password, salted.salt, iterations);
-    Ok(ScramCredential {
+    Ok(credential_of_salted(
+        mechanism,
+        salted.password,
+        salted.salt,
         iterations,
-        salt: derived.salt,
-        stored_key: derived.stored_key,
-        server_key: derived.server_key,
-    })
+    ))
 }
 
 fn name_of(mechanism: ScramMechanism) -> &'static str {

@@ -123,7 +123,7 @@ impl Users {
         self.has_first_admin
     }
 
-    /// The salts of unknown users are derived from it. It is the same on all nodes, so that they cannot be told from real ones.
+    /// The salts of unknown users are derived from it. It is the same on all nodes, so that they look like real ones.
     pub fn decoy_key(&self) -> Option<&[u8; 32]> {
         self.decoy_key.as_ref()
     }
