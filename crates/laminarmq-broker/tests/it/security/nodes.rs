@@ -308,9 +308,10 @@ async fn a_recovered_cluster_gets_new_keys_with_the_secret() {
         directory: old.home.path().join("recovered"),
         nodes: [1, 2].map(|it| NodeId::new(it).unwrap()).into(),
     };
+    let directories = target.directories();
     let plan = RecoveryPlan::prepare(&[old.directory(1)], target, Env::system(), &|_| {}).unwrap();
     plan.write(&|_| {}).unwrap();
-    for (node, path) in plan.directories() {
+    for (node, path) in directories {
         fs::rename(path, nodes.directory(node.get())).unwrap();
     }
     nodes.cluster_id = plan.cluster_id().to_owned();
