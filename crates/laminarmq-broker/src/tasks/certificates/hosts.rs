@@ -23,6 +23,7 @@ pub(super) fn all(config: &BrokerConfig) -> Vec<String> {
     let hosts = addresses.into_iter().flatten().map(|it| it.host);
     let (wildcards, mut hosts): (Vec<_>, Vec<_>) = hosts.partition(is_wildcard);
     hosts.extend(["localhost", "127.0.0.1", "::1"].map(String::from));
+    hosts.extend(config.security.certificate_names.iter().cloned());
     if !wildcards.is_empty() {
         hosts.extend(of_machine());
     }

@@ -139,12 +139,16 @@ async fn a_node_renews_its_certificate_and_follows_its_names() {
     assert_eq!(first.hosts, ["127.0.0.1", "::1", "localhost"]);
 
     let node = restart(node, |config| {
-        config.advertise = Some("MQ.example:9092".parse().unwrap())
+        config.advertise = Some("MQ.example:9092".parse().unwrap());
+        config
+            .security
+            .certificate_names
+            .insert("service".to_owned());
     })
     .await;
     assert_eq!(
         issued(&node).hosts,
-        ["127.0.0.1", "::1", "localhost", "mq.example"]
+        ["127.0.0.1", "::1", "localhost", "mq.example", "service"]
     );
 
     let lifetime = Duration::from_secs(1);
