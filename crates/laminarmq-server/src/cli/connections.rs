@@ -29,6 +29,8 @@ id and software themselves. IN and OUT are the bytes that the node has received 
 enum ListError {
     #[error("{0}")]
     Unavailable(String),
+    #[error("{0}")]
+    Denied(String),
     #[error("no response within {} s", .0.as_secs())]
     Timeout(Duration),
     #[error("its version cannot list connections")]
@@ -40,9 +42,8 @@ enum ListError {
 impl From<ControlError> for ListError {
     fn from(error: ControlError) -> Self {
         match error {
-            ControlError::Unavailable(reason) | ControlError::Denied(reason) => {
-                Self::Unavailable(reason)
-            }
+            ControlError::Unavailable(reason) => Self::Unavailable(reason),
+            ControlError::Denied(reason) => Self::Denied(reason),
             // Only nodes that do not know the request reject it.
             ControlError::Refused(_) => Self::TooOld,
         }
@@ -62,6 +63,8 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
     for (node, listed) in list_all(nodes, client.options()).await {
         match listed {
             Ok(listed) => connections.extend(listed.into_iter().map(|it| (node, it))),
+            // All nodes have the same users and ACLs.
+            Err(ListError::Denied(reason)) => return Err(Failure::failed(reason)),
             Err(error) => {
                 needs_upgrade |= matches!(error, ListError::TooOld);
                 gaps.node(node, &error);

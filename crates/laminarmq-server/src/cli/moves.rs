@@ -4,7 +4,6 @@ use laminarmq_client::BrokerAddress;
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_broker::HostPort;
 use laminarmq_broker::control::{
     ControlError, Description, LEVEL, PartitionMove, Remaining, Request, Subject,
 };
@@ -41,11 +40,6 @@ pub(super) struct MoveArgs {
 pub(super) struct Control {
     client: Client,
     addresses: Vec<BrokerAddress>,
-}
-
-pub(super) fn for_control(broker: &BrokerAddress) -> HostPort {
-    let BrokerAddress { host, port } = broker.clone();
-    HostPort { host, port }
 }
 
 /// Describes the nodes, if the broker is a part of a cluster that has a registry.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_broker::control::{self, Description, Registry, Request};
+use laminarmq_broker::control::{Description, Registry, Request};
 use laminarmq_client::{Client, Node};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
 use super::Silent;
+use crate::cli::brokers::control;
 use crate::cli::moves;
 
 /// An address that stands for several nodes.
@@ -33,19 +34,6 @@ impl SharedAddress {
 }
 
 /// Asks which node is at each advertised address. Different names may lead to the same one.
-pub(super) async fn responders(nodes: &[Node], silent: &Silent) -> BTreeMap<i32, i32> {
-    let mut asking = JoinSet::new();
-    for node in nodes.iter().filter(|it| !silent.contains_key(&it.id)) {
-        let (id, address) = (node.id, moves::for_control(&node.address));
-        asking.spawn(async move {
-            let response = control::call::<Description>(&address, &Request::Describe).await;
-            Some((id, response.ok()?.0.node.get()))
-        });
-    }
-    asking.join_all().await.into_iter().flatten().collect()
-}
-
-/// Asks which node is at each advertised address. Different names may lead to the same one.
 pub(super) async fn who_responds(
     client: &Client,
     nodes: &[Node],
@@ -55,12 +43,8 @@ pub(super) async fn who_responds(
     for node in nodes.iter().filter(|it| !silent.contains_key(&it.id)) {
         let (client, id, address) = (client.clone(), node.id, node.address.clone());
         asking.spawn(async move {
-            let response = crate::cli::brokers::control::call::<Description>(
-                &client,
-                &address,
-                &Request::Describe,
-            )
-            .await;
+            let response =
+                control::call::<Description>(&client, &address, &Request::Describe).await;
             Some((id, response.ok()?.node.get()))
         });
     }
