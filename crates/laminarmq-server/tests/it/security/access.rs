@@ -70,7 +70,7 @@ fn is_denied(node_port: &str, request: &Request) -> bool {
 }
 
 #[test]
-fn secured_node_tells_plain_nodes_only_where_the_others_are() {
+fn secured_node_serves_plain_nodes_only_locate_and_describe() {
     let port = free_port_block(2);
     let [first_port, second_port] = [port, port + 1].map(|it| format!("127.0.0.1:{it}"));
     let first = Machine::new().serve(&["--cluster-listen", &first_port]);

@@ -159,7 +159,7 @@ async fn rights_for_the_cluster_open_no_records_and_none_changes_an_internal_top
 }
 
 #[tokio::test]
-async fn log_mode_serves_what_it_would_deny_and_records_it() {
+async fn log_mode_serves_and_records_denied_requests() {
     let mut world = World::start_with(|it| it.security.acl_mode = AclMode::Log).await;
     assert_eq!(values(&world.shop.fetch(SECRET, 0, 0).await), ["secret"]);
     let listing = world.shop.ask(12, &metadata_request(None, 12)).await;
