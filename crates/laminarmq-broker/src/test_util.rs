@@ -10,6 +10,7 @@ use tokio::io::AsyncRead;
 use tokio::sync::Semaphore;
 
 use crate::cluster::peer;
+use crate::http::Authorization;
 use crate::kafka::connections::frame::FrameReader;
 use crate::kafka::connections::login::exchange::{Exchange, Step};
 use crate::limits::{BYTES_IN_FLIGHT_DEFAULT, IDLE_DEFAULT};
@@ -95,4 +96,13 @@ pub fn login_steps(frames: impl IntoIterator<Item = Bytes>) -> Vec<&'static str>
         }
     }
     steps
+}
+
+/// Parses the value of HTTP's header `Authorization`. Returns the user and the password, or only a token.
+#[must_use]
+pub fn http_credentials(value: &[u8]) -> Option<(Option<String>, String)> {
+    Some(match Authorization::parse(value)? {
+        Authorization::Basic { user, password } => (Some(user), password.expose().to_owned()),
+        Authorization::Bearer(token) => (None, token.expose().to_owned()),
+    })
 }
