@@ -6,7 +6,6 @@ use crate::http::{AppState, HttpServer};
 use crate::limits::RESOLVE_WAIT_ALONE;
 use crate::net::{ListenError, Port};
 use crate::startup::error::StartError;
-use crate::startup::secured;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +25,6 @@ impl Ports {
         state: &Arc<AppState>,
         http_connections: usize,
     ) -> Result<Self, StartError> {
-        secured::before_start(config).await?;
         // For a single-node broker, a name that does not resolve may be a typing error. A node of a cluster
         // retries without a limit, as it does while it waits for the other nodes.
         let patience = match config.cluster {
