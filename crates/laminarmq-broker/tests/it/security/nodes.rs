@@ -99,8 +99,7 @@ fn key_of(nodes: &Nodes, node: i32) -> NodeKey {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_valid_token_admits_a_node() {
-    let mut nodes = Nodes::new(0);
-    nodes.start(&[1], With::NoPass).await;
+    let mut nodes = Nodes::founded(1, With::NoPass).await;
     let (token, foreign) = (nodes.token().await, Pass::generate().1);
     let (revoked, revoked_id) = nodes.token_for(3_600_000).await;
     nodes.revoke(revoked_id).await;
@@ -262,16 +261,16 @@ async fn a_removed_node_stops_and_does_not_return() {
         "was removed",
     );
     removed.shutdown().await.unwrap_err();
+    assert_has(&refusal(nodes.config(2, SECRET)).await, "was removed");
+    fs::remove_dir_all(nodes.directory(2)).unwrap();
+    let again = joining(nodes.config(2, SECRET), nodes.node_port(1), Some(2));
+    assert_has(&refusal(again).await, "was removed");
     for link_from in [0, 2] {
         assert_eq!(
             greet(nodes.node_port(1), &key, link_from, None).await.0,
             Verdict::Removed
         );
     }
-    assert_has(&refusal(nodes.config(2, SECRET)).await, "was removed");
-    fs::remove_dir_all(nodes.directory(2)).unwrap();
-    let again = joining(nodes.config(2, SECRET), nodes.node_port(1), Some(2));
-    assert_has(&refusal(again).await, "was removed");
     nodes.stop_all().await;
 }
 

@@ -41,7 +41,7 @@ pub(super) struct Nodes {
     /// For each node: for nodes, for clients, and for clients with TLS.
     addresses: Vec<SocketAddr>,
     certificates: Certificates,
-    /// Those with the ids up to this one have `--cluster`, and the others `--join`.
+    /// Those with the ids up to this one have `--cluster`, and the others `--join`. A sole founder needs neither.
     founders: i32,
     pub(super) cluster_id: String,
     pub(super) running: BTreeMap<i32, Running>,
@@ -104,7 +104,7 @@ impl Nodes {
             node: NodeId::new(node).unwrap(),
             peer: host_port(self.node_port(node)),
         };
-        if node <= self.founders {
+        if node <= self.founders && self.founders > 1 {
             config.cluster = Some(ClusterConfig {
                 node: member(node).node,
                 members: (1..=self.founders).map(member).collect(),
