@@ -187,7 +187,7 @@ fn concurrent_writers_lose_no_profile() {
 fn an_edited_file_keeps_its_unknown_keys_and_its_link() {
     let user = User::new();
     let text =
-        "\u{feff}# mine\r\nlater = 1\r\n[profiles.a]\r\nbrokers = 'x:1'\r\npassword = 'p#'\r\n";
+        "\u{feff}# mine\r\nlater = 1\r\n[profiles.a]\r\nbrokers = 'x:1'\r\nfuture = 'p#'\r\n";
     user.write(text);
     let target = user.0.path().join("dotfile");
     fs::rename(user.file(), &target).unwrap();
@@ -195,8 +195,7 @@ fn an_edited_file_keeps_its_unknown_keys_and_its_link() {
     let stderr = user.exits(0, "profile create a -b y:2 --replace").stderr;
     assert!(stderr.contains("comments are not kept"), "{stderr}");
     assert_eq!(user.exits(0, "profile use a").stderr, "");
-    let want =
-        "current = \"a\"\nlater = 1\n\n[profiles.a]\nbrokers = [\"y:2\"]\npassword = \"p#\"\n";
+    let want = "current = \"a\"\nlater = 1\n\n[profiles.a]\nbrokers = [\"y:2\"]\nfuture = \"p#\"\n";
     assert_eq!(fs::read_to_string(target).unwrap(), want);
     let backup = fs::read_to_string(user.file().with_added_extension("bak")).unwrap();
     assert!(backup.starts_with("# mine"), "{backup}");
@@ -206,7 +205,7 @@ fn an_edited_file_keeps_its_unknown_keys_and_its_link() {
 fn an_invalid_file_stops_only_commands_that_need_it() {
     let user = User::new();
     let [unused] = unused_addresses();
-    let text = "[profiles.a]\npassword = secret\n";
+    let text = "[profiles.a]\nfuture = secret\n";
     user.write(text);
     for line in ["topic list --profile a", "profile create b -b x:1"] {
         let stderr = user.exits(2, line).stderr;
