@@ -3,7 +3,7 @@
 use crate::kafka::handlers::error_codes::{denied, move_code};
 use crate::services::RequestContext;
 use crate::services::membership::start_moves;
-use crate::services::security::access::{Cluster, op};
+use crate::services::security::access::{Cluster, Denied, op};
 use laminarmq_core::metadata::{MoveError, Topic, TopicPartition, plan_move};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::alter_partition_reassignments::{
@@ -88,13 +88,7 @@ pub(in crate::kafka) async fn alter(
     let detail = format!("topics={}", topics.join(","));
     let permit = match context.permit_for(op::Alter, Cluster, &detail) {
         Ok(permit) => permit,
-        Err(error) => {
-            return AlterPartitionReassignmentsResponse {
-                error_code: denied(&error),
-                error_message: Some(error.to_string()),
-                ..AlterPartitionReassignmentsResponse::default()
-            };
-        }
+        Err(error) => return refused(request.topics, &error),
     };
     let image = context.node.image();
     let plan = |topic: &str, wanted: &ReassignablePartition| {
@@ -140,6 +134,25 @@ pub(in crate::kafka) async fn alter(
     AlterPartitionReassignmentsResponse {
         responses: request.topics.into_iter().map(topic).collect(),
         allow_replication_factor_change: request.allow_replication_factor_change,
+        ..AlterPartitionReassignmentsResponse::default()
+    }
+}
+
+/// Java clients expect each requested partition in the response.
+fn refused(topics: Vec<ReassignableTopic>, error: &Denied) -> AlterPartitionReassignmentsResponse {
+    let partition = |it: ReassignablePartition| ReassignablePartitionResponse {
+        partition_index: it.partition_index,
+        error_code: denied(error),
+        error_message: None,
+    };
+    let responses = topics.into_iter().map(|it| ReassignableTopicResponse {
+        name: it.name,
+        partitions: it.partitions.into_iter().map(partition).collect(),
+    });
+    AlterPartitionReassignmentsResponse {
+        error_code: denied(error),
+        error_message: Some(error.to_string()),
+        responses: responses.collect(),
         ..AlterPartitionReassignmentsResponse::default()
     }
 }

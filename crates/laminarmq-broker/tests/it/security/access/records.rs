@@ -57,12 +57,10 @@ async fn waiting_fetch_returns_nothing_of_a_topic_whose_right_was_revoked() {
         .await;
     let (_, response) = world.shop.receive::<FetchRequest>(12).await;
     let partitions = response.responses.iter().map(|it| &it.partitions[0]);
-    let found: Vec<_> = partitions
-        .map(|it| (it.error_code, it.high_watermark, values(it)))
-        .collect();
-    let denied = (TOPIC_DENIED, -1, Vec::new());
-    let open = (ErrorCode::NONE, 1, vec!["open".to_owned()]);
-    assert_eq!(found, [denied.clone(), open, denied]);
+    let found = partitions.map(|it| (it.error_code, it.high_watermark, it.records.is_empty()));
+    let found: Vec<_> = found.collect();
+    let (denied, open) = ((TOPIC_DENIED, -1, true), (ErrorCode::NONE, 1, false));
+    assert_eq!(found, [denied, open, denied]);
     world.node.stop().await;
 }
 

@@ -118,6 +118,16 @@ async fn each_topic_of_a_request_has_its_own_result() {
     ];
     assert_eq!(results.collect::<Vec<_>>(), expected);
 
+    let partitions = [alter_partition_reassignments::ReassignablePartition::default()];
+    let topic = new!(alter_partition_reassignments::ReassignableTopic {
+        name: "d",
+        partitions: partitions
+    });
+    let request = new!(AlterPartitionReassignmentsRequest { topics: [topic] });
+    let response = world.shop.ask(0, &request).await;
+    let code = response.responses[0].partitions[0].error_code;
+    assert_eq!(code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+
     world.allow_only(&[(Delete, Cluster)]).await;
     let names = ["a", "b"].map(str::to_owned);
     let request = new!(DeleteTopicsRequest {
