@@ -205,7 +205,7 @@ fn an_edited_file_keeps_its_unknown_keys_and_its_link() {
 fn an_invalid_file_stops_only_commands_that_need_it() {
     let user = User::new();
     let [unused] = unused_addresses();
-    let text = "[profiles.a]\nfuture = secret\n";
+    let text = "[profiles.a]\npassword = secret\n";
     user.write(text);
     for line in ["topic list --profile a", "profile create b -b x:1"] {
         let stderr = user.exits(2, line).stderr;
