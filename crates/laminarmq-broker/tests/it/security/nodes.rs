@@ -8,6 +8,7 @@ use cluster::{Nodes, SECRET, With, host_port, refusal, try_produce};
 use laminarmq_broker::control::tokens::{Adoption, TokenInfo, TokenRequest};
 use laminarmq_broker::control::{self, ControlError, NodeState, Request};
 use laminarmq_broker::{Broker, BrokerConfig, Env, NodeId, RecoveryPlan, RecoveryTarget};
+use laminarmq_kafka::ErrorCode;
 use laminarmq_security::node::{Greeting, NodeKey, Pass, Verdict};
 use laminarmq_security::{Secret, Stream};
 use serde_json::Value;
@@ -128,6 +129,7 @@ async fn only_a_valid_token_admits_a_node() {
 async fn the_port_for_nodes_serves_nothing_before_the_proof() {
     let mut nodes = Nodes::founded(1, With::NoPass).await;
     let (port, token, key) = (nodes.node_port(1), nodes.token().await, NodeKey::generate());
+    let cluster_id = nodes.running[&1].cluster_id().to_owned();
     let join = Request::Join {
         node: None,
         address: "127.0.0.1:1".to_owned(),
@@ -135,7 +137,7 @@ async fn the_port_for_nodes_serves_nothing_before_the_proof() {
     };
     for request in [Request::Locate, Request::Describe, Request::Disk, join] {
         match plaintext(port, &request).await {
-            Err(ControlError::Denied(text)) => assert!(!text.contains(&nodes.cluster_id)),
+            Err(ControlError::Denied(text)) => assert!(!text.contains(&cluster_id)),
             other => panic!("{request:?}: {other:?}"),
         }
     }
@@ -144,7 +146,7 @@ async fn the_port_for_nodes_serves_nothing_before_the_proof() {
         assert_eq!(verdict, Verdict::Unknown);
         assert_eq!(read_rest(&mut stream).await, "");
     }
-    for (request, response) in [("Describe", nodes.cluster_id.as_str()), ("Disk", "Denied")] {
+    for (request, response) in [("Describe", cluster_id.as_str()), ("Disk", "Denied")] {
         let (_, mut stream) = greet(port, &key, 0, Some(&token)).await;
         let request = format!(r#"{{"Control":"{request}"}}"#);
         stream
@@ -392,9 +394,12 @@ async fn a_running_cluster_adopts_keys_and_no_restart_undoes_it() {
     in_time("the records", async {
         for node in (1..=3).cycle() {
             let mut client = Client::connect(nodes.client_port(node)).await;
-            let values = common::values(&client.fetch("t", 0, 0).await);
-            if written.iter().all(|it| values.contains(it)) {
-                return;
+            let read = client.fetch("t", 0, 0).await;
+            if read.error_code == ErrorCode::NONE {
+                let values = common::values(&read);
+                if written.iter().all(|it| values.contains(it)) {
+                    return;
+                }
             }
             pause().await;
         }
