@@ -1,6 +1,5 @@
 //! The description of a client connection: its addresses, the names that the client reports, and its traffic.
 
-use crate::config::SecurityProtocol;
 use crate::limits::{CLIENT_ID_BYTES_KEPT, CLIENT_SOFTWARE_BYTES_KEPT};
 use laminarmq_core::access::Principal;
 use laminarmq_security::sasl::Mechanism;
@@ -33,7 +32,6 @@ pub(crate) struct Opening {
 #[derive(Debug)]
 pub(crate) struct LoginInfo {
     pub(crate) principal: Principal,
-    pub(crate) protocol: SecurityProtocol,
     pub(crate) mechanism: Option<Mechanism>,
 }
 

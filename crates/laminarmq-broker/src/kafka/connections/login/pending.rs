@@ -60,7 +60,6 @@ pub(crate) async fn establish(
     }
     let mut login = LoginInfo {
         principal: Principal::Anonymous,
-        protocol,
         mechanism: None,
     };
     if let Some(proof) = &proof {

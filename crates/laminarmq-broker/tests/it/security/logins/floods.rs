@@ -44,7 +44,7 @@ async fn connections_without_a_login_displace_only_each_other() {
 #[tokio::test]
 async fn an_address_has_a_limit_of_connections() {
     let node = Secured::start_with(Plaintext, |it| {
-        it.security.connections_per_address = Some(2)
+        it.security.connections_per_address = Some(2);
     });
     let node = node.await;
     let (mut first, mut second) = (node.connect().await, node.connect().await);
