@@ -37,6 +37,12 @@ fuzz/run --same 60000
 # The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
 LONG_TESTS = "LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::"
 
+FROM_BAB95BA = """
+old=$(ci/drills/build-release bab95ba)
+OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
+OLD_BIN=$old ci/security/run adoption
+"""
+
 # "test-programs" builds it.
 DISK_DRILL = '"$CARGO_TARGET_DIR/debug/disk-drill" '
 
@@ -106,12 +112,7 @@ LONG = [
         "tools",
         "release-090c0b5",
     ),
-    waits(
-        "upgrade-bab95ba",
-        "old=$(ci/drills/build-release bab95ba); OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade; OLD_BIN=$old ci/security/run adoption",
-        "tools",
-        "release-bab95ba",
-    ),
+    waits("upgrade-bab95ba", FROM_BAB95BA, "tools", "release-bab95ba"),
     # Their tests have deadlines, and must run with the binaries of the mutants.
     waits("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", "tools", "test-programs", weight=2),
     computes("fuzz", FUZZ),

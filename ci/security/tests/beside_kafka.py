@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 import applications
 import clients
 import common
-import secured
 from confluent_kafka import Producer
 from secured import Authority, Login, properties, trust, want, write
 from testbed import Testbed, java

@@ -65,7 +65,7 @@ def main(directory):
     address = node.address
     login = Login("shop", secured.set_password(address, "shop", directory), secured.ca_of(node))
     secured.allow(address, "shop", "--operation", "all", "--topic-prefix", "check-", "--group-prefix", "group-")
-    secured.allow(address, "shop", "--operation", "read", "--group", "unused")
+    secured.allow(address, "shop", "--operation", "read", "--group", "unused", "--group-prefix", "read-")
     for topic in ("check-empty", "secret"):
         common.run(address, "topic", "create", topic)
     os.environ["CLIENT_LOGIN"] = login.for_adapter()
