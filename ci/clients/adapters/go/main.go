@@ -59,6 +59,13 @@ func main() {
 	if len(os.Args) != 3 || clients[os.Args[1]] == nil {
 		log.Fatal("usage: adapter kafka-go|franz-go|sarama BROKER")
 	}
+	// Sarama connects at once. Its error is clearer without a stack trace.
+	defer func() {
+		if err := recover(); err != nil {
+			log.SetFlags(0)
+			log.Fatal(err)
+		}
+	}()
 	received := &inbox{}
 	client := clients[os.Args[1]](os.Args[2], received)
 	client["poll"] = func(a args) any {
