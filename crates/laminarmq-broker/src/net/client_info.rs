@@ -2,7 +2,6 @@
 
 use crate::limits::{CLIENT_ID_BYTES_KEPT, CLIENT_SOFTWARE_BYTES_KEPT};
 use laminarmq_core::access::Principal;
-use laminarmq_security::sasl::Mechanism;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +11,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(crate) struct ClientInfo {
     opening: OnceLock<Opening>,
-    login: OnceLock<LoginInfo>,
+    login: OnceLock<Principal>,
     id: OnceLock<String>,
     software: OnceLock<Software>,
     bytes_received: AtomicU64,
@@ -28,13 +27,6 @@ pub(crate) struct Opening {
     pub(crate) time: Duration,
 }
 
-/// How the client of a listener with TLS or SASL has connected.
-#[derive(Debug)]
-pub(crate) struct LoginInfo {
-    pub(crate) principal: Principal,
-    pub(crate) mechanism: Option<Mechanism>,
-}
-
 /// The library of a client, from its ApiVersions request.
 #[derive(Debug)]
 pub(crate) struct Software {
@@ -47,7 +39,7 @@ impl ClientInfo {
         self.opening.set(opening).expect("a connection opens once");
     }
 
-    pub(crate) fn record_login(&self, login: LoginInfo) {
+    pub(crate) fn record_login(&self, login: Principal) {
         self.login.set(login).expect("a connection has one user");
     }
 
@@ -81,7 +73,7 @@ impl ClientInfo {
     }
 
     /// `None` on a plaintext listener.
-    pub(crate) fn login(&self) -> Option<&LoginInfo> {
+    pub(crate) fn login(&self) -> Option<&Principal> {
         self.login.get()
     }
 

@@ -13,7 +13,7 @@ pub(crate) mod tls;
 
 pub(crate) use admission::{Activity, Admission, Counted, PerAddress, Place, Seat, Waiting};
 pub(crate) use buf_list::BufList;
-pub(crate) use client_info::{ClientInfo, LoginInfo, Opening};
+pub(crate) use client_info::{ClientInfo, Opening};
 pub(crate) use listen::{ListenError, OpenForNow, Port, Sockets};
 pub use local_brokers::LocalBrokers;
 pub(crate) use local_brokers::LocalName;

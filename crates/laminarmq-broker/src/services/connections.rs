@@ -35,9 +35,7 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
     let age = context.node.env.monotonic().saturating_sub(opening.time);
     let listener = &context.node.listeners.of(opening.local).name;
     let protocol = context.node.config.security.protocol_of(listener);
-    let principal = client
-        .login()
-        .map_or(&Principal::Anonymous, |it| &it.principal);
+    let principal = client.login().unwrap_or(&Principal::Anonymous);
     let is_known = client.login().is_some() || protocol == SecurityProtocol::Plaintext;
     Some(ClientConnection {
         peer: canonical(opening.remote),

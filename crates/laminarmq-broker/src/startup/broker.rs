@@ -22,7 +22,7 @@ use crate::net::listeners::Listeners;
 use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::NodeContext;
-use crate::services::security::{Security, Setup};
+use crate::services::security::Security;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::time::millis;
@@ -283,14 +283,9 @@ impl Start {
         listeners: Listeners,
         tasks: &Supervisor,
     ) -> Result<Arc<NodeContext>, StartError> {
-        let setup = Setup {
-            config: &self.config,
-            env: &self.env,
-            memory: &self.memory,
-            metrics: &self.metrics,
-        };
         Ok(Arc::new(NodeContext {
-            security: Security::new(setup, Arc::clone(&self.tls)).map_err(StartError::Security)?,
+            security: Security::new(&self.config, Arc::clone(&self.tls))
+                .map_err(StartError::Security)?,
             frame_bytes: byte_budget(self.config.limits.bytes_in_flight),
             fetch_bytes: byte_budget(self.config.limits.fetch_bytes_in_flight),
             batch_jobs: Arc::new(Semaphore::new(self.memory.searches)),

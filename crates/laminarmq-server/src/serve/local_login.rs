@@ -74,7 +74,7 @@ pub(super) fn publish(config: &BrokerConfig, broker: &Running) -> Published {
         match pointer.write(&path) {
             Ok(lock) => published.0.push((path, lock)),
             Err(error) => {
-                tracing::debug!(%error, path = %path.display(), "cannot publish the login of local commands")
+                tracing::debug!(%error, path = %path.display(), "cannot publish the login of local commands");
             }
         }
     }

@@ -10,7 +10,7 @@ mod mailbox;
 mod queue;
 mod writer;
 
-use crate::services::{NodeContext, Origin, RequestContext};
+use crate::services::{Origin, RequestContext};
 use line::{Fields, Stamp};
 pub(crate) use mailbox::Audit;
 use queue::{Class, Entry};

@@ -8,14 +8,13 @@ pub(crate) mod authorities;
 pub(crate) mod explain;
 pub(crate) mod logins;
 pub(crate) mod quotas;
-mod setup;
 pub(crate) mod throttles;
 pub(crate) mod tokens;
 pub(crate) mod users;
 
+use crate::config::{AclMode, BrokerConfig};
 use crate::net::tls::ServerTls;
-use laminarmq_core::access::Authorizer;
-pub(crate) use setup::Setup;
+use laminarmq_core::access::{Authorizer, Enforcement};
 use std::sync::Arc;
 
 /// What all connections of a node share.
@@ -30,13 +29,18 @@ pub(crate) struct Security {
 
 impl Security {
     /// The error names the setting, and says what to do.
-    pub(crate) fn new(setup: Setup<'_>, tls: Arc<ServerTls>) -> Result<Self, String> {
+    pub(crate) fn new(config: &BrokerConfig, tls: Arc<ServerTls>) -> Result<Self, String> {
+        let enforcement = match (config.has_logins(), config.security.acl_mode) {
+            (false, _) => Enforcement::Off,
+            (true, AclMode::Log) => Enforcement::Log,
+            (true, AclMode::Enforce) => Enforcement::Enforce,
+        };
         Ok(Self {
             tls,
-            logins: logins::Logins::new(setup)?,
-            authorizer: setup.authorizer(),
-            throttles: throttles::Throttles::new(setup)?,
-            audit: audit::Audit::new(setup)?,
+            logins: logins::Logins::new(&config.security)?,
+            authorizer: Authorizer::new(enforcement, config.security.super_users.clone()),
+            throttles: throttles::Throttles::new(&config.limits),
+            audit: audit::Audit::new(config),
         })
     }
 }

@@ -169,7 +169,7 @@ async fn filters_find_and_delete_acls_by_any_spelling_of_their_host() {
     let node = start().await;
     let admin = &mut node.admin().await;
     let local = with(acl(LITERAL, "ab"), |it| {
-        it.host = "0:0:0:0:0:0:0:1".to_owned()
+        it.host = "0:0:0:0:0:0:0:1".to_owned();
     });
     let acls = vec![
         acl(LITERAL, "*"),
@@ -182,7 +182,7 @@ async fn filters_find_and_delete_acls_by_any_spelling_of_their_host() {
     assert_eq!(applying.unwrap(), ["*@*", "ab@::1", "a@*"]);
 
     let by_host = with(filter(ANY, None), |it| {
-        it.host_filter = Some("::0001/128".to_owned())
+        it.host_filter = Some("::0001/128".to_owned());
     });
     let unknown = with(filter(ANY, None), |it| it.operation = 0);
     let filters = vec![
@@ -288,7 +288,7 @@ async fn changes_are_audited_and_survive_a_restart() {
     let admin = &mut node.admin().await;
     let salted = salted_password(Hash::Sha512, "secret", b"pepper", 4096).to_vec();
     let user = with(upsertion("shop", 2), |it| {
-        it.salted_password = salted.into()
+        it.salted_password = salted.into();
     });
     assert_eq!(alter(admin, &[], vec![user]).await, [NONE]);
     assert_eq!(create(admin, vec![acl(PREFIXED, "orders")]).await, [NONE]);

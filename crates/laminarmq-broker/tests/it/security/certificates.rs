@@ -153,7 +153,7 @@ async fn a_node_renews_its_certificate_and_follows_its_names() {
 
     let lifetime = Duration::from_secs(1);
     let node = restart(node, |config| {
-        config.security.certificates = Some(Certificates::Managed { lifetime })
+        config.security.certificates = Some(Certificates::Managed { lifetime });
     })
     .await;
     let short = issued(&node);

@@ -8,7 +8,7 @@ use super::{Link, Login, LoginEnd, Proof, Turn};
 use crate::config::SecurityProtocol;
 use crate::kafka::connections::connection::CloseReason;
 use crate::kafka::connections::frame::FrameError;
-use crate::net::{ClientInfo, LoginInfo, Seat, Waiting};
+use crate::net::{ClientInfo, Seat, Waiting};
 use crate::services::security::logins::{self, Failure, Identity, Validity};
 use crate::services::{Caller, NodeContext, Origin};
 use bytes::Bytes;
@@ -58,16 +58,12 @@ pub(crate) async fn establish(
             return Ok(None);
         }
     }
-    let mut login = LoginInfo {
-        principal: Principal::Anonymous,
-        mechanism: None,
-    };
+    let principal =
+        (proof.as_ref()).map_or(Principal::Anonymous, |it| it.identity.principal.clone());
+    client.record_login(principal.clone());
     if let Some(proof) = &proof {
-        let principal = proof.identity.principal.clone();
-        (login.principal, login.mechanism) = (principal.clone(), proof.mechanism);
         logins::record_login(node, &Caller { principal, origin }, proof.method());
     }
-    client.record_login(login);
     Ok(Some(Established { stream, proof }))
 }
 

@@ -2,7 +2,7 @@
 
 use super::line::Stamp;
 use super::queue::{Entry, Queue};
-use crate::services::security::Setup;
+use crate::config::BrokerConfig;
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
@@ -14,12 +14,11 @@ pub(crate) struct Audit {
 }
 
 impl Audit {
-    pub(crate) fn new(setup: Setup<'_>) -> Result<Self, String> {
-        let config = setup.config;
+    pub(crate) fn new(config: &BrokerConfig) -> Self {
         let default = (config.has_logins()).then(|| config.security_dir().join("audit.log"));
         let path = config.security.audit_log.clone().or(default);
         let log = path.map(|path| (path, Arc::default()));
-        Ok(Self { log })
+        Self { log }
     }
 }
 

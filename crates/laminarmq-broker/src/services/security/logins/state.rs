@@ -3,7 +3,7 @@
 use super::failures::Failures;
 use super::passwords::Passwords;
 use super::tokens::Tokens;
-use crate::services::security::Setup;
+use crate::config::SecurityConfig;
 use laminarmq_security::random;
 use laminarmq_security::sasl::Mechanism;
 use tokio::sync::watch;
@@ -20,8 +20,7 @@ pub(crate) struct Logins {
 }
 
 impl Logins {
-    pub(crate) fn new(setup: Setup<'_>) -> Result<Self, String> {
-        let config = &setup.config.security;
+    pub(crate) fn new(config: &SecurityConfig) -> Result<Self, String> {
         Ok(Self {
             passwords: Passwords::new(),
             tokens: config.oauth.as_ref().map(Tokens::new).transpose()?,

@@ -1,7 +1,7 @@
 //! What the meters of all connections of a node share.
 
+use crate::limits::Limits;
 use crate::limits::security::throttles::HELD_BYTES_DIVISOR;
-use crate::services::security::Setup;
 use laminarmq_core::throttle::Buckets;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,14 +19,14 @@ pub(crate) struct Throttles {
 }
 
 impl Throttles {
-    pub(crate) fn new(setup: Setup<'_>) -> Result<Self, String> {
-        let held_bytes_max = setup.config.limits.bytes_in_flight / HELD_BYTES_DIVISOR;
-        Ok(Self {
+    pub(crate) fn new(limits: &Limits) -> Self {
+        let held_bytes_max = limits.bytes_in_flight / HELD_BYTES_DIVISOR;
+        Self {
             is_on: AtomicBool::new(false),
             buckets: Mutex::default(),
             held_bytes: Semaphore::new(held_bytes_max as usize),
             held_bytes_max,
-        })
+        }
     }
 
     pub(super) fn buckets(&self) -> MutexGuard<'_, Buckets> {
