@@ -14,4 +14,4 @@ mod stream;
 pub mod tls;
 
 pub use secret::{Secret, SecretFileError, random, write_private};
-pub use stream::{BlockingStream, ReadHalf, Stream, WriteHalf};
+pub use stream::{BlockingStream, ReadAhead, ReadHalf, Stream, WriteHalf};

@@ -3,8 +3,10 @@
 //! TLS buffers what is written: a writer must flush before it waits for anything else.
 
 mod blocking;
+mod read_ahead;
 
 pub use blocking::BlockingStream;
+pub use read_ahead::ReadAhead;
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -14,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_rustls::TlsStream;
 
-type Tls = Box<TlsStream<TcpStream>>;
+type Tls = Box<TlsStream<ReadAhead>>;
 
 #[derive(Debug)]
 pub enum Stream {
@@ -35,7 +37,7 @@ pub enum WriteHalf {
 }
 
 impl Stream {
-    pub fn tls(stream: impl Into<TlsStream<TcpStream>>) -> Self {
+    pub fn tls(stream: impl Into<TlsStream<ReadAhead>>) -> Self {
         Self::Tls(Box::new(stream.into()))
     }
 
@@ -43,7 +45,7 @@ impl Stream {
     pub fn socket(&self) -> &TcpStream {
         match self {
             Self::Plain(stream) => stream,
-            Self::Tls(stream) => stream.get_ref().0,
+            Self::Tls(stream) => stream.get_ref().0.socket(),
         }
     }
 

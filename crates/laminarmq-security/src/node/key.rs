@@ -1,7 +1,7 @@
 //! The key of a node, and TLS 1.3 with it as a raw public key (RFC 7250). There are no names, no expiry and no resumption.
 
 use super::{from_hex, hex};
-use crate::{Secret, Stream, random};
+use crate::{ReadAhead, Secret, Stream, random};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
@@ -93,7 +93,7 @@ impl NodeKey {
 
     /// Has no deadline of its own.
     pub async fn accept(&self, socket: TcpStream) -> io::Result<Channel> {
-        let stream = self.acceptor.accept(socket).await?;
+        let stream = self.acceptor.accept(ReadAhead::new(socket)).await?;
         let (peer, binding) = identify(stream.get_ref().1)?;
         Ok(Channel {
             stream: Stream::tls(stream),
@@ -105,7 +105,7 @@ impl NodeKey {
     /// Has no deadline of its own.
     pub async fn connect(&self, socket: TcpStream) -> io::Result<Channel> {
         let name = ServerName::from(socket.peer_addr()?.ip());
-        let stream = self.connector.connect(name, socket).await?;
+        let stream = self.connector.connect(name, ReadAhead::new(socket)).await?;
         let (peer, binding) = identify(stream.get_ref().1)?;
         Ok(Channel {
             stream: Stream::tls(stream),

@@ -30,18 +30,19 @@ impl Stream {
     /// Takes the connection from its runtime.
     pub fn into_blocking(self) -> io::Result<BlockingStream> {
         let (socket, session): (_, Option<rustls::Connection>) = match self {
-            Self::Plain(socket) => (socket, None),
+            Self::Plain(socket) => (Some(socket), None),
             Self::Tls(stream) => match *stream {
                 TlsStream::Client(stream) => {
                     let (socket, session) = stream.into_inner();
-                    (socket, Some(session.into()))
+                    (socket.into_socket(), Some(session.into()))
                 }
                 TlsStream::Server(stream) => {
                     let (socket, session) = stream.into_inner();
-                    (socket, Some(session.into()))
+                    (socket.into_socket(), Some(session.into()))
                 }
             },
         };
+        let socket = socket.ok_or_else(|| io::Error::other("the connection has unread data"))?;
         let socket = socket.into_std()?;
         socket.set_nonblocking(false)?;
         let Some(mut session) = session else {

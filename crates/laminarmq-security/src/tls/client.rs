@@ -3,7 +3,7 @@
 use super::error::rejection;
 use super::trust::{Trust, verifies_signatures};
 use super::{Certificate, Identity, Pem, TlsError, provider};
-use crate::Stream;
+use crate::{ReadAhead, Stream};
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -112,7 +112,7 @@ impl Connector {
             }
         };
         let connected = TlsConnector::from(self.config())
-            .connect(name, socket)
+            .connect(name, ReadAhead::new(socket))
             .await;
         (connected.map(Stream::tls)).map_err(|error| TlsError::of_client(&error))
     }

@@ -3,7 +3,7 @@
 use super::error::rejection;
 use super::trust::{Trust, unix, verifies_signatures};
 use super::{Certificate, Content, Identity, PrincipalRules, TlsError, provider};
-use crate::Stream;
+use crate::{ReadAhead, Stream};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ServerSessionMemoryCache, WebPkiClientVerifier};
@@ -182,10 +182,10 @@ impl Acceptor {
 
     /// Returns the user of the client's certificate too. The caller sets the deadline.
     pub async fn accept(&self, socket: TcpStream) -> Result<(Stream, Option<String>), Rejected> {
-        let handshake = TlsAcceptor::from(Arc::clone(&self.config)).accept(socket);
+        let handshake = TlsAcceptor::from(Arc::clone(&self.config)).accept(ReadAhead::new(socket));
         let stream = (handshake.into_fallible().await).map_err(|(error, socket)| Rejected {
             error: TlsError::of_server(&error),
-            socket: Some(socket),
+            socket: socket.into_socket(),
         })?;
         let leaf = stream
             .get_ref()
