@@ -45,7 +45,8 @@ def main(directory):
     common.run(address, "topic", "create", "connect-lines")
     bed = Testbed(str(directory), address, 1)
     bed.connect_login = settings["worker"] + with_prefix("producer.", settings["source"])
-    bed.connect_login += with_prefix("consumer.", settings["sink"])
+    # The admin client of a sink reads its offsets.
+    bed.connect_login += with_prefix("consumer.", settings["sink"]) + with_prefix("admin.", settings["sink"])
     try:
         outcomes = dict(connect.observe(bed))
         want(all(it.startswith("0 lines lost") for it in outcomes.values() if isinstance(it, str)), f"Connect: {outcomes}")
