@@ -176,7 +176,7 @@ async fn a_port_with_another_protocol_is_explained() {
 #[tokio::test]
 async fn a_connection_outlives_its_session_with_the_current_token() {
     let broker = start(None, &[Mechanism::OAuthBearer]).await;
-    broker.guard(|it| it.lifetime = Some(Duration::from_secs(2)));
+    broker.guard(|it| it.lifetime = Some(Duration::from_secs(6)));
     let token = Arc::new(Mutex::new(SECRET));
     let current = Arc::clone(&token);
     let source = SecretSource::Current(Arc::new(move || Secret::new(*current.lock().unwrap())));
