@@ -3,8 +3,8 @@
 use super::rights::Operations;
 use super::{AclIndex, Op, Permit, Principal, Resource};
 use crate::metadata::{CLUSTER_RESOURCE, Operation, ResourceType};
+use core::net::IpAddr;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 /// A client chooses the names that it is denied. Longer ones are cut in messages and in the audit log.
 const DENIED_NAME_BYTES_MAX: usize = 256;

@@ -7,7 +7,7 @@ use super::{Authorizer, Enforcement, Subject, parse_host};
 use crate::metadata::{
     Acl, Image, Operation, PatternType, Permission, ResourcePattern, ResourceType,
 };
-use std::net::IpAddr;
+use core::net::IpAddr;
 
 /// Why the authorizer allows or denies, apart from whether it enforces that.
 #[derive(Debug, Clone, PartialEq, Eq)]

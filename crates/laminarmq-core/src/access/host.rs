@@ -1,7 +1,7 @@
 //! The addresses to which an ACL applies.
 
+use core::net::IpAddr;
 use ipnet::{IpNet, Ipv4Net};
-use std::net::IpAddr;
 
 /// The bits of an IPv6 address before the IPv4 address that it maps.
 const MAPPED_PREFIX_BITS: u8 = 96;

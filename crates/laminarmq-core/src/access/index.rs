@@ -3,9 +3,9 @@
 use super::host::{Host, parse_host};
 use super::rights::Rights;
 use crate::metadata::{AclEntry, Acls, Operation, PatternType, ResourcePattern, ResourceType};
+use core::net::IpAddr;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 
 /// As the name of a user or of a literal pattern, it stands for all.
 pub(super) const WILDCARD: &str = "*";
