@@ -37,6 +37,12 @@ fuzz/run --same 60000
 # The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
 LONG_TESTS = "LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::"
 
+FROM_BAB95BA = """
+old=$(ci/drills/build-release bab95ba)
+OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
+OLD_BIN=$old ci/security/run adoption
+"""
+
 # "test-programs" builds it.
 DISK_DRILL = '"$CARGO_TARGET_DIR/debug/disk-drill" '
 
@@ -66,7 +72,7 @@ def waits(name: str, script: str, *needs: str, weight: int = 1) -> Step:
 
 # What detects a mistake in an ordinary change.
 SHORT = [
-    Step("tools", "ci/deps go javac mvn npm; ci/clients/run --install; ci/ecosystem/run --classpath", Lane.WAITS),
+    Step("tools", "ci/deps go javac mvn npm openssl; ci/clients/run --install; ci/ecosystem/run --classpath", Lane.WAITS),
     Step("structure", STRUCTURE, Lane.WAITS),
     # "binary" and "test-programs" are the builds of ci/test. As steps of their own, they let other steps start earlier.
     computes("binary", "cargo build --locked --profile e2e -p laminarmq-server -p laminarmq-sim --bins"),
@@ -75,6 +81,7 @@ SHORT = [
     computes("test-programs", "cargo test --locked --workspace --no-run"),
     waits("drills", "ci/drills/run", "tools", weight=2),
     waits("clients", "ci/clients/run", "tools"),
+    waits("security", "ci/security/run clients", "tools", "clients"),
     waits("tasks", "ci/tasks/run", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
     waits("examples", 'RUST_EXAMPLES_DIR="$CARGO_TARGET_DIR/debug/examples" ci/docs/examples.py', "tools", "test-programs"),
@@ -90,6 +97,7 @@ LONG = [
     computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
     computes("release-bab95ba", "ci/drills/build-release bab95ba"),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
+    waits("security-long", "ci/security/run flood rotation adoption kafka applications", "tools", "ecosystem", weight=2),
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
     waits("disk-drill-long", DISK_DRILL + "all", "tools", "test-programs"),
     waits("packages", "packaging/check", "tools"),
@@ -104,12 +112,7 @@ LONG = [
         "tools",
         "release-090c0b5",
     ),
-    waits(
-        "upgrade-bab95ba",
-        "old=$(ci/drills/build-release bab95ba); OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade",
-        "tools",
-        "release-bab95ba",
-    ),
+    waits("upgrade-bab95ba", FROM_BAB95BA, "tools", "release-bab95ba"),
     # Their tests have deadlines, and must run with the binaries of the mutants.
     waits("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", "tools", "test-programs", weight=2),
     computes("fuzz", FUZZ),

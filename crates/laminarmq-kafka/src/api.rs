@@ -6,7 +6,7 @@
 use crate::messages::*;
 use crate::primitives::reader::{DecodeError, DecodeReason, Reader};
 use crate::primitives::writer::{EncodeError, Writer};
-use crate::schema::{Message, Request, Versions};
+use crate::schema::{Message, Request, Versions, Wire};
 use crate::{ApiKey, ErrorCode, RequestHeader};
 
 /// Versions of one API that a broker supports. `min_advertised <= min_served <= max`.
@@ -267,6 +267,13 @@ macro_rules! apis {
                     $( Self::$api(response) => response.encode(w, version), )+
                 }
             }
+
+            /// Sets the field `throttle_time_ms`, if the response has one. Versions without the field omit it.
+            pub fn set_throttle_time_ms(&mut self, milliseconds: i32) {
+                match self {
+                    $( Self::$api(response) => response.set_throttle_time_ms(milliseconds), )+
+                }
+            }
         }
     };
     (@range $api:ident $min:literal $max:literal) => { None };
@@ -351,6 +358,7 @@ apis! {
     AlterConfigs: AlterConfigsRequest => AlterConfigsResponse, 0..=2, flexible from 2, listed from 0;
     AlterReplicaLogDirs: AlterReplicaLogDirsRequest => AlterReplicaLogDirsResponse, 1..=2, flexible from 2, listed from 1;
     DescribeLogDirs: DescribeLogDirsRequest => DescribeLogDirsResponse, 1..=4, flexible from 2, listed from 1;
+    SaslAuthenticate: SaslAuthenticateRequest => SaslAuthenticateResponse, 0..=2, flexible from 2, listed from 0;
     CreatePartitions: CreatePartitionsRequest => CreatePartitionsResponse, 0..=3, flexible from 2, listed from 0;
     CreateDelegationToken: CreateDelegationTokenRequest => CreateDelegationTokenResponse, 1..=3, flexible from 2, listed from 1;
     RenewDelegationToken: RenewDelegationTokenRequest => RenewDelegationTokenResponse, 1..=2, flexible from 2, listed from 1;
@@ -363,7 +371,9 @@ apis! {
     ListPartitionReassignments: ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse, 0..=0, flexible from 0, listed from 0;
     OffsetDelete: OffsetDeleteRequest => OffsetDeleteResponse, 0..=0, flexible from NEVER, listed from 0;
     DescribeClientQuotas: DescribeClientQuotasRequest => DescribeClientQuotasResponse, 0..=1, flexible from 1, listed from 0;
+    AlterClientQuotas: AlterClientQuotasRequest => AlterClientQuotasResponse, 0..=1, flexible from 1, listed from 0;
     DescribeUserScramCredentials: DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse, 0..=0, flexible from 0, listed from 0;
+    AlterUserScramCredentials: AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse, 0..=0, flexible from 0, listed from 0;
     DescribeQuorum: DescribeQuorumRequest => DescribeQuorumResponse, 0..=2, flexible from 0, listed from 0;
     UpdateFeatures: UpdateFeaturesRequest => UpdateFeaturesResponse, 0..=1, flexible from 0, listed from 0;
     DescribeCluster: DescribeClusterRequest => DescribeClusterResponse, 0..=2, flexible from 0, listed from 0;

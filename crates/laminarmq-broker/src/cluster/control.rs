@@ -6,6 +6,10 @@
 //! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
 //! ```
 
+pub mod authorities;
+pub mod explain;
+pub mod tokens;
+
 use crate::config::HostPort;
 use crate::limits::{
     CONTROL_REQUEST_BYTES_MAX, CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX,
@@ -23,7 +27,7 @@ use std::fmt::Display;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -33,8 +37,17 @@ pub const LEVEL: i16 = Feature::Membership.level().0.cast_signed();
 /// The first feature level whose nodes know [`Request::Disk`] and [`Request::Discard`].
 pub const DISK_LEVEL: i16 = Feature::Repair.level().0.cast_signed();
 
+/// The first feature level with users, ACLs, quotas and join tokens.
+pub const SECURITY_LEVEL: i16 = Feature::Security.level().0.cast_signed();
+
 /// In the place of Kafka's API key and version.
 pub(crate) const MAGIC: &[u8; 4] = b"LMQC";
+
+/// The start of what a port with TLS responds to plaintext.
+const TLS_ALERT: [u8; 2] = [21, 3];
+
+const NEEDS_TLS: &str = "the port has TLS: a secured cluster is joined with --secure and --join-token-file, at the port for nodes \
+    of one of its nodes; `laminarmq cluster token` prints the token";
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Request {
@@ -49,7 +62,10 @@ pub enum Request {
         directory: String,
     },
     /// Returns nothing.
-    SetState { node: NodeId, state: NodeState },
+    SetState {
+        node: NodeId,
+        state: NodeState,
+    },
     /// Returns what is [`Remaining`].
     Progress(Subject),
     /// Starts the moves that can start now. Returns all [`PartitionMove`]s of the plan.
@@ -77,6 +93,9 @@ pub enum Request {
         /// [`ConnectionPage::next`] of the previous page.
         before: Option<u64>,
     },
+    Token(tokens::TokenRequest),
+    Authority(authorities::AuthorityRequest),
+    Explain(explain::ExplainRequest),
 }
 
 /// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.
@@ -107,6 +126,12 @@ pub struct ClientConnection {
     pub requests: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,
+    /// Such as `User:shop`. Missing before a login, and in the responses of earlier versions.
+    #[serde(default)]
+    pub principal: Option<String>,
+    /// Kafka's `security.protocol` of the listener. Missing in the responses of earlier versions.
+    #[serde(default)]
+    pub protocol: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -209,6 +234,9 @@ pub enum ControlError {
     Unavailable(String),
     #[error("{0}")]
     Refused(String),
+    /// The caller has not logged in, or lacks the right. Only secured nodes respond with it.
+    #[error("{0}")]
+    Denied(String),
 }
 
 impl ControlError {
@@ -222,6 +250,11 @@ impl ControlError {
 }
 
 impl Request {
+    /// Encodes the request with its length.
+    pub fn encode(&self) -> Bytes {
+        frame(MAGIC, self)
+    }
+
     /// Decodes a request without its length. `None`: invalid input.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let json = bytes.strip_prefix(MAGIC)?;
@@ -239,8 +272,19 @@ pub(crate) fn frame(prefix: &[u8], message: &impl Serialize) -> Bytes {
 }
 
 /// Reads a message of at most `max` bytes.
-pub(crate) async fn read_frame(stream: &mut TcpStream, max: u32) -> io::Result<Vec<u8>> {
+pub(crate) async fn read_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    max: u32,
+) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await?;
+    read_body(stream, length, max).await
+}
+
+async fn read_body(
+    stream: &mut (impl AsyncRead + Unpin),
+    length: u32,
+    max: u32,
+) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if length > max || stream.take(length.into()).read_to_end(&mut bytes).await? != length as usize
     {
@@ -249,7 +293,7 @@ pub(crate) async fn read_frame(stream: &mut TcpStream, max: u32) -> io::Result<V
     Ok(bytes)
 }
 
-async fn connect(address: &HostPort) -> io::Result<TcpStream> {
+pub(super) async fn connect(address: &HostPort) -> io::Result<TcpStream> {
     let mut result = Err(io::Error::other("the name has no address"));
     for address in resolve(address.host.clone(), address.port).await? {
         let connected = timeout(PEER_CONNECT_WAIT_MAX, TcpStream::connect(address)).await;
@@ -261,28 +305,43 @@ async fn connect(address: &HostPort) -> io::Result<TcpStream> {
     result
 }
 
-/// Sends a request on a new connection. Also returns the local address of that.
+/// Sends an encoded request, and reads the response.
+pub(super) async fn exchange<T: DeserializeOwned>(
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    request: &[u8],
+) -> io::Result<Result<T, ControlError>> {
+    stream.write_all(request).await?;
+    stream.flush().await?;
+    let response = match stream.read_u32().await {
+        Ok(length) if length.to_be_bytes().starts_with(&TLS_ALERT) => {
+            return Ok(Err(ControlError::Denied(NEEDS_TLS.to_owned())));
+        }
+        Ok(length) => read_body(stream, length, CONTROL_RESPONSE_BYTES_MAX).await,
+        Err(error) => Err(error),
+    };
+    let response = response
+        .ok()
+        .and_then(|it| serde_json::from_slice(&it).ok());
+    response.ok_or_else(|| {
+        io::Error::other(
+            "no valid response; check that it is a port of laminarmq for clients or nodes, in this version; a secured cluster is \
+             joined with --secure and --join-token-file, at its port for nodes",
+        )
+    })
+}
+
+/// Sends a request on a new connection without TLS. Also returns the local address of that.
 pub async fn call<T: DeserializeOwned>(
     address: &HostPort,
     request: &Request,
 ) -> Result<(T, IpAddr), ControlError> {
-    let exchange = async {
+    let calling = async {
         let mut stream = connect(address).await?;
         let local = stream.local_addr()?.ip().to_canonical();
-        stream.write_all(&frame(MAGIC, request)).await?;
-        let response = read_frame(&mut stream, CONTROL_RESPONSE_BYTES_MAX)
-            .await
-            .ok();
-        let response = response
-            .and_then(|bytes| serde_json::from_slice::<Result<T, ControlError>>(&bytes).ok());
-        let invalid = || {
-            io::Error::other(
-                "no valid response; check that it is a port of laminarmq for clients or nodes, in this version",
-            )
-        };
-        io::Result::Ok(response.ok_or_else(invalid)?.map(|value| (value, local)))
+        let response = exchange(&mut stream, &request.encode()).await?;
+        io::Result::Ok(response.map(|value| (value, local)))
     };
-    let exchanged = timeout(CONTROL_WAIT_MAX, exchange)
+    let exchanged = timeout(CONTROL_WAIT_MAX, calling)
         .await
         .unwrap_or_else(|elapsed| Err(elapsed.into()));
     exchanged.map_err(|error| ControlError::unavailable(format_args!("{address}: {error}")))?

@@ -1,6 +1,7 @@
 //! The description of a client connection: its addresses, the names that the client reports, and its traffic.
 
 use crate::limits::{CLIENT_ID_BYTES_KEPT, CLIENT_SOFTWARE_BYTES_KEPT};
+use laminarmq_core::access::Principal;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,6 +11,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(crate) struct ClientInfo {
     opening: OnceLock<Opening>,
+    login: OnceLock<Principal>,
     id: OnceLock<String>,
     software: OnceLock<Software>,
     bytes_received: AtomicU64,
@@ -35,6 +37,10 @@ pub(crate) struct Software {
 impl ClientInfo {
     pub(crate) fn record_opening(&self, opening: Opening) {
         self.opening.set(opening).expect("a connection opens once");
+    }
+
+    pub(crate) fn record_login(&self, login: Principal) {
+        self.login.set(login).expect("a connection has one user");
     }
 
     /// Keeps the client id of the first request.
@@ -64,6 +70,11 @@ impl ClientInfo {
     /// `None` until the task of the connection has started.
     pub(crate) fn opening(&self) -> Option<Opening> {
         self.opening.get().copied()
+    }
+
+    /// `None` on a plaintext listener.
+    pub(crate) fn login(&self) -> Option<&Principal> {
+        self.login.get()
     }
 
     pub(crate) fn id(&self) -> Option<&str> {

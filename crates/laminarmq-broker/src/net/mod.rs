@@ -9,8 +9,9 @@ mod local_brokers;
 mod names;
 mod same_network;
 mod timer;
+pub(crate) mod tls;
 
-pub(crate) use admission::{Activity, Admission, Place};
+pub(crate) use admission::{Activity, Admission, Counted, PerAddress, Place, Seat, Waiting};
 pub(crate) use buf_list::BufList;
 pub(crate) use client_info::{ClientInfo, Opening};
 pub(crate) use listen::{ListenError, OpenForNow, Port, Sockets};

@@ -1,14 +1,20 @@
 //! Lists the connections of clients to this node.
 
-use super::RequestContext;
+use super::security::access::{Cluster, Permit, op};
+use super::{Principal, RequestContext};
 use crate::cluster::control::{ClientConnection, ConnectionPage};
+use crate::config::SecurityProtocol;
 use crate::limits::CONNECTIONS_PER_PAGE;
 use crate::net::Activity;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Returns the newest connections whose numbers are below `before`, except that of the caller.
-pub(crate) fn list(context: RequestContext<'_>, before: Option<u64>) -> ConnectionPage {
+pub(crate) fn list(
+    context: RequestContext<'_>,
+    _: Permit<op::Describe, Cluster>,
+    before: Option<u64>,
+) -> ConnectionPage {
     let admission = &context.node.admission;
     let page = admission.newest(before.unwrap_or(u64::MAX), CONNECTIONS_PER_PAGE);
     let last = page.get(CONNECTIONS_PER_PAGE - 1);
@@ -28,6 +34,9 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
     }
     let age = context.node.env.monotonic().saturating_sub(opening.time);
     let listener = &context.node.listeners.of(opening.local).name;
+    let protocol = context.node.config.security.protocol_of(listener);
+    let principal = client.login().unwrap_or(&Principal::Anonymous);
+    let is_known = client.login().is_some() || protocol == SecurityProtocol::Plaintext;
     Some(ClientConnection {
         peer: canonical(opening.remote),
         local: canonical(opening.local),
@@ -40,6 +49,8 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
         requests: activity.requests(),
         bytes_in: client.bytes_received(),
         bytes_out: client.bytes_sent(),
+        principal: Some(principal.to_string()).filter(|_| is_known),
+        protocol: Some(protocol.to_string()),
     })
 }
 

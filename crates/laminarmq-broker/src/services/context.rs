@@ -1,5 +1,6 @@
 //! What a service knows about its node, and about the request that it serves.
 
+use super::security::Security;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::routing::{Router, ShardInput};
@@ -12,6 +13,7 @@ use crate::engine::groups::GroupsHandle;
 use crate::metrics::Metrics;
 use crate::net::Admission;
 use crate::net::listeners::{Listener, Listeners};
+use laminarmq_core::access::Principal;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_replica::{GroupId, ReplicaDescription};
@@ -37,6 +39,7 @@ pub(crate) struct NodeContext {
     /// The connections to the other nodes. `None` for a single-node broker.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) listeners: Listeners,
+    pub(crate) security: Security,
     /// The connections of clients.
     pub(crate) admission: Arc<Admission>,
     /// The unused part of `limits.bytes_in_flight`.
@@ -90,15 +93,6 @@ impl NodeContext {
     }
 }
 
-/// On whose behalf a request is made.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Principal {
-    /// A client that has not authenticated. It may read all topics, and change those that do not belong to the broker.
-    Anonymous,
-    /// A task of the broker.
-    Broker,
-}
-
 /// Where a request comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
@@ -109,6 +103,8 @@ pub(crate) enum Origin {
     },
     /// The port for other nodes.
     NodePort { remote: SocketAddr },
+    /// The HTTP port.
+    Http { remote: SocketAddr },
     /// This process.
     Internal,
 }
@@ -135,7 +131,9 @@ impl Caller {
     /// The address of the client, unless it is this process.
     pub(crate) fn address(&self) -> Option<SocketAddr> {
         match self.origin {
-            Origin::Listener { remote, .. } | Origin::NodePort { remote } => Some(remote),
+            Origin::Listener { remote, .. }
+            | Origin::NodePort { remote }
+            | Origin::Http { remote } => Some(remote),
             Origin::Internal => None,
         }
     }
@@ -143,7 +141,7 @@ impl Caller {
 
 impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.principal)?;
+        write!(f, "{}", self.principal)?;
         self.address()
             .map_or(Ok(()), |address| write!(f, " at {address}"))
     }
@@ -156,16 +154,18 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) caller: &'a Caller,
     /// The name that the client gives itself; empty if it has none. It is not verified.
     pub(crate) client_id: &'a str,
+    /// The name of the request in the audit log.
+    pub(crate) request: &'a str,
 }
 
 impl<'a> RequestContext<'a> {
     /// The context of a request without a client id.
     pub(crate) fn new(node: &'a NodeContext, caller: &'a Caller) -> Self {
-        let client_id = "";
         Self {
             node,
             caller,
-            client_id,
+            client_id: "",
+            request: "",
         }
     }
 
@@ -179,11 +179,17 @@ impl<'a> RequestContext<'a> {
         Self { client_id, ..self }
     }
 
+    pub(crate) fn with_request(self, request: &'a str) -> Self {
+        Self { request, ..self }
+    }
+
     /// The listener whose addresses the caller gets: the one that it connected to, or else the first.
     pub(crate) fn listener(self) -> &'a Listener {
         match self.caller.origin {
             Origin::Listener { local, .. } => self.node.listeners.of(local),
-            Origin::NodePort { .. } | Origin::Internal => &self.node.listeners.all()[0],
+            Origin::NodePort { .. } | Origin::Http { .. } | Origin::Internal => {
+                &self.node.listeners.all()[0]
+            }
         }
     }
 }

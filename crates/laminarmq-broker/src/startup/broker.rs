@@ -1,15 +1,16 @@
 //! The steps of a start.
 
+use super::blocking::blocking;
 use super::discovery::{Discovery, announce_during};
 use super::ports::Ports;
 use super::running::{Running, Workers, record_failure};
 use super::threads::{Engine, Joined, Started};
-use super::{StartError, background};
+use super::{StartError, background, secured, security};
 use crate::base::budget::{Descriptors, byte_budget};
 use crate::base::env::Env;
 use crate::base::failure::{BrokerFailure, FailStop};
 use crate::base::log_levels::LogLevels;
-use crate::base::supervisor::{self, Supervisor};
+use crate::base::supervisor::Supervisor;
 use crate::cluster::peer::PeerLimits;
 use crate::cluster::{self, Cluster, ClusterHandle};
 use crate::config::{BrokerConfig, Memory};
@@ -18,8 +19,10 @@ use crate::engine::controller::ProducerIds;
 use crate::http::{AppState, Health, HttpServer, Phase, Serving};
 use crate::metrics::Metrics;
 use crate::net::listeners::Listeners;
+use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::NodeContext;
+use crate::services::security::Security;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::time::millis;
@@ -45,6 +48,7 @@ impl Broker {
     /// Like [`Broker::start`], with the given sources of time and randomness.
     pub async fn start_with(config: BrokerConfig, env: Env) -> Result<Running, StartError> {
         config.validate()?;
+        secured::before_start(&config).await?;
         match Box::pin(Self::attempt(config.clone(), env.clone())).await {
             // The directory has recorded the loss. The node needs new replica ids before it opens any replica.
             Err(error) if error.is_state_lost() => Box::pin(Self::attempt(config, env)).await,
@@ -116,6 +120,7 @@ struct Start {
     health: Health,
     metrics: Arc<Metrics>,
     http: Arc<AppState>,
+    tls: Arc<ServerTls>,
 }
 
 impl Start {
@@ -129,7 +134,9 @@ impl Start {
             .expected_nodes()
             .max(discovery.map_or(1, Discovery::nodes));
         let memory = Memory::share_out(&mut config, nodes);
-        let descriptors = config.share_descriptors(nodes)?;
+        let descriptors = config
+            .share_descriptors(nodes)?
+            .with_pending_logins(memory.pending_logins);
         tracing::info!(
             memory = config.limits.memory,
             connections = descriptors.connections,
@@ -146,8 +153,16 @@ impl Start {
         let failure = FailStop::new();
         let health = Health::new(failure.clone());
         let metrics = Arc::new(Metrics::new(&env, config.build.clone()));
+        let tls = Arc::new(ServerTls::new(&config, &env).map_err(StartError::Security)?);
+        let http = AppState::new(
+            &config,
+            Arc::clone(&tls),
+            health.clone(),
+            Arc::clone(&metrics),
+        );
         Ok(Self {
-            http: Arc::new(AppState::new(health.clone(), Arc::clone(&metrics))),
+            http: Arc::new(http),
+            tls,
             began: env.monotonic(),
             config,
             env,
@@ -170,8 +185,9 @@ impl Start {
             let dir = blocking(move || Ok(DataDir::open(&root, &env, &Owner::alone())?)).await?;
             return Ok((Arc::new(dir), None));
         };
-        let settings = cluster.clone();
-        let (mut dir, book) = blocking(move || Ok(discovery.open(&root, &settings, &env)?)).await?;
+        let (settings, keys) = (cluster.clone(), self.config.security_dir());
+        let (mut dir, book) =
+            blocking(move || discovery.open((&root, keys), &settings, &env)).await?;
         let sockets = peers.open(LISTEN_BACKLOG).map_err(StartError::peers)?;
         let limits = PeerLimits {
             handshakes: self.descriptors.handshakes,
@@ -214,7 +230,7 @@ impl Start {
         })??;
         let sockets = Sockets::open(kafka, LISTEN_BACKLOG)
             .map_err(|ListenError { address, source }| StartError::Listen { address, source })?;
-        let node = self.context(dir, engine, image, cluster, listeners, tasks);
+        let node = self.context(dir, engine, image, cluster, listeners, tasks)?;
         self.http.serve(Serving {
             context: Arc::clone(&node),
             monitoring: background::start_monitoring(tasks, &node),
@@ -227,6 +243,7 @@ impl Start {
         if let Some(handle) = &mut workers.cluster {
             background::start_membership(tasks, &node, handle, dir).await;
         }
+        security::prepare(tasks, &node, dir).await?;
         let addresses = sockets.addresses().to_vec();
         background::start_listener(tasks, &node, sockets);
         Ok((node, addresses))
@@ -265,8 +282,10 @@ impl Start {
         cluster: Option<Cluster>,
         listeners: Listeners,
         tasks: &Supervisor,
-    ) -> Arc<NodeContext> {
-        Arc::new(NodeContext {
+    ) -> Result<Arc<NodeContext>, StartError> {
+        Ok(Arc::new(NodeContext {
+            security: Security::new(&self.config, Arc::clone(&self.tls))
+                .map_err(StartError::Security)?,
             frame_bytes: byte_budget(self.config.limits.bytes_in_flight),
             fetch_bytes: byte_budget(self.config.limits.fetch_bytes_in_flight),
             batch_jobs: Arc::new(Semaphore::new(self.memory.searches)),
@@ -283,11 +302,14 @@ impl Start {
             producer_ids: ProducerIds::default(),
             cluster,
             listeners,
-            admission: Admission::new(self.descriptors.connections),
+            admission: Admission::with_lobby(
+                self.descriptors.connections,
+                self.descriptors.pending_logins,
+            ),
             stopping: tasks.stopping(),
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
-        })
+        }))
     }
 
     /// Reports the node as ready.
@@ -324,14 +346,4 @@ impl Start {
             workers,
         }
     }
-}
-
-/// Runs blocking disk I/O outside of the async tasks.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
-) -> Result<T, StartError> {
-    supervisor::blocking(work).await.unwrap_or_else(|| {
-        let reason = "the runtime ended".to_owned();
-        Err(BrokerFailure { reason }.into())
-    })
 }

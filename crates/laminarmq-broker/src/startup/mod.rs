@@ -9,11 +9,14 @@
 //! ```
 
 mod background;
+mod blocking;
 mod broker;
 mod discovery;
 mod error;
 mod ports;
 mod running;
+mod secured;
+mod security;
 mod threads;
 
 pub use broker::Broker;

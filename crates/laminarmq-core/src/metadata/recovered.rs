@@ -91,6 +91,8 @@ impl RecoveredMetadata {
                 settings: (**settings).clone(),
             });
         }
+        let security = self.0.state().security().without_nodes();
+        commands.extend(security.map(Command::Security));
         let encoded = commands.iter().map(Command::encode).collect();
         let mut state = MetadataState::new();
         for command in commands {
@@ -104,6 +106,10 @@ impl RecoveredMetadata {
 }
 
 impl NewMetadata {
+    pub fn security(&self) -> &super::SecurityState {
+        self.state.security()
+    }
+
     /// Records the last index of each recovered log, in the order of the topics and their partitions. Later replicas thus skip
     /// the membership changes of the old cluster.
     pub fn set_last_indexes(&mut self, last: impl Iterator<Item = u64>) {

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use laminarmq_broker::control::{self, ClientConnection, ConnectionPage, ControlError, Request};
-use laminarmq_client::Node;
+use laminarmq_broker::control::{ClientConnection, ConnectionPage, ControlError, Request};
+use laminarmq_client::{ClientOptions, Node};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::brokers::control;
 use super::gaps::Gaps;
-use super::{BrokerArgs, JsonArgs, moves};
+use super::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
 use crate::output::table::{Align, Table};
 use crate::output::{Out, human};
@@ -28,6 +29,8 @@ id and software themselves. IN and OUT are the bytes that the node has received 
 enum ListError {
     #[error("{0}")]
     Unavailable(String),
+    #[error("{0}")]
+    Denied(String),
     #[error("no response within {} s", .0.as_secs())]
     Timeout(Duration),
     #[error("its version cannot list connections")]
@@ -40,6 +43,7 @@ impl From<ControlError> for ListError {
     fn from(error: ControlError) -> Self {
         match error {
             ControlError::Unavailable(reason) => Self::Unavailable(reason),
+            ControlError::Denied(reason) => Self::Denied(reason),
             // Only nodes that do not know the request reject it.
             ControlError::Refused(_) => Self::TooOld,
         }
@@ -56,9 +60,11 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
     }
     let nodes = client.cluster().await?.nodes;
     let (mut connections, mut gaps, mut needs_upgrade) = (Vec::new(), Gaps::default(), false);
-    for (node, listed) in list_all(nodes, client.options().query_timeout).await {
+    for (node, listed) in list_all(nodes, client.options()).await {
         match listed {
             Ok(listed) => connections.extend(listed.into_iter().map(|it| (node, it))),
+            // All nodes have the same users and ACLs.
+            Err(ListError::Denied(reason)) => return Err(Failure::failed(reason)),
             Err(error) => {
                 needs_upgrade |= matches!(error, ListError::TooOld);
                 gaps.node(node, &error);
@@ -79,15 +85,16 @@ pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Fa
         })
 }
 
-/// Asks all nodes concurrently, each for at most `patience`.
+/// Asks all nodes concurrently, each for at most the timeout of a query.
 async fn list_all(
     nodes: Vec<Node>,
-    patience: Duration,
+    options: &ClientOptions,
 ) -> BTreeMap<i32, Result<Vec<ClientConnection>, ListError>> {
     let mut asking = JoinSet::new();
     for node in nodes {
+        let (options, patience) = (options.clone(), options.query_timeout);
         asking.spawn(async move {
-            let listed = timeout(patience, list(&node)).await;
+            let listed = timeout(patience, list(&options, &node)).await;
             (node.id, listed.unwrap_or(Err(ListError::Timeout(patience))))
         });
     }
@@ -95,12 +102,11 @@ async fn list_all(
 }
 
 /// Returns the connections of a node, oldest first.
-async fn list(node: &Node) -> Result<Vec<ClientConnection>, ListError> {
-    let address = moves::for_control(&node.address);
+async fn list(options: &ClientOptions, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
     let (mut connections, mut before) = (Vec::new(), None);
     loop {
         let request = Request::Connections { before };
-        let (page, _) = control::call::<ConnectionPage>(&address, &request).await?;
+        let page: ConnectionPage = control::call_with(options, &node.address, &request).await?;
         if page.node != node.id {
             return Err(ListError::OtherNode(page.node));
         }
@@ -119,6 +125,8 @@ fn connection_json((node, it): &(i32, ClientConnection)) -> Value {
         "peer": it.peer,
         "local": it.local,
         "listener": it.listener,
+        "protocol": it.protocol,
+        "principal": it.principal,
         "client_id": it.client_id,
         "software_name": it.software_name,
         "software_version": it.software_version,
@@ -131,7 +139,7 @@ fn connection_json((node, it): &(i32, ClientConnection)) -> Value {
 }
 
 fn table(connections: &[(i32, ClientConnection)]) -> Table {
-    let mut table = Table::new(&[
+    let columns = [
         ("NODE", Align::Right),
         ("PEER", Align::Left),
         ("LISTENER", Align::Left),
@@ -143,10 +151,19 @@ fn table(connections: &[(i32, ClientConnection)]) -> Table {
         ("REQUESTS", Align::Right),
         ("IN", Align::Right),
         ("OUT", Align::Right),
-    ]);
+        ("PRINCIPAL", Align::Left),
+    ];
+    let is_named = |it: &ClientConnection| {
+        it.principal
+            .as_ref()
+            .is_some_and(|it| it != "User:ANONYMOUS")
+    };
+    let has_principals = connections.iter().any(|(_, it)| is_named(it));
+    let count = columns.len() - usize::from(!has_principals);
+    let mut table = Table::new(&columns[..count]);
     let text = |text: Option<&str>| text.filter(|it| !it.is_empty()).unwrap_or("-").to_owned();
     for (node, it) in connections {
-        table.row([
+        let cells = [
             node.to_string(),
             it.peer.to_string(),
             it.listener.clone().unwrap_or_else(|| it.local.to_string()),
@@ -158,7 +175,9 @@ fn table(connections: &[(i32, ClientConnection)]) -> Table {
             it.requests.to_string(),
             human::bytes(it.bytes_in),
             human::bytes(it.bytes_out),
-        ]);
+            text(it.principal.as_deref()),
+        ];
+        table.row(cells.into_iter().take(count));
     }
     table
 }
@@ -210,7 +229,8 @@ mod tests {
                 .unwrap();
             stream.write_all(response.as_bytes()).await.unwrap();
         };
-        tokio::join!(list(&node), respond)
+        let options = ClientOptions::default();
+        tokio::join!(list(&options, &node), respond)
             .0
             .unwrap_err()
             .to_string()

@@ -5,6 +5,8 @@
 //!   it. So a request that a client sends over the same connection as its fetches does not wait for their
 //!   `max_wait_ms`.
 
+use super::login::LoginEnd;
+use super::login::session::SessionEnd;
 use super::outgoing::{Outgoing, Received};
 use super::send_file::SendFile;
 use crate::kafka::handlers::{self, Answer, Frame, Peer, Started, produce_single};
@@ -12,7 +14,7 @@ use crate::net::Timer;
 use crate::services::NodeContext;
 use std::future::{Future, poll_fn};
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use tokio::io::AsyncWrite;
@@ -41,13 +43,15 @@ impl Work {
 
 /// Why no further responses can be written.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum WriteError {
+pub(crate) enum WriteError {
     #[error("write timeout: the client does not read its responses")]
     Stalled,
     #[error("cannot write to the socket: {0}")]
     Socket(#[from] io::Error),
     #[error("{0}")]
     Refused(String),
+    #[error(transparent)]
+    Login(LoginEnd),
 }
 
 impl WriteError {
@@ -57,6 +61,7 @@ impl WriteError {
             Self::Stalled => "stalled",
             Self::Socket(_) => "socket",
             Self::Refused(_) => "refused",
+            Self::Login(end) => end.word(),
         }
     }
 }
@@ -69,6 +74,7 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
     context: Arc<NodeContext>,
     peer: Peer,
     request_pending: watch::Sender<bool>,
+    mut session: Option<SessionEnd>,
 ) -> Result<(), WriteError> {
     let mut out = Outgoing::new(
         socket,
@@ -93,19 +99,20 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
                     wait(&mut out, started.ready(&mut timer)).await?;
                 }
                 match started.finish(&context) {
-                    Ok(Some(finished)) => finished.put(&context, out.joined()),
+                    Ok(Some(finished)) => finished.put_for(&context, &peer, out.joined()),
                     Ok(None) => Ok(()),
                     Err(reason) => Err(reason),
                 }
             }
             Work::Other(started) => {
-                let finishing = handlers::finish(&context, &peer, *started, &mut timer);
+                let finishing = pin!(handlers::finish(&context, &peer, *started, &mut timer));
                 let answer = if may_wait {
+                    let finishing = within(session.as_mut(), &request_pending, finishing);
                     out.flush().await?;
                     let (answer, found) =
                         watch_next_request(&mut queue, &request_pending, finishing).await;
                     next = found;
-                    answer
+                    answer?
                 } else {
                     wait(&mut out, finishing).await?
                 };
@@ -146,6 +153,25 @@ async fn wait<T, W: AsyncWrite + Unpin>(
     }
     out.flush().await?;
     Ok(future.await)
+}
+
+/// Finishes a fetch that may wait for records, and ends its wait when the session ends. It does not begin after that.
+async fn within<F: Future>(
+    session: Option<&mut SessionEnd>,
+    request_pending: &watch::Sender<bool>,
+    mut finishing: Pin<&mut F>,
+) -> Result<F::Output, WriteError> {
+    if let Some(session) = session {
+        if session.has_passed() {
+            return Err(WriteError::Login(LoginEnd::Expired));
+        }
+        tokio::select! {
+            biased;
+            answer = &mut finishing => return Ok(answer),
+            () = session.passed() => request_pending.send_replace(true),
+        };
+    }
+    Ok(finishing.await)
 }
 
 /// Finishes a fetch that may wait for records, and notifies it when a request other than a fetch arrives. Also returns

@@ -5,8 +5,11 @@ use crate::services::ChangeError;
 use crate::services::configs::ConfigChangeError;
 use crate::services::groups::OffsetError;
 use crate::services::partitions::{ProduceError, TrimError};
+use crate::services::security::administration::AdminError;
+use laminarmq_core::access::Denied;
 use laminarmq_core::groups::GroupError;
 use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError, MoveError};
+use laminarmq_core::metadata::{ResourceType, SecurityRejection};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::{SettingError, check_name};
 use laminarmq_kafka::ErrorCode;
@@ -43,6 +46,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
 pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
     match error {
         ProduceError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ProduceError::Denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         ProduceError::RequiredAcks(_) => ErrorCode::INVALID_REQUIRED_ACKS,
         // Fatal for every client, which is correct: transactions are not supported.
         ProduceError::Transactional => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
@@ -189,6 +193,7 @@ pub(super) fn config_error(error: &ConfigChangeError) -> (ErrorCode, String) {
 
 pub(super) fn offset_code(error: &OffsetError) -> ErrorCode {
     match error {
+        OffsetError::Denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         OffsetError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         OffsetError::MetadataTooLarge => ErrorCode::OFFSET_METADATA_TOO_LARGE,
         OffsetError::Group(error) => group_code(error),
@@ -201,4 +206,55 @@ pub(super) fn missing_code(name: &str) -> ErrorCode {
         Ok(()) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         Err(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
     }
+}
+
+pub(super) fn denial(error: &Denied) -> (ErrorCode, String) {
+    (denied(error), error.to_string())
+}
+
+pub(super) fn denied(denied: &Denied) -> ErrorCode {
+    match denied.resource_type {
+        ResourceType::Topic => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ResourceType::Group => ErrorCode::GROUP_AUTHORIZATION_FAILED,
+        ResourceType::TransactionalId => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ResourceType::Cluster | ResourceType::DelegationToken | ResourceType::User => {
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+        }
+    }
+}
+
+/// The error code and message of a request about users or ACLs.
+pub(super) fn admin_error(error: Option<&AdminError>) -> (ErrorCode, Option<String>) {
+    let code = error.map_or(ErrorCode::NONE, |error| match error {
+        AdminError::Denied(it) => denied(it),
+        AdminError::NoAuthorizer => ErrorCode::SECURITY_DISABLED,
+        AdminError::Invalid(_) | AdminError::Rejected(SecurityRejection::Conflict(_)) => {
+            ErrorCode::INVALID_REQUEST
+        }
+        AdminError::Mechanism(_) => ErrorCode::UNSUPPORTED_SASL_MECHANISM,
+        AdminError::Credential(_) => ErrorCode::UNACCEPTABLE_CREDENTIAL,
+        AdminError::Twice => ErrorCode::DUPLICATE_RESOURCE,
+        AdminError::NoUser | AdminError::NoCredential => ErrorCode::RESOURCE_NOT_FOUND,
+        AdminError::Rejected(SecurityRejection::Level) => ErrorCode::UNSUPPORTED_VERSION,
+        AdminError::TooMany(_) | AdminError::Rejected(SecurityRejection::Full { .. }) => {
+            ErrorCode::POLICY_VIOLATION
+        }
+        AdminError::Change(it) => change_error(it).0,
+    });
+    (code, error.map(ToString::to_string))
+}
+
+/// The same for each part of a request that has failed as a whole. Anybody can send one with very many parts, so only the first
+/// of them get the message.
+pub(super) fn admin_errors(
+    error: &AdminError,
+) -> impl Iterator<Item = (ErrorCode, Option<String>)> + use<> {
+    const MESSAGES_MAX: usize = 100;
+    let (code, message) = admin_error(Some(error));
+    (0..).map(move |at| {
+        (
+            code,
+            message.as_ref().filter(|_| at < MESSAGES_MAX).cloned(),
+        )
+    })
 }

@@ -8,6 +8,7 @@ mod admin;
 mod api_versions;
 mod create_topics;
 mod delete_topics;
+mod each_topic;
 mod error_codes;
 mod fetch;
 mod find_coordinator;
@@ -31,6 +32,7 @@ mod transactions;
 
 use crate::net::Timer;
 use crate::services::{NodeContext, RequestContext};
+pub(crate) use api_versions::answer as api_versions_response;
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_kafka::api::supported_range;
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
@@ -117,9 +119,10 @@ pub(crate) async fn finish(
     let answer = match response {
         Response::Ready(answer) => answer,
         Response::AfterAppends(header, started) => {
-            let Some(response) = produce::finish(&node.metrics, started, timer).await? else {
+            let Some(mut response) = produce::finish(&node.metrics, started, timer).await? else {
                 return Ok(None);
             };
+            response.throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
             encode(node, &header, &response).map(Answer::from)
         }
     };
@@ -136,5 +139,8 @@ fn run<'a>(
 ) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>> {
     let context =
         RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
-    Box::pin(table::run(context, peer, header, request, frame_length))
+    Box::pin(async move {
+        let handler = std::pin::pin!(table::run(context, peer, header, request, frame_length));
+        peer.meter.timed(context, header.api_key, handler).await
+    })
 }

@@ -2,10 +2,12 @@
 //! without the nested lists of topics and partitions.
 
 use super::produce::{StartedPartition, failed_silently, wait_max};
-use super::{encode, unwritable};
+use super::{Peer, encode, unwritable};
 use crate::net::Timer;
 use crate::services::partitions::Wait;
+use crate::services::security::access::{Topic, op};
 use crate::services::{NodeContext, RequestContext};
+use laminarmq_kafka::ApiKey;
 use laminarmq_kafka::messages::ProduceResponse;
 use laminarmq_kafka::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, TopicProduceResponse,
@@ -46,8 +48,9 @@ pub(crate) async fn start(
         records: Some(records),
     };
     let wait = Wait::of(acks);
-    let topic = to.topic();
-    let partition = StartedPartition::start(context, &image, topic, data, wait, frame_length).await;
+    let permit = context.permit_in(&image, op::Write, Topic(to.topic())).ok();
+    let partition =
+        StartedPartition::start(context, &image, permit, data, wait, frame_length).await;
     Started {
         wants_answer: acks != 0,
         wait: wait_max(acks, timeout_ms),
@@ -84,9 +87,15 @@ impl Started {
 
 impl Finished {
     /// Appends the response to `out`. An error closes the connection.
-    pub(crate) fn put(self, node: &NodeContext, out: &mut Vec<u8>) -> Result<(), String> {
+    pub(crate) fn put_for(
+        self,
+        node: &NodeContext,
+        peer: &Peer,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
         let Self { to, response } = self;
-        if response.error_code.is_none() {
+        let throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
+        if response.error_code.is_none() && throttle_time_ms == 0 {
             to.put_appended(
                 out,
                 response.base_offset,
@@ -100,6 +109,7 @@ impl Finished {
                 name: to.topic().to_owned(),
                 partition_responses: vec![response],
             }],
+            throttle_time_ms,
             ..ProduceResponse::default()
         };
         let pieces = encode(node, &to.header(), &response).map_err(|error| unwritable(&error))?;

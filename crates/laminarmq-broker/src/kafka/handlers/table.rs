@@ -52,7 +52,10 @@ macro_rules! requests {
         ) -> Response {
             let $version = header.api_version;
             match request {
-                $(AnyRequest::$api($request) => $handler.respond($context, header),)+
+                $(AnyRequest::$api($request) => {
+                    let $context = $context.with_request(stringify!($api));
+                    $handler.throttled($context, $peer, header).respond($context, header)
+                })+
             }
         }
     };
@@ -82,7 +85,7 @@ requests! {
     DeleteTopics(it), Request => delete_topics::handle(context, it, version).await;
     CreatePartitions(it), Request => create_partitions::handle(context, it).await;
     DescribeTopicPartitions(it), Request => topic_partitions::describe(context, &it);
-    ElectLeaders(it), Request => elect_leaders::handle(context, it).await;
+    ElectLeaders(it), Request => elect_leaders::handle(context, it, version).await;
     AlterPartitionReassignments(it), Request => reassignments::alter(context, it).await;
     ListPartitionReassignments(it), Request => reassignments::list(context, it);
     DescribeLogDirs(it), Response => describe_log_dirs::handle(context, it).await;
@@ -108,18 +111,21 @@ requests! {
     DeleteGroups(it), Response => delete_groups::handle(context, it).await;
 
     // Transactions
-    DescribeTransactions(it), Request => transactions::describe(it);
+    DescribeTransactions(it), Request => transactions::describe(context, it);
     ListTransactions(it), Request => transactions::list(it);
 
     // Security
-    SaslHandshake(_), Request => security::no_sasl();
-    DescribeAcls(_), Request => acls::describe();
-    CreateAcls(it), Request => acls::create(&it);
-    DeleteAcls(it), Request => acls::delete(&it);
+    DescribeAcls(it), Request => acls::describe(context, it);
+    CreateAcls(it), Request => acls::create(context, it).await;
+    DeleteAcls(it), Request => acls::delete(context, it).await;
+    DescribeUserScramCredentials(it), Request => scram_credentials::describe(context, it);
+    AlterUserScramCredentials(it), Request => scram_credentials::alter(context, it).await;
+    SaslHandshake(_), Request => security::misplaced_handshake();
+    SaslAuthenticate(_), Request => security::misplaced_token();
+    DescribeClientQuotas(it), Request => client_quotas::describe(context, &it);
+    AlterClientQuotas(it), Request => client_quotas::alter(context, it).await;
     CreateDelegationToken(_), Request => delegation_tokens::create();
     RenewDelegationToken(_), Request => delegation_tokens::renew();
     ExpireDelegationToken(_), Request => delegation_tokens::expire();
     DescribeDelegationToken(_), Request => delegation_tokens::describe();
-    DescribeClientQuotas(it), Request => client_quotas::describe(&it);
-    DescribeUserScramCredentials(it), Request => scram_credentials::describe(it);
 }

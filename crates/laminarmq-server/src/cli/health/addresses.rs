@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use laminarmq_broker::control::{self, Description, Registry, Request};
-use laminarmq_client::Node;
+use laminarmq_broker::control::{Description, Registry, Request};
+use laminarmq_client::{Client, Node};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
 use super::Silent;
+use crate::cli::brokers::control;
 use crate::cli::moves;
 
 /// An address that stands for several nodes.
@@ -33,13 +34,18 @@ impl SharedAddress {
 }
 
 /// Asks which node is at each advertised address. Different names may lead to the same one.
-pub(super) async fn responders(nodes: &[Node], silent: &Silent) -> BTreeMap<i32, i32> {
+pub(super) async fn who_responds(
+    client: &Client,
+    nodes: &[Node],
+    silent: &Silent,
+) -> BTreeMap<i32, i32> {
     let mut asking = JoinSet::new();
     for node in nodes.iter().filter(|it| !silent.contains_key(&it.id)) {
-        let (id, address) = (node.id, moves::for_control(&node.address));
+        let (client, id, address) = (client.clone(), node.id, node.address.clone());
         asking.spawn(async move {
-            let response = control::call::<Description>(&address, &Request::Describe).await;
-            Some((id, response.ok()?.0.node.get()))
+            let response =
+                control::call::<Description>(&client, &address, &Request::Describe).await;
+            Some((id, response.ok()?.node.get()))
         });
     }
     asking.join_all().await.into_iter().flatten().collect()

@@ -1,0 +1,191 @@
+//! Settings of TLS, logins and authorization.
+
+mod check;
+mod derived;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// How the clients of a listener connect, as Kafka's `security.protocol`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum SecurityProtocol {
+    /// Neither encrypted nor authenticated.
+    #[default]
+    Plaintext,
+    /// TLS. With [`SecurityConfig::client_ca`], clients log in with certificates.
+    Ssl,
+    /// SASL without encryption.
+    SaslPlaintext,
+    /// SASL within TLS.
+    SaslSsl,
+}
+
+impl SecurityProtocol {
+    const ALL: [Self; 4] = [
+        Self::Plaintext,
+        Self::Ssl,
+        Self::SaslPlaintext,
+        Self::SaslSsl,
+    ];
+
+    /// The value of the setting `security`: Kafka's name in lower case.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Plaintext => "plaintext",
+            Self::Ssl => "ssl",
+            Self::SaslPlaintext => "sasl_plaintext",
+            Self::SaslSsl => "sasl_ssl",
+        }
+    }
+
+    /// Whether connections are encrypted.
+    #[must_use]
+    pub fn has_tls(self) -> bool {
+        matches!(self, Self::Ssl | Self::SaslSsl)
+    }
+
+    /// Whether clients log in with SASL.
+    #[must_use]
+    pub fn has_sasl(self) -> bool {
+        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
+    }
+}
+
+impl FromStr for SecurityProtocol {
+    type Err = String;
+
+    /// Ignores case, and takes `-` for `_` and `tls` for `ssl`.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let name = text.to_ascii_lowercase().replace('-', "_");
+        let name = name.replace("tls", "ssl");
+        let found = Self::ALL.into_iter().find(|it| it.as_str() == name);
+        found.ok_or_else(|| {
+            format!("`{text}` is none of `plaintext`, `ssl`, `sasl_plaintext` or `sasl_ssl`")
+        })
+    }
+}
+
+impl fmt::Display for SecurityProtocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// Where the certificate for clients and HTTP comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Certificates {
+    /// The cluster has its own certificate authority, and each node renews its certificate.
+    Managed {
+        /// How long a node's certificate is valid.
+        lifetime: Duration,
+    },
+    /// PEM files, which are read again when they change.
+    Files {
+        /// The certificate and its chain, in any order.
+        cert: PathBuf,
+        /// The private key.
+        key: PathBuf,
+    },
+}
+
+/// Logins with the tokens of an OAuth 2 provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OAuthConfig {
+    /// The URL or the file with the provider's keys, as a JSON Web Key Set.
+    pub jwks: String,
+    /// The required claim `iss`.
+    pub issuer: String,
+    /// A required value of the claim `aud`.
+    pub audience: String,
+    /// The claim with the name of the user.
+    pub user_claim: String,
+    /// The certificate authorities of the URL. `None`: those of the system.
+    pub ca: Option<PathBuf>,
+}
+
+/// What happens to a request that the ACLs do not allow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum AclMode {
+    /// It is denied.
+    #[default]
+    Enforce,
+    /// It is written to the audit log, and served.
+    Log,
+}
+
+/// TLS, logins and authorization. The default has none of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecurityConfig {
+    /// The protocol of all listeners that are not in `listener_protocols`. `None`: plaintext, unless the data directory has
+    /// been secured before; then the broker does not start.
+    pub protocol: Option<SecurityProtocol>,
+    /// The protocols of listeners, by their names.
+    pub listener_protocols: BTreeMap<String, SecurityProtocol>,
+    /// Needed if a listener has TLS.
+    pub certificates: Option<Certificates>,
+    /// Further host names and IP addresses for a managed certificate, such as those of a load balancer.
+    pub certificate_names: BTreeSet<String>,
+    /// The certificate authorities of clients. Listeners with [`SecurityProtocol::Ssl`] then require a certificate.
+    pub client_ca: Option<PathBuf>,
+    /// How the subject of a client's certificate becomes a user, as Kafka's `ssl.principal.mapping.rules`.
+    pub principal_rules: String,
+    /// The password of the user `admin`, read once in the life of a cluster. `None`: the broker generates one.
+    pub admin_password_file: Option<PathBuf>,
+    /// Enables the mechanism OAUTHBEARER.
+    pub oauth: Option<OAuthConfig>,
+    /// Time after which a SASL client must log in again. `None`: only when its token expires.
+    pub session_max: Option<Duration>,
+    /// Applies only if a listener has logins.
+    pub acl_mode: AclMode,
+    /// The names of the users to whom ACLs do not apply.
+    pub super_users: BTreeSet<String>,
+    /// Whether `/metrics` needs no login.
+    pub open_metrics: bool,
+    /// The file of the audit log. `None`: one in the data directory, if a listener has logins.
+    pub audit_log: Option<PathBuf>,
+    /// A token with which this node registers its key.
+    pub join_token_file: Option<PathBuf>,
+    /// A secret with which nodes that start together register their keys.
+    pub cluster_secret_file: Option<PathBuf>,
+    /// Maximum number of connections from one IP address. `None`: no limit.
+    pub connections_per_address: Option<usize>,
+    /// Number of failed logins per minute from one IP address, beyond which its logins are slowed down.
+    pub failed_logins_per_minute: u32,
+}
+
+impl Default for SecurityConfig {
+    fn default() -> Self {
+        Self {
+            protocol: None,
+            listener_protocols: BTreeMap::new(),
+            certificates: None,
+            certificate_names: BTreeSet::new(),
+            client_ca: None,
+            principal_rules: "DEFAULT".to_owned(),
+            admin_password_file: None,
+            oauth: None,
+            session_max: None,
+            acl_mode: AclMode::default(),
+            super_users: [laminarmq_core::metadata::ADMIN.to_owned()].into(),
+            open_metrics: false,
+            audit_log: None,
+            join_token_file: None,
+            cluster_secret_file: None,
+            connections_per_address: None,
+            failed_logins_per_minute: 60,
+        }
+    }
+}
+
+impl SecurityConfig {
+    /// The protocol of the listener with this name.
+    #[must_use]
+    pub fn protocol_of(&self, listener: &str) -> SecurityProtocol {
+        let own = self.listener_protocols.get(listener).copied();
+        own.or(self.protocol).unwrap_or_default()
+    }
+}
