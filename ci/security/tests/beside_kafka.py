@@ -187,7 +187,9 @@ def librdkafka_outcome(config, topic="allowed"):
     seen = []
 
     def note(error, _message=None):
-        seen.append(error.name() if error else "ok")
+        # The code of this one depends on whether the certificate arrives during librdkafka's first call of OpenSSL.
+        is_untrusted = error and "certificate verify failed" in error.str()
+        seen.append("certificate verify failed" if is_untrusted else error.name() if error else "ok")
 
     producer = Producer({**config, "log_level": 0, "error_cb": note})
     producer.produce(topic, "value", on_delivery=note)
