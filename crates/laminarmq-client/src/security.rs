@@ -69,7 +69,7 @@ impl Security {
         self.login.as_ref()?.user()
     }
 
-    /// Whether nobody but the broker that was meant can read the connection.
+    /// Whether only the intended broker can read the connection.
     pub(crate) fn is_verified(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.verifies_host)
     }

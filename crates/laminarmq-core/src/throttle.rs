@@ -2,7 +2,7 @@
 //!
 //! - Each key has its own [`Allowance`], from the first entity with that key in Kafka's order of precedence.
 //! - Clients share a bucket if they agree in the parts that this entity has. A default gives each name its own bucket.
-//! - A bucket is forgotten only when it is full, that is equal to a new one. So nobody can erase a debt.
+//! - A bucket is forgotten only when it is full, that is equal to a new one. So no client can erase a debt.
 //! - The number of buckets is bounded. A user with too many client ids gets one bucket for the further ones.
 
 use crate::metadata::{QuotaEntity, QuotaKey, QuotaName, Quotas};

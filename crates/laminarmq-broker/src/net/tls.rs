@@ -153,7 +153,7 @@ impl ServerTls {
     }
 }
 
-/// Returns a certificate that nobody trusts. Probes that verify nothing, as those of Kubernetes, can then reach a node that waits for
+/// Returns a certificate that no client trusts. Probes that verify nothing, as those of Kubernetes, can then reach a node that waits for
 /// its cluster.
 fn interim(now: i64) -> Result<Identity, TlsError> {
     let (validity, hosts) = (now..=now + 86_400, ["localhost".to_owned()]);

@@ -13,7 +13,7 @@ pub enum Host {
     Range(IpNet),
 }
 
-/// Reads `*`, an IP address or a CIDR range. An ACL with any other host matches nobody, as in Kafka.
+/// Reads `*`, an IP address or a CIDR range. An ACL with any other host matches no client, as in Kafka.
 pub fn parse_host(text: &str) -> Option<Host> {
     if text == "*" {
         return Some(Host::Any);

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// As the name of a user or of a literal pattern, it stands for all.
 pub(super) const WILDCARD: &str = "*";
 
-/// The user of an ACL. One for any other type of principal matches nobody.
+/// The user of an ACL. One for any other type of principal matches no client.
 pub(super) fn user_of(entry: &AclEntry) -> Option<&str> {
     entry.principal.strip_prefix("User:")
 }

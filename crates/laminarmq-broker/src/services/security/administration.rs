@@ -60,7 +60,7 @@ pub(super) trait Entry {
     fn describe(&self) -> (String, String);
 }
 
-/// Commits the entries in their order, in as few commands as their size allows, and returns the result of each. After a command
+/// Commits the entries in order, in as few commands as their size allows, and returns the result of each. After a command
 /// has failed, no further one is proposed.
 pub(super) async fn commit_all<E: Entry>(
     context: RequestContext<'_>,
