@@ -213,6 +213,13 @@ def librdkafka_outcomes(bed, material, certificates):
         yield f"token for {audience}", librdkafka_outcome(at_sasl | ca | oauth)
 
 
+def without_timing(outcome):
+    """Without ports, times, and whether the client has given up or exited yet."""
+    if found := re.search("unable to verify the first certificate", outcome):
+        return found[0]
+    return re.sub(r"\d{2,}|status \w+", "N", outcome)
+
+
 def other_outcomes(bed, material):
     shop = material.login("shop")
     cases = {
@@ -225,8 +232,7 @@ def other_outcomes(bed, material):
     with ThreadPoolExecutor(3) as pool:
         for case, (login, topic) in cases.items():
             found = pool.map(lambda name, login=login, topic=topic: clients.attempt(name, bed.address, login, topic), names)
-            # Without ports and times.
-            yield from ((f"{name}: {case}", re.sub(r"\d{2,}", "N", it)) for name, it in zip(names, found, strict=True))
+            yield from ((f"{name}: {case}", without_timing(it)) for name, it in zip(names, found, strict=True))
 
 
 def observe(directory, material, start):
