@@ -118,7 +118,7 @@ impl Connector {
     }
 }
 
-/// A system without authorities trusts nobody, and the error of the handshake says what to do.
+/// A system without authorities trusts no server, and the error of the handshake says what to do.
 fn system_trust() -> Trust {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

@@ -17,7 +17,7 @@ pub enum TokenRequest {
     },
     /// Returns the [`TokenInfo`] of each token that has not expired, and of the cluster secret.
     List,
-    /// Returns the [`TokenInfo`] of what it has revoked.
+    /// Returns the [`TokenInfo`] of the revoked token.
     Revoke { id: String },
     /// Returns the [`Adoption`].
     Adoption,

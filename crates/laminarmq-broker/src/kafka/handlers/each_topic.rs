@@ -7,7 +7,7 @@ use laminarmq_kafka::ErrorCode;
 /// Error code and message.
 pub(super) type Refused = (ErrorCode, String);
 
-/// Passes the permits to `change` at once, unless there are none. Returns one result per permit or denial, in their order.
+/// Passes the permits to `change` at once, unless there are none. Returns one result per permit or denial, in order.
 pub(super) async fn change_permitted<P, T, E, F>(
     permits: impl ExactSizeIterator<Item = Result<P, Refused>>,
     change: impl FnOnce(Vec<P>) -> F,

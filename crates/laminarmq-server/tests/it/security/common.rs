@@ -63,7 +63,7 @@ impl Machine {
         }
     }
 
-    /// Runs a `serve` that must exit by itself, and returns what it has said.
+    /// Runs a `serve` that must exit by itself, and returns its output.
     #[track_caller]
     pub(crate) fn refused(&self, flags: &[&str]) -> Said {
         let mut command = self.command(&["serve", "--listen", "127.0.0.1:0", "--data-dir", "data"]);
