@@ -4,6 +4,7 @@
 //! later syncs, until [`Disk::crash`] determines the remaining data.
 
 mod damage;
+mod journal;
 mod state;
 
 use std::io;
@@ -36,6 +37,8 @@ pub(crate) struct DiskFaults {
 struct Power {
     syncs: u64,
     cut_at: Option<u64>,
+    /// The same, but other faults neither replace nor cancel it.
+    planned_cut: Option<u64>,
     is_cut: bool,
     fail_next: bool,
     is_full: bool,
@@ -55,7 +58,7 @@ impl Power {
         }
         let number = self.syncs;
         self.syncs += 1;
-        if self.cut_at == Some(number) {
+        if [self.cut_at, self.planned_cut].contains(&Some(number)) {
             self.is_cut = true;
             return Err(io::Error::other("the power failed at this sync"));
         }
@@ -127,6 +130,11 @@ impl Disk {
     /// Schedules a power loss at the sync with this number, counted from 0 over the lifetime of the disk.
     pub(crate) fn cut_at(&self, sync: Option<u64>) {
         lock(&self.power).cut_at = sync;
+    }
+
+    /// As [`Self::cut_at`], whatever other faults there are.
+    pub(crate) fn plan_cut(&self, sync: Option<u64>) {
+        lock(&self.power).planned_cut = sync;
     }
 
     /// Whether the power has failed at a sync.

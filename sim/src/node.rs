@@ -80,7 +80,7 @@ pub(crate) struct Up {
 /// A persist job in progress.
 pub(crate) enum Job {
     /// Runs when its time is over, so it also syncs what was written meanwhile.
-    Late(PersistJob<Disk>),
+    Late(Box<PersistJob<Disk>>),
     /// Has run immediately; only its completion is delayed.
     Early(PersistDone),
 }
@@ -184,7 +184,7 @@ impl Up {
         self.job = Some(if early {
             Job::Early(job.run(&mut self.state))
         } else {
-            Job::Late(job)
+            Job::Late(Box::new(job))
         });
     }
 

@@ -33,6 +33,12 @@ counts! {
     power_cuts: "power losses",
     /// Power losses exactly at a sync.
     cuts_at_sync: "power losses at a sync",
+    /// Logs into which a journal was replayed.
+    replayed_logs: "logs replayed from a journal",
+    /// Jobs that revoked the copies of their log.
+    revocations: "revocations in a journal",
+    /// Checkpoints of journals.
+    journal_releases: "parts of a journal released",
     /// Wall clocks that jumped.
     clock_jumps: "clock jumps",
     /// Data directories that were registered again.
@@ -196,6 +202,23 @@ counts! {
 }
 
 impl Counts {
+    /// The kinds of events that runs of [`Scenario::Journal`] must have, and that did not occur.
+    #[must_use]
+    pub fn missing_with_journal(&self) -> Vec<&'static str> {
+        let all = [
+            (self.replayed_logs, "replays"),
+            (self.revocations, "revocations"),
+            (self.journal_releases, "checkpoints"),
+            (self.truncations, "truncations"),
+            (self.removed_partitions, "deleted topics"),
+            (self.moved_replicas, "moves"),
+            (self.cuts_at_sync, "power losses at a sync"),
+        ];
+        all.into_iter()
+            .filter_map(|(count, words)| (count == 0).then_some(words))
+            .collect()
+    }
+
     /// As [`Self::missing`], for [`Scenario::Nodes`].
     #[must_use]
     pub fn missing_with_nodes(&self) -> Vec<&'static str> {

@@ -32,6 +32,10 @@ pub enum Scenario {
     Corruption,
     /// As [`Self::Nodes`], with corrupt files and disks that hang.
     Disks,
+    /// As [`Self::Membership`], with more partitions, small and large batches, and a check of each log after each crash.
+    Journal,
+    /// A short run of [`Self::Journal`], repeated with a power loss at every sync of the first node.
+    JournalSyncs,
 }
 
 /// A fault outside of the model, which the checkers must detect.
@@ -270,6 +274,20 @@ pub fn run(options: &Options) -> Outcome {
             crate::nodes::run(&plan, options)
         }
         Scenario::Single => single(&plan),
+        Scenario::Journal => crate::nodes::run(
+            &Plan {
+                faults_millis: 25_000,
+                ..plan
+            },
+            options,
+        ),
+        Scenario::JournalSyncs => at_every_sync(
+            &Plan {
+                faults_millis: 7_000,
+                ..plan
+            },
+            |plan| crate::nodes::run(&plan, options),
+        ),
     };
     let Options {
         seed,
@@ -306,8 +324,6 @@ impl Outcome {
     }
 }
 
-/// Runs the same short workload once without faults, to count its syncs, and then once with a power loss at
-/// each of them.
 fn single(plan: &Plan) -> Ended {
     let plan = Plan {
         nodes: vec![1],
@@ -325,8 +341,13 @@ fn single(plan: &Plan) -> Ended {
         look_micros: 300_000,
         ..plan.clone()
     };
+    at_every_sync(&plan, |plan| Cluster::new(plan).run())
+}
+
+/// Runs the same short workload once to count its syncs, and then once with a power loss at each of them.
+fn at_every_sync(plan: &Plan, run: impl Fn(Plan) -> Ended) -> Ended {
     let keep_all = plan.keep_all;
-    let mut all = Cluster::new(plan.clone()).run();
+    let mut all = run(plan.clone());
     let mut hashes = Hash::new();
     hashes.add(&all.trace_hash.to_le_bytes());
     for sync in 0..all.counts.syncs {
@@ -341,7 +362,7 @@ fn single(plan: &Plan) -> Ended {
             fault_every_millis,
             ..plan.clone()
         };
-        let one = Cluster::new(plan).run();
+        let one = run(plan);
         all.counts.add(&one.counts);
         hashes.add(&one.trace_hash.to_le_bytes());
         all.failure = one
@@ -366,6 +387,8 @@ impl fmt::Display for Scenario {
             Self::Membership => "membership",
             Self::Corruption => "corruption",
             Self::Disks => "disks",
+            Self::Journal => "journal",
+            Self::JournalSyncs => "journal-syncs",
         })
     }
 }
@@ -381,8 +404,10 @@ impl FromStr for Scenario {
             "membership" => Ok(Self::Membership),
             "corruption" => Ok(Self::Corruption),
             "disks" => Ok(Self::Disks),
+            "journal" => Ok(Self::Journal),
+            "journal-syncs" => Ok(Self::JournalSyncs),
             other => Err(format!(
-                "unknown scenario {other:?}; the scenarios are single, trio, nodes, membership, corruption and disks"
+                "unknown scenario {other:?}; the scenarios are single, trio, nodes, membership, corruption, disks, journal and journal-syncs"
             )),
         }
     }

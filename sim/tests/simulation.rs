@@ -343,6 +343,12 @@ fn nodes_join_and_leave_and_partitions_move() {
 }
 
 #[test]
+fn crash_with_a_journal_keeps_persisted_entries() {
+    let counts = all_fine(Scenario::Journal, 1..4);
+    assert_eq!(counts.missing_with_journal(), Vec::<&str>::new());
+}
+
+#[test]
 fn second_of_two_nodes_loses_its_copies_without_a_vote() {
     let counts = all_fine(Scenario::Membership, 8..9);
     assert!(counts.absent_directories + counts.older_copies > 0);

@@ -55,6 +55,8 @@ pub use config::{
 };
 pub use config::{JoinConfig, ListenerConfig, PlacementConfig};
 pub use disk::data_dir::DataDirError;
+#[doc(hidden)]
+pub use disk::data_dir::InspectedLog;
 pub use disk::recover::{
     OnProgress, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryProgress, RecoveryTarget,
 };

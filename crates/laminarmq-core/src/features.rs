@@ -52,6 +52,8 @@ pub enum Feature {
     Repair,
     /// Users, ACLs, quotas, certificate authorities and the keys of nodes.
     Security,
+    /// The journal in the data directory.
+    Journal,
 }
 
 impl Feature {
@@ -72,6 +74,7 @@ impl Feature {
             | Self::ClusterQueries
             | Self::Repair => FeatureLevel(6),
             Self::Security => FeatureLevel(7),
+            Self::Journal => FeatureLevel(8),
         }
     }
 }
@@ -80,7 +83,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(7);
+    pub const SUPPORTED: Self = Self(8);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

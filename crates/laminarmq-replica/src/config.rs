@@ -1,5 +1,7 @@
 //! Configuration of a replica, with the bounds of each setting.
 
+use std::sync::Arc;
+
 use thiserror::Error;
 
 use crate::{GroupId, LogIndex, Membership, MembershipError, ReplicaId};
@@ -79,6 +81,8 @@ pub struct ReplicaConfig {
     pub campaigns_first: bool,
     /// When an entry counts as persisted on this replica.
     pub flush: Flush,
+    /// The name of the log's directory, if its appends may go to the [journal](crate::journal).
+    pub journal_name: Option<Arc<str>>,
     /// Whether the group has a state machine. If so, every committed command is returned again
     /// after opening, from the start of the log.
     pub state_machine: bool,
@@ -178,6 +182,7 @@ impl ReplicaConfig {
             first_start: false,
             campaigns_first: false,
             flush: Flush::Sync,
+            journal_name: None,
             state_machine: false,
             segment_bytes: 1 << 30,
             entry_bytes_max: (1 << 20) + 12,

@@ -1,10 +1,10 @@
 //! Actions that the caller must perform for a replica.
 
 use bytes::Bytes;
-use laminarmq::{LogEnv, SyncDone, SyncTicket};
+use laminarmq::LogEnv;
 
-use crate::state::{LogStart, RaftStateFile, StateFs, StateWriteError};
-use crate::{DiskJob, GroupState, LogIndex, Offset, PeerMessage, ReplicaId, Role, Term, Token};
+use crate::state::LogStart;
+use crate::{DiskJob, LogIndex, Offset, PeerMessage, PersistJob, ReplicaId, Role, Term, Token};
 
 /// The result of one [`Replica::advance`](crate::Replica::advance). The caller must perform all of
 /// it.
@@ -110,49 +110,4 @@ pub enum DropReason {
     /// A newer leader replaced it in the local log, or the replica has halted. Another replica may still have it, so it may or
     /// may not be committed.
     Overwritten,
-}
-
-/// Identifies one [`PersistJob`] of one replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PersistId(pub(crate) u64);
-
-/// Data that must be persisted before the replica may acknowledge it.
-pub struct PersistJob<E: LogEnv> {
-    pub(crate) id: PersistId,
-    /// Syncs the entries that were appended to the log.
-    pub ticket: Option<SyncTicket<E>>,
-    /// The state to write to the raft-state file and sync.
-    pub state: Option<GroupState>,
-}
-
-impl<E: LogEnv> PersistJob<E> {
-    /// The id of the job, for [`PersistDone::new`].
-    #[must_use]
-    pub fn id(&self) -> PersistId {
-        self.id
-    }
-
-    /// Runs the whole job on the current thread.
-    pub fn run<F: StateFs>(self, file: &mut RaftStateFile<F>) -> PersistDone {
-        let log = self.ticket.map(SyncTicket::run);
-        let state = self.state.map_or(Ok(()), |state| file.save([state]));
-        PersistDone::new(self.id, log, state)
-    }
-}
-
-/// The result of a [`PersistJob`], successful or not.
-#[derive(Debug)]
-pub struct PersistDone {
-    pub(crate) id: PersistId,
-    pub(crate) log: Option<SyncDone>,
-    pub(crate) state: Result<(), StateWriteError>,
-}
-
-impl PersistDone {
-    /// The result of a job whose two parts the caller ran itself: `log` if it had a ticket, and the
-    /// result of saving `state`, or `Ok` if it had none.
-    #[must_use]
-    pub fn new(id: PersistId, log: Option<SyncDone>, state: Result<(), StateWriteError>) -> Self {
-        Self { id, log, state }
-    }
 }

@@ -33,11 +33,13 @@ mod directory;
 mod effects;
 mod error;
 mod jobs;
+pub mod journal;
 mod kind;
 mod losses;
 mod membership;
 mod message;
 mod payload_queue;
+mod persist_job;
 mod producers;
 mod replica;
 mod state;
@@ -54,9 +56,7 @@ pub use config::{
 };
 pub use consensus::Role;
 pub use directory::{DirectoryEpoch, DirectoryOrigin, DirectoryState, EpochReply};
-pub use effects::{
-    Appended, Committed, DropReason, Effects, Leadership, PersistDone, PersistId, PersistJob,
-};
+pub use effects::{Appended, Committed, DropReason, Effects, Leadership};
 pub use error::{DiscardError, Fatal, FetchError, OpenError, PeerError, ProposeError, TrimError};
 pub use jobs::{DiskJob, JobDone};
 pub use kind::{EntryKind, FLAG_PRODUCER, FLAG_ROLL, FLAGS_KNOWN};
@@ -68,6 +68,7 @@ pub use message::{
     AppendResult, Copies, LogPoint, Payload, PeerBody, PeerEntry, PeerMessage, RepairReply,
     RepairRequest, StoredEntry, VoteReply,
 };
+pub use persist_job::{PersistDone, PersistId, PersistJob, PersistStep};
 pub use producers::{PRODUCERS_BYTES_MAX, PRODUCERS_MAX};
 pub use replica::{
     AbortedTransaction, Damage, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation,

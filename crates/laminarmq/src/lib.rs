@@ -77,11 +77,11 @@ pub use error::{
 };
 pub use format::FormatError;
 pub use log::{
-    Commit, CommitError, FlushPolicy, IndexCache, Installed, Log, LogOptions, LogReader,
-    PrefixRemoval, ReadPlan, ReaderStream, RecordReader, RecordRef, RecordStream, RecordWriter,
-    RepairWriter, Rewrite, RewriteError, RewrittenSegment, ScrubStep, SegmentRecords,
+    Commit, CommitError, DeferredSync, FlushPolicy, IndexCache, Installed, Log, LogOptions,
+    LogReader, PrefixRemoval, ReadPlan, ReaderStream, RecordReader, RecordRef, RecordStream,
+    RecordWriter, RepairWriter, Rewrite, RewriteError, RewrittenSegment, ScrubStep, SegmentRecords,
     SegmentRepair, SegmentRewrite, SegmentScrub, SegmentSurvey, SharedLog, SurveyedSegment,
-    SyncDone, SyncTicket,
+    SyncDone, SyncTicket, TailPosition,
 };
 pub use record::{Append, EntryInfo, LostRecords, PartialRecord, Record, Recovery, SegmentInfo};
 pub use stored::{

@@ -77,12 +77,24 @@ const _: () = assert!(SEGMENT_BYTES_MIN > crate::format::FILE_HEADER_LENGTH as u
 const _: () = assert!(SCAN_WINDOW_BYTES > 2 * CHUNK_HEADER_LENGTH);
 const _: () = assert!(INDEX_BLOCK_BYTES >= INDEX_ENTRY_LENGTH);
 
+/// Minimum size in bytes of a read after which the next bytes are loaded. The kernel does that for shorter ones.
+pub(crate) const READ_AHEAD_FROM_BYTES: u64 = 128 << 10;
+
+/// Number of further reads of that size that are loaded.
+pub(crate) const READ_AHEAD_READS: u64 = 4;
+
+/// Maximum size in bytes of these reads together.
+pub(crate) const READ_AHEAD_BYTES_MAX: u64 = 16 << 20;
+
+/// Size in bytes of the buffer in which they are verified. It stays in the cache of a core.
+pub(crate) const VERIFY_AHEAD_PIECE_BYTES: usize = 128 << 10;
+
 /// Size in bytes of the buffer of each new file while a segment is rewritten.
 pub(crate) const REWRITE_BUFFER_BYTES: usize = 256 << 10;
 
 /// Number of bytes of a new store after which it is synced. The sync of a whole segment at once would delay those of
 /// current appends.
-pub(crate) const REWRITE_SYNC_BYTES: u64 = 8 << 20;
+pub(crate) const REWRITE_SYNC_BYTES: u64 = 1 << 20;
 
 /// Maximum length of a chunk of a streamed record in bytes. Its writer and its readers keep one chunk in memory.
 /// The format allows at most 1 MiB.

@@ -15,6 +15,10 @@ pub(super) struct StateFile {
 }
 
 impl StateFile {
+    pub(super) fn sync(&mut self) {
+        self.media.clone_from(&self.live);
+    }
+
     fn crashed(&self, keep: &mut impl FnMut() -> bool) -> Vec<u8> {
         let same = self
             .live
@@ -51,7 +55,7 @@ pub(super) struct StateFiles {
 }
 
 impl StateFiles {
-    fn file(&mut self, name: &str) -> io::Result<&mut StateFile> {
+    pub(super) fn file(&mut self, name: &str) -> io::Result<&mut StateFile> {
         let at = *self.names.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(&mut self.files[at])
     }
@@ -143,9 +147,7 @@ impl StateFs for Disk {
         // The first few syncs have an effect: a missing file would be detected too soon.
         let is_faulty = power.faults.state && power.state_syncs > 3;
         if power.sync(is_faulty)? {
-            let mut state = lock(&self.state);
-            let file = state.file(name)?;
-            file.media.clone_from(&file.live);
+            lock(&self.state).file(name)?.sync();
         }
         Ok(())
     }

@@ -158,7 +158,7 @@ impl World {
     /// The members that a replica knows, and those that it would start with: the saved ones, or newer ones of the metadata.
     fn members_at(&self, id: NodeId, group: GroupId) -> Option<[&Membership; 2]> {
         let known = self.replica(id, group).filter(|it| !it.is_in_doubt())?;
-        let saved = &self.engine(id)?.journal.get(group)?.membership;
+        let saved = &self.engine(id)?.states.get(group)?.membership;
         let mut partitions = self.state_of(id)?.topics().flat_map(|it| &it.partitions);
         let newer = partitions.find(|it| it.group == group && it.members.index > saved.index);
         Some([

@@ -21,6 +21,7 @@ use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConf
 use super::checks::check_guards;
 use super::directory::PartitionDirectory;
 use super::engine::{Engine, Requester, Simulated};
+use super::promises::Promises;
 use super::world::{START_MS, World};
 use crate::corruption::Marks;
 use crate::disk::Disk;
@@ -57,7 +58,10 @@ impl World {
     }
 
     pub(super) fn open_metadata(&mut self, id: NodeId) -> Result<(), String> {
-        let journal = RaftStateFile::open(self.nodes[&id].directory.root.clone())
+        let mut states = RaftStateFile::open(self.nodes[&id].directory.root.clone())
+            .map_err(|error| error.to_string())?;
+        let journal = self
+            .open_journal(id, &mut states)
             .map_err(|error| error.to_string())?;
         let config = ReplicaConfig {
             segment_bytes: CHECKPOINT_BYTES,
@@ -70,7 +74,7 @@ impl World {
             Uuid([0; 16]),
             None,
             config,
-            journal.get(METADATA_GROUP).cloned(),
+            states.get(METADATA_GROUP).cloned(),
         )?;
         let engine = Engine {
             shard: Shard::new(),
@@ -80,6 +84,7 @@ impl World {
                 self.random_bytes(),
             ),
             inputs: vec![assign(replica)],
+            states,
             journal,
             coordinators: BTreeMap::new(),
             liveness: NodeLiveness::new(id, self.nodes[&id].directory.book.registry.others(id)),
@@ -105,6 +110,7 @@ impl World {
         state: Option<GroupState>,
     ) -> Result<Replica<Disk>, String> {
         let (replicas, random) = (self.replicas(id), self.random.fork());
+        let promises = self.checks_logs.then(Promises::default);
         let directory = &mut self.node(id).directory;
         let (group, replica) = (config.group, config.replica);
         let found = directory.partitions.remove(&group);
@@ -114,9 +120,9 @@ impl World {
             has_directory,
             is_compacted: false,
         };
-        let (disk, marks) = found.map_or_else(
-            || (directory.root.another_log(None), Marks::default()),
-            |it| (it.log, it.marks),
+        let (disk, marks, promises) = found.map_or_else(
+            || (directory.root.another_log(None), Marks::default(), promises),
+            |it| (it.log, it.marks, it.promises),
         );
         disk.set_now_ms(START_MS.unsigned_abs());
         disk.start();
@@ -127,6 +133,7 @@ impl World {
                 replica,
                 log: disk.clone(),
                 marks,
+                promises,
             },
         );
         let saved = replicas
@@ -137,6 +144,15 @@ impl World {
         }
         let log = LocalReplicas::open_log(disk, &config, saved.as_ref())
             .map_err(|error| error.to_string())?;
+        if let Some(promises) = directory
+            .partitions
+            .get_mut(&group)
+            .and_then(|it| it.promises.as_mut())
+        {
+            promises
+                .check(&log)
+                .map_err(|error| format!("group {group}: {error}"))?;
+        }
         config.possible_data_loss |= saved.is_some()
             && replicas.possible_data_loss(
                 placed,
@@ -271,7 +287,9 @@ impl World {
         let engine = self.running(id);
         engine.opened.remove(group);
         engine.inputs.push(Input::Remove { group, reply: () });
-        engine.finish_job(group);
+        self.finish_job(id, group);
+        // After an error, the next step stops the node.
+        let _ = self.running(id).journal.revoke(&[group]);
         Some(self.node(id).directory.partitions.remove(&group)?.replica)
     }
 
@@ -323,6 +341,7 @@ impl World {
                 self.node(id).directory.partitions.remove(&placed.group);
             }
             let mut config = replicas.partition_config(topic, placed, &settings);
+            config.journal_name = Some(placed.group.to_string().into());
             config.tail_cache_bytes = self.random.pick(&[0, 3_000]);
             if config.state_machine {
                 let settings = CoordinatorConfig {
@@ -335,7 +354,7 @@ impl World {
                     .entry(placed.group)
                     .or_insert(coordinator);
             }
-            let state = self.running(id).journal.get(placed.group).cloned();
+            let state = self.running(id).states.get(placed.group).cloned();
             let replica = self.open_replica(id, topic.id, Some(placed), config, state)?;
             self.running(id).inputs.push(assign(replica));
         }

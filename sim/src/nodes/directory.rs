@@ -6,6 +6,7 @@ use laminarmq_core::cluster::{AddressBook, DirectoryFacts, EpochState};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{DirectoryOrigin, GroupId, ReplicaId};
 
+use super::promises::Promises;
 use crate::corruption::Marks;
 use crate::disk::{Disk, DiskFaults};
 
@@ -25,6 +26,8 @@ pub(super) struct PartitionDirectory {
     pub(super) replica: ReplicaId,
     pub(super) log: Disk,
     pub(super) marks: Marks,
+    /// Only in runs that neither damage nor replace directories.
+    pub(super) promises: Option<Promises>,
 }
 
 impl Directory {
@@ -57,6 +60,7 @@ impl Directory {
                 PartitionDirectory {
                     log: root.another_log(Some(&it.log)),
                     marks: Marks::default(),
+                    promises: None,
                     ..*it
                 },
             )

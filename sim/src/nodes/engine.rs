@@ -13,6 +13,7 @@ use laminarmq_core::limits::HEARTBEAT_TICKS;
 use laminarmq_core::metadata::{Command, MetadataMachine, OpenReplicas};
 use laminarmq_core::shard::{Input, Output, Shard, ShardError, ShardTypeConfig};
 use laminarmq_core::wall_clock::Reading;
+use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
 
 use super::groups::GroupCall;
@@ -31,7 +32,7 @@ pub(super) struct Simulated;
 
 impl ShardTypeConfig for Simulated {
     type Env = Disk;
-    type AppendReply = Call;
+    type AppendReply = Option<Call>;
     type ReadReply = Call;
     type LookupReply = ();
     type MeasureReply = ();
@@ -54,7 +55,8 @@ pub(super) enum Requester {
 pub(super) struct Engine {
     pub(super) shard: Shard<Simulated>,
     pub(super) inputs: Vec<Input<Simulated>>,
-    pub(super) journal: RaftStateFile<Disk>,
+    pub(super) states: RaftStateFile<Disk>,
+    pub(super) journal: Journal<Disk, Disk>,
     pub(super) metadata: MetadataMachine,
     pub(super) coordinators: BTreeMap<GroupId, Coordinator<GroupCall>>,
     pub(super) liveness: NodeLiveness,
@@ -64,7 +66,7 @@ pub(super) struct Engine {
     pub(super) registered_at: Option<LogIndex>,
     pub(super) opened: OpenReplicas,
     /// The jobs in flight.
-    pub(super) jobs: BTreeMap<GroupId, PersistJob<Disk>>,
+    pub(super) jobs: BTreeMap<GroupId, Box<PersistJob<Disk>>>,
     /// Whether the replicas may differ from their assignments.
     pub(super) must_reassign: bool,
     /// Its controller is busy until this tick, and the targets of its shard lag.
@@ -75,13 +77,6 @@ pub(super) struct Engine {
 }
 
 impl Engine {
-    pub(super) fn finish_job(&mut self, group: GroupId) {
-        if let Some(job) = self.jobs.remove(&group) {
-            let done = job.run(&mut self.journal);
-            self.inputs.push(Input::Persisted { group, done });
-        }
-    }
-
     /// Passes the outputs of a state machine to its partition. Returns the responses among them.
     pub(super) fn submit<R, A>(
         &mut self,
@@ -145,14 +140,14 @@ impl World {
                     None => self.tick(id),
                 }
             }
-            Local::Persist(_) | Local::Job(..) if self.is_hung(id) => {
+            Local::Persist(_) | Local::Job(..) | Local::Checkpoint(_) if self.is_hung(id) => {
                 self.node(id).hang.has_job = true;
                 self.clock
                     .in_micros(200_000, Event::Local(id, self.nodes[&id].lifetime, local));
                 Ok(())
             }
             Local::Persist(group) => {
-                self.running(id).finish_job(group);
+                self.finish_job(id, group);
                 Ok(())
             }
             Local::Job(group, job) => {
@@ -161,6 +156,7 @@ impl World {
                     .push(Input::JobDone(group, job.run()));
                 Ok(())
             }
+            Local::Checkpoint(checkpoint) => self.run_checkpoint(id, checkpoint),
             Local::Remove(job) => {
                 self.counts.removals += 1;
                 job.run()
@@ -191,6 +187,8 @@ impl World {
         }
         if ticks.is_multiple_of(EPOCH_TICKS) {
             self.node(id).directory.epochs.advance(&[]);
+            self.running(id).journal.begin_checkpoint();
+            self.start_checkpoint(id);
         }
         if ticks % SECOND_TICKS == 1 {
             self.register(id);
@@ -239,6 +237,7 @@ impl World {
     pub(super) fn step(&mut self, id: NodeId) -> Result<(), Broken> {
         let (engine, mut outputs) = (self.running(id), Vec::new());
         engine.shard.step(engine.inputs.drain(..), &mut outputs);
+        self.follow_logs(id);
         for output in outputs {
             if self.engine(id).is_some() {
                 self.perform(id, output)?;
@@ -257,6 +256,7 @@ impl World {
         let lifetime = self.nodes[&id].lifetime;
         match output {
             Output::Persist { group, job, .. } => {
+                self.promise_made(id, group, job.ticket.as_ref().map(|it| it.up_to()));
                 self.running(id).jobs.insert(group, job);
                 self.record_members(id, group);
                 let millis = if self.random.per_mille(20) { 400 } else { 8 };
@@ -304,7 +304,7 @@ impl World {
             }
             Output::Proposed { reply, result } => self.proposed(id, reply, result)?,
             Output::Appended {
-                reply,
+                reply: Some(reply),
                 result: Ok(appended),
             } => self.acknowledged(reply, appended),
             Output::Appended {

@@ -18,12 +18,22 @@ use crate::producer::{Cleanup, Leadership, build};
 
 /// The topic whose records are checked. Others are created, changed and deleted all the time.
 pub(super) const TOPIC: &str = "checked";
-const PARTITIONS: usize = 2;
 
-#[derive(Default)]
 pub(super) struct TopicClients {
-    pub(super) partitions: [Observed; PARTITIONS],
-    pub(super) producers: [Producer; 2 * PARTITIONS],
+    pub(super) partitions: Vec<Observed>,
+    pub(super) producers: Vec<Producer>,
+    /// The numbers of records of a batch, of which one is chosen.
+    batch_sizes: &'static [i32],
+}
+
+impl TopicClients {
+    pub(super) fn new(partitions: usize, batch_sizes: &'static [i32]) -> Self {
+        Self {
+            partitions: (0..partitions).map(|_| Observed::default()).collect(),
+            producers: (0..2 * partitions).map(|_| Producer::default()).collect(),
+            batch_sizes,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -75,10 +85,34 @@ impl World {
 
     pub(super) fn administer(&mut self) {
         self.within(600, Event::Administer);
+        if self.checks_logs && !self.is_calm() {
+            self.write_unchecked();
+        }
         if let Some(id) = self.pick_node(METADATA_GROUP)
             && let Some(command) = self.next_command(id)
         {
             self.request(id, &command);
+        }
+    }
+
+    /// Writes to the topics that are deleted from time to time.
+    fn write_unchecked(&mut self) {
+        for topic in ["a", "b"] {
+            if let Some((id, group, _)) = self.connect(topic, 0) {
+                let batch = build(
+                    &[topic.to_owned()],
+                    Compression::None,
+                    None,
+                    Cleanup::Delete,
+                );
+                self.running(id).inputs.push(Input::Append(Append {
+                    group,
+                    batch,
+                    ack: Ack::Leader,
+                    roll_before_ms: None,
+                    reply: None,
+                }));
+            }
         }
     }
 
@@ -109,7 +143,7 @@ impl World {
                 3
             },
             default_partitions: if name == TOPIC {
-                u32::try_from(PARTITIONS).ok()?
+                u32::try_from(self.topics.partitions.len()).ok()?
             } else {
                 1
             },
@@ -162,7 +196,7 @@ impl World {
         }
         let pause = self.random.pick(&[10, 200, 1_500]);
         self.within(pause, Event::Produce(client));
-        let partition = client % PARTITIONS;
+        let partition = client % self.topics.partitions.len();
         let Some((id, group, to)) = self.connect(TOPIC, partition) else {
             return;
         };
@@ -177,8 +211,11 @@ impl World {
                 epoch: 0,
                 sequence: producer.sequence,
             };
-            let values = (0..2).map(|place| format!("{request}.{place}")).collect();
-            producer.sequence += 2;
+            let count = self.random.pick(self.topics.batch_sizes);
+            let values = (0..count)
+                .map(|place| format!("{request}.{place}"))
+                .collect();
+            producer.sequence += count;
             self.counts.invoked += 1;
             history.requests.push(Request {
                 client,
@@ -215,7 +252,7 @@ impl World {
             batch,
             ack,
             roll_before_ms: None,
-            reply,
+            reply: Some(reply),
         }));
     }
 
@@ -244,7 +281,7 @@ impl World {
     /// Reads recent records, or sometimes deletes those before them.
     pub(super) fn consume(&mut self) {
         self.within(200, Event::Consume);
-        let partition = self.random.pick(&[0, PARTITIONS - 1]);
+        let partition = self.random.pick(&[0, self.topics.partitions.len() - 1]);
         let Some((id, group, to)) = self.connect(TOPIC, partition) else {
             return;
         };

@@ -9,6 +9,7 @@ use laminarmq_core::envelope::Envelope;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::Input;
 use laminarmq_core::wall_clock::{Reading, WallClock};
+use laminarmq_replica::journal::Checkpoint;
 use laminarmq_replica::{DiskJob, GroupId, MembershipAt};
 
 use super::directory::Directory;
@@ -59,6 +60,7 @@ pub(super) enum Local {
     Persist(GroupId),
     Job(GroupId, DiskJob<Disk>),
     Remove(PrefixRemoval),
+    Checkpoint(Checkpoint<Disk>),
 }
 
 /// How the nodes and the assignments may change.
@@ -98,6 +100,8 @@ pub(super) struct World {
     pub(super) disk_faults: DiskFaults,
     /// Whether disks corrupt files and hang.
     pub(super) has_bad_disks: bool,
+    /// Whether each log is checked against its [promises](super::promises).
+    pub(super) checks_logs: bool,
     pub(super) last_hang: LastHang,
     pub(super) clock: Clock<Event>,
     pub(super) random: Random,
@@ -160,11 +164,20 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
             (Changes::Redundant, 3),
             (Changes::Redundant, 4),
         ]),
+        Scenario::Journal | Scenario::JournalSyncs => (Changes::Any, 3),
         _ => (Changes::None, random.pick(&[3, 3, 3, 5])),
     };
     let mut world = World::new(plan, changes, founders, random);
     world.canary = options.canary;
+    if matches!(options.scenario, Scenario::Journal | Scenario::JournalSyncs) {
+        world.checks_logs = true;
+        world.topics = TopicClients::new(6, &[2, 2, 2, 2, 24]);
+        world.fault_every_millis /= 3;
+    }
+    let first = world.nodes[&world.ids[0]].directory.root.clone();
+    first.plan_cut(plan.cut_at);
     let result = world.run_events(plan).and_then(|()| world.finish());
+    world.counts.syncs = first.syncs();
     Ended {
         counts: world.counts,
         trace_hash: world.trace.hash(),
@@ -185,6 +198,7 @@ impl World {
         };
         Self {
             canary: None,
+            checks_logs: false,
             traffic: BTreeMap::new(),
             changes,
             dismissed: Vec::new(),
@@ -203,7 +217,7 @@ impl World {
             trace: Trace::new(plan.keep_all),
             counts: Counts::default(),
             leaders: BTreeMap::new(),
-            topics: TopicClients::default(),
+            topics: TopicClients::new(2, &[2]),
             groups: GroupClients::default(),
             fault_every_millis: random.pick(if changes == Changes::None {
                 &[400, 900, 1_800]

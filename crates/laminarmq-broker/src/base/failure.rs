@@ -70,10 +70,11 @@ impl BrokerFailure {
 /// Whether an error message is that of a failed sync, or of a log that stopped in an unknown state, which can hide one. Failures
 /// cross the threads and crates as text; the test below ties these phrases to the errors.
 pub(crate) fn names_failed_sync(message: &str) -> bool {
-    const PHRASES: [&str; 5] = [
+    const PHRASES: [&str; 6] = [
         "cannot sync ",
         "the log stopped",
         "raft-state: syncing ",
+        "journal: syncing ",
         "an earlier sync of this file failed",
         "cannot store the new start of the log",
     ];

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard};
+use std::time::Duration;
 
 /// Holds at most `capacity` items. Exceeding it is a bug in the caller.
 #[derive(Debug)]
@@ -15,6 +16,12 @@ pub(super) struct Queue<T> {
 struct Inner<T> {
     items: VecDeque<T>,
     closed: bool,
+}
+
+impl<T> Inner<T> {
+    fn is_idle(&mut self) -> bool {
+        self.items.is_empty() && !self.closed
+    }
 }
 
 impl<T> Queue<T> {
@@ -45,6 +52,45 @@ impl<T> Queue<T> {
         self.filled.notify_one();
     }
 
+    /// Adds all items of the list, and wakes one thread. Panics like [`Self::push`].
+    pub(super) fn push_all(&self, items: Vec<T>) {
+        if items.is_empty() {
+            return;
+        }
+        let mut inner = self.lock();
+        inner.items.extend(items);
+        assert!(
+            inner.items.len() <= self.capacity,
+            "more jobs than partitions"
+        );
+        drop(inner);
+        self.filled.notify_one();
+    }
+
+    /// Removes the share of one of `threads`, at most `most` items, and wakes another thread for the rest. Waits like [`Self::pop_all`].
+    pub(super) fn pop_share(&self, threads: usize, most: usize) -> Vec<T> {
+        let mut inner = self.wait();
+        let count = inner.items.len().div_ceil(threads).min(most);
+        let (share, has_rest) = (
+            inner.items.drain(..count).collect(),
+            !inner.items.is_empty(),
+        );
+        drop(inner);
+        if has_rest {
+            self.filled.notify_one();
+        }
+        share
+    }
+
+    /// Removes all items, waiting at most `wait` for one. Returns `None` once the queue is closed and empty.
+    pub(super) fn pop_all_within(&self, wait: Duration) -> Option<VecDeque<T>> {
+        let waited = self
+            .filled
+            .wait_timeout_while(self.lock(), wait, Inner::is_idle);
+        let (mut inner, _) = waited.expect("no holder panics");
+        Some(std::mem::take(&mut inner.items)).filter(|items| !items.is_empty() || !inner.closed)
+    }
+
     /// Returns the number of queued items.
     pub(super) fn len(&self) -> usize {
         self.lock().items.len()
@@ -68,9 +114,8 @@ impl<T> Queue<T> {
     }
 
     fn wait(&self) -> MutexGuard<'_, Inner<T>> {
-        let empty = |inner: &mut Inner<T>| inner.items.is_empty() && !inner.closed;
         self.filled
-            .wait_while(self.lock(), empty)
+            .wait_while(self.lock(), Inner::is_idle)
             .expect("no holder panics")
     }
 

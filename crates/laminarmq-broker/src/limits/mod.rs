@@ -8,6 +8,7 @@ mod cluster;
 mod disks;
 mod groups;
 mod http;
+pub(crate) mod journal;
 mod monitoring;
 mod peers;
 mod recovery;

@@ -1,7 +1,7 @@
 //! Metrics of the flusher.
 
-use super::{SECONDS, counter, histogram};
-use prometheus::{Histogram, IntCounter, Registry};
+use super::{SECONDS, counter, gauge, histogram};
+use prometheus::{Histogram, IntCounter, IntGauge, Registry};
 use std::time::Duration;
 
 /// Buckets of the number of log entries per sync.
@@ -16,6 +16,9 @@ pub(crate) struct FlushMetrics {
     entries: Histogram,
     save_seconds: Histogram,
     saved_groups: IntCounter,
+    journaled: IntCounter,
+    journal_refused: IntCounter,
+    journal_bytes: IntGauge,
 }
 
 impl FlushMetrics {
@@ -29,7 +32,7 @@ impl FlushMetrics {
             sync_seconds: histogram(
                 registry,
                 "laminarmq_flush_duration_seconds",
-                "Duration of the sync of one partition's log (fdatasync).",
+                "Duration of the sync of one partition's log, or of the journal (fdatasync).",
                 SECONDS,
             ),
             entries: histogram(
@@ -41,13 +44,28 @@ impl FlushMetrics {
             save_seconds: histogram(
                 registry,
                 "laminarmq_raft_state_save_duration_seconds",
-                "Duration of one write and sync of the raft-state journal.",
+                "Duration of one write and sync of the raft-state file.",
                 SECONDS,
+            ),
+            journaled: counter(
+                registry,
+                "laminarmq_journal_entries_total",
+                "Log entries (batches) that became durable in the journal.",
+            ),
+            journal_refused: counter(
+                registry,
+                "laminarmq_journal_refused_entries_total",
+                "Small log entries that were synced in their segments because the journal had no space.",
+            ),
+            journal_bytes: gauge(
+                registry,
+                "laminarmq_journal_bytes",
+                "Size of the journal that a start after a crash would replay.",
             ),
             saved_groups: counter(
                 registry,
                 "laminarmq_raft_state_saved_groups_total",
-                "Raft states saved to the raft-state journal; one write can save several.",
+                "Raft states saved to the raft-state file; one write can save several.",
             ),
         }
     }
@@ -60,6 +78,18 @@ impl FlushMetrics {
         self.sync_seconds.observe(took.as_secs_f64());
         #[expect(clippy::cast_precision_loss, reason = "far below 2^53")]
         self.entries.observe(entries as f64);
+    }
+
+    pub(crate) fn journaled(&self, entries: u64, refused: u64, took: Duration) {
+        self.journal_refused.inc_by(refused);
+        if entries > 0 {
+            self.journaled.inc_by(entries);
+            self.synced(entries, took);
+        }
+    }
+
+    pub(crate) fn set_journal_bytes(&self, bytes: u64) {
+        self.journal_bytes.set(bytes.cast_signed());
     }
 
     pub(crate) fn saved(&self, groups: usize, took: Duration) {

@@ -7,14 +7,15 @@ use crate::base::routing::Router;
 use crate::base::supervisor::spawn_thread;
 use crate::cluster::Cluster;
 use crate::config::{BrokerConfig, HostPort};
-use crate::disk::data_dir::DataDir;
+use crate::disk::data_dir::{DataDir, JournalDir};
 use crate::engine::controller::{
     Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
     Opener, Request,
 };
-use crate::engine::flusher::{FlushThreads, Flusher};
+use crate::engine::flusher::{FlushThreads, Flusher, NodeJournal};
 use crate::engine::groups::{GroupService, GroupsHandle, GroupsWiring, ServiceRequest};
 use crate::engine::shards::{DiskJobs, Removals, ShardThread, ShardWiring};
+use crate::limits::journal::{COPY_BYTES_MAX, part_bytes};
 use crate::limits::{
     APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
 };
@@ -25,6 +26,7 @@ use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{CreatePolicy, Image, Registry};
 use laminarmq_core::shard::Input;
+use laminarmq_replica::journal::JournalLimits;
 use laminarmq_replica::{RaftStateFile, StateDir};
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -66,10 +68,10 @@ impl Engine {
         files: OpenFiles,
         joined: Option<Joined>,
     ) -> Result<(Self, Started), StartError> {
-        let journal = RaftStateFile::open(StateDir::new(dir.root()))?;
+        let shared = SharedFiles::open(config, env, dir)?;
         let cluster = joined.as_ref().map(|joined| joined.cluster.clone());
         let policy = policy(config, dir, cluster.as_ref());
-        let saved = journal.groups().cloned().collect();
+        let saved = shared.states.groups().cloned().collect();
         let cache_bytes = config.limits.tail_cache_bytes;
         let opener = Opener::new(
             Arc::clone(dir),
@@ -84,7 +86,7 @@ impl Engine {
         let storage = Storage::start(
             config,
             dir,
-            journal,
+            shared,
             failure,
             metrics,
             files,
@@ -182,6 +184,29 @@ impl Engine {
     }
 }
 
+/// The files that all replicas write to.
+struct SharedFiles {
+    states: RaftStateFile<StateDir>,
+    journal: NodeJournal,
+}
+
+impl SharedFiles {
+    fn open(config: &BrokerConfig, env: &Env, dir: &DataDir) -> Result<Self, StartError> {
+        let mut states = RaftStateFile::open(StateDir::new(dir.root()))?;
+        dir.replay_journal(&mut states)?;
+        let limits = JournalLimits {
+            part_bytes: part_bytes(dir.space().numbers().measure.total, config.limits.memory),
+            copy_bytes: COPY_BYTES_MAX,
+        };
+        let (place, env) = (
+            JournalDir::new(dir.root(), Arc::clone(dir.space())),
+            env.clone(),
+        );
+        let journal = NodeJournal::new(place, limits, Box::new(move || env.next_u64()));
+        Ok(Self { states, journal })
+    }
+}
+
 /// The threads that own the logs and their files.
 #[derive(Debug)]
 struct Storage {
@@ -204,7 +229,7 @@ impl Storage {
     fn start(
         config: &BrokerConfig,
         dir: &DataDir,
-        journal: RaftStateFile<StateDir>,
+        shared: SharedFiles,
         failure: &FailStop,
         metrics: &Arc<Metrics>,
         files: OpenFiles,
@@ -214,8 +239,13 @@ impl Storage {
             .map(|_| mpsc::channel(MAILBOX_LEN))
             .unzip();
         let router = Arc::new(Router::new(mailboxes));
-        let flusher = Flusher::new(Arc::clone(metrics));
-        let flush = flusher.start(config.flush_threads, journal, &router, failure)?;
+        let flusher = Flusher::new(
+            Arc::clone(&router),
+            Arc::clone(dir.space()),
+            Arc::clone(metrics),
+            failure.clone(),
+        );
+        let flush = flusher.start(config.flush_threads, shared.states, shared.journal)?;
         let (applied_sender, applied) = mpsc::channel(APPLIED_QUEUE_LEN);
         let (events_sender, events) = mpsc::channel(GROUP_EVENTS_LEN);
         let (removals, jobs) = (Arc::new(Removals::default()), DiskJobs::new());

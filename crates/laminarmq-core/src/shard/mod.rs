@@ -127,6 +127,8 @@ pub enum Input<O: ShardTypeConfig> {
         /// Reply handle.
         reply: O::ChangeReply,
     },
+    /// Inputs that were handed over together, in their order.
+    Several(Vec<Self>),
     /// Appends a batch.
     Append(Append<O>),
     /// Plans reads.

@@ -20,7 +20,7 @@ pub enum Output<O: ShardTypeConfig> {
         /// The partition.
         group: GroupId,
         /// The job.
-        job: PersistJob<O::Env>,
+        job: Box<PersistJob<O::Env>>,
         /// Number of log entries that it makes durable.
         entries: u64,
     },

@@ -115,6 +115,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         match input {
             Input::Assign(assigned) => self.assign(*assigned, out),
             Input::Remove { group, reply } => self.remove(group, reply, out),
+            Input::Several(inputs) => inputs.into_iter().for_each(|it| self.take(it, out)),
             Input::Append(append) => self.append(append, out),
             Input::Read { reads, reply } => {
                 // Earlier inputs of this step must be in the logs before the reads are planned.

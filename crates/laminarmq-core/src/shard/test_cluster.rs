@@ -177,7 +177,7 @@ impl TestCluster {
         for output in out {
             match output {
                 Output::Send(envelope) => self.links.push_back(envelope),
-                Output::Persist { job, .. } => node.jobs.push(job),
+                Output::Persist { job, .. } => node.jobs.push(*job),
                 Output::Status { status, .. } => node.status = status,
                 Output::InSync { term, replicas, .. } => {
                     assert!(node.status.leads && node.status.epoch == term);

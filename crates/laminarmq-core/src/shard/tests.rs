@@ -151,7 +151,7 @@ impl Bench {
                 unreachable!("these replicas delete and read their files themselves")
             }
             Output::Persist { group, job, .. } => {
-                self.jobs.push((group, job));
+                self.jobs.push((group, *job));
                 Seen::Persist(group)
             }
             Output::Appended { reply, result } => {

@@ -7,6 +7,7 @@ mod graceful;
 mod group_stress;
 mod hostile_bytes;
 mod idempotent;
+mod journal;
 mod kill_under_load;
 mod node_identity;
 mod power_cut;

@@ -11,7 +11,7 @@ use laminarmq_testkit::{Stopwatch, TestDir};
 
 /// Acknowledged batches in each run of the broker, approximately.
 const BATCHES: u32 = 200;
-const IMAGES: usize = 520;
+const IMAGES: usize = 400;
 const IMAGES_LONG: usize = 5000;
 /// Number of images for a simulated bug, which most images reveal.
 const IMAGES_OF_A_BUG: usize = 20;
@@ -100,9 +100,9 @@ fn a_broker_without_syncs_is_detected() {
         println!("{bug:?}: {} images, {kinds:?}", totals.checked);
         kinds
     };
-    let stores = found(SyncBug::NoSync("/short-0/"));
+    let stores = found(SyncBug::NoSync("/short-"));
     assert!(stores.contains(&Kind::LostRecords), "{stores:?}");
-    let late = found(SyncBug::LateSync("/long-0/"));
+    let late = found(SyncBug::LateSync("/long-"));
     assert!(!late.is_empty(), "{late:?}");
     let metadata = found(SyncBug::LateSync("/__cluster_metadata-0/"));
     assert!(!metadata.is_empty(), "{metadata:?}");

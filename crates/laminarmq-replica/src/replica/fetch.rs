@@ -207,6 +207,21 @@ impl<E: LogEnv> FetchPlan<E> {
         Ok(out)
     }
 
+    /// See [`ReadPlan::read_ahead`].
+    #[must_use]
+    pub fn read_ahead(&self) -> Option<impl FnOnce() + Send + use<E>> {
+        match self.pieces.last()? {
+            Piece::File(range) => range.plan.read_ahead(SENT_FROM_FILE_MIN),
+            Piece::Memory(_) => None,
+        }
+    }
+
+    /// See [`ReadPlan::was_read_ahead`].
+    #[must_use]
+    pub fn was_read_ahead(&self) -> bool {
+        matches!(self.pieces.last(), Some(Piece::File(range)) if range.plan.was_read_ahead())
+    }
+
     /// Reads the entries of a log of commands, of all kinds. See [`command_offsets`](crate::command_offsets).
     pub fn read_entries(self) -> Result<Vec<laminarmq::Record>, ReadError> {
         let mut out = Vec::new();

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use laminarmq::LogEnv;
 
 use crate::config::Flush;
-use crate::effects::PersistId;
+use crate::persist_job::{JournalUse, PersistId};
 use crate::replica::Replica;
 use crate::replica::reopen::Halt;
 use crate::state::LogStart;
@@ -154,17 +154,18 @@ impl<E: LogEnv> Replica<E> {
     fn take_persisted(&mut self, done: PersistDone) -> Result<(), Fatal> {
         let PersistDone { id, log, state } = done;
         let out = self.persisting.out.take();
+        let was_refused = match state {
+            Err(error) if !error.is_out_of_room() => return Err(error.into()),
+            state => state.is_err(),
+        };
         let out = out.filter(|out| (out.vote_states, out.has_ticket) == (id.0, log.is_some()));
         let out = out.expect("all of the job that is out, and no other");
         if let Some(log) = log {
             self.consensus.store_mut().log_mut().complete(log)?;
         }
-        match state {
-            Err(error) if error.is_out_of_room() => {
-                self.state_was_refused();
-                return Ok(());
-            }
-            state => state?,
+        if was_refused {
+            self.state_was_refused();
+            return Ok(());
         }
         if let Some(halt) = &mut self.halt {
             halt.persisted();
@@ -206,6 +207,7 @@ impl<E: LogEnv> Replica<E> {
         if self.persisting.out.is_some() || self.persisting.state_waits {
             return false;
         }
+        let journal = JournalUse::next(self.consensus.store_mut().log_mut(), None);
         let (seen, ticket) = (
             self.persisting.seen,
             self.consensus.store_mut().log_mut().sync_ticket(),
@@ -216,11 +218,13 @@ impl<E: LogEnv> Replica<E> {
             has_ticket: ticket.is_some(),
             has_state: true,
         });
-        effects.persist = Some(PersistJob {
-            id: PersistId(seen),
+        effects.persist = Some(PersistJob::new(
+            PersistId(seen),
+            self.config.group,
             ticket,
-            state: Some(state),
-        });
+            Some(state),
+            journal,
+        ));
         true
     }
 
@@ -238,7 +242,8 @@ impl<E: LogEnv> Replica<E> {
         let unwritten = self.consensus.store().unwritten();
         let done = unwritten.map_or(seen, |unwritten| unwritten.since() - 1);
         let is_over = self.persisting.done == done && self.persisting.vote_states == seen;
-        if is_over && !self.uninitialized && !installs && !doubt {
+        let revokes = self.log().has_stale_copies();
+        if is_over && !self.uninitialized && !installs && !doubt && !revokes {
             return false;
         }
         let want_log = std::mem::take(&mut self.persisting.log) && self.config.flush == Flush::Sync;
@@ -246,7 +251,7 @@ impl<E: LogEnv> Replica<E> {
             std::mem::take(&mut self.persisting.state) || self.uninitialized || installs;
         // Only durable entries can be deleted without waiting for the disk.
         let trims_unsynced = want_state && self.start.index.get() > self.log().durable_index();
-        let ticket = if want_log || trims_unsynced {
+        let ticket = if want_log || trims_unsynced || revokes {
             self.consensus.store_mut().log_mut().sync_ticket()
         } else {
             None
@@ -260,7 +265,7 @@ impl<E: LogEnv> Replica<E> {
         } else if want_state && self.start.index.get() > self.log().start_index() {
             self.persisting.out_start = Some(self.start);
         }
-        if ticket.is_none() && state.is_none() {
+        if ticket.is_none() && state.is_none() && !revokes {
             self.persisting.vote_states = seen;
             self.persisted(done);
             return true;
@@ -271,11 +276,17 @@ impl<E: LogEnv> Replica<E> {
             has_ticket: ticket.is_some(),
             has_state: state.is_some(),
         });
-        effects.persist = Some(PersistJob {
-            id: PersistId(seen),
+        let journal = JournalUse::next(
+            self.consensus.store_mut().log_mut(),
+            self.config.journal_name.as_ref(),
+        );
+        effects.persist = Some(PersistJob::new(
+            PersistId(seen),
+            self.config.group,
             ticket,
             state,
-        });
+            journal,
+        ));
         false
     }
 }

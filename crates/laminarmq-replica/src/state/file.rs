@@ -1,6 +1,6 @@
 //! The `raft-state` file of a data directory: the latest [`GroupState`] of every group.
 //!
-//! The file is a journal with one writer. [`RaftStateFile::save`] appends a frame and syncs it; when it returns, the
+//! The file has one writer. [`RaftStateFile::save`] appends a frame and syncs it; when it returns, the
 //! saved states survive a power loss. Rewriting the file (write a temporary file, sync, rename, sync the directory)
 //! limits its size to a few times the size of the latest states.
 //!
@@ -70,12 +70,13 @@ pub enum StateError {
     },
 }
 
-/// A write or a sync of the state file failed.
+/// A write or a sync of the state file or of the journal failed.
 ///
 /// Unless the [disk was full](Self::is_out_of_room), the state of the disk is unknown, and every later save returns the
 /// same error.
 #[derive(Debug, Clone)]
 pub struct StateWriteError {
+    file: &'static str,
     action: &'static str,
     cause: Arc<io::Error>,
     is_out_of_room: bool,
@@ -83,13 +84,18 @@ pub struct StateWriteError {
 
 impl fmt::Display for StateWriteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { action, cause, .. } = self;
+        let Self {
+            file,
+            action,
+            cause,
+            ..
+        } = self;
         let next = if self.is_out_of_room {
             "it is retried when there is free space"
         } else {
             "what was saved is unknown until the next start"
         };
-        write!(f, "{NAME}: {action} failed: {cause}; {next}")
+        write!(f, "{file}: {action} failed: {cause}; {next}")
     }
 }
 
@@ -106,10 +112,15 @@ impl StateWriteError {
     #[must_use]
     pub fn new(action: &'static str, cause: io::Error) -> Self {
         Self {
+            file: NAME,
             action,
             cause: Arc::new(cause),
             is_out_of_room: false,
         }
+    }
+
+    pub(crate) fn in_file(self, file: &'static str) -> Self {
+        Self { file, ..self }
     }
 
     /// Whether the disk was full. The file is then unchanged, and the same save can succeed later.

@@ -1,4 +1,4 @@
-//! The file operations of the `raft-state` journal, as a trait that the simulator implements too.
+//! The file operations of the file `raft-state`, as a trait that the simulator implements too.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use laminarmq::{
     Finding, FooterState, Inspection, Record, Report, Severity, StoredLog, StoredSegment,
 };
+use laminarmq_broker::InspectedLog;
 use serde_json::{Value, json};
 
 use super::JsonArgs;
@@ -84,7 +85,13 @@ pub(super) fn run(command: &LogCommand) -> Result<(), Failure> {
 /// Opens the log in `dir` and reads its headers. A directory without segments is an error: the path
 /// is probably wrong.
 fn open(dir: &Path) -> Result<(StoredLog, Inspection), Failure> {
-    let log = StoredLog::in_dir(dir).map_err(Failure::failed)?;
+    let InspectedLog {
+        log,
+        journal_corruption,
+    } = InspectedLog::open(dir).map_err(Failure::failed)?;
+    if let Some(reason) = journal_corruption {
+        eprintln!("warning: {reason}; the log may lack its latest records");
+    }
     let found = log.inspect().map_err(Failure::failed)?;
     if found.segments.is_empty() {
         let topics = dir.join("topics");

@@ -72,7 +72,7 @@ impl Image {
         fs::create_dir_all(root)?;
         for (path, node) in &self.nodes {
             match node {
-                Node::Directory => fs::create_dir(root.join(path))?,
+                Node::Directory => fs::create_dir_all(root.join(path))?,
                 Node::File(content) => fs::write(root.join(path), content)?,
             }
         }

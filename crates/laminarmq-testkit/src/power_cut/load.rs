@@ -30,7 +30,7 @@ const PERMANENT: [PermanentTopic; 2] = [
     },
     PermanentTopic {
         name: "long",
-        partitions: 1,
+        partitions: 4,
         segment_bytes: "262144",
     },
 ];

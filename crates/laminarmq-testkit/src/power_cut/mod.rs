@@ -25,9 +25,11 @@ mod judge;
 mod load;
 mod recording;
 mod run;
+mod supply;
 
 pub use calls::SyncBug;
 pub use crash_state::Faults;
 pub use judge::{Broken, Kind};
 pub use recording::Recording;
 pub use run::{Failure, Plan, Totals, check_images};
+pub use supply::PowerSupply;

@@ -26,7 +26,7 @@ use crate::{BrokerBuilder, BrokerProcess, Deadline, eventually};
 
 const DESCRIPTION: &str = "recording.json";
 /// The root directory of the disk model, relative to the directory of the recording.
-const DISK: &str = "disk";
+pub(super) const DISK: &str = "disk";
 /// The data directory of the broker, relative to the root directory of the disk model.
 pub(crate) const DATA: &str = "data";
 /// Timeout for the load before the broker is killed, and for the exit of strace.
@@ -76,7 +76,7 @@ pub struct Recording {
     pub(crate) expected: ExpectedState,
 }
 
-fn trace_path(dir: &Path, run: usize) -> PathBuf {
+pub(super) fn trace_path(dir: &Path, run: usize) -> PathBuf {
     dir.join(format!("trace-{run}"))
 }
 
@@ -205,8 +205,8 @@ impl Description {
     }
 }
 
-/// Returns the address of the broker.
-fn run_broker(dir: &Path, run: usize, end: End, batches: u32, journal: &Journal) -> String {
+/// The command that records a run of the broker.
+pub(super) fn strace(dir: &Path, run: usize) -> Vec<String> {
     let output = trace_path(dir, run);
     let calls = format!("-etrace={CALLS}");
     let wrapper = [
@@ -225,6 +225,13 @@ fn run_broker(dir: &Path, run: usize, end: End, batches: u32, journal: &Journal)
         "-o",
         output.to_str().expect("paths are UTF-8"),
     ];
+    wrapper.map(str::to_owned).into()
+}
+
+/// Returns the address of the broker.
+fn run_broker(dir: &Path, run: usize, end: End, batches: u32, journal: &Journal) -> String {
+    let wrapper = strace(dir, run);
+    let wrapper: Vec<_> = wrapper.iter().map(String::as_str).collect();
     let data = dir.join(DISK).join(DATA);
     let started = BrokerBuilder::new(&data).wrapper(&wrapper).try_start();
     let mut broker = started.unwrap_or_else(|why| {
@@ -236,7 +243,7 @@ fn run_broker(dir: &Path, run: usize, end: End, batches: u32, journal: &Journal)
         addr: broker.addr(),
         journal,
         until: match end {
-            End::Clean => Until::Acknowledged(batches / 4),
+            End::Clean => Until::Acknowledged(batches / 7),
             End::Killed | End::PowerCut => Until::Broken,
         },
         acknowledged: &acknowledged,
@@ -244,7 +251,7 @@ fn run_broker(dir: &Path, run: usize, end: End, batches: u32, journal: &Journal)
     if run == 0 {
         load.create_topics();
     }
-    let pid = broker.pid();
+    let (pid, output) = (broker.pid(), trace_path(dir, run));
     match end {
         End::Clean => {
             load.run();
@@ -267,34 +274,41 @@ fn run_broker(dir: &Path, run: usize, end: End, batches: u32, journal: &Journal)
             }
         }
     }
+    wait_for_strace(pid, &output);
+    broker.addr().to_string()
+}
+
+pub(super) fn wait_for_strace(pid: u32, output: &Path) {
     let thread = pid.to_string();
     eventually("strace exits", Deadline::seconds(LOAD_SECONDS), || {
-        let tail = tail(&output).expect("a trace file");
+        let tail = tail(output).expect("a trace file");
         let last = tail.trim_ascii_end().rsplit(|&byte| byte == b'\n').next()?;
         let last = str::from_utf8(last).ok()?.strip_prefix(&thread)?;
         // The exit of the main thread is the last line.
         last.trim_start().starts_with("+++ ").then_some(())
     });
-    broker.addr().to_string()
 }
 
 /// Stops all threads of the broker between system calls: if a thread is killed during a call, strace may
 /// write any result for it.
-fn stop(broker: &BrokerProcess, trace: &Path) {
-    const STOPPED: &[u8] = b" --- stopped by SIGSTOP ---\n";
+pub(super) fn stop(broker: &BrokerProcess, trace: &Path) {
+    const STOPPED: &str = " --- stopped by SIGSTOP ---\n";
     let tasks = format!("/proc/{}/task", broker.pid());
+    // The whole trace is read, because a long write may come between the lines of two threads. Written bytes are hex digits, so
+    // they cannot match.
+    let stops = || {
+        let trace = fs::read(trace).expect("a trace file");
+        String::from_utf8_lossy(&trace).matches(STOPPED).count()
+    };
+    // An earlier stop has ended, so its lines are complete.
+    let earlier = stops();
     broker.sigstop();
     eventually(
         "all threads of the broker are stopped",
         Deadline::seconds(LOAD_SECONDS),
         || {
             let threads = fs::read_dir(&tasks).expect("a running process").count();
-            // The whole trace is read, because a long write may come between the lines of two threads. Each
-            // run is stopped only once, and written bytes are hex digits, so they cannot match.
-            let trace = fs::read(trace).expect("a trace file");
-            let lines = trace.split_inclusive(|&byte| byte == b'\n');
-            let stopped = lines.filter(|line| line.ends_with(STOPPED));
-            (stopped.count() >= threads).then_some(())
+            (stops() >= earlier + threads).then_some(())
         },
     );
 }
@@ -309,7 +323,7 @@ fn tail(path: &Path) -> io::Result<Vec<u8>> {
     Ok(tail)
 }
 
-fn read_trace(dir: &Path, run: usize) -> Trace {
+pub(super) fn read_trace(dir: &Path, run: usize) -> Trace {
     let path = trace_path(dir, run);
     let read = || -> io::Result<Trace> {
         let text = fs::read_to_string(&path)?;

@@ -20,6 +20,7 @@ mod mem;
 
 use std::future::Future;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
@@ -352,12 +353,24 @@ pub trait ReadAt {
     fn read_cached(&self, _position: u64, _length: usize) -> Option<Bytes> {
         None
     }
+
+    /// Loads bytes into the page cache, for the reads that follow one that ended where they begin. They come from the disk, so
+    /// [`ReadAt::cached`] returns only those that `verify` has accepted. That returns the end of the valid bytes at the start of a range.
+    fn read_ahead(&self, _range: Range<u64>, _verify: &dyn Fn(Range<u64>) -> Option<u64>) {}
+
+    /// Whether the bytes before `position` were loaded by [`ReadAt::read_ahead`], which should then continue from there.
+    fn was_read_ahead(&self, _position: u64) -> bool {
+        false
+    }
 }
 
 /// A blocking sync.
 pub trait SyncNow {
     /// Syncs all writes that were made before the handle was created.
     fn sync(&self) -> io::Result<()>;
+
+    /// Starts these writes without waiting for them. It makes nothing durable, and leaves errors to [`SyncNow::sync`].
+    fn start_write_back(&self) {}
 }
 
 /// Returns the result of a future that never waits, like those of a log on [`FileEnv`] or [`MemEnv`].

@@ -47,6 +47,11 @@ impl FlushScheduler {
         (self.records, self.bytes, self.synced_ms) = (0, 0, now_ms);
     }
 
+    /// The last sync went to a journal, for which preallocated blocks of the store have no use.
+    pub(super) fn journaled(&mut self) {
+        self.small_syncs = 0;
+    }
+
     fn is_due(&self, policy: FlushPolicy, now_ms: impl FnOnce() -> i64) -> bool {
         let FlushPolicy::Every { records, bytes, ms } = policy else {
             return false;

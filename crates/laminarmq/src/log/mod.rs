@@ -6,7 +6,7 @@
 //! segments is never empty; segments[i].end() == segments[i + 1].base()
 //! start_index <= durable <= end_index
 //! segments[0].base() <= start_index; only the first segment contains records below it, which are deleted
-//! everything below `durable` is on disk; only a truncation lowers it, and is then itself durable
+//! everything below `durable` is on disk, here or in the caller's journal; only a truncation lowers it, and is then itself durable
 //! changes counts the changes of stores and names; those up to number `synced` are on disk
 //! at most one segment, the last, has a name that is not on disk yet; a name may still refer to the old files of a
 //!     rewritten segment
@@ -20,6 +20,7 @@ mod append;
 mod damage;
 mod flush_scheduler;
 mod group_commit;
+mod journaling;
 mod lookup;
 mod new_part;
 pub(crate) mod open;
@@ -57,6 +58,7 @@ use reader::Shared;
 
 pub use damage::{SegmentSurvey, SurveyedSegment};
 pub use group_commit::{Commit, CommitError, SharedLog};
+pub use journaling::{DeferredSync, TailPosition};
 pub(crate) use lookup::locate;
 pub use options::{FlushPolicy, IndexCache, LogOptions};
 pub use read_plan::ReadPlan;
@@ -128,6 +130,7 @@ pub struct Log<E: SegmentEnv = FileEnv> {
     /// Number of lookups so far, to find the most recently used segments.
     lookups: AtomicU64,
     flush_scheduler: FlushScheduler,
+    journaling: journaling::Journaling,
     /// Whether a partial record follows the last one.
     unfinished: bool,
     poisoned: Option<Poisoned>,

@@ -94,6 +94,7 @@ impl<E: SegmentEnv> Log<E> {
         let mut log = Self {
             flush_scheduler: FlushScheduler::starting(env.now_ms()),
             removals: None,
+            journaling: Default::default(),
             env,
             options,
             recovery,

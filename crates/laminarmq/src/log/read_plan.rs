@@ -12,8 +12,9 @@ use super::Log;
 use super::lookup::Segments;
 use crate::env::{FileSlice, LogEnv, LogFile, ReadAt, ReaderOf};
 use crate::error::ReadError;
+use crate::limits::{READ_AHEAD_BYTES_MAX, READ_AHEAD_FROM_BYTES, READ_AHEAD_READS};
 use crate::record::{EntryInfo, PartialRecord, Record};
-use crate::segment::{Block, Piece, parse_records, read_starts, read_whole};
+use crate::segment::{Block, Piece, parse_records, read_starts, read_whole, verify_chunk};
 
 /// A read planned by the log's owner that can run on any thread: file handles, byte ranges, and the
 /// expected records.
@@ -101,6 +102,30 @@ impl<E: LogEnv> ReadPlan<E> {
     #[must_use]
     pub fn byte_len(&self) -> u64 {
         self.parts.iter().map(|(_, piece)| piece.length).sum()
+    }
+
+    /// Returns a job that loads the following records from the disk, unless the read is short. It verifies those that
+    /// [`Self::read_starts`] with these `min_bytes` would not read. Run it after the read; it blocks.
+    #[must_use]
+    pub fn read_ahead(&self, min_bytes: u64) -> Option<impl FnOnce() + Send + use<E>> {
+        let is_long = self.byte_len() >= READ_AHEAD_FROM_BYTES;
+        let (reader, last) = self.parts.last().filter(|_| is_long)?.clone();
+        let start = last.position + last.length;
+        let length = (self.byte_len() * READ_AHEAD_READS).min(READ_AHEAD_BYTES_MAX);
+        Some(move || {
+            let verify = |range| {
+                let verified = || verify_chunk(&reader, last.framing, range, min_bytes);
+                last.is_verified.then(verified).flatten()
+            };
+            reader.read_ahead(start..start + length, &verify);
+        })
+    }
+
+    /// Whether such a job has loaded the last record, so that the next one should run even if this read needs no disk.
+    #[must_use]
+    pub fn was_read_ahead(&self) -> bool {
+        let last = self.parts.last();
+        last.is_some_and(|(reader, it)| reader.was_read_ahead(it.position + it.length))
     }
 
     /// Runs the read, with one blocking call per segment.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use super::Log;
+use super::journaling::{StoreEnd, Tail};
 use crate::env::{LogEnv, Part, SegmentEnv, SyncNow};
 use crate::error::{Poisoned, SyncError, is_out_of_room};
 use crate::segment::{Segment, SegmentEnd};
@@ -19,8 +20,9 @@ use crate::segment::{Segment, SegmentEnd};
 /// Dropping it loses nothing: the next ticket covers the same records and more.
 #[must_use = "nothing is durable until the ticket has run and was completed"]
 pub struct SyncTicket<E: LogEnv> {
-    jobs: Vec<E::Sync>,
-    done: SyncDone,
+    pub(super) jobs: Vec<E::Sync>,
+    pub(super) tail: Option<Tail<E>>,
+    pub(super) done: SyncDone,
 }
 
 impl<E: LogEnv> fmt::Debug for SyncTicket<E> {
@@ -37,12 +39,15 @@ impl<E: LogEnv> fmt::Debug for SyncTicket<E> {
 #[must_use = "pass it to `Log::complete` to advance the durable index"]
 pub struct SyncDone {
     /// Identifies the log of the ticket.
-    log: Arc<AtomicU64>,
+    pub(super) log: Arc<AtomicU64>,
     up_to: u64,
     changes: u64,
     /// Base index and number of index writes that the ticket also covers.
     indexes: Vec<(u64, u64)>,
     outcome: Result<(), io::ErrorKind>,
+    pub(super) end: Option<StoreEnd>,
+    /// The records are durable in a journal, and the files were not synced.
+    pub(super) is_journaled: bool,
 }
 
 impl<E: LogEnv> SyncTicket<E> {
@@ -50,6 +55,11 @@ impl<E: LogEnv> SyncTicket<E> {
     #[must_use]
     pub fn up_to(&self) -> u64 {
         self.done.up_to
+    }
+
+    /// Starts to write the files to the disk. Several tickets complete sooner if this is called for all before the first one runs.
+    pub fn start_write_back(&self) {
+        self.jobs.iter().for_each(SyncNow::start_write_back);
     }
 
     /// Runs the syncs, blocking. Can be called on any thread while the log is in use.
@@ -110,8 +120,11 @@ impl<E: LogEnv> Log<E> {
             changes: self.changes,
             indexes,
             outcome: Ok(()),
+            end: self.store_end(),
+            is_journaled: false,
         };
-        Some(SyncTicket { jobs, done })
+        let tail = self.tail().filter(|_| jobs.len() == 1);
+        Some(SyncTicket { jobs, tail, done })
     }
 
     /// Registers a ticket that has run, and returns the durable index.
@@ -125,23 +138,26 @@ impl<E: LogEnv> Log<E> {
     ///
     /// If the ticket belongs to another log.
     pub fn complete(&mut self, done: SyncDone) -> Result<u64, Poisoned> {
-        let SyncDone {
-            log,
-            up_to,
-            changes,
-            indexes,
-            outcome,
-        } = done;
+        let SyncDone { up_to, changes, .. } = done;
         assert!(
-            Arc::ptr_eq(&log, &self.truncations),
+            Arc::ptr_eq(&done.log, &self.truncations),
             "the ticket belongs to another log"
         );
         self.check_poisoned()?;
-        if let Err(kind) = outcome {
+        if let Err(kind) = done.outcome {
             return Err(self.poison("syncing", kind));
         }
+        self.journaling.completed(&done);
+        if done.is_journaled {
+            self.flush_scheduler.journaled();
+            self.durable_up_to(changes, up_to);
+            return Ok(self.durable);
+        }
         // After a reset, another file may have this base index.
-        let indexes = indexes.into_iter().filter(|_| changes >= self.truncated_at);
+        let indexes = done
+            .indexes
+            .into_iter()
+            .filter(|_| changes >= self.truncated_at);
         for (base, writes) in indexes {
             if let Some(segment) = self
                 .segments
@@ -159,6 +175,10 @@ impl<E: LogEnv> Log<E> {
 impl<E: SegmentEnv> Log<E> {
     fn synced_up_to(&mut self, changes: u64, up_to: u64) {
         self.synced = self.synced.max(changes);
+        self.durable_up_to(changes, up_to);
+    }
+
+    fn durable_up_to(&mut self, changes: u64, up_to: u64) {
         if changes >= self.truncated_at {
             self.set_durable(self.durable.max(up_to));
         }

@@ -22,6 +22,7 @@ mod scan;
 mod search;
 mod sparse;
 mod survey;
+mod verify_chunk;
 mod view;
 mod write;
 
@@ -45,6 +46,7 @@ pub(crate) use scan::{Scan, Step, Window, entry_of, scan, search, step};
 pub(crate) use search::{Block, Wanted};
 pub(crate) use sparse::stored_entry;
 pub(crate) use survey::{SegmentDamage, Survey, Surveyor};
+pub(crate) use verify_chunk::verify_chunk;
 pub(crate) use view::{ReadFile, ReaderFile, View, describe};
 pub(crate) use write::{Run, Scratch};
 
@@ -171,6 +173,8 @@ pub struct Segment<F> {
     pub(crate) footer: SegmentEnd,
     /// Number of the last change to the store, as [`Log`](crate::Log) counts them.
     pub(crate) changed_at: u64,
+    /// Number of failed or partial writes that were removed from the store.
+    pub(crate) undone_writes: u64,
     /// Number of writes to the index file, and how many of them are synced.
     pub(crate) index_writes: u64,
     pub(crate) index_synced: u64,
@@ -223,6 +227,7 @@ impl<F> Segment<F> {
             entries_crc: 0,
             footer: SegmentEnd::Open,
             changed_at: 0,
+            undone_writes: 0,
             index_writes: 0,
             index_synced: 0,
             used_at: AtomicU64::new(0),

@@ -266,6 +266,7 @@ impl<F: LogFile> Segment<F> {
 
     /// Removes the bytes that a failed write left after the last record.
     pub(crate) async fn undo(&mut self, error: io::Error) -> Run {
+        self.undone_writes += 1;
         match self.files.store.truncate(self.store_length).await {
             Ok(()) => Run::Undone(error),
             Err(_) => Run::Stuck(error),

@@ -13,16 +13,18 @@ mod records;
 mod source;
 mod verify;
 
+use std::panic::RefUnwindSafe;
 use std::path::Path;
+use std::sync::Arc;
 
-use crate::env::{MemEnv, SegmentEnv, poll_ready};
+use crate::env::{MemEnv, ReadAt, SegmentEnv, poll_ready};
 use crate::error::{Damage, OpenError};
 use crate::format::StartFile;
 use crate::log::open::io;
 use crate::log::segment_probe::SegmentProbe;
 
 pub use records::StoredRecords;
-use source::{Source, StoredFile};
+use source::{Overlay, Source, StoredFile};
 pub use verify::{Finding, Progress, Report, Severity};
 
 /// A stored log that is inspected without opening it.
@@ -116,6 +118,31 @@ impl StoredLog {
     #[must_use]
     pub fn in_memory(disk: &MemEnv) -> Self {
         Self::of(Source::Memory(disk.clone()))
+    }
+
+    /// Reads the store of a segment from `content`, which has `length` bytes: for a log whose end is in a
+    /// [journal](crate::SyncTicket::journaled).
+    #[must_use]
+    pub fn with_store(
+        self,
+        base_index: u64,
+        content: impl ReadAt + Send + Sync + RefUnwindSafe + 'static,
+        length: u64,
+    ) -> Self {
+        let overlay = Overlay {
+            content: Arc::new(content),
+            length,
+        };
+        Self {
+            source: Source::Overlaid(Box::new(self.source), base_index, overlay),
+            ..self
+        }
+    }
+
+    /// Whether [`Self::with_store`] has replaced the store of this segment.
+    #[must_use]
+    pub fn has_other_store(&self, base_index: u64) -> bool {
+        self.source.has_overlay(base_index)
     }
 
     fn of(source: Source) -> Self {

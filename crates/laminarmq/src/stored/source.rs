@@ -1,7 +1,9 @@
 //! Read-only access to the files of a log. Any change returns an error.
 
+use std::fmt;
 use std::fs::File;
 use std::io::{self, IoSlice};
+use std::panic::RefUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,6 +18,21 @@ use crate::env::{
 pub(super) enum Source {
     Dir(PathBuf),
     Memory(MemEnv),
+    /// The store of the segment with this base index is read through the overlay.
+    Overlaid(Box<Source>, u64, Overlay),
+}
+
+/// Replaces the content of a store.
+#[derive(Clone)]
+pub(super) struct Overlay {
+    pub(super) content: Arc<dyn ReadAt + Send + Sync + RefUnwindSafe>,
+    pub(super) length: u64,
+}
+
+impl fmt::Debug for Overlay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Overlay").field(&self.length).finish()
+    }
 }
 
 /// A store or an index, with its length at the time when it was opened.
@@ -23,6 +40,7 @@ pub(super) enum Source {
 pub(super) enum StoredFile {
     Disk(Arc<File>, u64),
     Memory(Bytes),
+    Overlay(Overlay),
 }
 
 fn refused<T>() -> io::Result<T> {
@@ -48,7 +66,7 @@ impl LogFile for StoredFile {
 
     fn len(&self) -> u64 {
         match self {
-            Self::Disk(_, length) => *length,
+            Self::Disk(_, length) | Self::Overlay(Overlay { length, .. }) => *length,
             Self::Memory(bytes) => bytes.len() as u64,
         }
     }
@@ -63,6 +81,7 @@ impl LogFile for StoredFile {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         match self {
+            Self::Overlay(overlay) => overlay.content.read_at(position, length),
             Self::Disk(file, _) => file.read_at(position, length),
             Self::Memory(bytes) => {
                 let start = usize::try_from(position).map_err(io::Error::other)?;
@@ -78,6 +97,26 @@ impl LogFile for StoredFile {
     fn reader(&self) {}
 }
 
+impl Source {
+    pub(super) fn has_overlay(&self, base_index: u64) -> bool {
+        matches!(self, Self::Overlaid(source, base, _) if *base == base_index || source.has_overlay(base_index))
+    }
+
+    fn file(&self, base_index: u64, part: Part) -> io::Result<StoredFile> {
+        match self {
+            Self::Dir(dir) => StoredFile::open(&dir.join(file_name(base_index, part))),
+            Self::Memory(disk) => {
+                let bytes = disk.file(base_index, part).unwrap_or_default();
+                Ok(StoredFile::Memory(bytes.into()))
+            }
+            Self::Overlaid(_, base, overlay) if (*base, Part::Store) == (base_index, part) => {
+                Ok(StoredFile::Overlay(overlay.clone()))
+            }
+            Self::Overlaid(source, ..) => source.file(base_index, part),
+        }
+    }
+}
+
 impl SegmentEnv for Source {
     type File = StoredFile;
 
@@ -85,21 +124,14 @@ impl SegmentEnv for Source {
         match self {
             Self::Dir(dir) => bases_in(dir),
             Self::Memory(disk) => disk.list().await,
+            Self::Overlaid(source, ..) => Box::pin(source.list()).await,
         }
     }
 
     async fn open(&mut self, base_index: u64) -> io::Result<SegmentFiles<StoredFile>> {
-        let this = &*self;
-        let open = |part| match this {
-            Self::Dir(dir) => StoredFile::open(&dir.join(file_name(base_index, part))),
-            Self::Memory(disk) => {
-                let bytes = disk.file(base_index, part).unwrap_or_default();
-                Ok(StoredFile::Memory(bytes.into()))
-            }
-        };
         // The index first: the records of its entries were in the store before.
-        let index = open(Part::Index)?;
-        let store = open(Part::Store)?;
+        let index = self.file(base_index, Part::Index)?;
+        let store = self.file(base_index, Part::Store)?;
         Ok(SegmentFiles { store, index })
     }
 
@@ -124,6 +156,7 @@ impl SegmentEnv for Source {
         match self {
             Self::Dir(dir) => Ok(names::read_start(dir)?.map(Bytes::from)),
             Self::Memory(disk) => disk.read_start().await,
+            Self::Overlaid(source, ..) => Box::pin(source.read_start()).await,
         }
     }
 

@@ -2,10 +2,12 @@
 
 mod blocking;
 mod empty_runs;
+mod handover;
 mod inputs;
 mod proposals;
 mod watch;
 
+pub(crate) use handover::Handover;
 pub(crate) use inputs::{BrokerTypeConfig, CommandReply, Mailbox, ShardInput, host_input};
 use laminarmq::ReadError;
 use laminarmq_core::shard::Input;

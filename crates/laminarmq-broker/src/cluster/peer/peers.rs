@@ -142,20 +142,36 @@ impl Peers {
     }
 
     /// Queues a message, or drops and counts it. Never blocks; can be called from any thread.
-    pub(crate) fn send(&self, to: NodeId, envelope: Envelope) {
+    ///
+    /// Each connection is woken once, after the last message, so that they share its next frame.
+    pub(crate) fn send_all(&self, messages: impl IntoIterator<Item = (NodeId, Envelope)>) {
         let nodes = self.0.nodes.read().expect("no holder panics");
-        let Some(node) = nodes.get(&to) else {
-            drop(nodes);
-            self.0.counters(to).messages_dropped.add(1);
-            return;
-        };
-        let lane = envelope.lane;
-        if lane == Lane::Live {
-            self.0.new_records.add(envelope.message.payload_bytes());
+        let (mut filled, mut unknown) = (Vec::new(), Vec::new());
+        for (to, envelope) in messages {
+            let Some(node) = nodes.get(&to) else {
+                unknown.push(to);
+                continue;
+            };
+            let lane = envelope.lane;
+            if lane == Lane::Live {
+                self.0.new_records.add(envelope.message.payload_bytes());
+            }
+            let queue = &node.lane(lane).queue;
+            match queue.push_quietly(Item::Message(envelope)) {
+                Ok(must_wake) => filled.extend(must_wake.then_some(queue)),
+                Err(_) => node.lost(lane, 1),
+            }
         }
-        if node.lane(lane).queue.push(Item::Message(envelope)).is_err() {
-            node.lost(lane, 1);
-        }
+        filled.into_iter().for_each(|queue| queue.wake());
+        drop(nodes);
+        unknown
+            .into_iter()
+            .for_each(|to| self.0.counters(to).messages_dropped.add(1));
+    }
+
+    #[cfg(test)]
+    pub(crate) fn send(&self, to: NodeId, envelope: Envelope) {
+        self.send_all([(to, envelope)]);
     }
 
     /// Sends a heartbeat to every node. It is lost if there is no connection or the queue is full.

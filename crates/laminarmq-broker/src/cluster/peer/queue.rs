@@ -69,6 +69,18 @@ impl LaneQueue {
     }
 
     pub(super) fn push(&self, item: Item) -> Result<(), EnqueueError> {
+        if self.push_quietly(item)? {
+            self.wake();
+        }
+        Ok(())
+    }
+
+    pub(super) fn wake(&self) {
+        self.filled.notify_one();
+    }
+
+    /// Returns whether the caller must call [`Self::wake`].
+    pub(super) fn push_quietly(&self, item: Item) -> Result<bool, EnqueueError> {
         let bytes = item.bytes();
         let mut state = self.lock();
         if !state.open {
@@ -80,11 +92,7 @@ impl LaneQueue {
         }
         state.bytes += bytes;
         state.items.push_back(item);
-        drop(state);
-        if first {
-            self.filled.notify_one();
-        }
-        Ok(())
+        Ok(first)
     }
 
     /// Accepts items from now on, because there is a connection.

@@ -1,11 +1,15 @@
 //! The names of the files in a data directory.
 
+use laminarmq_replica::journal::JOURNAL_FILES;
+
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 12] = [
+pub(super) const OWN: [&str; 14] = [
     "LOCK",
     "boot.json",
     "clock.json",
     "epoch.json",
+    JOURNAL_FILES[0],
+    JOURNAL_FILES[1],
     "meta.json",
     META_COPY,
     "nodes.json",

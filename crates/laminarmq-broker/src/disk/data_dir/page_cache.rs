@@ -4,12 +4,13 @@
 //! without writing them, so it would acknowledge records that are not on the disk. The process that saw the failure may have been
 //! unable to record it, so every start after a crash assumes one.
 //!
-//! Only files that are changed in place are affected: `raft-state`, and segments that are not sealed. All others get their name
+//! Only files that are changed in place are affected: `raft-state`, the journal, and segments that are not sealed. All others get their name
 //! after a successful sync.
 
 use super::error::DataDirError;
 use super::names::TOPICS;
 use crate::base::parallel::in_parallel;
+use laminarmq_replica::journal::JOURNAL_FILES;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
@@ -30,7 +31,11 @@ const SEALED: u8 = 1;
 pub(super) fn drop_unsynced(root: &Path) -> Result<(), DataDirError> {
     let partitions = in_parallel(&entries(&root.join(TOPICS)), |it| drop_partition(it));
     let state = drop_file(&root.join("raft-state"));
-    partitions.into_iter().fold(state, Result::and)
+    let journal = JOURNAL_FILES.map(|name| drop_file(&root.join(name)));
+    partitions
+        .into_iter()
+        .chain(journal)
+        .fold(state, Result::and)
 }
 
 fn drop_partition(folder: &Path) -> Result<(), DataDirError> {

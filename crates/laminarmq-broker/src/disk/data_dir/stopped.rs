@@ -4,6 +4,7 @@
 
 use super::error::DataDirError;
 use super::files;
+use super::journal_view::StoppedJournal;
 use super::lock::DirLock;
 use super::meta::{self, Meta};
 use super::names::TOPICS;
@@ -24,6 +25,7 @@ pub(crate) struct StoppedDir {
     pub(crate) states_error: Option<String>,
     /// The partition directories of each group.
     pub(crate) partitions: BTreeMap<GroupId, Vec<StoppedPartition>>,
+    pub(crate) journal: StoppedJournal,
     /// `None` for a backup without the file.
     _lock: Option<DirLock>,
 }
@@ -74,6 +76,7 @@ impl StoppedDir {
                 .collect(),
             states_error,
             partitions,
+            journal: StoppedJournal::read(root)?,
             _lock,
         })
     }

@@ -43,8 +43,11 @@ pub(super) struct Candidate {
 
 impl Candidate {
     /// Reads the bounds of the log in directory `path`. `None`: it contains nothing that can be used.
-    pub(super) fn read(path: &Path, saved: Option<&GroupState>) -> Result<Option<Self>, OpenError> {
-        let mut log = StoredLog::in_dir(path)?;
+    pub(super) fn read(
+        path: &Path,
+        mut log: StoredLog,
+        saved: Option<&GroupState>,
+    ) -> Result<Option<Self>, OpenError> {
         let gap = log.segment_after_gap()?;
         if let Some(next) = gap {
             log = log.from_segment(next);
@@ -173,7 +176,9 @@ impl Candidate {
 
     /// Whether files of this segment may be shared with the recovered log.
     pub(super) fn can_share(&self, segment: &StoredSegment) -> bool {
-        segment.end_index <= self.end && self.log.is_sealed(segment.base_index).unwrap_or(false)
+        segment.end_index <= self.end
+            && !self.log.has_other_store(segment.base_index)
+            && self.log.is_sealed(segment.base_index).unwrap_or(false)
     }
 }
 

@@ -103,14 +103,7 @@ impl RecoveryPlan {
             UnfinishedDir::check(&directory)?;
         }
         let owner = Ownership::for_new(&target.directory, &dirs[0].root)?;
-        let unreadable = dirs.iter().filter_map(|dir| {
-            let error = dir.states_error.as_ref()?;
-            Some(format!(
-                "{}: {error}; its logs are used without it",
-                dir.root.display()
-            ))
-        });
-        let mut notes: Vec<_> = unreadable.collect();
+        let mut notes: Vec<_> = dirs.iter().flat_map(sources::damaged_files).collect();
         let (metadata, remarks) = read_metadata(&dirs)?;
         notes.extend(remarks);
         notes.extend(unknown_partitions(&dirs, &metadata));

@@ -59,6 +59,20 @@ fn has_other_topics(first: &StoppedDir, second: &StoppedDir) -> bool {
     })
 }
 
+/// Remarks about the files that all logs of a directory share.
+pub(super) fn damaged_files(dir: &StoppedDir) -> impl Iterator<Item = String> {
+    let root = dir.root.display();
+    let states = dir
+        .states_error
+        .as_ref()
+        .map(|error| format!("{root}: {error}; its logs are used without it"));
+    let journal = dir
+        .journal
+        .corruption()
+        .map(|error| format!("{root}: {error}; its logs may lack their latest records"));
+    states.into_iter().chain(journal)
+}
+
 /// The copies of one log.
 #[derive(Debug)]
 pub(super) struct Copies {
@@ -87,7 +101,8 @@ pub(super) fn candidates(dirs: &[StoppedDir], topic_id: [u8; 16], group: GroupId
         for stored in stored.filter(|stored| stored.meta.is_same_partition(&wanted)) {
             // The state belongs to the directory in use.
             let state = dir.states.get(&group).filter(|_| stored.is_current);
-            match Candidate::read(&stored.path, state) {
+            let log = dir.journal.log_in(&stored.path);
+            match log.and_then(|log| Candidate::read(&stored.path, log, state)) {
                 Ok(log) => found.logs.extend(log),
                 Err(error) => {
                     let path = stored.path.display();

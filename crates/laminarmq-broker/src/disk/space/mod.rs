@@ -202,6 +202,20 @@ impl Space {
         self.level() == Level::Open && measure.free >= needed
     }
 
+    /// Takes space for a file that the broker can do without, if as much as the largest margin is left for batches.
+    pub(crate) fn takes_spare(&self, bytes: u64) -> bool {
+        let rest = |budget: i64| {
+            budget
+                .checked_sub_unsigned(bytes)
+                .filter(|rest| *rest >= RESERVE_BYTES_MAX.cast_signed())
+        };
+        self.level() == Level::Open
+            && self
+                .budget
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest)
+                .is_ok()
+    }
+
     pub(crate) fn set_full_nodes(&self, nodes: Arc<[NodeId]>) {
         self.has_full_nodes
             .store(!nodes.is_empty(), Ordering::Relaxed);

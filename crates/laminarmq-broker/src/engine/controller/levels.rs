@@ -65,6 +65,9 @@ impl Controller {
         {
             tracing::warn!(%error, "cannot write a copy of meta.json; the next start tries again");
         }
+        if level.has(Feature::Journal) {
+            self.wiring.local.flusher.enable_journal();
+        }
         let image = &self.wiring.image;
         image.send_modify(|image| Arc::make_mut(image).set_level(level));
     }

@@ -209,6 +209,7 @@ impl Opener {
         let placed = &topic.partitions[partition as usize];
         let mut config = self.replicas.partition_config(topic, placed, settings);
         let name = PartitionName::new(&topic.name, partition);
+        config.journal_name = Some(name.to_string().into());
         let meta = PartitionMeta::new(topic.id.0, placed.group.0, config.replica.get());
         let stored = || {
             self.dir

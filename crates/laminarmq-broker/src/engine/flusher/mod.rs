@@ -1,67 +1,82 @@
-//! Background threads that sync log writes and save Raft state.
+//! Background threads that make the writes of replicas durable. A job passes the threads that its steps need:
 //!
-//! - Log files are synced by a thread pool: syncing a few files concurrently is much faster than one after the other.
-//! - One thread writes the raft-state journal. It saves all pending states with one write and one sync.
-//! - If a job has both, its log is synced before its state is saved. It is complete after both.
+//! ```text
+//! shard ─▶ journal (a copy) ──────────────────────▶ raft-state ─▶ shard
+//!       └▶ pool (a sync) ─▶ journal (a revocation) ─┘
+//! ```
+//!
+//! - The journal takes small appends while several logs are busy. What it cannot take goes to the pool.
 //! - A shard has at most one job per partition in flight. So the queues are bounded by the number of partitions, and
 //!   submitting a job never blocks.
 //! - A failed sync or save is fatal and never retried: the replica is closed, and the broker stops.
 
+mod journal;
+mod states;
+
 use super::queue::Queue;
 use crate::base::failure::FailStop;
-use crate::base::routing::{BrokerTypeConfig, Router};
+use crate::base::routing::{Handover, Router};
 use crate::base::supervisor::spawn_blocking_thread;
+use crate::disk::space::Space;
 use crate::limits::PARTITIONS_MAX;
+use crate::limits::journal::{BUSY_LOGS_MIN, COPY_BYTES_MAX, LINGER_HANDOVERS, SYNC_BATCH_LEN};
 use crate::metrics::Metrics;
-use laminarmq::{SyncDone, SyncTicket};
-use laminarmq_core::shard::{Input, ShardTypeConfig};
-use laminarmq_replica::{
-    GroupId, GroupState, PersistDone, PersistId, PersistJob, RaftStateFile, StateFs,
-};
+use journal::JournalJob;
+pub(crate) use journal::NodeJournal;
+use laminarmq::FileEnv;
+use laminarmq_core::shard::Input;
+use laminarmq_core::space::{DiskSpace, Level};
+use laminarmq_replica::journal::Checkpoint;
+use laminarmq_replica::{GroupId, GroupState, PersistJob, PersistStep, RaftStateFile, StateFs};
+use states::StateJob;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread::JoinHandle;
 use tokio::sync::oneshot;
-
-type Job = PersistJob<<BrokerTypeConfig as ShardTypeConfig>::Env>;
 
 /// One job per partition, plus the controller's requests to remove groups.
 const QUEUE_LEN: usize = PARTITIONS_MAX + 16;
 
 /// A job, and the shard that receives its result.
 pub(crate) struct FlushJob {
-    pub(crate) group: GroupId,
-    pub(crate) job: Job,
+    pub(crate) job: Box<PersistJob<FileEnv>>,
     /// Number of log entries that it syncs.
     pub(crate) entries: u64,
     pub(crate) shard: usize,
 }
 
-/// A job for the journal thread.
-enum StateJob {
-    Save {
-        group: GroupId,
-        shard: usize,
-        id: PersistId,
-        log: Option<SyncDone>,
-        state: GroupState,
-    },
-    SaveLast {
-        state: GroupState,
-    },
-    Forget {
-        groups: Vec<GroupId>,
-        done: oneshot::Sender<()>,
-    },
+impl AsMut<PersistJob<FileEnv>> for FlushJob {
+    fn as_mut(&mut self) -> &mut PersistJob<FileEnv> {
+        &mut self.job
+    }
+}
+
+/// A request to remove groups from the journal, and then from the raft-state file.
+struct Forget {
+    groups: Vec<GroupId>,
+    done: oneshot::Sender<()>,
 }
 
 /// Accepts jobs. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Flusher {
-    syncs: Arc<Queue<FlushJob>>,
-    states: Arc<Queue<StateJob>>,
+pub(crate) struct Flusher(Arc<Shared>);
+
+struct Shared {
+    syncs: Queue<FlushJob>,
+    journal: Queue<JournalJob>,
+    checkpoints: Queue<Checkpoint<FileEnv>>,
+    states: Queue<StateJob>,
+    /// Whether the feature level of the journal is finalized.
+    has_journal: AtomicBool,
+    in_flight: AtomicUsize,
+    /// The number of hand-overs for which the journal stays in use.
+    linger: AtomicUsize,
+    router: Arc<Router>,
+    space: Arc<Space>,
     metrics: Arc<Metrics>,
+    failure: FailStop,
 }
 
 /// Handles of the flusher's threads.
@@ -69,7 +84,9 @@ pub(crate) struct Flusher {
 pub(crate) struct FlushThreads {
     flusher: Flusher,
     pool: Vec<JoinHandle<()>>,
-    writer: JoinHandle<()>,
+    checkpoints: JoinHandle<()>,
+    journal: JoinHandle<()>,
+    states: JoinHandle<()>,
 }
 
 impl fmt::Debug for Flusher {
@@ -79,165 +96,179 @@ impl fmt::Debug for Flusher {
 }
 
 impl Flusher {
-    pub(crate) fn new(metrics: Arc<Metrics>) -> Self {
-        Self {
-            syncs: Arc::new(Queue::new(QUEUE_LEN)),
-            states: Arc::new(Queue::new(QUEUE_LEN)),
+    pub(crate) fn new(
+        router: Arc<Router>,
+        space: Arc<Space>,
+        metrics: Arc<Metrics>,
+        failure: FailStop,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            syncs: Queue::new(QUEUE_LEN),
+            journal: Queue::new(QUEUE_LEN),
+            checkpoints: Queue::new(1),
+            states: Queue::new(QUEUE_LEN),
+            has_journal: AtomicBool::new(false),
+            in_flight: AtomicUsize::new(0),
+            linger: AtomicUsize::new(0),
+            router,
+            space,
             metrics,
-        }
+            failure,
+        }))
     }
 
     /// Returns the number of jobs that wait for a thread.
     pub(crate) fn waiting(&self) -> usize {
-        self.syncs.len() + self.states.len()
+        self.0.syncs.len() + self.0.journal.len() + self.0.states.len()
     }
 
-    /// Starts `threads` sync threads and the journal thread.
+    /// Starts a pool of `threads`, and the other threads.
     pub(crate) fn start<F: StateFs + Send + 'static>(
         &self,
         threads: usize,
-        journal: RaftStateFile<F>,
-        router: &Arc<Router>,
-        failure: &FailStop,
+        states: RaftStateFile<F>,
+        journal: NodeJournal,
     ) -> io::Result<FlushThreads> {
-        let mut pool = Vec::with_capacity(threads);
-        for number in 0..threads {
-            let (flusher, router) = (self.clone(), Arc::clone(router));
-            let work = move || flusher.sync_loop(&router);
-            pool.push(spawn_blocking_thread(
-                format!("flush-{number}"),
-                failure,
-                work,
-            )?);
-        }
-        let (flusher, router) = (self.clone(), Arc::clone(router));
-        let work = move || flusher.state_loop(journal, &router);
-        let writer = spawn_blocking_thread("raft-state".to_owned(), failure, work)?;
+        let pool = (0..threads)
+            .map(|number| self.spawn(&format!("flush-{number}"), move |it| it.sync_logs(threads)));
         Ok(FlushThreads {
             flusher: self.clone(),
-            pool,
-            writer,
+            pool: pool.collect::<io::Result<_>>()?,
+            checkpoints: self.spawn("checkpoint", journal::run_checkpoints)?,
+            journal: self.spawn("journal", |it| journal::run(it, journal))?,
+            states: self.spawn("raft-state", |it| states::run(it, states))?,
         })
     }
 
-    /// Submits a job. Its result is sent to the mailbox of its shard.
-    pub(crate) fn submit(&self, job: FlushJob) {
-        self.syncs.push(job);
+    fn spawn(
+        &self,
+        name: &str,
+        work: impl FnOnce(&Shared) + Send + 'static,
+    ) -> io::Result<JoinHandle<()>> {
+        let shared = Arc::clone(&self.0);
+        spawn_blocking_thread(name.to_owned(), &self.0.failure, move || work(&shared))
+    }
+
+    /// Lets jobs use the journal from now on.
+    pub(crate) fn enable_journal(&self) {
+        self.0.has_journal.store(true, Relaxed);
+    }
+
+    /// Takes the jobs of one step of a shard. Their results are sent to its mailbox.
+    pub(crate) fn submit(&self, jobs: &mut Vec<FlushJob>) {
+        if jobs.is_empty() {
+            return;
+        }
+        let in_flight = self.0.in_flight.fetch_add(jobs.len(), Relaxed) + jobs.len();
+        if self.0.uses_journal(in_flight) {
+            let is_small = |it: &mut FlushJob| {
+                it.job
+                    .copy_bytes()
+                    .is_some_and(|bytes| bytes <= COPY_BYTES_MAX)
+            };
+            self.0.journal.push_all(
+                jobs.extract_if(.., is_small)
+                    .map(JournalJob::Persist)
+                    .collect(),
+            );
+        }
+        self.0.pass_on(jobs.drain(..));
     }
 
     /// Saves the state of a closed partition. There is no result.
     pub(crate) fn save_last(&self, state: GroupState) {
-        self.states.push(StateJob::SaveLast { state });
+        self.0.states.push(StateJob::SaveLast(Box::new(state)));
     }
 
-    /// Removes groups from the journal. A group whose state is being saved concurrently may remain; the next start
-    /// removes it.
+    /// Removes closed groups from the journal and from the raft-state file.
     pub(crate) async fn forget(&self, groups: Vec<GroupId>) {
         let (done, forgotten) = oneshot::channel();
-        self.states.push(StateJob::Forget { groups, done });
-        // An error means that the journal thread has ended, and that the broker is stopping.
+        self.0
+            .journal
+            .push(JournalJob::Forget(Forget { groups, done }));
+        // An error means that a thread has ended, and that the broker is stopping.
         let _ = forgotten.await;
-    }
-
-    fn sync_loop(&self, router: &Router) {
-        let probe = router.disk.probe("syncing a log", None);
-        while let Some(FlushJob {
-            group,
-            job,
-            entries,
-            shard,
-        }) = self.syncs.pop()
-        {
-            let id = job.id();
-            let began = self.metrics.now();
-            let log = probe.during(|| job.ticket.map(SyncTicket::run));
-            self.metrics.flush.job();
-            if log.is_some() {
-                let took = self.metrics.since(began);
-                self.metrics.flush.synced(entries, took);
-            }
-            match job.state {
-                None => report(router, shard, group, PersistDone::new(id, log, Ok(()))),
-                Some(state) => self.states.push(StateJob::Save {
-                    group,
-                    shard,
-                    id,
-                    log,
-                    state,
-                }),
-            }
-        }
-    }
-
-    fn state_loop<F: StateFs>(&self, mut journal: RaftStateFile<F>, router: &Router) {
-        let probe = router.disk.probe("saving raft-state", None);
-        loop {
-            let jobs = self.states.pop_all();
-            if jobs.is_empty() {
-                return;
-            }
-            let mut saved = Vec::new();
-            let mut states = Vec::new();
-            let mut forgets = Vec::new();
-            for job in jobs {
-                match job {
-                    StateJob::Save {
-                        group,
-                        shard,
-                        id,
-                        log,
-                        state,
-                    } => {
-                        states.push(state);
-                        saved.push((group, shard, id, log));
-                    }
-                    StateJob::SaveLast { state } => states.push(state),
-                    StateJob::Forget { groups, done } => forgets.push((groups, done)),
-                }
-            }
-            let result = if states.is_empty() {
-                Ok(())
-            } else {
-                let (began, groups) = (self.metrics.now(), states.len());
-                let result = probe.during(|| journal.save(states));
-                let took = self.metrics.since(began);
-                self.metrics.flush.saved(groups, took);
-                result
-            };
-            for (group, shard, id, log) in saved {
-                report(
-                    router,
-                    shard,
-                    group,
-                    PersistDone::new(id, log, result.clone()),
-                );
-            }
-            for (groups, done) in forgets {
-                if let Err(error) = probe.during(|| journal.remove(groups)) {
-                    // If the journal is poisoned, the next save fails. A group that was not removed is harmless.
-                    tracing::error!(%error, "cannot remove deleted partitions from raft-state");
-                }
-                let _ = done.send(());
-            }
-        }
     }
 }
 
-fn report(router: &Router, shard: usize, group: GroupId, done: PersistDone) {
-    router.send_result(shard, Input::Persisted { group, done });
+impl Shared {
+    fn uses_journal(&self, in_flight: usize) -> bool {
+        if in_flight >= BUSY_LOGS_MIN {
+            self.linger.store(LINGER_HANDOVERS, Relaxed);
+        }
+        self.linger
+            .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1))
+            .is_ok()
+            && self.has_journal.load(Relaxed)
+            && self.space.level() == Level::Open
+    }
+
+    /// Hands jobs to the threads of their next steps, once per thread.
+    fn pass_on(&self, jobs: impl IntoIterator<Item = FlushJob>) {
+        let (mut syncs, mut revocations, mut states) = (Vec::new(), Vec::new(), Vec::new());
+        let mut results = Handover::default();
+        for it in jobs {
+            match it.job.next_step() {
+                PersistStep::Log => syncs.push(it),
+                PersistStep::Revoke => revocations.push(JournalJob::Persist(it)),
+                PersistStep::State => states.push(StateJob::Save(it)),
+                PersistStep::Done => {
+                    self.in_flight.fetch_sub(1, Relaxed);
+                    self.metrics.flush.job();
+                    results.add(
+                        it.shard,
+                        Input::Persisted {
+                            group: it.job.group,
+                            done: it.job.finish(),
+                        },
+                    );
+                }
+            }
+        }
+        for (shard, input) in results.drain() {
+            self.router.send_result(shard, input);
+        }
+        self.syncs.push_all(syncs);
+        self.journal.push_all(revocations);
+        self.states.push_all(states);
+    }
+
+    fn sync_logs(&self, threads: usize) {
+        let probe = self.router.disk.probe("syncing a log", None);
+        loop {
+            let jobs = self.syncs.pop_share(threads, SYNC_BATCH_LEN);
+            let Some((_, later)) = jobs.split_first() else {
+                return;
+            };
+            for ticket in later.iter().filter_map(|it| it.job.ticket.as_ref()) {
+                probe.during(|| ticket.start_write_back());
+            }
+            for mut it in jobs {
+                let began = self.metrics.now();
+                probe.during(|| it.job.sync_log());
+                self.metrics
+                    .flush
+                    .synced(it.entries, self.metrics.since(began));
+                self.pass_on([it]);
+            }
+        }
+    }
 }
 
 impl FlushThreads {
-    /// Completes the queued jobs, then stops the threads.
+    /// Completes the queued jobs, empties the journal, and stops the threads.
     pub(crate) fn finish(self) {
-        self.flusher.syncs.close();
-        for thread in self.pool {
-            // The thread's guard has reported a panic.
+        let shared = &self.flusher.0;
+        // Each thread ends before those to which it passes its jobs. The guard of a thread has reported its panic.
+        shared.syncs.close();
+        shared.checkpoints.close();
+        for thread in self.pool.into_iter().chain([self.checkpoints]) {
             let _ = thread.join();
         }
-        // The pool submits jobs to the journal thread, so it must end first.
-        self.flusher.states.close();
-        let _ = self.writer.join();
+        shared.journal.close();
+        let _ = self.journal.join();
+        shared.states.close();
+        let _ = self.states.join();
     }
 }
 

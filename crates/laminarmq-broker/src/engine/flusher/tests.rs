@@ -2,8 +2,10 @@ use super::*;
 use crate::base::env::Env;
 use crate::base::routing::ShardInput;
 use crate::config::BuildInfo;
+use crate::disk::data_dir::JournalDir;
 use laminarmq::{FileEnv, Log, LogOptions, poll_ready};
-use laminarmq_replica::{Membership, Replica, ReplicaConfig, ReplicaId, StateDir};
+use laminarmq_replica::journal::JournalLimits;
+use laminarmq_replica::{Membership, PersistDone, Replica, ReplicaConfig, ReplicaId, StateDir};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc;
@@ -56,7 +58,8 @@ fn replica(root: &Path, group: u64) -> Replica<FileEnv> {
     };
     let log = poll_ready(Log::open_with(env, options)).unwrap();
     let members = Membership::of_voters([ReplicaId(1)]);
-    let config = ReplicaConfig::new(GroupId(group), ReplicaId(1), members);
+    let mut config = ReplicaConfig::new(GroupId(group), ReplicaId(1), members);
+    config.journal_name = Some(group.to_string().into());
     Replica::open(config, log, None, Box::new(|| 7)).unwrap()
 }
 
@@ -70,6 +73,15 @@ struct Bench {
     threads: FlushThreads,
     mailbox: mpsc::Receiver<ShardInput>,
     broken: Arc<AtomicBool>,
+    results: Vec<ShardInput>,
+}
+
+fn flush_job(job: PersistJob<FileEnv>) -> FlushJob {
+    FlushJob {
+        job: Box::new(job),
+        entries: 1,
+        shard: 0,
+    }
 }
 
 impl Bench {
@@ -77,22 +89,31 @@ impl Bench {
         let root = tempfile::tempdir().unwrap();
         let broken = Arc::new(AtomicBool::new(false));
         let dir = StateDir::new(root.path());
-        let journal = RaftStateFile::open(Fragile {
+        let states = RaftStateFile::open(Fragile {
             dir,
             broken: Arc::clone(&broken),
         })
         .unwrap();
         let (sender, mailbox) = mpsc::channel(64);
         let router = Arc::new(Router::new(vec![sender]));
-        let flusher = Flusher::new(metrics());
-        let threads = flusher
-            .start(2, journal, &router, &FailStop::new())
-            .unwrap();
+        let space = Space::open(root.path()).unwrap();
+        let limits = JournalLimits {
+            part_bytes: 1 << 20,
+            copy_bytes: COPY_BYTES_MAX,
+        };
+        let journal = NodeJournal::new(
+            JournalDir::new(root.path(), Arc::clone(&space)),
+            limits,
+            Box::new(|| 7),
+        );
+        let flusher = Flusher::new(router, space, metrics(), FailStop::new());
+        let threads = flusher.start(2, states, journal).unwrap();
         Self {
             root,
             flusher,
             threads,
             mailbox,
+            results: Vec::new(),
             broken,
         }
     }
@@ -105,16 +126,16 @@ impl Bench {
             .persist
             .expect("a new leader saves its vote");
         assert!(job.ticket.is_some() && job.state.is_some());
-        self.flusher.submit(FlushJob {
-            group: replica.group(),
-            job,
-            entries: 1,
-            shard: 0,
-        });
+        self.flusher.submit(&mut vec![flush_job(job)]);
     }
 
     fn result(&mut self) -> (GroupId, PersistDone) {
-        match self.mailbox.blocking_recv() {
+        if self.results.is_empty()
+            && let Some(Input::Several(results)) = self.mailbox.blocking_recv()
+        {
+            self.results = results;
+        }
+        match self.results.pop() {
             Some(Input::Persisted { group, done }) => (group, done),
             _ => panic!("only results come"),
         }
@@ -142,10 +163,9 @@ fn jobs_complete_after_their_state_is_saved() {
     replica.on_persisted(done).unwrap();
     assert!(replica.advance().is_ok() && replica.is_watermark_known());
     bench.threads.finish();
-    let mut rest = 0;
-    while let Ok(input) = bench.mailbox.try_recv() {
-        assert!(matches!(input, Input::Persisted { .. }));
-        rest += 1;
+    let mut rest = bench.results.len();
+    while let Ok(Input::Several(results)) = bench.mailbox.try_recv() {
+        rest += results.len();
     }
     assert_eq!(rest, 19);
 }
@@ -202,4 +222,39 @@ fn forgotten_groups_are_removed_and_final_states_kept() {
             .collect::<Vec<_>>(),
         [1, 3, 5]
     );
+}
+
+/// Appends to new logs in one step, and returns whether that has used the journal.
+fn is_journaled(is_enabled: bool, logs: u64, bytes: usize) -> bool {
+    let mut bench = Bench::new();
+    if is_enabled {
+        bench.flusher.enable_journal();
+    }
+    let mut replicas: Vec<_> = (1..=logs)
+        .map(|group| replica(bench.root.path(), group))
+        .collect();
+    let mut jobs = Vec::new();
+    for replica in &mut replicas {
+        bench.submit(replica);
+        replica.on_persisted(bench.result().1).unwrap();
+        replica
+            .propose_command(vec![1; bytes].into(), laminarmq_replica::Token(1))
+            .unwrap();
+        jobs.push(flush_job(replica.advance().unwrap().persist.unwrap()));
+    }
+    bench.flusher.submit(&mut jobs);
+    (0..logs).for_each(|_| drop(bench.result()));
+    let file = bench.root.path().join("journal-0");
+    let was_used = file.exists();
+    bench.threads.finish();
+    assert!(!file.exists(), "a clean shutdown leaves no journal");
+    was_used
+}
+
+#[test]
+fn only_small_appends_of_several_logs_use_the_journal_from_its_level_on() {
+    assert!(is_journaled(true, 5, 100));
+    assert!(!is_journaled(false, 5, 100));
+    assert!(!is_journaled(true, 1, 100));
+    assert!(!is_journaled(true, 5, COPY_BYTES_MAX));
 }

@@ -11,6 +11,7 @@ use crate::cluster::{Cluster, Isr, PartitionLeader};
 use crate::disk::space::Space;
 use crate::engine::flusher::{FlushJob, Flusher};
 use crate::limits::SHARD_BATCH_LEN;
+use laminarmq_core::envelope::Envelope;
 use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
@@ -64,6 +65,9 @@ struct Runner {
     shard: Shard<BrokerTypeConfig>,
     inputs: Vec<ShardInput>,
     outputs: Vec<Output<BrokerTypeConfig>>,
+    /// Those of one step, which are handed over together.
+    flush_jobs: Vec<FlushJob>,
+    messages: Vec<(NodeId, Envelope)>,
 }
 
 impl Runner {
@@ -73,6 +77,8 @@ impl Runner {
             wiring,
             inputs: Vec::with_capacity(SHARD_BATCH_LEN),
             outputs: Vec::new(),
+            flush_jobs: Vec::new(),
+            messages: Vec::new(),
         }
     }
 
@@ -90,11 +96,29 @@ impl Runner {
             router.take_results(number, &mut self.inputs);
             probe.during(|| self.shard.step(self.inputs.drain(..), &mut self.outputs));
             let mut outputs = std::mem::take(&mut self.outputs);
+            // Other threads and nodes begin their work while this one responds.
+            let is_urgent = |it: &mut _| matches!(it, Output::Persist { .. } | Output::Send(_));
+            outputs
+                .extract_if(.., is_urgent)
+                .for_each(|output| self.perform(output));
+            self.hand_over();
             for output in outputs.drain(..) {
                 self.perform(output);
             }
             self.outputs = outputs;
         }
+    }
+
+    fn hand_over(&mut self) {
+        if let Some(cluster) = self
+            .wiring
+            .cluster
+            .as_ref()
+            .filter(|_| !self.messages.is_empty())
+        {
+            cluster.peers.send_all(self.messages.drain(..));
+        }
+        self.wiring.flusher.submit(&mut self.flush_jobs);
     }
 
     /// The state machines stop before the shards only when the broker shuts down. This cannot deadlock: they receive
@@ -115,19 +139,11 @@ impl Runner {
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn perform(&mut self, output: Output<BrokerTypeConfig>) {
         match output {
-            Output::Persist {
-                group,
+            Output::Persist { job, entries, .. } => self.flush_jobs.push(FlushJob {
                 job,
                 entries,
-            } => {
-                let shard = self.wiring.number;
-                self.wiring.flusher.submit(FlushJob {
-                    group,
-                    job,
-                    entries,
-                    shard,
-                });
-            }
+                shard: self.wiring.number,
+            }),
             Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
             Output::Job { group, job } => self.wiring.jobs.submit(self.wiring.number, group, job),
             Output::Appended { reply, result } => drop(reply.send(result)),
@@ -188,7 +204,7 @@ impl Runner {
                 if let (Some(cluster), Some(node)) = (&self.wiring.cluster, NodeId::of(envelope.to))
                     && (!envelope.message.body.is_repair() || knows_repair(cluster, node))
                 {
-                    cluster.peers.send(node, envelope);
+                    self.messages.push((node, envelope));
                 }
             }
             Output::Misbehaved { group, from, what } => {

@@ -11,6 +11,7 @@
 
 use super::change_wait_of;
 use super::error_codes::produce_code;
+use crate::base::routing::Handover;
 use crate::limits::PRODUCE_WAIT_MAX;
 use crate::metrics::{Amount, Metrics};
 use crate::net::Timer;
@@ -65,6 +66,7 @@ pub(super) async fn start(
     let image = context.node.image();
     let transactional = request.transactional_id.is_some();
     let mut topics = Vec::with_capacity(request.topic_data.len());
+    let mut handover = Handover::default();
     for TopicProduceData {
         name,
         partition_data,
@@ -79,11 +81,21 @@ pub(super) async fn start(
                 Wait::of(request.acks)
             };
             partitions.push(
-                StartedPartition::start(context, &image, permit, data, wait, frame_length).await,
+                StartedPartition::start(
+                    context,
+                    &image,
+                    permit,
+                    data,
+                    wait,
+                    frame_length,
+                    Some(&mut handover),
+                )
+                .await,
             );
         }
         topics.push(StartedTopic { name, partitions });
     }
+    handover.send(&context.node.router).await;
     Started {
         wants_answer: request.acks != 0,
         wait: wait_max(request.acks, request.timeout_ms),
@@ -109,6 +121,7 @@ impl StartedPartition {
         data: PartitionProduceData,
         wait: Result<Wait, ProduceError>,
         frame_length: usize,
+        handover: Option<&mut Handover>,
     ) -> Self {
         let service = PartitionService::new(context, image);
         let (index, records) = (
@@ -116,7 +129,11 @@ impl StartedPartition {
             detach(data.records.unwrap_or_default(), frame_length),
         );
         let appending = match (wait, permit) {
-            (Ok(wait), Some(permit)) => service.produce(permit, index, records, wait).await,
+            (Ok(wait), Some(permit)) => {
+                service
+                    .produce(permit, index, records, wait, handover)
+                    .await
+            }
             (Ok(_), None) => Err(ProduceError::Denied),
             (Err(error), _) => Err(error),
         };

@@ -50,7 +50,7 @@ pub(crate) async fn start(
     let wait = Wait::of(acks);
     let permit = context.permit_in(&image, op::Write, Topic(to.topic())).ok();
     let partition =
-        StartedPartition::start(context, &image, permit, data, wait, frame_length).await;
+        StartedPartition::start(context, &image, permit, data, wait, frame_length, None).await;
     Started {
         wants_answer: acks != 0,
         wait: wait_max(acks, timeout_ms),

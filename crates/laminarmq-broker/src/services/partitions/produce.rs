@@ -4,6 +4,7 @@ use super::compression::convert_and_append;
 use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
 use super::{PartitionService, ProduceError};
+use crate::base::routing::Handover;
 use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use crate::metrics::Amount;
 use crate::services::NodeContext;
@@ -49,7 +50,7 @@ pub(crate) struct Appending {
 }
 
 impl PartitionService<'_> {
-    /// Returns once the shard has the batch, so consecutive calls keep their order.
+    /// Returns once the shard or `handover` has the batch, so consecutive calls keep their order.
     #[inline]
     pub(crate) async fn produce(
         self,
@@ -57,6 +58,7 @@ impl PartitionService<'_> {
         partition: i32,
         records: Bytes,
         wait: Wait,
+        handover: Option<&mut Handover>,
     ) -> Result<Appending, ProduceError> {
         let (context, topic) = (self.context, permit.name());
         if context.failure.is_set() {
@@ -104,6 +106,9 @@ impl PartitionService<'_> {
             reply,
         };
         if let Some(target) = settings.compression.target(append.batch.codec()) {
+            if let Some(earlier) = handover {
+                Box::pin(earlier.send(&context.router)).await;
+            }
             // Boxed, so that the future of all other requests stays small.
             Box::pin(convert_and_append(
                 context,
@@ -113,6 +118,10 @@ impl PartitionService<'_> {
                 limits(settings),
             ))
             .await?;
+            return Ok(appending);
+        }
+        if let Some(handover) = handover {
+            handover.add(shard, Input::Append(append));
             return Ok(appending);
         }
         let place = match context.router.try_reserve(shard) {

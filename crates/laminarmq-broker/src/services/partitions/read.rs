@@ -44,34 +44,62 @@ pub(super) async fn read(
 ) -> Vec<Result<Batches, ShardError>> {
     let in_file =
         |plan: &FetchPlan<FileEnv>| plan.pieces.iter().any(|p| matches!(p, Piece::File(_)));
-    if plans.iter().flatten().any(in_file) {
-        if let Some(results) = read_cached(&plans) {
-            return results;
-        }
-        let (count, image, router) = (plans.len(), context.image(), Arc::clone(&context.router));
-        let reading = tokio::task::spawn_blocking(move || read_now(plans, &image, &router));
-        // A panic does not mean that the log is corrupt. Only this request fails.
-        let failed = || Err(ShardError::Unreadable("reading was interrupted".to_owned()));
-        reading
-            .await
-            .unwrap_or_else(|_| (0..count).map(|_| failed()).collect())
-    } else {
-        read_now(plans, &context.image(), &context.router)
+    if !plans.iter().flatten().any(in_file) {
+        return read_now(plans, &context.image(), &context.router);
     }
+    let (cached, missed) = read_cached(plans);
+    let mut from_disk = Vec::new().into_iter();
+    if !missed.is_empty() {
+        let (image, router) = (context.image(), Arc::clone(&context.router));
+        let (results, reading) = tokio::sync::oneshot::channel();
+        tokio::task::spawn_blocking(move || {
+            let ahead: Vec<_> = missed
+                .iter()
+                .flatten()
+                .filter_map(FetchPlan::read_ahead)
+                .collect();
+            // The disk works for the next fetch while this response is sent.
+            if results.send(read_now(missed, &image, &router)).is_ok() {
+                ahead.into_iter().for_each(|load| load());
+            }
+        });
+        from_disk = reading.await.unwrap_or_default().into_iter();
+    }
+    // A panic does not mean that the log is corrupt. Only this request fails.
+    let failed = || Err(ShardError::Unreadable("reading was interrupted".to_owned()));
+    let result = |cached: Option<_>| {
+        cached
+            .map(Ok)
+            .or_else(|| from_disk.next())
+            .unwrap_or_else(failed)
+    };
+    cached.into_iter().map(result).collect()
 }
 
-/// Reads on the connection's thread if that is short and needs no disk. Another thread would take longer to wake up.
-fn read_cached(plans: &[Plan]) -> Option<Vec<Result<Batches, ShardError>>> {
-    let bytes: u64 = plans.iter().flatten().map(|plan| plan.bytes).sum();
-    if bytes > CACHED_READ_BYTES_MAX {
-        return None;
-    }
-    let read = |plan: &Plan| match plan {
-        Ok(plan) if plan.commands_from.is_some() => None,
-        Ok(plan) => Some(Ok(Batches::of(plan, plan.read_cached()?))),
-        Err(error) => Some(Err(error.clone())),
+/// Reads on the connection's thread what is short and needs no disk: another thread would take longer to wake up. Also returns the
+/// plans that have no result.
+fn read_cached(plans: Vec<Plan>) -> (Vec<Option<Batches>>, Vec<Plan>) {
+    let (mut budget, mut missed, mut ahead) = (CACHED_READ_BYTES_MAX, Vec::new(), Vec::new());
+    let mut read = |plan: &FetchPlan<FileEnv>| {
+        budget = budget
+            .checked_sub(plan.bytes)
+            .filter(|_| plan.commands_from.is_none())?;
+        let batches = Batches::of(plan, plan.read_cached()?);
+        if plan.was_read_ahead() {
+            ahead.extend(plan.read_ahead());
+        }
+        Some(batches)
     };
-    plans.iter().map(read).collect()
+    let cached = plans.into_iter().map(|plan| {
+        let batches = plan.as_ref().ok().and_then(&mut read);
+        missed.extend(batches.is_none().then_some(plan));
+        batches
+    });
+    let cached = cached.collect();
+    if !ahead.is_empty() {
+        tokio::task::spawn_blocking(move || ahead.into_iter().for_each(|load| load()));
+    }
+    (cached, missed)
 }
 
 fn read_now(plans: Vec<Plan>, image: &Image, router: &Router) -> Vec<Result<Batches, ShardError>> {

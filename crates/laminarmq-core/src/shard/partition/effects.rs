@@ -87,7 +87,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             let entries = ticket.map_or(0, |ticket| ticket.up_to().saturating_sub(durable));
             out.push(Output::Persist {
                 group: self.group,
-                job,
+                job: Box::new(job),
                 entries,
             });
         }

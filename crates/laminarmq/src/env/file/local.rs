@@ -7,6 +7,7 @@ use std::fs::File;
 use std::future::{Future, ready};
 use std::io::{self, IoSlice};
 use std::marker::PhantomData;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -343,7 +344,22 @@ impl<C: Calls> ReadAt for LocalReader<C> {
 
     fn cached(&self, position: u64, length: u64) -> Option<FileSlice> {
         let slice = FileSlice::new(Arc::clone(self.held.as_ref()?), position, length);
-        slice.is_cached().then_some(slice)
+        let is_from_disk = self
+            .slot
+            .read_ahead
+            .has_unverified(&(position..position + length));
+        (!is_from_disk && slice.is_cached()).then_some(slice)
+    }
+
+    fn read_ahead(&self, range: Range<u64>, verify: &dyn Fn(Range<u64>) -> Option<u64>) {
+        if let Ok(file) = self.slot.get() {
+            self.slot.read_ahead.advance(&file, range);
+            self.slot.read_ahead.verify(verify);
+        }
+    }
+
+    fn was_read_ahead(&self, position: u64) -> bool {
+        self.slot.read_ahead.is_continued_at(position)
     }
 
     fn read_cached(&self, position: u64, length: usize) -> Option<Bytes> {
@@ -381,6 +397,10 @@ impl<C: Calls> LocalSync<C> {
 impl<C: Calls> SyncNow for LocalSync<C> {
     fn sync(&self) -> io::Result<()> {
         self.slot.sync(C::sync_data)
+    }
+
+    fn start_write_back(&self) {
+        self.slot.start_write_back();
     }
 }
 

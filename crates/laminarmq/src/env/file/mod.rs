@@ -17,11 +17,13 @@ mod mapped;
 pub(crate) mod names;
 mod new_file;
 mod open_files;
+mod read_ahead;
 mod remover;
 mod slice;
 mod slot;
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 mod uring;
+mod write_back;
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Read};

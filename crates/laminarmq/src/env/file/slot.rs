@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use super::directory::sync_directory;
 use super::open_files::{Held, OpenFiles, lock};
+use super::read_ahead::Window;
 use crate::limits::{CLOSED_AFTER_ROUNDS, SEALED_SYNC_ROUNDS, UNSYNCED_CLOSED_AFTER_ROUNDS};
 
 /// The kind of a slot, which determines how it is opened and synced.
@@ -57,6 +58,7 @@ pub(super) struct Slot {
     /// Whether the slot is in the list of `files`; changed under the lock of that list.
     listed: AtomicBool,
     files: OpenFiles,
+    pub(super) read_ahead: Window,
 }
 
 impl Slot {
@@ -78,6 +80,7 @@ impl Slot {
             replaced: AtomicBool::new(false),
             listed: AtomicBool::new(false),
             files,
+            read_ahead: Window::default(),
         })
     }
 
@@ -213,6 +216,13 @@ impl Slot {
         self.synced.fetch_max(writes, Ordering::AcqRel);
         self.was_synced.store(true, Ordering::Release);
         Ok(())
+    }
+
+    pub(super) fn start_write_back(&self) {
+        let file = lock(&self.file).clone();
+        if let Some(file) = file.filter(|_| self.kind == Kind::File && self.is_unsynced()) {
+            super::write_back::start(&file);
+        }
     }
 
     /// Syncs the file, so that it can be closed. If that fails, the error is recorded and the file stays open.

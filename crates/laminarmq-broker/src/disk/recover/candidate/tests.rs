@@ -63,7 +63,8 @@ impl Copy {
     }
 
     fn candidate(&self) -> Candidate {
-        let read = Candidate::read(self.dir.path(), Some(&self.state)).unwrap();
+        let log = StoredLog::in_dir(self.dir.path()).unwrap();
+        let read = Candidate::read(self.dir.path(), log, Some(&self.state)).unwrap();
         read.expect("a log")
     }
 }

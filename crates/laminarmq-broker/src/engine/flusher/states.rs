@@ -1,0 +1,49 @@
+//! The thread of the raft-state file. It saves all pending states with one write and one sync.
+
+use super::{FlushJob, Forget, Shared};
+use laminarmq_replica::{GroupState, RaftStateFile, StateFs};
+
+pub(super) enum StateJob {
+    Save(FlushJob),
+    SaveLast(Box<GroupState>),
+    Forget(Forget),
+}
+
+pub(super) fn run<F: StateFs>(shared: &Shared, mut file: RaftStateFile<F>) {
+    let (probe, metrics) = (
+        shared.router.disk.probe("saving raft-state", None),
+        &shared.metrics,
+    );
+    loop {
+        let jobs = shared.states.pop_all();
+        if jobs.is_empty() {
+            return;
+        }
+        let (mut saved, mut states, mut forgets) = (Vec::new(), Vec::new(), Vec::new());
+        for job in jobs {
+            match job {
+                StateJob::Save(mut it) => {
+                    states.extend(it.job.state.take());
+                    saved.push(it);
+                }
+                StateJob::SaveLast(state) => states.push(*state),
+                StateJob::Forget(forget) => forgets.push(forget),
+            }
+        }
+        if !states.is_empty() {
+            let (began, groups) = (metrics.now(), states.len());
+            if let Err(error) = probe.during(|| file.save(states)) {
+                saved.iter_mut().for_each(|it| it.job.fail(error.clone()));
+            }
+            metrics.flush.saved(groups, metrics.since(began));
+        }
+        shared.pass_on(saved);
+        for Forget { groups, done } in forgets {
+            if let Err(error) = probe.during(|| file.remove(groups)) {
+                // If the file is poisoned, the next save fails. A group that was not removed is harmless.
+                tracing::error!(%error, "cannot remove deleted partitions from raft-state");
+            }
+            let _ = done.send(());
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Limits of the journal, and of the syncs of many logs.
+
+use std::time::Duration;
+
+/// Maximum size of each of the two parts of the journal. It bounds the time of a replay.
+const PART_BYTES_MAX: u64 = 64 << 20;
+
+/// A part has at most this fraction (1/n) of the disk.
+const DISK_PART: u64 = 128;
+
+/// A part has at most this fraction (1/n) of the memory. A replay keeps the positions of all copies, which take up to half of their size.
+const MEMORY_PART: u64 = 8;
+
+/// Maximum size of the appends of one log that are copied to the journal at a time. For more, a sync costs less than a second write.
+pub(crate) const COPY_BYTES_MAX: usize = 32 << 10;
+
+/// Maximum age of a part when its checkpoint begins.
+pub(crate) const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The journal is used once this many logs wait for the disk at the same time.
+pub(crate) const BUSY_LOGS_MIN: usize = 3;
+
+/// It stays in use for this many further hand-overs, because the first job of a burst is alone.
+pub(crate) const LINGER_HANDOVERS: usize = 64;
+
+/// Maximum number of logs whose write-back a flush thread starts before it syncs the first one.
+pub(crate) const SYNC_BATCH_LEN: usize = 16;
+
+/// The size of a part, for a disk and a memory of these sizes.
+pub(crate) fn part_bytes(disk: u64, memory: u64) -> u64 {
+    PART_BYTES_MAX
+        .min(disk / DISK_PART)
+        .min(memory / MEMORY_PART)
+}

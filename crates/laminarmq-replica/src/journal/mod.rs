@@ -1,0 +1,46 @@
+//! The journal of a node: one sync makes the small appends of many logs durable (ADR 0033).
+//!
+//! - A frame is written only after the one before it was synced. So only the last one can be a partial write.
+//! - A part is released only after the stores with copies in it were synced, and before the part that follows it.
+//! - The newest part always has allocated space to revoke the copies of every log.
+//! - After a failed write or sync, nothing is written again.
+
+mod format;
+mod replay;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::io;
+
+use laminarmq::ReadAt;
+
+pub use replay::{JournalContents, JournaledLog, Replayed};
+pub use writer::{Checkpoint, Journal, JournalLimits};
+
+/// The names of the two files, in the data directory.
+pub const JOURNAL_FILES: [&str; 2] = ["journal-0", "journal-1"];
+
+/// A file of the journal, or the store of a segment.
+pub trait JournalFile: ReadAt {
+    /// The length in bytes.
+    fn length(&self) -> io::Result<u64>;
+    /// Writes all bytes at a position, which is not past the end.
+    fn write_at(&mut self, position: u64, bytes: &[u8]) -> io::Result<()>;
+    /// Makes the content and the length durable.
+    fn sync(&mut self) -> io::Result<()>;
+}
+
+/// The directory of the journal.
+pub trait JournalFs {
+    /// An open file.
+    type File: JournalFile;
+    /// Opens a file for reading; `None` if it does not exist.
+    fn open(&self, name: &str) -> io::Result<Option<Self::File>>;
+    /// Creates an empty file with a durable name. `None`: the space or the descriptors do not allow that now.
+    fn create(&mut self, name: &str) -> io::Result<Option<Self::File>>;
+    /// Removes a file durably.
+    fn remove(&mut self, name: &str) -> io::Result<()>;
+    /// Whether the journal may take this many more bytes of the disk.
+    fn has_room(&self, bytes: u64) -> bool;
+}
