@@ -1,11 +1,14 @@
 //! The newest offset of each key, in bounded memory.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasherDefault, Hash, Hasher};
+use std::ops::Range;
 
-/// Two independent 64-bit hashes of a key. With 100 million keys, the probability that any two have the same is below 10^-22.
+use siphasher::sip128::SipHasher13;
+
+/// A 128-bit hash of a key. With 100 million keys, the probability that any two have the same is below 10^-22.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct KeyHash([u64; 2]);
+pub(super) struct KeyHash([u64; 2]);
 
 impl Hash for KeyHash {
     fn hash<H: Hasher>(&self, state: &mut H) {
@@ -43,7 +46,11 @@ impl KeyMap {
     /// Records that the key has a record at `offset`, which is after all previous ones. Returns false if the map is full and
     /// does not contain the key.
     pub fn insert(&mut self, key: &[u8], offset: u64) -> bool {
-        let hash = self.hash(key);
+        self.insert_hash(self.hash(key), offset)
+    }
+
+    /// As [`Self::insert`]. In a loop that does nothing else, the cache misses of several keys overlap.
+    pub(super) fn insert_hash(&mut self, hash: KeyHash, offset: u64) -> bool {
         if self.newest.len() < self.keys_max {
             self.newest.insert(hash, offset);
             return true;
@@ -70,13 +77,38 @@ impl KeyMap {
         self.newest.is_empty()
     }
 
-    fn hash(&self, key: &[u8]) -> KeyHash {
-        KeyHash(self.secret.map(|secret| {
-            let mut hasher = DefaultHasher::new();
-            hasher.write_u64(secret);
-            hasher.write(key);
-            hasher.finish()
-        }))
+    pub(super) fn hash(&self, key: &[u8]) -> KeyHash {
+        let hash = SipHasher13::new_with_keys(self.secret[0], self.secret[1]).hash(key);
+        KeyHash([hash.h1, hash.h2])
+    }
+
+    /// The newest offsets, if the map has the keys of all records in `read`. They take less memory than the previous table did.
+    pub(super) fn survivors(&self, read: Range<u64>) -> Survivors {
+        let mut offsets: Vec<_> = self.newest.values().copied().collect();
+        offsets.sort_unstable();
+        Survivors { read, offsets }
+    }
+}
+
+/// Tells by its offset whether a record is the newest of its key, which needs neither a hash nor a random access.
+#[derive(Debug, Default)]
+pub(super) struct Survivors {
+    read: Range<u64>,
+    offsets: Vec<u64>,
+}
+
+impl Survivors {
+    /// Returns the test for ascending offsets from `first` on. Its result is `None` for a record whose key was not read.
+    pub(super) fn starting_at(&self, first: u64) -> impl FnMut(u64) -> Option<bool> {
+        let mut rest = &self.offsets[self.offsets.partition_point(|it| *it < first)..];
+        move |offset| {
+            while rest.first().is_some_and(|it| *it < offset) {
+                rest = &rest[1..];
+            }
+            self.read
+                .contains(&offset)
+                .then(|| rest.first() == Some(&offset))
+        }
     }
 }
 

@@ -1,5 +1,7 @@
 //! One compaction of a partition.
 
+use std::ops::Range;
+
 use laminarmq::{
     LogEnv, ReadError, RecordRef, Rewrite, RewriteError, RewrittenSegment, SegmentRewrite,
 };
@@ -8,6 +10,7 @@ use laminarmq_kafka::batch::{
 };
 
 use super::gaps::Removable;
+use super::key_map::{KeyHash, Survivors};
 use super::{Backlog, EmptyBatches, KeyMap};
 use crate::{EntryKind, LogIndex, Offset};
 
@@ -76,6 +79,9 @@ impl Tombstones {
     }
 }
 
+/// Number of keys that are hashed before they are inserted.
+const HASHED_KEYS_LEN: usize = 256;
+
 const FILLER: Rewrite = Rewrite::Remove {
     kind: EntryKind::Filler.as_u8(),
 };
@@ -117,6 +123,9 @@ pub struct Rewritten {
 pub struct Pass {
     rules: PassRules,
     newest: KeyMap,
+    /// The offsets whose keys are in the map.
+    read: Option<Range<u64>>,
+    survivors: Survivors,
     /// All segments up to this index (exclusive) are marked as compacted: the map has all of their keys that are not in an
     /// earlier compacted segment.
     complete_to: u64,
@@ -145,6 +154,8 @@ impl Pass {
         let mut pass = Self {
             newest: KeyMap::new(rules.memory, rules.secret),
             rules,
+            read: None,
+            survivors: Survivors::default(),
             complete_to: compacted.last().map_or(0, |last| last.info().end_index),
             segments: backlog.compacted,
             resume: None,
@@ -174,6 +185,9 @@ impl Pass {
                 }
             }
         }
+        if let (Some(read), None) = (pass.read.take(), pass.undecodable) {
+            pass.survivors = pass.newest.survivors(read);
+        }
         Ok(pass)
     }
 
@@ -184,6 +198,7 @@ impl Pass {
         from: u64,
         pace: &mut impl FnMut(usize) -> bool,
     ) -> Result<Option<Offset>, PassError> {
+        let (limits, mut hashed) = (self.rules.limits, Vec::with_capacity(HASHED_KEYS_LEN));
         let mut records = segment.records()?;
         while let Some(record) = records.next()? {
             if !pace(record.value.len()) {
@@ -193,14 +208,15 @@ impl Pass {
                 continue;
             }
             let mut full = None;
-            let newest = &mut self.newest;
-            let visited = visit_keys(record.value, &self.rules.limits, |record| {
+            let visited = visit_keys(record.value, &limits, |record| {
                 let offset = record.offset.unsigned_abs();
                 let key = record.key.filter(|_| offset >= from && full.is_none());
-                if key.is_some_and(|key| !newest.insert(key, offset)) {
-                    full = Some(Offset(offset));
+                hashed.extend(key.map(|key| (self.newest.hash(key), offset)));
+                if hashed.len() == HASHED_KEYS_LEN {
+                    full = self.insert_all(&mut hashed);
                 }
             });
+            let full = full.or_else(|| self.insert_all(&mut hashed));
             if visited.is_err() {
                 self.undecodable.get_or_insert(Offset(record.key));
             }
@@ -209,6 +225,17 @@ impl Pass {
             }
         }
         Ok(None)
+    }
+
+    /// Empties the list. Returns the first offset whose key did not fit into the map.
+    fn insert_all(&mut self, hashed: &mut Vec<(KeyHash, u64)>) -> Option<Offset> {
+        let (first, last) = (hashed.first()?.1, hashed.last()?.1);
+        let full = hashed
+            .drain(..)
+            .find(|(hash, offset)| !self.newest.insert_hash(*hash, *offset));
+        let full = full.map(|(_, offset)| offset);
+        self.read.get_or_insert(first..first).end = full.unwrap_or(last + 1);
+        full.map(Offset)
     }
 
     /// Number of segments to pass to [`Self::rewrite`], from the start of the log.
@@ -335,10 +362,14 @@ impl Pass {
             horizon = rules.horizon_ms().filter(|_| is_complete);
             pending = set.or(horizon.map(until));
         }
+        let mut survives = self
+            .survivors
+            .starting_at(BatchHeader::parse(batch).map_or(0, |it| it.base_offset.unsigned_abs()));
         let retains = |record: RecordKey<'_>| {
             let is_retained = record.key.is_none_or(|key| {
-                let newest = newest.newest(key);
-                let is_newest = newest.is_none_or(|newest| newest <= record.offset.unsigned_abs());
+                let offset = record.offset.unsigned_abs();
+                let is_newest = survives(offset)
+                    .unwrap_or_else(|| newest.newest(key).is_none_or(|newest| newest <= offset));
                 is_newest && (record.has_value || !is_expired)
             });
             *removed += u64::from(!is_retained);
