@@ -8,6 +8,7 @@ import time
 
 import backup
 import common
+import journal
 import membership
 import migration
 import recover
@@ -15,7 +16,7 @@ import transfer
 import upgrade
 
 DRILLS = {"transfer": transfer.main, "backup": backup.main, "recover": recover.main, "upgrade": upgrade.main,
-          "membership": membership.main, "migration": migration.main}
+          "membership": membership.main, "journal": journal.main, "migration": migration.main}
 # The migration needs a Kafka.
 DEFAULT = [name for name in DRILLS if name != "migration"]
 

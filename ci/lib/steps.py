@@ -39,7 +39,7 @@ LONG_TESTS = "LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3
 
 FROM_BAB95BA = """
 old=$(ci/drills/build-release bab95ba)
-OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
+OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade journal
 OLD_BIN=$old ci/security/run adoption
 """
 
@@ -58,6 +58,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario membership --seed {first_seed} --seeds {seeds} --require-all
 {run} --scenario corruption --seed {first_seed} --seeds {seeds // 12} --compaction
 {run} --scenario disks --seed {first_seed} --seeds {seeds // 2}
+{run} --scenario journal --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scale {nodes}
 """
 
@@ -104,7 +105,8 @@ LONG = [
     # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
     waits(
         "bench-scripts",
-        "bench/peers --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync",
+        "bench/peers --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
+        " defaults-java-consume-r1",
     ),
     waits(
         "upgrade-090c0b5",
@@ -116,5 +118,6 @@ LONG = [
     # Their tests have deadlines, and must run with the binaries of the mutants.
     waits("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", "tools", "test-programs", weight=2),
     computes("fuzz", FUZZ),
+    computes("simulator-syncs", '"$CARGO_TARGET_DIR/e2e/laminarmq-sim" --scenario journal-syncs --seed 2000 --seeds 3', "binary"),
     computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "binary"),
 ]

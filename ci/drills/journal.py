@@ -1,0 +1,116 @@
+"""Backs up a broker whose journal is in use, as in docs/operations.md, and kills one. Everything acknowledged must be there.
+
+With OLD_BIN, a binary of an earlier version, that must refuse the directories of a killed broker and of a killed cluster."""
+# mypy: allow-untyped-calls, disable-error-code="import-not-found, import-untyped"
+
+import os
+import signal
+import subprocess
+import threading
+from pathlib import Path
+
+import common
+from backup import BACKUP, DATA
+from common import Failed, Node
+from confluent_kafka import KafkaError, Message
+
+OLD = os.environ.get("OLD_BIN")
+TOPIC, PARTITIONS = "many", 24
+
+
+class Writer:
+    """Writes numbers to all partitions in turn. The constructor returns once each node uses its journal."""
+
+    def __init__(self, nodes: list[Node]) -> None:
+        brokers = common.addresses(nodes)
+        common.run(brokers, "topic", "create", TOPIC, "-p", str(PARTITIONS))
+        self.client = common.producer(brokers)
+        self.acknowledged: list[int] = []
+        self.ends = threading.Event()
+        self.thread = threading.Thread(target=self.run, daemon=True)
+        self.thread.start()
+        common.eventually("the journals", lambda: all(Path(node.data, "journal-0").exists() for node in nodes))
+        count = len(self.acknowledged)
+        common.eventually("writes", lambda: len(self.acknowledged) > count + 1000)
+
+    def run(self) -> None:
+        def delivered(error: KafkaError | None, message: Message) -> None:
+            if not error:
+                self.acknowledged.append(int(message.value() or b""))
+
+        number = 0
+        while not self.ends.is_set():
+            self.client.produce(TOPIC, b"%d" % number, partition=number % PARTITIONS, on_delivery=delivered)
+            self.client.poll(0 if number % PARTITIONS else 0.002)
+            number += 1
+        self.client.purge()
+        self.client.flush(common.WAIT)
+
+    def stop(self) -> list[int]:
+        self.ends.set()
+        self.thread.join()
+        return self.acknowledged
+
+
+def check(nodes: list[Node], acknowledged: list[int]) -> None:
+    """Starts the nodes. Each partition must have its numbers in order and without a gap, at least the acknowledged ones."""
+    common.start_all(nodes)
+    found = set()
+    for partition, offset, _, _, value, _ in common.read(common.addresses(nodes), TOPIC):
+        if int(value) != offset * PARTITIONS + partition:
+            raise Failed(f"{nodes[0].data}: partition {partition} has {value!r} at offset {offset}")
+        found.add(int(value))
+    if lost := set(acknowledged) - found:
+        raise Failed(f"{nodes[0].data} lacks {len(lost)} of {len(acknowledged)} acknowledged records")
+    for node in nodes:
+        node.stop()
+
+
+def back_up(node: Node, directory: str) -> str:
+    for command in common.page_commands("Backup")[1]:
+        done = common.copy_running(command.replace(DATA, node.data).replace(BACKUP, directory))
+        if done.returncode:
+            raise Failed(done.stderr)
+    return f"{directory}/laminarmq"
+
+
+def refused_by(binary: str, nodes: list[Node]) -> None:
+    recover = [binary, "cluster", "recover", "-y", "--data-dir", f"{nodes[0].data}-refused", *(node.data for node in nodes)]
+    done = subprocess.run(recover, text=True, capture_output=True, timeout=common.WAIT, check=False)
+    if done.returncode != 1 or "feature level" not in done.stderr:
+        raise Failed(f"`cluster recover` of {binary} ended with {done.returncode}: {done.stderr}")
+    older = [Node(node.data, int(node.address.rpartition(":")[2]), node.arguments, binary) for node in nodes]
+    for node in older:
+        node.log_path += "-older"
+        node.launch()
+    for node in older:
+        if node.process.wait(common.WAIT) != 1 or "supports levels up to" not in node.log():
+            raise Failed(f"{binary} did not refuse {node.data}: {node.log()[-800:]}")
+
+
+def kill(nodes: list[Node], writer: Writer) -> None:
+    for node in nodes:
+        node.stop(signal.SIGKILL)
+    acknowledged = writer.stop()
+    if OLD:
+        refused_by(OLD, nodes)
+    check(nodes, acknowledged)
+    if left := [file for node in nodes for file in Path(node.data).glob("journal-*")]:
+        raise Failed(f"a clean shutdown has left {left}")
+
+
+def main(directory: str) -> str:
+    node = Node(f"{directory}/one")
+    node.start()
+    writer = Writer([node])
+    before = list(writer.acknowledged)
+    copy = back_up(node, directory)
+    kill([node], writer)
+    common.run("", "cluster", "recover", "-y", "--data-dir", f"{directory}/recovered", copy)
+    for data in (copy, f"{directory}/recovered"):
+        check([Node(data)], before)
+    if OLD:
+        nodes = common.cluster(directory)
+        common.start_all(nodes)
+        kill(nodes, Writer(nodes))
+    return f"the backup and its recovery have all {len(before)} records" + ("; the older version refuses" if OLD else "")
