@@ -17,6 +17,10 @@ class Load:
     # Records a second; 0: as fast as possible.
     rate: int = 0
     sync: bool = False
+    # Each system has its default settings: laminarmq syncs, Kafka does not.
+    defaults: bool = False
+    # Kafka's Java clients generate the load, and choose the batches.
+    java: bool = False
 
     @property
     def reads_only(self):
@@ -44,3 +48,13 @@ WRITES = [
 ]
 LOADS = [replace(load, name=f"{load.name}-{flush}", sync=flush == "sync") for load in WRITES for flush in ("os", "sync")]
 LOADS += [Load(f"consume-{mode}", mode=mode, **LARGE) for mode in ("cached", "cold")]
+JAVA = {"java": True, "size": 1024, "rate": 10_000, "partitions": 100}
+MANY = [
+    Load("100-small", batch=10, connections=64, partitions=100),
+    Load("1000-small", batch=10, connections=64, partitions=1000),
+    Load("100-medium", size=1024, batch=16, connections=16, partitions=100),
+    Load("java-produce", **JAVA),
+    Load("java-consume", mode="tail", **JAVA),
+]
+LOADS += [replace(load, name=f"defaults-{load.name}-r{replicas}", replicas=replicas, sync=True, defaults=True)
+          for replicas in (1, 3) for load in MANY]

@@ -1,12 +1,14 @@
 """The systems that bench/peers measures. Each has `start`, and `measure`, which returns the figures of one round."""
 import csv
 import filecmp
+import json
 import os
 import re
 import secrets
 import shutil
 import statistics
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 from loads import STORED_RECORDS, Load
@@ -15,6 +17,8 @@ from processes import BINARY, ROOT, TARGET, Failed, Servers, eventually, free_ad
 PEERS = f"{TARGET}/peers"
 NATS_MODULES = {"nats-server": "github.com/nats-io/nats-server/v2@v2.15.3", "nats": "github.com/nats-io/natscli/nats@v0.5.0"}
 PERCENTILES = ("p50", "p99", "p99.9")
+JAVA = ["java", "-cp", f"{PEERS}/lib/*", f"-Dlog4j2.configurationFile={ROOT}/ci/ecosystem/log4j2.properties"]
+JAVA_WARM_UP_SECONDS = 25
 
 
 def need(program, package):
@@ -60,6 +64,33 @@ class KafkaProtocol(System):
     topic, topics = None, 0
     # The flags with which commands connect.
     login = ()
+    # The process of a Java load. It runs for all rounds, so that it stays warm.
+    java = None
+
+    def __exit__(self, *_: object) -> None:
+        if self.java:
+            self.java.kill()
+            self.java.communicate()
+        self.kill()
+
+    def warm_up(self, seconds: float) -> None:
+        self.measure(JAVA_WARM_UP_SECONDS if self.load.java else seconds)
+
+    def measure_java(self, seconds: float) -> dict[str, float]:
+        load = self.load
+        if not self.java:
+            Kafka.install()
+            command = [*JAVA, f"{ROOT}/bench/scripts/Latency.java", self.address, self.topic, load.mode, load.rate, load.size]
+            self.java = subprocess.Popen(list(map(str, command)), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        before = self.cpu_seconds()
+        print(seconds, file=self.java.stdin, flush=True)
+        for line in self.java.stdout:
+            if line == "measured\n":
+                cpu = self.cpu_seconds() - before
+            elif line.startswith("{"):
+                report = json.loads(line)
+                return self.figures(report["records"], report["seconds"], cpu, report)
+        raise Failed("the Java clients failed")
 
     def command(self, *arguments):
         return run(BINARY, *arguments, "-b", self.address, *self.login)
@@ -82,6 +113,8 @@ class KafkaProtocol(System):
         load = self.load
         if not self.topic:
             self.create()
+        if load.java:
+            return self.measure_java(seconds)
         common = ["-b", self.address, "--topic", self.topic, "--check", "none", *self.login]
         if load.reads_only:
             if load.mode == "cold":
@@ -111,13 +144,13 @@ class KafkaProtocol(System):
 
 
 class Laminarmq(KafkaProtocol):
-    binary, nodes, flags = BINARY, None, ()
+    binary, nodes, flags, http = BINARY, None, (), "off"
 
     def start(self):
         count = self.load.replicas
         if not self.nodes:
             cluster = ",".join(f"{node}@{free_address()}" for node in range(1, count + 1))
-            self.nodes = [[self.binary, "serve", "--listen", free_address(), "--http", "off", "--data-dir", f"node-{node}",
+            self.nodes = [[self.binary, "serve", "--listen", free_address(), "--http", self.http, "--data-dir", f"node-{node}",
                            *(["--cluster", cluster, "--node-id", node] if count > 1 else []), *self.flags]
                           for node in range(1, count + 1)]
         started = [self.spawn(*node, stdout=subprocess.PIPE) for node in self.nodes]
@@ -135,6 +168,9 @@ class Baseline(Laminarmq):
 class Kafka(KafkaProtocol):
     more_settings = {}
 
+    def __init__(self, directory: str, load: Load) -> None:
+        super().__init__(directory, replace(load, sync=False) if load.defaults else load)
+
     @staticmethod
     def install():
         need("java", "default-jdk-headless")
@@ -151,8 +187,7 @@ class Kafka(KafkaProtocol):
 
     def start(self):
         # The heap and the collector of Kafka's start script.
-        java = ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-cp", f"{PEERS}/lib/*",
-                f"-Dlog4j2.configurationFile={ROOT}/ci/ecosystem/log4j2.properties"]
+        java = [*JAVA, "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"]
         controller, addresses = free_address(), [free_address() for _ in range(self.load.replicas)]
         for node, address in enumerate(addresses, 1):
             settings = {
@@ -162,6 +197,9 @@ class Kafka(KafkaProtocol):
                 "controller.listener.names": "CONTROLLER",
                 "listeners": f"PLAINTEXT://{address}" + (f",CONTROLLER://{controller}" if node == 1 else ""),
                 "log.dirs": f"{self.directory}/node-{node}",
+                **self.more_settings,
+            }
+            settings |= {} if self.load.defaults else {
                 # The kernel sizes the socket buffers, as for the other systems. Kafka's default is 100 KiB.
                 "socket.send.buffer.bytes": -1,
                 "socket.receive.buffer.bytes": -1,
@@ -169,7 +207,6 @@ class Kafka(KafkaProtocol):
                 "socket.listen.backlog.size": 1024,
                 "log.segment.delete.delay.ms": 100,
                 "log.initial.task.delay.ms": 100,
-                **self.more_settings,
             }
             path = f"{self.directory}/node-{node}.properties"
             with open(path, "w", encoding="utf-8") as file:
@@ -180,7 +217,9 @@ class Kafka(KafkaProtocol):
 
     def warm_up(self, seconds):
         # The JVM compiles its hot paths during the first seconds.
-        for _ in range(8):
+        if self.load.defaults:
+            self.measure(JAVA_WARM_UP_SECONDS)
+        for _ in range(2 if self.load.defaults else 8):
             self.measure(max(seconds, 1))
 
     def configs(self):
@@ -190,7 +229,7 @@ class Kafka(KafkaProtocol):
 class SingleNode:
     @staticmethod
     def supports(load: Load) -> bool:
-        return load.replicas == 1
+        return load.replicas == 1 and not load.java
 
 
 def certificate(directory: str) -> tuple[str, str]:
@@ -338,7 +377,7 @@ class Limit(System):
 
     @staticmethod
     def supports(load):
-        return load.mode != "tail" and (load.replicas == 1 or load.is_large and load.sync)
+        return load.mode != "tail" and not load.defaults and (load.replicas == 1 or load.is_large and load.sync)
 
     def program(self, name, *arguments):
         return self.ready(self.spawn(f"{os.path.dirname(BINARY)}/limit-{name}", *arguments, stdout=subprocess.PIPE))
