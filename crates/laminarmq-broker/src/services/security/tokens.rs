@@ -154,6 +154,11 @@ pub(crate) async fn register(
         node, key, pass, ..
     } = *registration;
     let cluster = context.node.cluster.as_ref();
+    // A process does not ask the node whose id it has. If that is the leader, the others must tell it.
+    let claims_leader = |it: &Cluster| it.leaders.node(METADATA_GROUP) == Some(node);
+    if cluster.is_some_and(|it| claims_leader(it) && is_in_use(it, registration)) {
+        return Ok(Registered::InUse);
+    }
     let Some(cluster) = cluster.filter(|_| registers_keys(context.node)) else {
         let reason = "waiting for the leader of the metadata".to_owned();
         return Ok(Registered::Later(reason));

@@ -217,15 +217,25 @@ async fn founders_need_the_same_secret_and_only_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_token_does_not_take_the_id_of_a_running_node() {
+    let mut nodes = Nodes::founded(3, SECRET).await;
+    let token = nodes.token().await;
+    let leader = nodes.metadata_leader().await;
+    let (follower, contact) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let rival = |process, node| {
+        let config = nodes.config(process, With::Token(&token));
+        refusal(joining(config, nodes.node_port(contact), Some(node)))
+    };
+    let (of_leader, of_follower) = tokio::join!(rival(4, leader), rival(5, follower));
+    assert_has(&of_leader, "another process");
+    assert_has(&of_follower, "another process");
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_lost_disk_needs_a_pass_and_ends_the_old_key() {
     let mut nodes = Nodes::founded(3, SECRET).await;
     let token = nodes.token().await;
-    let rival = joining(
-        nodes.config(4, With::Token(&token)),
-        nodes.node_port(1),
-        Some(3),
-    );
-    assert_has(&refusal(rival).await, "another process");
     nodes.stop(&[3]).await;
     let (old_key, old) = (key_of(&nodes, 3), nodes.home.path().join("old"));
     fs::rename(nodes.directory(3), &old).unwrap();

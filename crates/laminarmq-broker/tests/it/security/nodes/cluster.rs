@@ -191,6 +191,12 @@ impl Nodes {
         .await
     }
 
+    pub(super) async fn metadata_leader(&self) -> i32 {
+        let mut client = Client::connect(self.running.values().next().unwrap().kafka_addr()).await;
+        let metadata = client.ask(9, &MetadataRequest::default()).await;
+        metadata.controller_id
+    }
+
     /// Returns the token and its id.
     pub(super) async fn token_for(&self, lifetime_ms: u64) -> (Secret, String) {
         let (pass, token) = Pass::generate();
