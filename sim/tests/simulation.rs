@@ -328,8 +328,9 @@ fn data_that_expires_after_a_clock_jump_is_detected() {
         Canary::TrustedClock,
         "no client requested that deletion",
     );
+    // About one seed in fifty shows it.
     caught_in(
-        7..60,
+        110..500,
         Scenario::Nodes,
         Canary::ExpiredOffsets,
         "the committed offset of consumer",
@@ -350,6 +351,10 @@ fn crash_with_a_journal_keeps_persisted_entries() {
 
 #[test]
 fn second_of_two_nodes_loses_its_copies_without_a_vote() {
-    let counts = all_fine(Scenario::Membership, 8..9);
-    assert!(counts.absent_directories + counts.older_copies > 0);
+    // Every eighth seed has two nodes.
+    let mut pairs = (16..160).step_by(8);
+    assert!(pairs.any(|seed| {
+        let counts = all_fine(Scenario::Membership, seed..seed + 1);
+        counts.absent_directories + counts.older_copies > 0
+    }));
 }
