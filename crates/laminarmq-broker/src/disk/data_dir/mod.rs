@@ -28,6 +28,7 @@ mod partition;
 mod partition_repair;
 mod predecessor;
 mod raft_state;
+mod read_only;
 mod scrub;
 mod secured;
 mod shutdown_state;

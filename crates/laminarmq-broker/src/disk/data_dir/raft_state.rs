@@ -6,8 +6,8 @@
 use super::epoch::DirectoryEpochs;
 use super::error::DataDirError;
 use super::names::{RAFT_STATE, RAFT_STATE_ASIDE};
+use super::read_only::ReadOnly;
 use super::shutdown_state::{CleanShutdown, raft_state_bytes};
-use super::stopped::ReadOnly;
 use super::{files, partition};
 use laminarmq_replica::{RaftStateFile, StateDir, StateError};
 use std::fs;

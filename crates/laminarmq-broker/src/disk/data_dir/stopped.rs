@@ -9,9 +9,9 @@ use super::lock::DirLock;
 use super::meta::{self, Meta};
 use super::names::TOPICS;
 use super::partition::{PartitionMeta, PartitionName};
-use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateDir, StateFs};
+use super::read_only::ReadOnly;
+use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateDir};
 use std::collections::BTreeMap;
-use std::io;
 use std::path::{Path, PathBuf};
 
 /// See the module's documentation.
@@ -91,38 +91,5 @@ fn no_data(root: &Path) -> DataDirError {
         inside: inside
             .filter(|path| path.join(meta::FILE).exists())
             .collect(),
-    }
-}
-
-/// Ignores all writes: opening the file repairs and syncs it.
-pub(super) struct ReadOnly(pub(super) StateDir);
-
-impl StateFs for ReadOnly {
-    fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>> {
-        self.0.read(name)
-    }
-
-    fn write(&mut self, _name: &str, _bytes: &[u8]) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn append(&mut self, _name: &str, _bytes: &[u8]) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn truncate(&mut self, _name: &str, _length: u64) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn sync(&mut self, _name: &str) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn rename(&mut self, _from: &str, _to: &str) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn sync_names(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! The thread that writes the journal, and the one that runs its checkpoints.
 
-use super::states::StateJob;
-use super::{FlushJob, Forget, Shared};
+use super::jobs::{FlushJob, JournalJob, StateJob};
+use super::shared::Shared;
 use crate::base::disk_watch::Probe;
 use crate::disk::data_dir::JournalDir;
 use crate::limits::journal::CHECKPOINT_INTERVAL;
@@ -12,13 +12,6 @@ use std::io;
 use std::sync::Arc;
 
 pub(crate) type NodeJournal = Journal<JournalDir, FileEnv>;
-
-pub(super) enum JournalJob {
-    Persist(FlushJob),
-    Forget(Forget),
-    /// The checkpoint has ended.
-    Release(io::Result<()>),
-}
 
 struct Writer<'a> {
     shared: &'a Shared,

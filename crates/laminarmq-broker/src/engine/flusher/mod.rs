@@ -10,25 +10,24 @@
 //!   submitting a job never blocks.
 //! - A failed sync or save is fatal and never retried: the replica is closed, and the broker stops.
 
+mod jobs;
 mod journal;
+mod shared;
 mod states;
 
 use super::queue::Queue;
 use crate::base::failure::FailStop;
-use crate::base::routing::{Handover, Router};
+use crate::base::routing::Router;
 use crate::base::supervisor::spawn_blocking_thread;
 use crate::disk::space::Space;
 use crate::limits::PARTITIONS_MAX;
-use crate::limits::journal::{BUSY_LOGS_MIN, COPY_BYTES_MAX, LINGER_HANDOVERS, SYNC_BATCH_LEN};
+use crate::limits::journal::COPY_BYTES_MAX;
 use crate::metrics::Metrics;
-use journal::JournalJob;
+pub(crate) use jobs::FlushJob;
+use jobs::{Forget, JournalJob, StateJob};
 pub(crate) use journal::NodeJournal;
-use laminarmq::FileEnv;
-use laminarmq_core::shard::Input;
-use laminarmq_core::space::{DiskSpace, Level};
-use laminarmq_replica::journal::Checkpoint;
-use laminarmq_replica::{GroupId, GroupState, PersistJob, PersistStep, RaftStateFile, StateFs};
-use states::StateJob;
+use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs};
+use shared::Shared;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
@@ -39,45 +38,9 @@ use tokio::sync::oneshot;
 /// One job per partition, plus the controller's requests to remove groups.
 const QUEUE_LEN: usize = PARTITIONS_MAX + 16;
 
-/// A job, and the shard that receives its result.
-pub(crate) struct FlushJob {
-    pub(crate) job: Box<PersistJob<FileEnv>>,
-    /// Number of log entries that it syncs.
-    pub(crate) entries: u64,
-    pub(crate) shard: usize,
-}
-
-impl AsMut<PersistJob<FileEnv>> for FlushJob {
-    fn as_mut(&mut self) -> &mut PersistJob<FileEnv> {
-        &mut self.job
-    }
-}
-
-/// A request to remove groups from the journal, and then from the raft-state file.
-struct Forget {
-    groups: Vec<GroupId>,
-    done: oneshot::Sender<()>,
-}
-
 /// Accepts jobs. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Flusher(Arc<Shared>);
-
-struct Shared {
-    syncs: Queue<FlushJob>,
-    journal: Queue<JournalJob>,
-    checkpoints: Queue<Checkpoint<FileEnv>>,
-    states: Queue<StateJob>,
-    /// Whether the feature level of the journal is finalized.
-    has_journal: AtomicBool,
-    in_flight: AtomicUsize,
-    /// The number of hand-overs for which the journal stays in use.
-    linger: AtomicUsize,
-    router: Arc<Router>,
-    space: Arc<Space>,
-    metrics: Arc<Metrics>,
-    failure: FailStop,
-}
 
 /// Handles of the flusher's threads.
 #[derive(Debug)]
@@ -188,70 +151,6 @@ impl Flusher {
             .push(JournalJob::Forget(Forget { groups, done }));
         // An error means that a thread has ended, and that the broker is stopping.
         let _ = forgotten.await;
-    }
-}
-
-impl Shared {
-    fn uses_journal(&self, in_flight: usize) -> bool {
-        if in_flight >= BUSY_LOGS_MIN {
-            self.linger.store(LINGER_HANDOVERS, Relaxed);
-        }
-        self.linger
-            .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1))
-            .is_ok()
-            && self.has_journal.load(Relaxed)
-            && self.space.level() == Level::Open
-    }
-
-    /// Hands jobs to the threads of their next steps, once per thread.
-    fn pass_on(&self, jobs: impl IntoIterator<Item = FlushJob>) {
-        let (mut syncs, mut revocations, mut states) = (Vec::new(), Vec::new(), Vec::new());
-        let mut results = Handover::default();
-        for it in jobs {
-            match it.job.next_step() {
-                PersistStep::Log => syncs.push(it),
-                PersistStep::Revoke => revocations.push(JournalJob::Persist(it)),
-                PersistStep::State => states.push(StateJob::Save(it)),
-                PersistStep::Done => {
-                    self.in_flight.fetch_sub(1, Relaxed);
-                    self.metrics.flush.job();
-                    results.add(
-                        it.shard,
-                        Input::Persisted {
-                            group: it.job.group,
-                            done: it.job.finish(),
-                        },
-                    );
-                }
-            }
-        }
-        for (shard, input) in results.drain() {
-            self.router.send_result(shard, input);
-        }
-        self.syncs.push_all(syncs);
-        self.journal.push_all(revocations);
-        self.states.push_all(states);
-    }
-
-    fn sync_logs(&self, threads: usize) {
-        let probe = self.router.disk.probe("syncing a log", None);
-        loop {
-            let jobs = self.syncs.pop_share(threads, SYNC_BATCH_LEN);
-            let Some((_, later)) = jobs.split_first() else {
-                return;
-            };
-            for ticket in later.iter().filter_map(|it| it.job.ticket.as_ref()) {
-                probe.during(|| ticket.start_write_back());
-            }
-            for mut it in jobs {
-                let began = self.metrics.now();
-                probe.during(|| it.job.sync_log());
-                self.metrics
-                    .flush
-                    .synced(it.entries, self.metrics.since(began));
-                self.pass_on([it]);
-            }
-        }
     }
 }
 

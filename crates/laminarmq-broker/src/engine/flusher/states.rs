@@ -1,13 +1,8 @@
 //! The thread of the raft-state file. It saves all pending states with one write and one sync.
 
-use super::{FlushJob, Forget, Shared};
-use laminarmq_replica::{GroupState, RaftStateFile, StateFs};
-
-pub(super) enum StateJob {
-    Save(FlushJob),
-    SaveLast(Box<GroupState>),
-    Forget(Forget),
-}
+use super::jobs::{Forget, StateJob};
+use super::shared::Shared;
+use laminarmq_replica::{RaftStateFile, StateFs};
 
 pub(super) fn run<F: StateFs>(shared: &Shared, mut file: RaftStateFile<F>) {
     let (probe, metrics) = (

@@ -4,8 +4,11 @@ use crate::base::routing::ShardInput;
 use crate::config::BuildInfo;
 use crate::disk::data_dir::JournalDir;
 use laminarmq::{FileEnv, Log, LogOptions, poll_ready};
+use laminarmq_core::shard::Input;
 use laminarmq_replica::journal::JournalLimits;
-use laminarmq_replica::{Membership, PersistDone, Replica, ReplicaConfig, ReplicaId, StateDir};
+use laminarmq_replica::{
+    Membership, PersistDone, PersistJob, Replica, ReplicaConfig, ReplicaId, StateDir,
+};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::mpsc;
