@@ -10,11 +10,12 @@ import threading
 from pathlib import Path
 
 import common
-from backup import BACKUP, DATA
 from common import Failed, Node
 from confluent_kafka import KafkaError, Message
 
 OLD = os.environ.get("OLD_BIN")
+# As in the commands of the page.
+DATA, BACKUP = "/var/lib/laminarmq", "/backup"
 TOPIC, PARTITIONS = "many", 24
 
 
@@ -84,6 +85,7 @@ def refused_by(binary: str, nodes: list[Node]) -> None:
         node.log_path += "-older"
         node.launch()
     for node in older:
+        assert node.process
         if node.process.wait(common.WAIT) != 1 or "supports levels up to" not in node.log():
             raise Failed(f"{binary} did not refuse {node.data}: {node.log()[-800:]}")
 
