@@ -16,21 +16,22 @@ PAGE = Path(__file__).resolve().parents[2] / "docs/benchmarks.md"
 CHART = PAGE.with_suffix(".svg")
 COLUMN = "times Kafka"
 TITLE = "Throughput of laminarmq as a multiple of Apache Kafka's, on two cores"
+MANY_PARTITIONS = {
+    "100-small": "100 partitions, batches of 10 × 100 bytes",
+    "1000-small": "1000 partitions, batches of 10 × 100 bytes",
+    "100-medium": "100 partitions, batches of 16 × 1 KiB",
+}
 # By heading: the first cell of each row in the page, and the label of its bar.
 GROUPS = {
+    "Writes with default settings, one replica: laminarmq syncs, Kafka does not": {
+        f"{load}-r1": label for load, label in MANY_PARTITIONS.items()
+    },
+    "The same with three replicas": {f"{load}-r3": label for load, label in MANY_PARTITIONS.items()},
     "One partition, batches of 1000 × 1 KiB": {
         "large-sync": "writes, both synced (Kafka: flush.messages=1)",
         "large-os": "writes, neither synced (laminarmq: flush=os)",
         "consume-cached": "reads from the page cache",
         "consume-cold": "reads from the disk",
-    },
-    "Writes with default settings: laminarmq syncs, Kafka does not": {
-        load: load
-        for load in (
-            "100 partitions, batches of 10 × 100 bytes",
-            "100 partitions, batches of 16 × 1 KiB",
-            "1000 partitions, batches of 10 × 100 bytes",
-        )
     },
 }
 
