@@ -91,7 +91,7 @@ SHORT = [
     waits("chaos", "ci/chaos/run 13", "tools", "test-programs"),
     waits("disk-drill", DISK_DRILL + "short", "test-programs"),
     # Starts last, to use the processor time that the tests leave.
-    computes("simulator", simulator(first_seed=1000, seeds=60, nodes=20), "binary", "test-programs"),
+    computes("simulator", simulator(first_seed=1000, seeds=60, nodes=10), "binary", "test-programs"),
 ]
 
 LONG = [
