@@ -48,6 +48,8 @@ async fn bulk_lane_does_not_delay_live_lane() {
     let (a, b) = (node(1).await, node_with(2, 0, CLUSTER, limits).await);
     b.inbox.live_first.store(true, Ordering::Relaxed);
     a.link(&[&b]).await;
+    // The first pings of the two connections. A ping behind the blocked messages would never be counted.
+    until(|| b.counts(a.id).frames_received == 2).await;
     for index in 1..=64 {
         a.peers.send(b.id, append(Lane::Bulk, index, 256 << 10));
     }
