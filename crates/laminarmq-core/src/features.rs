@@ -54,6 +54,10 @@ pub enum Feature {
     Security,
     /// The journal in the data directory.
     Journal,
+    /// Checkpoints of consumer groups with other commands between their chunks.
+    InterleavedCheckpoints,
+    /// A connection between nodes for forwarded requests.
+    ForwardLane,
 }
 
 impl Feature {
@@ -75,6 +79,7 @@ impl Feature {
             | Self::Repair => FeatureLevel(6),
             Self::Security => FeatureLevel(7),
             Self::Journal => FeatureLevel(8),
+            Self::InterleavedCheckpoints | Self::ForwardLane => FeatureLevel(9),
         }
     }
 }
@@ -83,7 +88,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(8);
+    pub const SUPPORTED: Self = Self(9);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

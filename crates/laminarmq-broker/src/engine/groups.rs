@@ -283,7 +283,7 @@ impl GroupService {
 
     fn not_proposed(&mut self, group: GroupId, token: ProposalToken) {
         self.coordinate(group, |coordinator, now, out| {
-            coordinator.proposed(token, false, now, out);
+            coordinator.on_not_proposed(token, now, out);
         });
     }
 
@@ -306,6 +306,7 @@ impl GroupService {
         }
         for group in self.partitions.clone() {
             self.coordinate(group, |coordinator, _, out| {
+                coordinator.set_level(image.level());
                 coordinator.retain_topics(|id| image.topic_by_id(id).is_some(), out);
             });
         }

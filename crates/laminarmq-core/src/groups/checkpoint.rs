@@ -1,7 +1,7 @@
 //! Splits the whole state into the chunks of a checkpoint.
 //!
-//! The chunks, applied in order to an empty state, result in the state. The state must not change while a
-//! checkpoint is written.
+//! The chunks, applied in order to an empty state, result in the state. The state may change between two
+//! chunks: the cursor visits every record and offset that does not change, and the changes have the others.
 
 use super::command::Change;
 use super::record::OffsetKey;

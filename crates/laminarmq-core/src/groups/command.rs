@@ -10,6 +10,7 @@
 use super::bytes::{Decoder, Encoder};
 use super::decode_error::{CommandError, VERSION};
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
+use crate::host::CheckpointMode;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
 
@@ -22,17 +23,18 @@ const REMOVE_TOPICS: u8 = 6;
 const CHECKPOINT_BEGIN: u8 = 7;
 const CHECKPOINT_CHUNK: u8 = 8;
 const CHECKPOINT_END: u8 = 9;
+const INTERLEAVED_BEGIN: u8 = 10;
 
 /// A command in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Command {
     Change(Change),
-    /// Starts a checkpoint: the commands up to the end with the same id contain the whole state at this
-    /// point.
+    /// Starts a checkpoint: the commands up to the end with the same id contain the whole state.
     CheckpointBegin {
         id: u64,
+        mode: CheckpointMode,
     },
-    /// The changes of all chunks, applied in order to an empty state, result in the state.
+    /// The changes in all chunks and between them, applied in order to an empty state, result in the state.
     CheckpointChunk {
         id: u64,
         /// From 0, without gaps.
@@ -87,8 +89,11 @@ impl Command {
         let mut out = Encoder(vec![VERSION]);
         match self {
             Command::Change(change) => change.encode(&mut out),
-            Command::CheckpointBegin { id } => {
-                out.u8(CHECKPOINT_BEGIN);
+            Command::CheckpointBegin { id, mode } => {
+                out.u8(match mode {
+                    CheckpointMode::Exclusive => CHECKPOINT_BEGIN,
+                    CheckpointMode::Interleaved => INTERLEAVED_BEGIN,
+                });
                 out.u64(*id);
             }
             Command::CheckpointChunk {
@@ -118,7 +123,14 @@ impl Command {
             return Err(CommandError::Newer { found: version });
         }
         let command = match kind {
-            CHECKPOINT_BEGIN => Command::CheckpointBegin { id: input.u64()? },
+            CHECKPOINT_BEGIN => Command::CheckpointBegin {
+                id: input.u64()?,
+                mode: CheckpointMode::Exclusive,
+            },
+            INTERLEAVED_BEGIN => Command::CheckpointBegin {
+                id: input.u64()?,
+                mode: CheckpointMode::Interleaved,
+            },
             CHECKPOINT_CHUNK => Command::CheckpointChunk {
                 id: input.u64()?,
                 number: input.u32()?,

@@ -4,20 +4,7 @@ use super::checkpoint::Cursor;
 use super::command::{Change, Command};
 use super::request::Answer;
 use super::state::State;
-use crate::host::{self, CheckpointPart, StateMachine};
-use std::time::Duration;
-
-/// The current time, by a monotonic clock and by the wall clock.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Now {
-    /// Monotonic time since an arbitrary moment of this run. Deadlines use it.
-    pub mono: Duration,
-    /// Milliseconds since 1970: the timestamp of new records.
-    pub wall_ms: i64,
-    /// Milliseconds since 1970: offsets expire by this time. It differs from `wall_ms` while the wall clock
-    /// may be wrong.
-    pub expiry_ms: i64,
-}
+use crate::host::{self, CheckpointMode, CheckpointPart, StateMachine};
 
 /// An action that the caller must perform for a coordinator.
 pub type Output<R> = host::Output<R, Answer>;
@@ -30,10 +17,9 @@ impl Command {
     pub(super) fn checkpoint_part(&self) -> Option<CheckpointPart> {
         match self {
             Self::Change(_) => None,
-            Self::CheckpointBegin { id } => Some(CheckpointPart::Begin(*id)),
-            Self::CheckpointChunk { id, .. } | Self::CheckpointEnd { id, .. } => {
-                Some(CheckpointPart::Later(*id))
-            }
+            Self::CheckpointBegin { id, .. } => Some(CheckpointPart::Begin(*id)),
+            Self::CheckpointChunk { id, .. } => Some(CheckpointPart::Chunk(*id)),
+            Self::CheckpointEnd { id, .. } => Some(CheckpointPart::End(*id)),
         }
     }
 }
@@ -52,8 +38,8 @@ impl StateMachine for State {
         self.bytes()
     }
 
-    fn checkpoint_begin(id: u64) -> Vec<u8> {
-        Command::CheckpointBegin { id }.encode()
+    fn checkpoint_begin(id: u64, mode: CheckpointMode) -> Vec<u8> {
+        Command::CheckpointBegin { id, mode }.encode()
     }
 
     fn cursor(&self) -> Cursor {

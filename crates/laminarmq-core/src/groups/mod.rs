@@ -31,9 +31,10 @@ mod state_machine;
 mod subscription;
 mod timers;
 
+pub use crate::host::Now;
 pub use coordinator::{Coordinator, GroupMemory};
+pub use hosted::Output;
 use hosted::{GroupHost, Outputs};
-pub use hosted::{Now, Output};
 pub use kafka_records::{record_times, to_batches};
 pub use lag::{GroupLag, PartitionLag};
 pub use partitioner::{GROUPS_PARTITIONS, partition_for};

@@ -3,11 +3,12 @@
 //! - It depends on the applied commands only.
 //! - Any command can be applied to any state. After the log start was truncated, replay starts in the
 //!   middle, and the state is complete after the first complete checkpoint.
-//! - A checkpoint is applied when its end is reached, and only if all of its chunks were read and no other
-//!   command was in between.
+//! - A checkpoint is applied when its end is reached, and only if all of its chunks were read. Changes between
+//!   its chunks belong to an interleaved checkpoint, and void an exclusive one.
 
 use super::command::{Change, Command};
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
+use crate::host::CheckpointMode;
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 
@@ -34,6 +35,7 @@ pub(super) struct Stored {
 #[derive(Debug)]
 struct Unfinished {
     id: u64,
+    mode: CheckpointMode,
     chunks: u32,
     state: State,
 }
@@ -87,13 +89,18 @@ impl State {
     pub(super) fn apply(&mut self, command: Command, mine: bool) {
         match command {
             Command::Change(change) => {
-                self.unfinished = None;
+                self.unfinished
+                    .take_if(|u| u.mode == CheckpointMode::Exclusive);
+                if let Some(unfinished) = &mut self.unfinished {
+                    unfinished.state.change(change.clone());
+                }
                 self.change(change);
             }
-            Command::CheckpointBegin { id } => {
+            Command::CheckpointBegin { id, mode } => {
                 let state = State::default();
                 let unfinished = Unfinished {
                     id,
+                    mode,
                     chunks: 0,
                     state,
                 };

@@ -3,18 +3,22 @@
 //! The log is trimmed to the start of the previous checkpoint, not of the new one. So consumers and followers that are slightly
 //! behind still get every command.
 
-use super::machine::{CheckpointPart, ProposalToken, StateMachine};
+use super::machine::{CheckpointMode, CheckpointPart, ProposalToken, StateMachine};
 use laminarmq_replica::LogIndex;
 
 pub(super) struct Checkpoints<M: StateMachine> {
+    /// The mode of the next checkpoint.
+    pub(super) mode: CheckpointMode,
     /// Minimum of `bytes` for a checkpoint.
     bytes_min: u64,
     /// Bytes of commands since the start of the last checkpoint.
     bytes: u64,
     /// The part of `bytes` that belongs to that checkpoint.
     own_bytes: u64,
-    /// Index of the first command of the last checkpoint.
+    /// Index of the first command of the last complete checkpoint.
     last: Option<LogIndex>,
+    /// Id and index of the first command of a checkpoint whose end is not committed.
+    unfinished: Option<(u64, LogIndex)>,
     /// The last attempt was given up, and no command was committed since. An immediate retry would be rejected as well, for
     /// example during a transfer of the leadership.
     pub(super) is_postponed: bool,
@@ -24,9 +28,13 @@ pub(super) struct Checkpoints<M: StateMachine> {
 /// A checkpoint that this host writes.
 pub(super) struct Pass<M: StateMachine> {
     pub(super) id: u64,
+    pub(super) mode: CheckpointMode,
     /// Set once the first command is applied.
     pub(super) cursor: Option<M::Cursor>,
     pub(super) chunks: u32,
+    pub(super) last_chunk: Option<ProposalToken>,
+    /// Whether the cursor has reached the end of the state.
+    pub(super) is_exhausted: bool,
     /// Token of the last command, once it is proposed.
     pub(super) end: Option<ProposalToken>,
     previous: Option<LogIndex>,
@@ -35,10 +43,12 @@ pub(super) struct Pass<M: StateMachine> {
 impl<M: StateMachine> Checkpoints<M> {
     pub(super) fn new(bytes_min: u64) -> Self {
         Self {
+            mode: CheckpointMode::Exclusive,
             bytes_min,
             bytes: 0,
             own_bytes: 0,
             last: None,
+            unfinished: None,
             is_postponed: false,
             under_way: None,
         }
@@ -52,12 +62,21 @@ impl<M: StateMachine> Checkpoints<M> {
         part: Option<CheckpointPart>,
         length: u64,
     ) -> bool {
-        if let Some(CheckpointPart::Begin(_)) = part {
-            (self.bytes, self.own_bytes, self.last) = (0, 0, Some(index));
+        match part {
+            Some(CheckpointPart::Begin(id)) => {
+                (self.bytes, self.own_bytes, self.unfinished) = (0, 0, Some((id, index)));
+            }
+            Some(CheckpointPart::End(id)) => {
+                let finished = self.unfinished.take_if(|(begun, _)| *begun == id);
+                self.last = finished.map(|(_, begin)| begin).or(self.last);
+            }
+            Some(CheckpointPart::Chunk(_)) | None => {}
         }
         self.is_postponed = false;
         self.bytes += length;
-        let Some(CheckpointPart::Begin(id) | CheckpointPart::Later(id)) = part else {
+        let Some(CheckpointPart::Begin(id) | CheckpointPart::Chunk(id) | CheckpointPart::End(id)) =
+            part
+        else {
             return false;
         };
         self.own_bytes += length;
@@ -68,20 +87,22 @@ impl<M: StateMachine> Checkpoints<M> {
         true
     }
 
-    /// Whether the log has grown by more than a new checkpoint would take.
+    /// Whether the log has grown by more than a new checkpoint would take, or an interleaved checkpoint was abandoned: replicas
+    /// keep what they have read of that in memory until the next one.
     pub(super) fn is_due(&self, state: &M) -> bool {
-        !self.is_postponed
-            && self.bytes
-                > self
-                    .bytes_min
-                    .max(2 * state.checkpoint_bytes().max(self.own_bytes))
+        let size = state.checkpoint_bytes().max(self.own_bytes);
+        let is_abandoned = self.mode == CheckpointMode::Interleaved && self.unfinished.is_some();
+        !self.is_postponed && (is_abandoned || self.bytes > self.bytes_min.max(2 * size))
     }
 
     pub(super) fn begin(&mut self, id: u64) {
         self.under_way = Some(Pass {
             id,
+            mode: self.mode,
             cursor: None,
             chunks: 0,
+            last_chunk: None,
+            is_exhausted: false,
             end: None,
             previous: self.last,
         });

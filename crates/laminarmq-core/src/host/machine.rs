@@ -3,9 +3,22 @@
 use crate::shard::ShardError;
 use bytes::Bytes;
 use laminarmq_replica::{GroupId, LogIndex};
+use std::time::Duration;
 
 /// Returns 16 random bytes.
 pub type Random = Box<dyn FnMut() -> [u8; 16] + Send + Sync>;
+
+/// The current time, by a monotonic clock and by the wall clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Now {
+    /// Monotonic time since an arbitrary moment of this run. Deadlines use it.
+    pub mono: Duration,
+    /// Milliseconds since 1970: the timestamp of new records.
+    pub wall_ms: i64,
+    /// Milliseconds since 1970: offsets expire by this time. It differs from `wall_ms` while the wall clock
+    /// may be wrong.
+    pub expiry_ms: i64,
+}
 
 /// Identifies a proposal of one host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,10 +40,10 @@ pub trait StateMachine {
     fn checkpoint_bytes(&self) -> u64;
 
     /// The first command of a checkpoint.
-    fn checkpoint_begin(id: u64) -> Vec<u8>;
+    fn checkpoint_begin(id: u64, mode: CheckpointMode) -> Vec<u8>;
 
-    /// Called when the first command is applied: the checkpoint has the state at that point. The host submits no other proposals
-    /// until its end. If commands have other sources, too, the cursor must hold a copy of the state.
+    /// Called when the first command is applied. If commands have other sources than this host, the cursor must hold a copy of
+    /// the state.
     fn cursor(&self) -> Self::Cursor;
 
     /// The command with the next part of the state; `None` after the last one.
@@ -40,11 +53,23 @@ pub trait StateMachine {
     fn checkpoint_end(id: u64, chunks: u32) -> Vec<u8>;
 }
 
+/// What becomes of the other proposals of a host while it writes a checkpoint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckpointMode {
+    /// They wait for its end. The checkpoint has the state at its first command.
+    Exclusive,
+    /// They are written between its chunks, and the state is not copied. Each chunk has its part of the state as it is at that
+    /// place of the log. So the chunks and the changes between them, applied in order to an empty state, must result in the state
+    /// at the end. That holds if changes set or remove values without reading others.
+    Interleaved,
+}
+
 /// A command that belongs to the checkpoint with this id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckpointPart {
     Begin(u64),
-    Later(u64),
+    Chunk(u64),
+    End(u64),
 }
 
 /// Events that a partition sends to its state machine, in log order.

@@ -2,11 +2,13 @@
 //!
 //! - Tokens ascend in the order of the proposals, which is also the order in the log.
 //! - At most [`GROUP_PROPOSED_BYTES_MAX`] and [`GROUP_PROPOSED_MAX`] are in flight; further proposals are
-//!   queued. While a checkpoint is written, only its own commands are submitted.
+//!   queued. Either limit may be exceeded by the commands of a checkpoint.
+//! - An interleaved checkpoint is written in rounds: some chunks, then the queued proposals. A proposal waits for at most the
+//!   round in flight, however large the state is. An exclusive one lets proposals wait for its end.
 //! - Each delayed response is sent exactly once.
 
 use super::checkpoints::Checkpoints;
-use super::machine::{CheckpointPart, Output, ProposalToken, Random, StateMachine};
+use super::machine::{CheckpointMode, CheckpointPart, Output, ProposalToken, Random, StateMachine};
 use crate::limits::{
     GROUP_CHUNK_BYTES, GROUP_PROPOSED_BYTES_MAX, GROUP_PROPOSED_MAX, GROUP_QUEUED_BYTES_MAX,
     GROUP_QUEUED_MAX,
@@ -14,6 +16,9 @@ use crate::limits::{
 use bytes::Bytes;
 use laminarmq_replica::LogIndex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+#[expect(clippy::cast_possible_truncation, reason = "some hundred KiB")]
+const CHUNK_BYTES: usize = GROUP_CHUNK_BYTES as usize;
 
 /// See the [module documentation](super). `R` is the reply handle of a request.
 pub struct Host<M: StateMachine, R> {
@@ -79,38 +84,99 @@ impl<M: StateMachine, R> Host<M, R> {
         self.checkpoints.applied(state, index, part, length as u64)
     }
 
-    /// As leader: submits the next commands of a checkpoint, or queued proposals if none is due. A checkpoint starts when no
-    /// proposal is in flight.
+    /// Sets the mode of the checkpoints that begin from now on. At first it is [`CheckpointMode::Exclusive`].
+    pub fn set_checkpoint_mode(&mut self, mode: CheckpointMode) {
+        self.checkpoints.mode = mode;
+    }
+
+    /// As leader: submits queued proposals, and the commands of a checkpoint. A checkpoint starts when no proposal is in flight.
     pub fn advance(&mut self, state: &M, random: &mut Random, out: &mut Vec<Output<R, M::Answer>>) {
-        if self.checkpoints.under_way.is_some() {
-            self.continue_checkpoint(state, out);
-        } else if !self.checkpoints.is_due(state) {
-            self.flush(out);
-        } else if self.is_quiet() {
-            let [bytes @ .., _, _, _, _, _, _, _, _] = random();
-            let (id, token) = (u64::from_le_bytes(bytes), self.next());
-            self.checkpoints.begin(id);
-            self.submit_proposal(token, M::checkpoint_begin(id).into(), out);
+        let under_way = self.checkpoints.under_way.as_ref();
+        match under_way.map(|pass| (pass.mode, pass.is_exhausted)) {
+            Some((CheckpointMode::Exclusive, _)) => self.continue_exclusive(state, out),
+            Some((CheckpointMode::Interleaved, false)) => self.continue_interleaved(state, out),
+            Some((CheckpointMode::Interleaved, true)) => self.end_interleaved(out),
+            None if !self.checkpoints.is_due(state) => self.flush(out),
+            None if self.is_quiet() => self.begin_checkpoint(random, out),
+            None => {}
         }
     }
 
-    fn continue_checkpoint(&mut self, state: &M, out: &mut Vec<Output<R, M::Answer>>) {
-        while self.has_room(usize::try_from(GROUP_CHUNK_BYTES).expect("some hundred KiB"))
-            && let Some(pass) = self
-                .checkpoints
-                .under_way
-                .as_mut()
-                .filter(|pass| pass.end.is_none())
-            && let Some(cursor) = &mut pass.cursor
-        {
-            self.last += 1;
-            let token = ProposalToken(self.last);
-            let chunk = state.checkpoint_chunk(cursor, pass.id, pass.chunks);
-            pass.end = chunk.is_none().then_some(token);
-            let command = chunk.unwrap_or_else(|| M::checkpoint_end(pass.id, pass.chunks));
-            pass.chunks += 1;
-            self.submit_proposal(token, command.into(), out);
+    fn begin_checkpoint(&mut self, random: &mut Random, out: &mut Vec<Output<R, M::Answer>>) {
+        let [bytes @ .., _, _, _, _, _, _, _, _] = random();
+        let (id, token) = (u64::from_le_bytes(bytes), self.next());
+        let mode = self.checkpoints.mode;
+        self.checkpoints.begin(id);
+        self.submit_proposal(token, M::checkpoint_begin(id, mode).into(), out);
+        if mode == CheckpointMode::Interleaved {
+            self.flush(out);
         }
+    }
+
+    fn continue_exclusive(&mut self, state: &M, out: &mut Vec<Output<R, M::Answer>>) {
+        while self.has_room(CHUNK_BYTES) && self.submit_chunk(state, out) {}
+        self.submit_end(out);
+    }
+
+    /// Starts the next round once the last one is committed. Only then is `state` the state at the end of the log, which is where
+    /// the chunks go. They have as many bytes as the proposals that follow them, so that the checkpoint keeps pace with the log.
+    fn continue_interleaved(&mut self, state: &M, out: &mut Vec<Output<R, M::Answer>>) {
+        if !self.is_quiet() {
+            return;
+        }
+        // A short chunk is the last one. That must be seen in this round, because the next one may find new state after it.
+        let share = self
+            .queued_bytes
+            .clamp(CHUNK_BYTES / 2, GROUP_PROPOSED_BYTES_MAX / 2);
+        while self.submit_chunk(state, out) && self.uncommitted_bytes < share {}
+        if self.is_quiet() {
+            self.submit_end(out);
+        }
+        self.flush(out);
+    }
+
+    /// Submits the end only when all chunks are known to be committed. If the leadership was lost and regained before one of them
+    /// was appended, that chunk may be out of date; the checkpoint has been given up by then.
+    fn end_interleaved(&mut self, out: &mut Vec<Output<R, M::Answer>>) {
+        let pass = self.checkpoints.under_way.as_ref();
+        let last_chunk = pass.and_then(|pass| pass.last_chunk);
+        if last_chunk.is_none_or(|token| self.uncommitted.range(..=token).next().is_none()) {
+            self.submit_end(out);
+        }
+        self.flush(out);
+    }
+
+    /// Submits the next chunk of the checkpoint. Returns whether there was one.
+    fn submit_chunk(&mut self, state: &M, out: &mut Vec<Output<R, M::Answer>>) -> bool {
+        let under_way = self.checkpoints.under_way.as_mut();
+        let Some(pass) = under_way.filter(|pass| !pass.is_exhausted) else {
+            return false;
+        };
+        let Some(cursor) = &mut pass.cursor else {
+            return false;
+        };
+        let Some(chunk) = state.checkpoint_chunk(cursor, pass.id, pass.chunks) else {
+            pass.is_exhausted = true;
+            return false;
+        };
+        self.last += 1;
+        let token = ProposalToken(self.last);
+        pass.chunks += 1;
+        pass.last_chunk = Some(token);
+        self.submit_proposal(token, chunk.into(), out);
+        true
+    }
+
+    /// Submits the end of the checkpoint, once, after its last chunk.
+    fn submit_end(&mut self, out: &mut Vec<Output<R, M::Answer>>) {
+        let under_way = self.checkpoints.under_way.as_mut();
+        let Some(pass) = under_way.filter(|pass| pass.is_exhausted && pass.end.is_none()) else {
+            return;
+        };
+        self.last += 1;
+        let token = *pass.end.insert(ProposalToken(self.last));
+        let end = M::checkpoint_end(pass.id, pass.chunks);
+        self.submit_proposal(token, end.into(), out);
     }
 
     /// Submits queued proposals while the limits allow it.

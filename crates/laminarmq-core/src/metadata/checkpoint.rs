@@ -7,7 +7,7 @@ use super::partition::TopicPartition;
 use super::security::SecurityState;
 use super::state::{ClientAddress, MetadataState, Replacement, Topic};
 use crate::features::{Feature, FeatureLevel};
-use crate::host::{CheckpointPart, StateMachine};
+use crate::host::{CheckpointMode, CheckpointPart, StateMachine};
 use crate::ids::Incarnations;
 use crate::limits::COMMAND_BYTES_MAX;
 use bytes::Bytes;
@@ -62,7 +62,8 @@ impl<'a> Entry<'a> {
         match self {
             Self::Change(_) => None,
             Self::Begin { id } => Some(CheckpointPart::Begin(*id)),
-            Self::Chunk { id, .. } | Self::End { id, .. } => Some(CheckpointPart::Later(*id)),
+            Self::Chunk { id, .. } => Some(CheckpointPart::Chunk(*id)),
+            Self::End { id, .. } => Some(CheckpointPart::End(*id)),
         }
     }
 }
@@ -88,7 +89,7 @@ impl StateMachine for MetadataState {
         (self.partitions() * partition + self.deleted.len() * 24 + security) as u64
     }
 
-    fn checkpoint_begin(id: u64) -> Vec<u8> {
+    fn checkpoint_begin(id: u64, _: CheckpointMode) -> Vec<u8> {
         [&[VERSION, BEGIN][..], &id.to_le_bytes()].concat()
     }
 

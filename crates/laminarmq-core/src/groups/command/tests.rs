@@ -67,7 +67,9 @@ fn all() -> Vec<Command> {
         },
     ];
     let mut all: Vec<Command> = changes.iter().cloned().map(Command::Change).collect();
-    all.push(Command::CheckpointBegin { id: 8 });
+    for mode in [CheckpointMode::Exclusive, CheckpointMode::Interleaved] {
+        all.push(Command::CheckpointBegin { id: 8, mode });
+    }
     all.push(Command::CheckpointChunk {
         id: 8,
         number: 1,
@@ -132,8 +134,15 @@ fn encoding_matches_documentation() {
     });
     let want = [&b"\x01\x05\x01\0g\x01\0\0\0"[..], &[7; 16], b"\x02\0\0\0"].concat();
     assert_eq!(remove.encode(), want);
-    let begin = Command::CheckpointBegin { id: 258 };
-    assert_eq!(begin.encode(), b"\x01\x07\x02\x01\0\0\0\0\0\0");
+    let begin = |mode| Command::CheckpointBegin { id: 258, mode }.encode();
+    assert_eq!(
+        begin(CheckpointMode::Exclusive),
+        b"\x01\x07\x02\x01\0\0\0\0\0\0"
+    );
+    assert_eq!(
+        begin(CheckpointMode::Interleaved),
+        b"\x01\x0a\x02\x01\0\0\0\0\0\0"
+    );
     let chunk = Command::CheckpointChunk {
         id: 1,
         number: 2,
@@ -164,7 +173,7 @@ fn newer_and_corrupt_commands_are_distinguished() {
     long.push(0);
     assert_eq!(Command::decode(&long), Err(CommandError::Long(1)));
     // Chunks must not be nested: decoding would be recursive.
-    let nested = [&all()[7].encode()[..14], &[1, 0, 0, 0, CHECKPOINT_CHUNK]].concat();
+    let nested = [&all()[8].encode()[..14], &[1, 0, 0, 0, CHECKPOINT_CHUNK]].concat();
     assert_eq!(
         Command::decode(&nested),
         Err(CommandError::Kind(CHECKPOINT_CHUNK))

@@ -1,39 +1,28 @@
-//! The coordinator of the groups of one partition.
-//!
-//! ```text
-//! Following ──on_elected──▶ Active ──a proposal failed──▶ Recovering ──no proposals in flight──▶ Active
-//!     ▲─────on_resigned──────┴─────────────────────────────┘
-//! ```
-//!
-//! - Committed commands arrive in log order, each exactly once, including those that this coordinator
-//!   proposed. The result of a proposal arrives after its command.
-//! - After a failed proposal the groups are rebuilt from the committed state. Uncommitted changes are
-//!   lost.
+//! The coordinator of the groups of one partition: validates requests, and runs the steps of their groups.
 
 mod admin;
 mod expiry;
+mod life_cycle;
 mod offsets;
 mod space;
 
 pub use space::GroupMemory;
 
 use self::space::Rejections;
-use super::command::Command;
-use super::decode_error::CommandError;
 use super::group::Group;
 use super::request::{Answer, GroupError, Join, MemberRef, Request, Sync};
 use super::state::State;
 use super::state_machine::GroupStep;
 use super::timers::Timers;
 use super::{Now, Output, Outputs};
+use crate::features::{Feature, FeatureLevel};
 use crate::groups::{CoordinatorConfig, GroupHost};
-use crate::host::{LogEvent, ProposalToken, Random};
+use crate::host::{CheckpointMode, LifeCycle, LogEvent, Phase, Progress, ProposalToken, Random};
 use crate::limits::{
     GROUP_EXPIRY_INTERVAL, GROUP_ID_BYTES_MAX, GROUP_NAME_BYTES_MAX, GROUP_PROTOCOLS_MAX,
     GROUPS_PER_PARTITION_MAX,
 };
 use laminarmq_kafka::Uuid;
-use laminarmq_replica::LogIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,10 +31,8 @@ use std::time::Duration;
 pub struct Coordinator<R> {
     config: CoordinatorConfig,
     random: Random,
-    phase: Phase,
+    progress: Progress,
     state: State,
-    /// Index of the last command that is applied to `state`.
-    applied: LogIndex,
     /// Groups that have more state than their stored record: members, pending member ids or uncommitted
     /// changes.
     groups: BTreeMap<Arc<str>, Group<R>>,
@@ -59,14 +46,6 @@ pub struct Coordinator<R> {
     rejections: Rejections,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// This node is not the leader of the partition; the state is kept up to date.
-    Following,
-    Active,
-    Recovering,
-}
-
 impl<R> Coordinator<R> {
     /// Creates a coordinator with an empty state.
     pub fn new(config: CoordinatorConfig, random: Random) -> Self {
@@ -74,9 +53,8 @@ impl<R> Coordinator<R> {
             host: GroupHost::new(config.checkpoint_bytes),
             config,
             random,
-            phase: Phase::Following,
+            progress: Progress::default(),
             state: State::default(),
-            applied: LogIndex(0),
             groups: BTreeMap::new(),
             member_bytes: 0,
             timers: Timers::default(),
@@ -93,97 +71,33 @@ impl<R> Coordinator<R> {
         now: Now,
         out: &mut Outputs<R>,
     ) -> Result<(), String> {
-        match event {
-            LogEvent::Applied { index, command, .. } => self.apply(index, &command)?,
-            LogEvent::Reset { .. } => self.reset_state(out),
-            LogEvent::LeadershipChanged { leads: true, .. } => self.on_elected(now, out),
-            LogEvent::LeadershipChanged { leads: false, .. } => self.on_resigned(out),
-            LogEvent::Proposed {
-                group,
-                token,
-                result,
-            } => {
-                if let Err(error) = &result {
-                    tracing::warn!(%group, %error, "a change of consumer groups was not committed; their clients retry");
-                }
-                self.proposed(token, result.is_ok(), now, out);
-            }
-        }
-        Ok(())
+        self.on_log_event(event, now, out)
     }
 
-    /// Applies a committed command.
-    pub fn apply(&mut self, index: LogIndex, command: &[u8]) -> Result<(), String> {
-        assert!(
-            index > self.applied,
-            "command {index} after {}",
-            self.applied
-        );
-        self.applied = index;
-        let wrong = |error: CommandError| format!("index {index}: {error}");
-        let decoded = Command::decode(command).map_err(wrong)?;
-        let mine = self
-            .host
-            .applied(&self.state, index, decoded.checkpoint_part(), command.len());
-        if let Command::Change(super::command::Change::RemoveTopics { topics }) = &decoded {
-            for topic in topics {
-                self.leaving_topics.remove(topic);
-            }
-        }
-        self.state.apply(decoded, mine);
-        Ok(())
+    /// Processes a proposal that could not be handed to the partition.
+    pub fn on_not_proposed(&mut self, token: ProposalToken, now: Now, out: &mut Outputs<R>) {
+        self.on_proposed(token, false, now, out);
     }
 
-    /// Starts serving requests: this node leads the partition, and all committed commands are applied.
-    pub fn on_elected(&mut self, now: Now, out: &mut Outputs<R>) {
-        if self.host.is_quiet() {
-            self.activate(now, out);
-        } else {
-            // Proposals from an earlier leadership are in flight. Their results must be known first.
-            self.phase = Phase::Recovering;
-        }
-    }
-
-    /// Stops serving requests: this node no longer leads the partition. Pending requests fail, and their
-    /// clients look up the new coordinator.
-    pub fn on_resigned(&mut self, out: &mut Outputs<R>) {
-        self.give_up(out);
-        self.phase = Phase::Following;
-    }
-
-    /// Resets the state, because the log was replaced by one with a later start. The commands of the new
-    /// log follow. Tokens of proposals keep ascending, so a late result never matches a new proposal.
-    pub fn reset_state(&mut self, out: &mut Outputs<R>) {
+    /// Shuts the coordinator down: all pending requests fail, and their clients look up another
+    /// coordinator.
+    pub fn close(&mut self, out: &mut Outputs<R>) {
         self.on_resigned(out);
-        self.state = State::default();
-        self.applied = LogIndex(0);
     }
 
-    /// Starts serving requests, and restarts the session timers of all members.
-    fn activate(&mut self, now: Now, out: &mut Outputs<R>) {
-        assert!(
-            self.groups.is_empty(),
-            "no group is loaded before activation"
-        );
-        self.phase = Phase::Active;
-        self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
-        let with_members = self.state.groups().filter(|(_, stored)| {
-            let record = stored.record.as_ref();
-            record.is_some_and(|record| !record.members.is_empty())
-        });
-        let names: Vec<Arc<str>> = with_members.map(|(name, _)| name.into()).collect();
-        for name in &names {
-            self.run_step(name, now, out, |step| step.wake());
+    /// Sets the finalized feature level, which determines what may be written.
+    pub fn set_level(&mut self, level: FeatureLevel) {
+        if level.has(Feature::InterleavedCheckpoints) {
+            self.host.set_checkpoint_mode(CheckpointMode::Interleaved);
         }
-        self.go_on(out);
     }
 
     pub fn is_following(&self) -> bool {
-        self.phase == Phase::Following
+        self.progress.phase() == Phase::Following
     }
 
     pub fn is_active(&self) -> bool {
-        self.phase == Phase::Active
+        self.progress.phase() == Phase::Active
     }
 
     /// Whether the limit of queued proposals is reached, so that no requests should be sent.
@@ -237,7 +151,7 @@ impl<R> Coordinator<R> {
             Request::Delete => self.delete(group, reply, out),
             Request::DeleteOffsets { topics } => self.delete_offsets(group, &topics, reply, out),
         }
-        self.go_on(out);
+        self.advance(out);
     }
 
     /// Validates a request as far as possible without the group.
@@ -250,7 +164,7 @@ impl<R> Coordinator<R> {
         if group.len() > GROUP_ID_BYTES_MAX || group.is_empty() && !may_be_empty {
             return Err(GroupError::GroupId);
         }
-        match self.phase {
+        match self.progress.phase() {
             Phase::Active => {}
             Phase::Following => return Err(GroupError::NotCoordinator),
             Phase::Recovering => return Err(GroupError::Loading),
@@ -358,77 +272,9 @@ impl<R> Coordinator<R> {
         }
     }
 
-    /// Processes the result of a proposal. If it was committed, its command has been applied before.
-    pub fn proposed(
-        &mut self,
-        token: ProposalToken,
-        committed: bool,
-        now: Now,
-        out: &mut Outputs<R>,
-    ) {
-        if !self.host.complete_proposal(token) {
-            return;
-        }
-        if self.phase == Phase::Active && committed {
-            if let Some(name) = self.host.committed(token, out) {
-                self.pass_barrier(&name, token);
-            }
-        } else if self.phase == Phase::Active {
-            self.give_up(out);
-        }
-        if self.phase == Phase::Recovering && self.host.is_quiet() {
-            self.activate(now, out);
-        }
-        self.go_on(out);
-    }
-
-    /// Responses of the group no longer wait for this proposal.
-    fn pass_barrier(&mut self, name: &str, token: ProposalToken) {
-        let Some(group) = self.groups.get_mut(name) else {
-            return;
-        };
-        if group.barrier == Some(token) {
-            group.barrier = None;
-        }
-        self.forget_if_at_rest(name);
-    }
-
-    /// Drops all uncommitted changes and fails all pending requests, because proposals may never be
-    /// committed. The clients retry.
-    fn give_up(&mut self, out: &mut Outputs<R>) {
-        self.phase = Phase::Recovering;
-        let error = GroupError::NotCoordinator;
-        self.host
-            .refuse_all(|answer| answer.into_refusal(error.clone()), out);
-        for (_, group) in std::mem::take(&mut self.groups) {
-            for (id, member) in group.members {
-                if let Some(reply) = member.joining {
-                    let member_id = id;
-                    let error = error.clone();
-                    let refused = super::request::JoinRefused { error, member_id };
-                    let answer = Answer::Join(Err(refused));
-                    out.push(Output::Reply { reply, answer });
-                }
-                if let Some(reply) = member.syncing {
-                    let answer = Answer::Sync(Err(error.clone()));
-                    out.push(Output::Reply { reply, answer });
-                }
-            }
-        }
-        self.member_bytes = 0;
-        self.timers.clear();
-        self.leaving_topics.clear();
-    }
-
-    /// Shuts the coordinator down: all pending requests fail, and their clients look up another
-    /// coordinator.
-    pub fn close(&mut self, out: &mut Outputs<R>) {
-        self.give_up(out);
-    }
-
     /// Processes expired timers.
     pub fn tick(&mut self, now: Now, out: &mut Outputs<R>) {
-        if self.phase != Phase::Active {
+        if !self.is_active() {
             return;
         }
         while let Some((name, timer)) = self.timers.pop(now.mono) {
@@ -438,24 +284,16 @@ impl<R> Coordinator<R> {
             self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
             self.expire(now);
         }
-        self.go_on(out);
+        self.advance(out);
     }
 
     /// The latest time for the next [tick](Self::tick).
     pub fn next_deadline(&self) -> Option<Duration> {
-        if self.phase != Phase::Active {
+        if !self.is_active() {
             return None;
         }
         let timers = self.timers.next();
         Some(timers.map_or(self.expiry_due, |next| next.min(self.expiry_due)))
-    }
-
-    /// Submits the next commands of a checkpoint, or queued proposals if there is no checkpoint.
-    fn go_on(&mut self, out: &mut Outputs<R>) {
-        if self.phase != Phase::Active {
-            return;
-        }
-        self.host.advance(&self.state, &mut self.random, out);
     }
 }
 

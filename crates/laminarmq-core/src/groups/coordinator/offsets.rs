@@ -6,6 +6,7 @@ use crate::groups::group::{Group, Phase};
 use crate::groups::record::{CommittedOffset, OffsetKey};
 use crate::groups::request::{Answer, Commit, GroupError, NewOffset};
 use crate::groups::{Now, Output, Outputs};
+use crate::host::LifeCycle;
 use crate::limits::GROUP_OFFSETS_BYTES;
 use laminarmq_kafka::Uuid;
 use std::sync::Arc;
@@ -165,7 +166,7 @@ impl<R> Coordinator<R> {
             let topics = topics.to_vec();
             self.host.propose(Change::RemoveTopics { topics });
         }
-        self.go_on(out);
+        self.advance(out);
     }
 }
 

@@ -56,7 +56,8 @@ fn apply(state: &mut State, change: Change) {
 /// Returns the commands of a checkpoint of the state.
 fn checkpoint(state: &State, id: u64) -> Vec<Command> {
     let mut cursor = Cursor::default();
-    let mut commands = vec![Command::CheckpointBegin { id }];
+    let mode = CheckpointMode::Exclusive;
+    let mut commands = vec![Command::CheckpointBegin { id, mode }];
     let mut chunks = 0;
     while let Some(changes) = cursor.next_chunk(state) {
         let number = chunks;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::limits::{GROUP_CHECKPOINT_BYTES_MIN, GROUP_PROPOSED_BYTES_MAX};
 
-fn long_commit(partitions: i32, metadata: usize) -> Request {
+pub(super) fn long_commit(partitions: i32, metadata: usize) -> Request {
     let offset = |partition| NewOffset {
         key: key(1, partition),
         offset: 1,
@@ -15,7 +15,7 @@ fn long_commit(partitions: i32, metadata: usize) -> Request {
     })
 }
 
-fn kinds(bench: &Bench) -> Vec<Command> {
+pub(super) fn kinds(bench: &Bench) -> Vec<Command> {
     bench
         .log
         .iter()
@@ -76,8 +76,9 @@ const BEGIN: u8 = 7;
 const END: u8 = 9;
 
 #[test]
-fn commits_during_checkpoint_wait_for_its_end() {
+fn commits_wait_for_the_end_of_a_checkpoint_before_level_9() {
     let mut bench = Bench::new();
+    bench.finalize(FeatureLevel(8));
     bench.ask("big", long_commit(3000, 4000));
     bench.commits = false;
     let mut replies = Vec::new();

@@ -146,7 +146,7 @@ fn follower_applies_commands_and_rejects_requests() {
 fn log_reset_discards_old_state() {
     let mut bench = Bench::new();
     bench.commit("old", -1, "", 5).unwrap();
-    bench.call(|coordinator, _, out| coordinator.reset_state(out));
+    bench.call(|coordinator, _, out| coordinator.on_reset(out));
     let mut other = Bench::new();
     other.commit("new", -1, "", 7).unwrap();
     for (index, command) in &other.log {
@@ -212,7 +212,7 @@ fn failed_proposal_reverts_to_committed_state() {
     bench.commit_one();
     assert_eq!(bench.take_answer(commit), Answer::Commit(Ok(())));
     let (token, _) = bench.uncommitted.pop_front().unwrap();
-    bench.call(|coordinator, now, out| coordinator.proposed(token, false, now, out));
+    bench.call(|coordinator, now, out| coordinator.on_proposed(token, false, now, out));
     assert_eq!(bench.join_error(join), GroupError::NotCoordinator);
     assert_eq!(
         bench.take_answer(second),

@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod commits;
+mod interleaving;
 mod joining;
 mod lifetimes;
 mod random;
@@ -10,11 +11,13 @@ mod statics;
 mod syncing;
 
 use super::*;
+use crate::groups::command::Command;
 use crate::groups::record::OffsetKey;
 use crate::groups::request::*;
 use crate::groups::subscription::of_topics;
 use crate::limits::GROUP_STATE_BYTES_MAX;
 use ::bytes::Bytes;
+use laminarmq_replica::LogIndex;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -50,6 +53,7 @@ pub(super) struct Bench {
     next_index: u64,
     /// Whether proposals are committed immediately.
     pub(super) commits: bool,
+    level: FeatureLevel,
 }
 
 /// Unique numbers, also across crashes.
@@ -86,9 +90,15 @@ impl Bench {
             next_reply: 0,
             next_index: 1,
             commits: true,
+            level: FeatureLevel::FIRST,
         };
         bench.call(|coordinator, now, out| coordinator.on_elected(now, out));
         bench
+    }
+
+    pub(super) fn finalize(&mut self, level: FeatureLevel) {
+        self.level = level;
+        self.coordinator.set_level(level);
     }
 
     pub(super) fn call(
@@ -129,7 +139,8 @@ impl Bench {
         self.log.push((index, command.clone()));
         let mut out = Vec::new();
         self.coordinator.apply(index, &command).unwrap();
-        self.coordinator.proposed(token, true, self.now, &mut out);
+        self.coordinator
+            .on_proposed(token, true, self.now, &mut out);
         self.take(out);
         true
     }
@@ -192,6 +203,7 @@ impl Bench {
     pub(super) fn replayed(&self) -> Coordinator<u32> {
         let mut coordinator =
             Coordinator::new(self.coordinator.config.clone(), random(&self.numbers));
+        coordinator.set_level(self.level);
         let start = self.trims.last().copied().unwrap_or(LogIndex(0));
         for (index, command) in self.log.iter().filter(|(index, _)| *index >= start) {
             coordinator.apply(*index, command).unwrap();

@@ -93,7 +93,11 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let mut bench = Bench::new();
+        let mut bench = Bench::with(CoordinatorConfig {
+            checkpoint_bytes: 512,
+            ..config()
+        });
+        bench.finalize(FeatureLevel::SUPPORTED);
         bench.commits = false;
         let client = |number| Client {
             number,
@@ -154,7 +158,7 @@ impl World {
                 let tokens: Vec<_> = self.bench.uncommitted.drain(..).collect();
                 for (token, _) in tokens {
                     self.bench
-                        .call(|c, now, out| c.proposed(token, false, now, out));
+                        .call(|c, now, out| c.on_proposed(token, false, now, out));
                 }
             }
         }

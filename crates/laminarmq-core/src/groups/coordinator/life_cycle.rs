@@ -1,0 +1,85 @@
+//! What the coordinator of consumer groups does at each step of its [life cycle](LifeCycle).
+
+use super::Coordinator;
+use crate::groups::command::{Change, Command};
+use crate::groups::request::{Answer, GroupError, JoinRefused};
+use crate::groups::state::State;
+use crate::groups::{Now, Output, Outputs};
+use crate::host::{LifeCycle, Parts, ProposalToken};
+use crate::limits::GROUP_EXPIRY_INTERVAL;
+use laminarmq_replica::LogIndex;
+use std::sync::Arc;
+
+impl<R> LifeCycle<State, R> for Coordinator<R> {
+    const SUBJECT: &'static str = "consumer groups";
+
+    fn parts(&mut self) -> Parts<'_, State, R> {
+        Parts {
+            progress: &mut self.progress,
+            host: &mut self.host,
+            state: &mut self.state,
+            random: &mut self.random,
+        }
+    }
+
+    fn apply_command(&mut self, index: LogIndex, command: &[u8]) -> Result<(), String> {
+        let decoded = Command::decode(command).map_err(|error| error.to_string())?;
+        let part = decoded.checkpoint_part();
+        let mine = self.host.applied(&self.state, index, part, command.len());
+        if let Command::Change(Change::RemoveTopics { topics }) = &decoded {
+            for topic in topics {
+                self.leaving_topics.remove(topic);
+            }
+        }
+        self.state.apply(decoded, mine);
+        Ok(())
+    }
+
+    /// Restarts the session timers of all members.
+    fn load(&mut self, now: Now, out: &mut Outputs<R>) {
+        assert!(
+            self.groups.is_empty(),
+            "no group is loaded before activation"
+        );
+        self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
+        let with_members = self.state.groups().filter(|(_, stored)| {
+            let record = stored.record.as_ref();
+            record.is_some_and(|record| !record.members.is_empty())
+        });
+        let names: Vec<Arc<str>> = with_members.map(|(name, _)| name.into()).collect();
+        for name in &names {
+            self.run_step(name, now, out, |step| step.wake());
+        }
+    }
+
+    fn unload(&mut self, out: &mut Outputs<R>) {
+        let groups = std::mem::take(&mut self.groups).into_values();
+        for (member_id, member) in groups.flat_map(|group| group.members) {
+            if let Some(reply) = member.joining {
+                let error = GroupError::NotCoordinator;
+                let answer = Answer::Join(Err(JoinRefused { error, member_id }));
+                out.push(Output::Reply { reply, answer });
+            }
+            if let Some(reply) = member.syncing {
+                let answer = Answer::Sync(Err(GroupError::NotCoordinator));
+                out.push(Output::Reply { reply, answer });
+            }
+        }
+        self.member_bytes = 0;
+        self.timers.clear();
+        self.leaving_topics.clear();
+    }
+
+    fn refuse(answer: Answer) -> Answer {
+        answer.into_refusal(GroupError::NotCoordinator)
+    }
+
+    /// Responses of the group no longer wait for this proposal.
+    fn on_committed(&mut self, name: &str, token: ProposalToken) {
+        let Some(group) = self.groups.get_mut(name) else {
+            return;
+        };
+        group.barrier.take_if(|barrier| *barrier == token);
+        self.forget_if_at_rest(name);
+    }
+}
