@@ -2,17 +2,19 @@
 
 use laminarmq_replica::{GroupId, PeerMessage, ReplicaId};
 
-/// One of the two connections to a node.
+/// One of the connections to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// Heartbeats, votes, new records, calls.
+    /// Heartbeats, votes, new records, and the calls with which nodes keep each other informed.
     Live,
     /// Old records for followers that lag, and snapshots.
     Bulk,
+    /// Requests that are forwarded to the leader of a partition. It has no messages between replicas.
+    Forward,
 }
 
 impl Lane {
-    pub const BOTH: [Self; 2] = [Self::Live, Self::Bulk];
+    pub const ALL: [Self; 3] = [Self::Live, Self::Bulk, Self::Forward];
 }
 
 /// A Raft message between two replicas of one group.

@@ -50,7 +50,7 @@ const PENDING_LOGINS: u64 = 8;
 /// Share of the connections to other nodes, in percent, if there are any.
 const PEERS: u64 = 25;
 
-/// Buffers per remote node: two lanes in each direction.
+/// Buffers per remote node: the two lanes with entries, in each direction.
 const PEER_BUFFERS: u64 = 4;
 
 /// A fetch response can use at most one in this many of all fetch bytes, so that one client does not block the others.

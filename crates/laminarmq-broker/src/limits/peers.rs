@@ -21,8 +21,8 @@ pub const RESOLVE_WAIT_ALONE: Duration = Duration::from_secs(30);
 /// Maximum number of nodes that a node connects to.
 pub const PEER_NODES_MAX: usize = super::NODES_MAX;
 
-/// Maximum number of connections from other nodes, over both lanes.
-pub const PEER_LINKS_MAX: usize = 2 * PEER_NODES_MAX;
+/// Maximum number of connections from other nodes, over all lanes.
+pub const PEER_LINKS_MAX: usize = 3 * PEER_NODES_MAX;
 
 /// Maximum number of connections on the port for nodes with an incomplete handshake. A further one closes
 /// the oldest.
@@ -102,13 +102,16 @@ pub const PEER_BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// Maximum of that delay. Half of each delay is random.
 pub const PEER_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// Maximum number of pending RPCs per node, in each direction.
+/// Maximum number of pending RPCs per node on the live lane, in each direction.
 pub const PEER_CALLS_MAX: usize = 32;
+
+/// The same for requests to the leaders of partitions, which have their own lane and small responses.
+pub const PEER_FORWARDS_MAX: usize = 1024;
 
 /// Maximum size of an RPC request or response, in bytes.
 pub const PEER_CALL_BYTES_MAX: usize = 4 << 20;
 
-/// Maximum size of all pending RPCs per node, in each direction, in bytes.
+/// Maximum size of all pending RPCs per node and lane, in each direction, in bytes.
 pub const PEER_CALLS_BYTES_MAX: usize = 16 << 20;
 
 /// Maximum timeout of an RPC.

@@ -30,7 +30,7 @@ pub const PROPOSE_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Interval at which a starting node retries to register its address.
 pub const REGISTER_RETRY_WAIT: Duration = Duration::from_secs(1);
 
-/// Maximum interval between checks for that leader.
+/// Maximum interval between checks for the leader to which a request is forwarded.
 pub const PROPOSE_RETRY_WAIT: Duration = Duration::from_millis(50);
 
 /// Maximum time to wait for the leaders of new partitions. Then the CreateTopics response is sent without

@@ -6,8 +6,8 @@ use crate::limits::{
     HTTP_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX,
 };
 
-/// Connections between two nodes: each opens two to the other.
-const LINKS_PER_NODE: usize = 4;
+/// Connections between two nodes: each opens three to the other.
+const LINKS_PER_NODE: usize = 6;
 
 /// Number of file descriptors for each use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 //! answer  u64 id, u8 status (0 answered, 1 busy, 2 too large, 3 timed out), response bytes
 //! ```
 //!
-//! - Ids are unique for the lifetime of the process, so a late response never matches another call.
+//! - Ids of a lane are unique for the lifetime of the process, so a late response never matches another call.
 //! - The number and the bytes of pending calls are bounded. A call is removed as soon as its future is dropped.
 //! - When the connection is lost, all its pending calls fail. It is unknown whether they took effect.
 
@@ -111,7 +111,7 @@ impl Answer {
 
 type Outcome = Result<Bytes, CallError>;
 
-/// The pending calls to one node.
+/// The pending calls on one lane to one node.
 #[derive(Debug)]
 pub(super) struct Calls {
     waiting: Mutex<Waiting>,

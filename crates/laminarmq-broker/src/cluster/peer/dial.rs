@@ -18,6 +18,9 @@ pub(super) async fn keep(
     lane: Lane,
     mut plan: watch::Receiver<Plan>,
 ) {
+    if lane == Lane::Forward {
+        wait_for_forward_lane(&shared, &mut plan).await;
+    }
     let limits = &shared.limits;
     let mut backoff = Backoff::new(limits.backoff_min, limits.backoff_max);
     let mut dialer = Dialer::default();
@@ -42,7 +45,9 @@ pub(super) async fn keep(
                     node.set_feature_level(link.feature_level);
                 }
                 node.accepted();
-                node.counters.links_opened.add(1);
+                node.counters
+                    .links_opened
+                    .add(u64::from(lane != Lane::Forward));
                 let state = node.lane(lane);
                 state.reach.well();
                 state.queue.open();
@@ -51,10 +56,8 @@ pub(super) async fn keep(
                     node.forget_feature_level();
                 }
                 let dropped = state.queue.clear();
-                if lane == Lane::Live {
-                    // The queue is closed, so no further call can be added to those that fail here.
-                    node.calls.lost();
-                }
+                // The queue is closed, so no further call can be added to those that fail here.
+                state.calls.lost();
                 match &end {
                     Ok(()) => tracing::info!(node = %node.id, ?lane, "disconnected from the node"),
                     Err(error) => {
@@ -90,6 +93,15 @@ pub(super) async fn keep(
             _ = plan.changed() => {}
             _ = timeout(pause, pending::<()>()) => {}
         }
+    }
+}
+
+/// Returns when [`Lane::Forward`] may be opened, or is no longer needed.
+async fn wait_for_forward_lane(shared: &Shared, plan: &mut watch::Receiver<Plan>) {
+    let mut is_allowed = shared.has_forward_lane.subscribe();
+    tokio::select! {
+        _ = is_allowed.wait_for(|it| *it) => {}
+        _ = plan.wait_for(|plan| *plan == Plan::Finish) => {}
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! hello    8 bytes "LMQ-PEER", u16 lowest and u16 highest version, u16 feature level,
-//!          i32 node, i32 expected node at the other end, u8 lane (0 live, 1 bulk),
+//!          i32 node, i32 expected node at the other end, u8 lane (0 live, 1 bulk, 2 forward),
 //!          u16 length and the cluster id,
 //!          u64 run, u16 length and the data directory id (missing in early versions)
 //! refusal  u8 reason, u16 length and a text
@@ -88,6 +88,7 @@ impl Hello {
         out.u8(match self.lane {
             Lane::Live => 0,
             Lane::Bulk => 1,
+            Lane::Forward => 2,
         });
         encode_text(&self.cluster_id, out);
         if let Some(Process { run, directory }) = &self.process {
@@ -110,6 +111,7 @@ impl Hello {
         let lane = match body.try_get_u8().ok()? {
             0 => Lane::Live,
             1 => Lane::Bulk,
+            2 => Lane::Forward,
             _ => return None,
         };
         Some(Self {

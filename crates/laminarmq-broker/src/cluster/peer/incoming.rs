@@ -68,7 +68,7 @@ impl Incoming {
         socket: WriteHalf,
     ) -> Result<(), IncomingError> {
         // Capacity for the response to each call, and for some pongs.
-        let (back, queue) = mpsc::channel(self.limits.calls + 4);
+        let (back, queue) = mpsc::channel(self.limits.calls_on(self.lane) + 4);
         tokio::select! {
             end = self.read_all(reader, back) => end,
             end = write_back(socket, queue, self.limits.stall) => end.map_err(IncomingError::Answering),
@@ -86,15 +86,15 @@ impl Incoming {
             self.counters.frames_received.add(1);
             self.counters.bytes_received.add(frame.wire_bytes());
             match frame.kind {
-                FrameKind::Messages => {
+                FrameKind::Messages if self.lane != Lane::Forward => {
                     self.deliver(Envelopes::of_messages(frame.body, self.lane))
                         .await?;
                 }
-                FrameKind::Heartbeats => {
+                FrameKind::Heartbeats if self.lane != Lane::Forward => {
                     self.deliver(Envelopes::of_heartbeats(frame.body, self.lane))
                         .await?;
                 }
-                FrameKind::Call if self.lane == Lane::Live => {
+                FrameKind::Call if self.lane != Lane::Bulk => {
                     executor.take(Call::decode(frame.body).ok_or(IncomingError::Call)?);
                 }
                 FrameKind::Alive if self.lane == Lane::Live && frame.body.is_empty() => {
@@ -179,7 +179,7 @@ impl CallExecutor {
             from: link.from,
             inbox: Arc::clone(&link.inbox),
             counters: Arc::clone(&link.counters),
-            places: Arc::new(Semaphore::new(link.limits.calls)),
+            places: Arc::new(Semaphore::new(link.limits.calls_on(link.lane))),
             bytes: Arc::new(Semaphore::new(PEER_CALLS_BYTES_MAX)),
             back,
             working: JoinSet::new(),

@@ -8,9 +8,9 @@
 //!
 //! # Invariants
 //!
-//! - There are two connections to each other node, one per [`Lane`]. Catch-up traffic delays neither heartbeats nor new
-//!   records, and is throttled while clients write. The sending node opens the connection; messages flow in one
-//!   direction only.
+//! - There is one connection per [`Lane`] to each other node. Catch-up traffic delays neither heartbeats nor new records, and is
+//!   throttled while clients write. Forwarded requests do not delay them either, and have their own limits. The sending node opens
+//!   the connection; messages flow in one direction only.
 //! - [`Peers::send`] never blocks. A message is dropped and counted if there is no connection or its queue is full. The
 //!   [`Inbox`] is notified once that the node is unreachable. Raft sends the message again.
 //! - Messages on one lane arrive in order or not at all. Only heartbeats may be sent before messages that were queued

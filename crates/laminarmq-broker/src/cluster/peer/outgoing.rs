@@ -162,9 +162,10 @@ async fn read_all(
         let frame = frame.ok_or(LinkError::Closed)?;
         match frame.kind {
             FrameKind::Pong => unanswered.store(0, Ordering::Relaxed),
-            FrameKind::Answer if lane == Lane::Live => {
+            FrameKind::Answer if lane != Lane::Bulk => {
                 let answer = Answer::decode(frame.body);
-                node.calls
+                node.lane(lane)
+                    .calls
                     .answered(answer.ok_or(LinkError::Unexpected(frame.kind))?);
             }
             other => return Err(LinkError::Unexpected(other)),

@@ -54,6 +54,7 @@ impl Peers {
             other_cluster: OnceLock::new(),
             nodes: RwLock::default(),
             counters: Mutex::default(),
+            has_forward_lane: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
             tasks: Mutex::new(JoinSet::new()),
             failure: config.failure,
@@ -111,21 +112,24 @@ impl Peers {
     fn begin(&self, id: NodeId, plan: Plan) -> Arc<Node> {
         let shared = &self.0;
         let limits = &shared.limits;
-        let lane = || LaneState {
+        let lane = |lane| LaneState {
             queue: LaneQueue::new(limits.queue_len, limits.queue_bytes),
             reach: Reach::default(),
+            calls: Arc::new(Calls::new(
+                limits.calls_on(lane),
+                limits::PEER_CALLS_BYTES_MAX,
+            )),
         };
         let node = Arc::new(Node {
             id,
             plan: watch::Sender::new(plan),
-            lanes: [lane(), lane()],
-            calls: Arc::new(Calls::new(limits.calls, limits::PEER_CALLS_BYTES_MAX)),
+            lanes: Lane::ALL.map(lane),
             counters: shared.counters(id),
             report_unreachable: Notify::new(),
             level: AtomicU32::new(0),
             handshakes: Mutex::default(),
         });
-        for lane in Lane::BOTH {
+        for lane in Lane::ALL {
             let plan = node.plan.subscribe();
             shared.spawn(dial::keep(
                 Arc::clone(shared),
@@ -190,19 +194,52 @@ impl Peers {
         bytes: Bytes,
         wait: Duration,
     ) -> Result<Bytes, CallError> {
+        self.call_on(Lane::Live, to, kind, bytes, wait).await
+    }
+
+    /// As [`Self::call`], for a request to the leader of a partition. It takes the live lane while its own has no connection.
+    pub(crate) async fn forward(
+        &self,
+        to: NodeId,
+        kind: RequestKind,
+        bytes: Bytes,
+        wait: Duration,
+    ) -> Result<Bytes, CallError> {
+        match self
+            .call_on(Lane::Forward, to, kind, bytes.clone(), wait)
+            .await
+        {
+            Err(CallError::NotConnected) => self.call(to, kind, bytes, wait).await,
+            result => result,
+        }
+    }
+
+    /// Opens [`Lane::Forward`] to all nodes.
+    pub(crate) fn open_forward_lane(&self) {
+        self.0.has_forward_lane.send_replace(true);
+    }
+
+    async fn call_on(
+        &self,
+        lane: Lane,
+        to: NodeId,
+        kind: RequestKind,
+        bytes: Bytes,
+        wait: Duration,
+    ) -> Result<Bytes, CallError> {
         let node = self.0.node(to).ok_or(CallError::UnknownNode)?;
         if bytes.len() > limits::PEER_CALL_BYTES_MAX {
             return Err(CallError::TooLarge);
         }
         let wait = wait.min(limits::PEER_CALL_WAIT_MAX);
-        let place = node.calls.place(bytes.len())?;
+        let place = node.lane(lane).calls.place(bytes.len())?;
         let call = Call {
             id: place.id,
             kind,
             wait_ms: u32::try_from(wait.as_millis()).expect("PEER_CALL_WAIT_MAX fits"),
             bytes,
         };
-        let queue = &node.lane(Lane::Live).queue;
+        let queue = &node.lane(lane).queue;
         queue.push(Item::Call(call)).map_err(|no| match no {
             super::queue::EnqueueError::Closed => CallError::NotConnected,
             super::queue::EnqueueError::Full => CallError::Busy,
@@ -262,7 +299,7 @@ impl Peers {
         self.0.node(node)?.feature_level()
     }
 
-    /// Returns how many connections to a node were opened so far.
+    /// Returns how many connections for messages to a node were opened so far.
     pub(crate) fn connections_to(&self, node: NodeId) -> Option<u64> {
         Some(self.0.node(node)?.counters.read().links_opened)
     }

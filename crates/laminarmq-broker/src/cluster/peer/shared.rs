@@ -49,6 +49,7 @@ pub(crate) struct PeerLimits {
     pub(crate) queue_len: usize,
     pub(crate) queue_bytes: usize,
     pub(crate) calls: usize,
+    pub(crate) forwards: usize,
     pub(crate) handshakes: usize,
     pub(crate) stall: Duration,
     pub(crate) ping_interval: Duration,
@@ -60,12 +61,23 @@ pub(crate) struct PeerLimits {
     pub(crate) backoff_max: Duration,
 }
 
+impl PeerLimits {
+    /// Maximum number of pending calls on a lane.
+    pub(super) fn calls_on(&self, lane: Lane) -> usize {
+        match lane {
+            Lane::Forward => self.forwards,
+            Lane::Live | Lane::Bulk => self.calls,
+        }
+    }
+}
+
 impl Default for PeerLimits {
     fn default() -> Self {
         Self {
             queue_len: limits::PEER_QUEUE_LEN,
             queue_bytes: limits::PEER_QUEUE_BYTES,
             calls: limits::PEER_CALLS_MAX,
+            forwards: limits::PEER_FORWARDS_MAX,
             handshakes: limits::PEER_HANDSHAKES_MAX,
             stall: limits::PEER_STALL_MAX,
             ping_interval: limits::PEER_PING_INTERVAL,
@@ -93,8 +105,7 @@ pub(super) enum Plan {
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) plan: watch::Sender<Plan>,
-    pub(super) lanes: [LaneState; 2],
-    pub(super) calls: Arc<Calls>,
+    pub(super) lanes: [LaneState; 3],
     pub(super) counters: Arc<Counters>,
     /// Notified when the inbox must be informed that the node is unreachable.
     pub(super) report_unreachable: Notify,
@@ -129,6 +140,7 @@ pub(crate) struct Rejection {
 pub(super) struct LaneState {
     pub(super) queue: LaneQueue,
     pub(super) reach: Reach,
+    pub(super) calls: Arc<Calls>,
 }
 
 impl Node {
@@ -136,13 +148,14 @@ impl Node {
         match lane {
             Lane::Live => &self.lanes[0],
             Lane::Bulk => &self.lanes[1],
+            Lane::Forward => &self.lanes[2],
         }
     }
 
     /// Records that messages on this lane are being lost, and that `count` were lost so far.
     pub(super) fn lost(&self, lane: Lane, count: u64) {
         self.counters.messages_dropped.add(count);
-        if self.lane(lane).reach.lost() {
+        if lane != Lane::Forward && self.lane(lane).reach.lost() {
             self.report_unreachable.notify_one();
         }
     }
@@ -206,6 +219,8 @@ pub(super) struct Shared {
     pub(super) nodes: RwLock<HashMap<NodeId, Arc<Node>>>,
     /// Counters of all nodes ever seen, at most [`COUNTED_NODES_MAX`].
     pub(super) counters: Mutex<BTreeMap<NodeId, Arc<Counters>>>,
+    /// Whether the finalized feature level has [`Lane::Forward`]. Earlier versions reject its hello.
+    pub(super) has_forward_lane: watch::Sender<bool>,
     pub(super) stopping: watch::Sender<bool>,
     pub(super) tasks: Mutex<JoinSet<()>>,
     pub(super) failure: FailStop,

@@ -59,6 +59,9 @@ impl Controller {
         let level = self.metadata.state().level();
         if let Some((cluster, _)) = &self.wiring.cluster {
             cluster.peers.require_level(level.0);
+            if level.has(Feature::ForwardLane) {
+                cluster.peers.open_forward_lane();
+            }
         }
         if level.has(Feature::Repair)
             && let Err(error) = self.wiring.local.opener.dir().protect_files()

@@ -1,14 +1,14 @@
 //! Forwards metadata commands to the leader of the metadata group, local or remote.
 
 use crate::base::routing::{ProposeAnswer, Router, confirmed, propose_here};
-use crate::cluster::{Cluster, Rpc, read_proposal_answer};
-use crate::limits::{PROPOSE_RETRY_WAIT, PROPOSE_WAIT_MAX};
+use crate::cluster::{Cluster, LeaderRequest, Rpc, read_proposal_answer};
+use crate::limits::PROPOSE_WAIT_MAX;
 use bytes::Bytes;
-use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::shard::ShardError;
+use laminarmq_replica::{GroupId, LogIndex};
 use std::future::Future;
 use std::pin::Pin;
-use tokio::time::timeout;
 
 /// Resolves to the log index of a command once it is committed.
 type Committed = Pin<Box<dyn Future<Output = ProposeAnswer> + Send>>;
@@ -28,44 +28,36 @@ impl Proposer<'_> {
             let answer = propose_here(self.router, command).await?;
             return Ok(Box::pin(confirmed(answer)));
         };
-        // Retries until there is a leader. A node that is not the leader has not accepted the command, so a
-        // retry cannot duplicate it.
-        let mut leaders = cluster.leaders.changes();
-        let persist = async {
-            loop {
-                leaders.mark_unchanged();
-                match self.propose_once(cluster, command.clone()).await {
-                    Err(ShardError::NotLeader | ShardError::NotAvailable) => {
-                        // The known leader may have just lost its leadership. The new one is learned soon.
-                        let _ = timeout(PROPOSE_RETRY_WAIT, leaders.changed()).await;
-                    }
-                    result => return result,
-                }
-            }
-        };
-        let result = timeout(PROPOSE_WAIT_MAX, persist).await;
-        let result = result.unwrap_or(Err(ShardError::NotLeader));
+        let router = self.router;
+        let proposal = Proposal { router, command };
+        let result = cluster.ask_leader(&proposal, PROPOSE_WAIT_MAX).await;
         Ok(Box::pin(async { result }))
-    }
-
-    async fn propose_once(&self, cluster: &Cluster, command: Bytes) -> ProposeAnswer {
-        let leader = cluster.leaders.node(METADATA_GROUP);
-        match leader.ok_or(ShardError::NotLeader)? {
-            here if here == cluster.me => {
-                confirmed(propose_here(self.router, command).await?).await
-            }
-            there => propose_there(cluster, there, command).await,
-        }
     }
 }
 
-async fn propose_there(cluster: &Cluster, leader: NodeId, command: Bytes) -> ProposeAnswer {
-    match cluster.call(leader, Rpc::Propose, command).await {
-        Ok(answer) => read_proposal_answer(&answer).unwrap_or(Err(ShardError::Unconfirmed)),
-        Err(error) if error.had_no_effect() => Err(ShardError::NotLeader),
-        Err(error) => {
-            tracing::warn!(%error, "the outcome of a metadata change is unknown");
-            Err(ShardError::Unconfirmed)
-        }
+struct Proposal<'a> {
+    router: &'a Router,
+    command: Bytes,
+}
+
+impl LeaderRequest for Proposal<'_> {
+    type Response = LogIndex;
+
+    const RPC: Rpc = Rpc::Propose;
+
+    fn group(&self) -> GroupId {
+        METADATA_GROUP
+    }
+
+    fn encode(&self) -> Bytes {
+        self.command.clone()
+    }
+
+    fn decode_response(bytes: Bytes) -> Option<ProposeAnswer> {
+        read_proposal_answer(&bytes)
+    }
+
+    async fn serve(&self) -> ProposeAnswer {
+        confirmed(propose_here(self.router, self.command.clone()).await?).await
     }
 }

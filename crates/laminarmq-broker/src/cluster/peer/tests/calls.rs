@@ -113,3 +113,61 @@ async fn each_call_failure_has_its_own_error() {
     assert_eq!(lost.await.unwrap(), Err(CallError::Lost));
     assert_eq!(b.inbox.at_work.load(Ordering::Relaxed), 0);
 }
+
+/// Waits until `to` has accepted this many connections of `from`, and `from` has opened them.
+async fn connected(from: &TestNode, to: &TestNode, lanes: u64) {
+    // Each connection starts with a ping, which is sent after its queue is opened.
+    until(|| to.counts(from.id).frames_received >= lanes).await;
+    assert_eq!(to.counts(from.id).links_accepted, lanes);
+}
+
+#[tokio::test]
+async fn forwarded_requests_take_the_live_lane_until_their_own_is_opened() {
+    let (a, b) = (node(1).await, node(2).await);
+    a.link(&[&b]).await;
+    connected(&a, &b, 2).await;
+    let answer = a.peers.forward(b.id, ECHO, "x".into(), LONG).await;
+    assert_eq!(answer, Ok("x".into()));
+    assert_eq!(b.counts(a.id).links_accepted, 2);
+}
+
+#[tokio::test]
+async fn forwarded_requests_do_not_take_the_places_of_other_calls() {
+    let one_call = || PeerLimits {
+        calls: 1,
+        forwards: 1,
+        ..quick()
+    };
+    let a = node_with(1, 0, CLUSTER, one_call()).await;
+    let b = node_with(2, 0, CLUSTER, one_call()).await;
+    a.peers.open_forward_lane();
+    a.link(&[&b]).await;
+    connected(&a, &b, 3).await;
+    assert_eq!(a.counts(b.id).links_opened, 2, "alerts rely on this metric");
+    let (peers, to) = (a.peers.clone(), b.id);
+    let waiting = tokio::spawn(async move { peers.forward(to, NEVER, Bytes::new(), LONG).await });
+    until(|| b.inbox.at_work.load(Ordering::Relaxed) == 1).await;
+    let answer = a.peers.forward(b.id, ECHO, Bytes::new(), LONG).await;
+    assert_eq!(answer, Err(CallError::Busy));
+    let answer = a.peers.call(b.id, ECHO, Bytes::new(), LONG).await;
+    assert_eq!(answer, Ok(Bytes::new()));
+    b.peers.stop().await;
+    assert_eq!(waiting.await.unwrap(), Err(CallError::Lost));
+}
+
+#[tokio::test]
+async fn forwarded_requests_pass_a_blocked_live_lane() {
+    let limits = PeerLimits {
+        deliver_wait: LONG,
+        ..quick()
+    };
+    let (a, b) = (node(1).await, node_with(2, 0, CLUSTER, limits).await);
+    a.peers.open_forward_lane();
+    a.link(&[&b]).await;
+    connected(&a, &b, 3).await;
+    *b.inbox.full.lock().unwrap() = Some(GroupId(5));
+    a.peers.send(b.id, append(Lane::Live, 1, 10));
+    until(|| b.counts(a.id).frames_received == 4).await;
+    let answer = a.peers.forward(b.id, ECHO, "x".into(), LONG / 6).await;
+    assert_eq!((answer, b.received_len()), (Ok("x".into()), 0));
+}

@@ -9,7 +9,7 @@ async fn messages_arrive_unchanged_and_in_order_per_lane() {
     a.link(&[&b]).await;
     let mut sent = [Vec::new(), Vec::new()];
     for index in 1..=1000 {
-        for (lane, sent) in Lane::BOTH.into_iter().zip(&mut sent) {
+        for (lane, sent) in [Lane::Live, Lane::Bulk].into_iter().zip(&mut sent) {
             let length = usize::try_from(index % 17 * 100).unwrap();
             let message = append(lane, index, length);
             a.peers.send(b.id, message.clone());
@@ -17,7 +17,7 @@ async fn messages_arrive_unchanged_and_in_order_per_lane() {
         }
     }
     until(|| b.received_len() == 2000).await;
-    for (lane, sent) in Lane::BOTH.into_iter().zip(sent) {
+    for (lane, sent) in [Lane::Live, Lane::Bulk].into_iter().zip(sent) {
         let mut received = b.received();
         received.retain(|(_, envelope)| envelope.lane == lane);
         assert!(received == sent, "{lane:?}");
