@@ -49,6 +49,12 @@ counts! {
     drains: "drains requested",
     /// Counted on each node that applies them.
     rejected_commands: "commands that a guard rejected",
+    /// Requests to the leader of a partition, and their responses.
+    forwards_lost: "forwarded requests lost",
+    /// As above.
+    forwards_repeated: "forwarded requests duplicated",
+    /// As above.
+    forwards_late: "forwarded requests very late",
     /// Nodes that stopped because they were removed.
     removed_nodes: "nodes that stopped after their removal",
     /// Nodes that never returned.
@@ -266,6 +272,9 @@ impl Counts {
             (self.joins, "joins"),
             (self.drains, "drains"),
             (self.rejected_commands, "rejected commands"),
+            (self.forwards_lost, "lost forwarded requests"),
+            (self.forwards_repeated, "duplicated forwarded requests"),
+            (self.forwards_late, "late forwarded requests"),
             (self.removed_nodes, "removed nodes"),
             (self.lost_nodes, "lost nodes"),
             (self.moved_replicas, "moved replicas"),

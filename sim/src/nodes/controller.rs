@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use laminarmq_core::cluster::NodeLiveness;
 use laminarmq_core::groups::{Coordinator, CoordinatorConfig};
 use laminarmq_core::host::{self, LogEvent};
@@ -162,21 +161,6 @@ impl World {
                 directory.epochs.older_copy_of,
             );
         Replica::open(config, log, saved, Box::new(random)).map_err(|error| error.to_string())
-    }
-
-    /// Sends a metadata command to the nodes that `from` reaches. Only a leader accepts it.
-    pub(super) fn propose(&mut self, from: NodeId, command: &Bytes, reply: Requester) {
-        for to in self.others(from).into_iter().chain([from]) {
-            if self.reaches(from, to)
-                && let Some(engine) = &mut self.node(to).engine
-            {
-                engine.inputs.push(Input::Command {
-                    group: METADATA_GROUP,
-                    command: command.clone(),
-                    reply,
-                });
-            }
-        }
     }
 
     pub(super) fn register(&mut self, id: NodeId) {

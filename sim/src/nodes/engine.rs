@@ -16,6 +16,7 @@ use laminarmq_core::wall_clock::Reading;
 use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
 
+use super::forwarding::Body;
 use super::groups::GroupCall;
 use super::topics::Call;
 use super::world::{Event, Local, World, number};
@@ -355,18 +356,8 @@ impl World {
                     result,
                 },
             )?,
-            (Requester::Controller(node, lifetime), Ok(index))
-                if self.is_running(node, lifetime) =>
-            {
-                self.running(node).registered_at.get_or_insert(index);
-            }
-            (Requester::Bootstrap(node, lifetime, incarnation), Ok(_))
-                if self.is_running(node, lifetime) =>
-            {
-                self.node(node)
-                    .bootstrap
-                    .iter_mut()
-                    .for_each(|it| it.registered(incarnation));
+            (Requester::Controller(node, _) | Requester::Bootstrap(node, ..), Ok(index)) => {
+                self.forward(id, node, &Body::Committed(requester, index));
             }
             _ => {}
         }
@@ -394,14 +385,10 @@ impl World {
     ) -> Result<T, Broken> {
         let now = self.now(id, Canary::ExpiredOffsets);
         let (engine, mut outputs) = (self.running(id), Vec::new());
-        let result = work(
-            engine
-                .coordinators
-                .get_mut(&group)
-                .expect("it is opened with its partition"),
-            now,
-            &mut outputs,
-        );
+        let coordinator = engine.coordinators.get_mut(&group);
+        let coordinator = coordinator.expect("it is opened with its partition");
+        coordinator.set_level(engine.metadata.state().level());
+        let result = work(coordinator, now, &mut outputs);
         for (call, answer) in engine.submit(group, outputs) {
             self.answered(call, answer)?;
         }

@@ -11,6 +11,7 @@ mod disks;
 mod engine;
 mod faults;
 mod flusher;
+mod forwarding;
 mod groups;
 mod membership;
 mod operator;

@@ -59,7 +59,10 @@ impl World {
             heartbeats += u64::from(matches!(event, Event::Heartbeat { .. }));
             if matches!(
                 event,
-                Event::Local(..) | Event::Deliver(_) | Event::Heartbeat { .. }
+                Event::Local(..)
+                    | Event::Deliver(_)
+                    | Event::Forwarded(_)
+                    | Event::Heartbeat { .. }
             ) {
                 self.handle(event)?;
             }

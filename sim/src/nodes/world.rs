@@ -15,6 +15,7 @@ use laminarmq_replica::{DiskJob, GroupId, MembershipAt};
 use super::directory::Directory;
 use super::disks::{Hang, LastHang};
 use super::engine::Engine;
+use super::forwarding::Forwarded;
 use super::groups::GroupClients;
 use super::topics::TopicClients;
 use crate::checkers::{Broken, Leaders};
@@ -37,6 +38,7 @@ pub(super) enum Event {
     /// For the process of a node that has this lifetime.
     Local(NodeId, u64, Local),
     Deliver(Box<Envelope>),
+    Forwarded(Box<Forwarded>),
     Heartbeat {
         from: NodeId,
         to: NodeId,
@@ -237,6 +239,7 @@ impl World {
             }
             Event::Local(..) => {}
             Event::Deliver(envelope) => self.deliver(envelope),
+            Event::Forwarded(forwarded) => self.on_forwarded(*forwarded),
             Event::Heartbeat { from, to } => self
                 .engine(to)
                 .into_iter()
