@@ -19,7 +19,7 @@ pub(crate) fn memory(len: usize) -> u64 {
 }
 
 /// APIs that follow the others, so that these keep their numbers in the inputs of the corpus.
-const LATER: [ApiKey; 23] = [
+const LATER: [ApiKey; 28] = [
     ApiKey::SaslHandshake,
     ApiKey::DescribeAcls,
     ApiKey::CreateAcls,
@@ -43,6 +43,11 @@ const LATER: [ApiKey; 23] = [
     ApiKey::SaslAuthenticate,
     ApiKey::AlterClientQuotas,
     ApiKey::AlterUserScramCredentials,
+    ApiKey::AddPartitionsToTxn,
+    ApiKey::AddOffsetsToTxn,
+    ApiKey::EndTxn,
+    ApiKey::WriteTxnMarkers,
+    ApiKey::TxnOffsetCommit,
 ];
 
 /// Every API of the codec.

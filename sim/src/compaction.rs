@@ -65,7 +65,14 @@ impl Compacting {
             memory: 1 << 20,
             secret: [1, 2],
         };
-        let pass = Pass::begin(&segments, &backlog, None, rules, &mut |_| true)?;
+        let pass = Pass::begin(
+            &segments,
+            replica.abort_search(),
+            &backlog,
+            None,
+            rules,
+            &mut |_| true,
+        )?;
         segments.truncate(pass.segments());
         Ok(Self {
             pass,

@@ -23,7 +23,7 @@ struct Arguments {
     /// single: one node, with a power loss at every sync. trio: three replicas, with all faults. nodes: whole nodes.
     /// membership: whole nodes that join and leave, and partitions that move. corruption: trio with many corrupt files.
     /// disks: nodes with corrupt files and disks that hang. journal: nodes with many partitions, whose logs are checked after each
-    /// crash. journal-syncs: the same with a power loss at every sync of one node.
+    /// crash. journal-syncs: the same with a power loss at every sync of one node. transactions: nodes with transactional producers.
     #[arg(long, default_value_t = Scenario::Trio)]
     scenario: Scenario,
     /// A fault outside of the model, which must be detected; an unknown name prints the list.
@@ -102,6 +102,7 @@ fn simulate(arguments: &Arguments, out: &mut impl Write) -> io::Result<u64> {
             Scenario::Corruption | Scenario::Disks => {
                 counts.missing_with_damage(arguments.scenario)
             }
+            Scenario::Transactions => counts.missing_with_transactions(),
             Scenario::Journal | Scenario::JournalSyncs => counts.missing_with_journal(),
             _ => counts.missing(),
         };

@@ -55,6 +55,26 @@ counts! {
     forwards_repeated: "forwarded requests duplicated",
     /// As above.
     forwards_late: "forwarded requests very late",
+    /// Acknowledged commits of transactions.
+    commits: "transactions committed",
+    /// Acknowledged aborts.
+    aborts: "transactions aborted",
+    /// Transactions whose id another producer took before their commit.
+    fenced_transactions: "transactions fenced",
+    /// Producers that got a new id because their epochs were used up.
+    rotations: "producer ids rotated",
+    /// Requests of transactional producers that were delayed by up to two seconds.
+    late_requests: "late requests of transactions",
+    /// Questions of partitions about transactions that were still open.
+    resolutions: "open transactions checked by their partitions",
+    /// Records that a consumer has skipped.
+    aborted_reads: "aborted records fetched",
+    /// Fetches that have searched the log for aborted transactions.
+    abort_searches: "searches for aborted transactions",
+    /// Offsets of transactions that were read.
+    stable_offsets: "stable offsets read",
+    /// Reads of offsets that an open transaction has held back.
+    unstable_offsets: "unstable offsets read",
     /// Nodes that stopped because they were removed.
     removed_nodes: "nodes that stopped after their removal",
     /// Nodes that never returned.
@@ -223,6 +243,24 @@ impl Counts {
         all.into_iter()
             .filter_map(|(count, words)| (count == 0).then_some(words))
             .collect()
+    }
+
+    /// As [`Self::missing`], for [`Scenario::Transactions`].
+    #[must_use]
+    pub fn missing_with_transactions(&self) -> Vec<&'static str> {
+        let all = [
+            (self.commits, "commits"),
+            (self.fenced_transactions, "fenced transactions"),
+            (self.rotations, "rotations of producer ids"),
+            (self.late_requests, "late requests"),
+            (self.resolutions, "checks of open transactions"),
+            (self.aborted_reads, "aborted records"),
+            (self.abort_searches, "searches for aborts"),
+            (self.unstable_offsets, "unstable offsets"),
+            (self.forwards_lost, "lost forwarded requests"),
+            (self.forwards_repeated, "duplicated forwarded requests"),
+        ];
+        all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
     }
 
     /// As [`Self::missing`], for [`Scenario::Nodes`].

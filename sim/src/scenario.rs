@@ -34,6 +34,9 @@ pub enum Scenario {
     Disks,
     /// As [`Self::Membership`], with more partitions, small and large batches, and a check of each log after each crash.
     Journal,
+    /// Whole nodes with transactional producers. A quarter of the seeds each has the faults of [`Self::Nodes`] and of
+    /// [`Self::Disks`], and half of them those of [`Self::Membership`].
+    Transactions,
     /// A short run of [`Self::Journal`], repeated with a power loss at every sync of the first node.
     JournalSyncs,
 }
@@ -274,6 +277,14 @@ pub fn run(options: &Options) -> Outcome {
             crate::nodes::run(&plan, options)
         }
         Scenario::Single => single(&plan),
+        Scenario::Transactions => crate::nodes::run(
+            &Plan {
+                faults_millis: 30_000,
+                corrupts: options.seed % 4 == 3,
+                ..plan
+            },
+            options,
+        ),
         Scenario::Journal => crate::nodes::run(
             &Plan {
                 faults_millis: 25_000,
@@ -388,6 +399,7 @@ impl fmt::Display for Scenario {
             Self::Corruption => "corruption",
             Self::Disks => "disks",
             Self::Journal => "journal",
+            Self::Transactions => "transactions",
             Self::JournalSyncs => "journal-syncs",
         })
     }
@@ -405,9 +417,10 @@ impl FromStr for Scenario {
             "corruption" => Ok(Self::Corruption),
             "disks" => Ok(Self::Disks),
             "journal" => Ok(Self::Journal),
+            "transactions" => Ok(Self::Transactions),
             "journal-syncs" => Ok(Self::JournalSyncs),
             other => Err(format!(
-                "unknown scenario {other:?}; the scenarios are single, trio, nodes, membership, corruption, disks, journal and journal-syncs"
+                "unknown scenario {other:?}; the scenarios are single, trio, nodes, membership, corruption, disks, journal, journal-syncs and transactions"
             )),
         }
     }

@@ -350,6 +350,12 @@ fn crash_with_a_journal_keeps_persisted_entries() {
 }
 
 #[test]
+fn transactions_are_atomic_isolated_and_end() {
+    let counts = all_fine(Scenario::Transactions, 1..5);
+    assert_eq!(counts.missing_with_transactions(), Vec::<&str>::new());
+}
+
+#[test]
 fn second_of_two_nodes_loses_its_copies_without_a_vote() {
     // Every eighth seed has two nodes.
     let mut pairs = (16..160).step_by(8);

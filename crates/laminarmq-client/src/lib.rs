@@ -61,6 +61,7 @@ mod security_tests;
 mod session;
 mod sizes;
 mod throttle;
+mod transactions;
 mod transport;
 mod versions;
 
@@ -87,6 +88,7 @@ pub use producer::{Unwritten, Written};
 pub use reassignments::Moves;
 pub use security::{Login, SecretSource, Security, Tls};
 pub use throttle::Throttle;
+pub use transactions::OpenTransactions;
 pub use transport::{BrokerAddress, exchange_frame};
 
 /// The client id in requests.

@@ -58,6 +58,8 @@ pub enum Feature {
     InterleavedCheckpoints,
     /// A connection between nodes for forwarded requests.
     ForwardLane,
+    /// Transactions: their topic, their entries in partitions, their offsets in groups, and their requests between nodes.
+    Transactions,
 }
 
 impl Feature {
@@ -79,7 +81,9 @@ impl Feature {
             | Self::Repair => FeatureLevel(6),
             Self::Security => FeatureLevel(7),
             Self::Journal => FeatureLevel(8),
-            Self::InterleavedCheckpoints | Self::ForwardLane => FeatureLevel(9),
+            Self::InterleavedCheckpoints | Self::ForwardLane | Self::Transactions => {
+                FeatureLevel(9)
+            }
         }
     }
 }

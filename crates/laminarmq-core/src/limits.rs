@@ -207,3 +207,40 @@ pub const ELECTION_TICKS: u32 = laminarmq_replica::ELECTION_TICKS;
 /// Minimum time for which a quiesced (idle) group sends no heartbeats, in ticks: 2 s. The maximum is half
 /// as much more. Then the leader proposes quiescence again.
 pub const QUIESCE_TICKS: u32 = 20;
+
+/// Maximum length of a transactional id, in bytes.
+pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 1024;
+
+/// Maximum of a producer's `transaction.timeout.ms`. It is the default of Flink.
+pub const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
+
+/// A transactional id without an open transaction is forgotten after this time without a request. The same as in Kafka.
+pub const TRANSACTIONAL_ID_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Maximum number of partitions in a transaction.
+pub const TRANSACTION_PARTITIONS_MAX: usize = 10_000;
+
+/// Maximum memory for the transactional ids of one partition of `__transaction_state`, in bytes.
+pub const TRANSACTION_STATE_BYTES_MAX: u64 = 128 << 20;
+
+/// The highest epoch that a producer gets. The one after it is left for fencing that producer.
+pub const PRODUCER_EPOCH_MAX: i16 = i16::MAX - 1;
+
+/// Maximum number of requests that wait at a transaction coordinator.
+pub const TRANSACTION_REQUESTS_MAX: usize = 16_384;
+
+/// Maximum time that a request waits for the markers of the previous transaction. Then the client retries.
+pub const TRANSACTION_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Interval at which a marker is sent until its partition has confirmed it.
+pub const MARKER_RETRY: Duration = Duration::from_secs(2);
+
+/// Interval at which a partition checks its transactions and the requests that wait for their coordinators.
+pub const TRANSACTION_SWEEP: Duration = Duration::from_secs(2);
+
+/// The same in ticks.
+pub const TRANSACTION_SWEEP_TICKS: u32 = 20;
+
+/// Number of sweeps after which a request no longer waits for the coordinator. It is also the interval at which a partition asks
+/// the coordinators about its open transactions.
+pub const TRANSACTION_SWEEPS_MAX: u32 = 3;

@@ -337,7 +337,7 @@ apis! {
     Metadata: MetadataRequest => MetadataResponse, 0..=12, flexible from 9, listed from 0;
     OffsetCommit: OffsetCommitRequest => OffsetCommitResponse, 2..=9, flexible from 8, listed from 2;
     OffsetFetch: OffsetFetchRequest => OffsetFetchResponse, 1..=9, flexible from 6, listed from 1;
-    FindCoordinator: FindCoordinatorRequest => FindCoordinatorResponse, 0..=4, flexible from 3, listed from 0;
+    FindCoordinator: FindCoordinatorRequest => FindCoordinatorResponse, 0..=6, flexible from 3, listed from 0;
     JoinGroup: JoinGroupRequest => JoinGroupResponse, 0..=9, flexible from 6, listed from 0;
     Heartbeat: HeartbeatRequest => HeartbeatResponse, 0..=4, flexible from 4, listed from 0;
     LeaveGroup: LeaveGroupRequest => LeaveGroupResponse, 0..=5, flexible from 4, listed from 0;
@@ -349,8 +349,13 @@ apis! {
     CreateTopics: CreateTopicsRequest => CreateTopicsResponse, 2..=7, flexible from 5, listed from 2;
     DeleteTopics: DeleteTopicsRequest => DeleteTopicsResponse, 1..=6, flexible from 4, listed from 1;
     DeleteRecords: DeleteRecordsRequest => DeleteRecordsResponse, 0..=2, flexible from 2, listed from 0;
-    InitProducerId: InitProducerIdRequest => InitProducerIdResponse, 0..=4, flexible from 2, listed from 0;
+    InitProducerId: InitProducerIdRequest => InitProducerIdResponse, 0..=5, flexible from 2, listed from 0;
     OffsetForLeaderEpoch: OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse, 2..=4, flexible from 4, listed from 2;
+    AddPartitionsToTxn: AddPartitionsToTxnRequest => AddPartitionsToTxnResponse, 0..=3, flexible from 3, listed from 0;
+    AddOffsetsToTxn: AddOffsetsToTxnRequest => AddOffsetsToTxnResponse, 0..=4, flexible from 3, listed from 0;
+    EndTxn: EndTxnRequest => EndTxnResponse, 0..=5, flexible from 3, listed from 0;
+    WriteTxnMarkers: WriteTxnMarkersRequest => WriteTxnMarkersResponse, 1..=1, flexible from 1, listed from 1;
+    TxnOffsetCommit: TxnOffsetCommitRequest => TxnOffsetCommitResponse, 0..=5, flexible from 3, listed from 0;
     DescribeAcls: DescribeAclsRequest => DescribeAclsResponse, 1..=3, flexible from 2, listed from 1;
     CreateAcls: CreateAclsRequest => CreateAclsResponse, 1..=3, flexible from 2, listed from 1;
     DeleteAcls: DeleteAclsRequest => DeleteAclsResponse, 1..=3, flexible from 2, listed from 1;

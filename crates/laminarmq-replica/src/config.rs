@@ -86,6 +86,8 @@ pub struct ReplicaConfig {
     /// Whether the group has a state machine. If so, every committed command is returned again
     /// after opening, from the start of the log.
     pub state_machine: bool,
+    /// Whether consumers see the log of that state machine as empty.
+    pub hides_commands: bool,
     /// The leader rolls the write segment at this size in bytes. At least [`SEGMENT_BYTES_MIN`];
     /// default 1 GiB.
     pub segment_bytes: u64,
@@ -184,6 +186,7 @@ impl ReplicaConfig {
             flush: Flush::Sync,
             journal_name: None,
             state_machine: false,
+            hides_commands: false,
             segment_bytes: 1 << 30,
             entry_bytes_max: (1 << 20) + 12,
             uncommitted_bytes_max: 32 << 20,

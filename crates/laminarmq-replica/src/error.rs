@@ -77,6 +77,12 @@ pub enum OpenError {
 /// Why a proposal was rejected. A rejected proposal never reaches the log.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ProposeError {
+    /// The batch is of a transaction that is not open in this partition.
+    #[error("the transaction of the batch is not open")]
+    NoTransaction,
+    /// The partition has [`OPEN_TRANSACTIONS_MAX`](crate::OPEN_TRANSACTIONS_MAX) open transactions.
+    #[error("too many transactions are open")]
+    TooManyTransactions,
     /// Only the leader accepts proposals.
     #[error("not the leader")]
     NotLeader {

@@ -20,6 +20,8 @@ pub enum EntryKind {
     /// Replaces a batch or a checkpoint that compaction has removed. It has no bytes, and the offsets of the batch are skipped:
     /// the next batch states its own.
     Filler = 7,
+    /// Opens a transaction of a producer, before its first batch.
+    Begin = 8,
 }
 
 impl EntryKind {
@@ -34,6 +36,7 @@ impl EntryKind {
             5 => Some(Self::Command),
             6 => Some(Self::Producers),
             7 => Some(Self::Filler),
+            8 => Some(Self::Begin),
             _ => None,
         }
     }
@@ -50,10 +53,10 @@ impl EntryKind {
         Self::from_u8(number).is_some_and(Self::has_offsets)
     }
 
-    /// Whether a batch after this entry may skip offsets. A checkpoint can follow fillers if it came from a later leader that
-    /// had not removed it.
+    /// Whether a batch after this entry may skip offsets. A checkpoint or a begin can follow fillers if it came from a later
+    /// leader that had not removed it.
     pub(crate) const fn may_precede_gap(self) -> bool {
-        matches!(self, Self::Filler | Self::Producers)
+        matches!(self, Self::Filler | Self::Producers | Self::Begin)
     }
 
     /// The number on disk and in messages between replicas.
@@ -68,8 +71,17 @@ pub const FLAG_ROLL: u8 = 1;
 /// Entry flag: a batch of an idempotent producer. Only entries with this flag are read to rebuild
 /// the producer state when a log is opened.
 pub const FLAG_PRODUCER: u8 = 2;
+/// Entry flag: a batch of a transaction, other than its marker.
+pub const FLAG_TRANSACTION: u8 = 4;
+
+/// Entry flag: the marker that ends a transaction.
+pub const FLAG_MARKER: u8 = 8;
+
+/// Entry flag: a marker that aborts a transaction which was open in this partition.
+pub const FLAG_ABORT: u8 = 16;
+
 /// All known flags. Entries from peers with other flags are rejected.
-pub const FLAGS_KNOWN: u8 = FLAG_ROLL | FLAG_PRODUCER;
+pub const FLAGS_KNOWN: u8 = FLAG_ROLL | FLAG_PRODUCER | FLAG_TRANSACTION | FLAG_MARKER | FLAG_ABORT;
 
 #[cfg(test)]
 mod tests {
@@ -80,7 +92,7 @@ mod tests {
         for number in 0..=u8::MAX {
             match EntryKind::from_u8(number) {
                 Some(kind) => assert_eq!(kind.as_u8(), number),
-                None => assert!(!(1..=7).contains(&number)),
+                None => assert!(!(1..=8).contains(&number)),
             }
         }
     }

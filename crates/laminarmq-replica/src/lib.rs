@@ -45,6 +45,7 @@ mod replica;
 mod state;
 mod tail_cache;
 mod terms;
+mod transactions;
 mod trim;
 mod types;
 mod unwritten;
@@ -59,7 +60,9 @@ pub use directory::{DirectoryEpoch, DirectoryOrigin, DirectoryState, EpochReply}
 pub use effects::{Appended, Committed, DropReason, Effects, Leadership};
 pub use error::{DiscardError, Fatal, FetchError, OpenError, PeerError, ProposeError, TrimError};
 pub use jobs::{DiskJob, JobDone};
-pub use kind::{EntryKind, FLAG_PRODUCER, FLAG_ROLL, FLAGS_KNOWN};
+pub use kind::{
+    EntryKind, FLAG_ABORT, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, FLAG_TRANSACTION, FLAGS_KNOWN,
+};
 pub use losses::Corruption;
 pub use membership::{
     MEMBERS_MAX, MemberStep, Membership, MembershipAt, MembershipChange, MembershipError,
@@ -71,14 +74,17 @@ pub use message::{
 pub use persist_job::{PersistDone, PersistId, PersistJob, PersistStep};
 pub use producers::{PRODUCERS_BYTES_MAX, PRODUCERS_MAX};
 pub use replica::{
-    AbortedTransaction, Damage, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation,
-    OFFSETS_PER_COMMAND, OffsetAnswer, OffsetQuery, OffsetSearch, PeerProgress, Piece,
-    ProducerDescription, Proposed, Replica, ReplicaDescription, Sendable, TrimProposed,
-    command_offsets,
+    Damage, FetchPlan, FetchQuery, FileRange, FoundOffset, Isolation, OFFSETS_PER_COMMAND,
+    OffsetAnswer, OffsetQuery, OffsetSearch, PeerProgress, Piece, ProducerDescription, Proposed,
+    Replica, ReplicaDescription, Sendable, TrimProposed, command_offsets,
 };
 pub use state::{
     GroupState, LogStart, RaftStateFile, StateDir, StateError, StateFs, StateRecovery,
     StateWriteError,
+};
+pub use transactions::{
+    AbortSearch, Aborted, AbortedTransaction, Ending, OPEN_TRANSACTIONS_MAX, OpenTransaction,
+    Transaction,
 };
 pub use trim::TrimTo;
 pub use types::{GroupId, LogIndex, Offset, RandomSource, ReplicaId, Term, Token};

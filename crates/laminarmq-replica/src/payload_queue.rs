@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use laminarmq_kafka::batch::{BatchHeader, CheckedBatch};
 
-use crate::{EntryKind, LogIndex, LogPoint, Offset, Payload, Term, Token};
+use crate::{Ending, EntryKind, LogIndex, LogPoint, Offset, Payload, Term, Token};
 
 /// The payload of an entry that is to be appended.
 #[derive(Debug)]
@@ -18,6 +18,8 @@ pub(crate) enum Waiting {
     Batch(Box<CheckedBatch>),
     /// A checkpoint of the producer state, created when its index is known.
     Checkpoint,
+    /// A marker, created when its offset is known.
+    Marker(Box<Ending>),
     /// Another entry that was proposed to this replica.
     Own(EntryKind, Payload),
     /// An entry received from the leader.
@@ -33,7 +35,7 @@ pub(crate) enum Waiting {
 impl Waiting {
     fn kind(&self) -> EntryKind {
         match self {
-            Self::Batch(_) => EntryKind::Data,
+            Self::Batch(_) | Self::Marker(_) => EntryKind::Data,
             Self::Checkpoint => EntryKind::Producers,
             Self::Own(kind, _) | Self::Sent { kind, .. } => *kind,
         }
@@ -42,7 +44,7 @@ impl Waiting {
     fn bytes(&self) -> u64 {
         match self {
             Self::Batch(batch) => batch.size() as u64,
-            Self::Checkpoint => 0,
+            Self::Checkpoint | Self::Marker(_) => 0,
             Self::Own(_, payload) | Self::Sent { payload, .. } => payload.len() as u64,
         }
     }

@@ -299,6 +299,7 @@ impl World {
     pub(super) fn are_clients_done(&self) -> bool {
         self.topics.producers.iter().all(|it| it.is_done)
             && self.groups.members.iter().all(|it| it.is_done)
+            && self.transactions.are_done()
     }
 
     /// Returns the reason unless the run may end: all clients have succeeded after the last fault, and all replicas have caught up.
@@ -312,6 +313,9 @@ impl World {
         if !self.are_clients_done() {
             return Some("a client has no acknowledgement".to_owned());
         }
+        if let Some(reason) = self.open_transaction() {
+            return Some(reason);
+        }
         self.replicated_groups(self.ids[0])
             .into_iter()
             .find_map(|(group, nodes)| {
@@ -324,6 +328,7 @@ impl World {
     }
 
     pub(super) fn finish(&mut self) -> Result<(), Broken> {
+        self.check_transactions()?;
         let stale_ticks = u64::from(2 * ELECTION_TICKS + NODE_TIMEOUT_TICKS + 1);
         let stale_micros =
             stale_ticks * TICK_MICROS_MAX + self.network.network_faults.longest_delay();

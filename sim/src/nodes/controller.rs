@@ -14,6 +14,7 @@ use laminarmq_core::metadata::{
 };
 use laminarmq_core::shard::{AssignedPartition, Input, Readiness, Shard};
 use laminarmq_core::topics::{DynamicConfigs, TopicDefaults, TopicSettings};
+use laminarmq_core::transactions;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConfig, ReplicaId};
 
@@ -28,6 +29,13 @@ use crate::scenario::Canary;
 
 /// Size of the commands between two checkpoints, and of their segments: small, so that a run has many.
 const CHECKPOINT_BYTES: u64 = 1_024;
+
+/// Producers get a new id every few epochs.
+const TRANSACTIONS: transactions::CoordinatorConfig = transactions::CoordinatorConfig {
+    state_bytes: 1 << 20,
+    checkpoint_bytes: 4 * CHECKPOINT_BYTES,
+    epoch_max: 3,
+};
 
 fn settings_of(topic: &Topic) -> TopicSettings {
     let resolved = DynamicConfigs::default().resolve(&topic.settings, TopicDefaults::default());
@@ -86,6 +94,7 @@ impl World {
             states,
             journal,
             coordinators: BTreeMap::new(),
+            transactions: None,
             liveness: NodeLiveness::new(id, self.nodes[&id].directory.book.registry.others(id)),
             confirmed: BTreeSet::new(),
             registered_at: None,
@@ -327,7 +336,12 @@ impl World {
             let mut config = replicas.partition_config(topic, placed, &settings);
             config.journal_name = Some(placed.group.to_string().into());
             config.tail_cache_bytes = self.random.pick(&[0, 3_000]);
-            if config.state_machine {
+            if config.hides_commands {
+                let coordinator = transactions::Coordinator::new(TRANSACTIONS, self.random_bytes());
+                self.running(id)
+                    .transactions
+                    .get_or_insert((placed.group, coordinator));
+            } else if config.state_machine {
                 let settings = CoordinatorConfig {
                     checkpoint_bytes: CHECKPOINT_BYTES,
                     ..CoordinatorConfig::default()

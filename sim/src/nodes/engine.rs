@@ -19,11 +19,13 @@ use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
 use super::forwarding::Body;
 use super::groups::GroupCall;
 use super::topics::Call;
+use super::transactions::Caller;
 use super::world::{Event, Local, World, number};
 use crate::checkers::Broken;
 use crate::disk::Disk;
 use crate::network::describe;
 use crate::scenario::Canary;
+use laminarmq_core::transactions;
 
 /// Ticks between two checks of retention, and between two attempts to register.
 const SECOND_TICKS: u64 = 10;
@@ -33,13 +35,25 @@ pub(super) struct Simulated;
 
 impl ShardTypeConfig for Simulated {
     type Env = Disk;
-    type AppendReply = Option<Call>;
+    type AppendReply = Option<AppendCall>;
     type ReadReply = Call;
     type LookupReply = ();
     type MeasureReply = ();
     type CommandReply = Requester;
     type TrimReply = Option<Call>;
     type ChangeReply = ();
+}
+
+/// Who waits for the result of an append.
+pub(super) enum AppendCall {
+    Plain(Call),
+    Transaction(Caller),
+}
+
+/// Who waits for the response of a group's coordinator.
+pub(super) enum GroupReply {
+    Member(GroupCall),
+    Transaction(Caller),
 }
 
 /// Who waits for the result of a command. A process is a node and its lifetime.
@@ -59,7 +73,8 @@ pub(super) struct Engine {
     pub(super) states: RaftStateFile<Disk>,
     pub(super) journal: Journal<Disk, Disk>,
     pub(super) metadata: MetadataMachine,
-    pub(super) coordinators: BTreeMap<GroupId, Coordinator<GroupCall>>,
+    pub(super) coordinators: BTreeMap<GroupId, Coordinator<GroupReply>>,
+    pub(super) transactions: Option<(GroupId, transactions::Coordinator<Caller>)>,
     pub(super) liveness: NodeLiveness,
     /// The nodes that have saved an epoch of this process.
     pub(super) confirmed: BTreeSet<NodeId>,
@@ -178,6 +193,7 @@ impl World {
         for group in engine.coordinators.keys().copied().collect::<Vec<_>>() {
             self.coordinate(id, group, Coordinator::tick)?;
         }
+        self.coordinate_transactions(id, transactions::Coordinator::tick);
         if ticks.is_multiple_of(HEARTBEAT_TICKS.into()) {
             for to in self.others(id) {
                 self.send(id, to, || Event::Heartbeat { from: id, to });
@@ -305,7 +321,12 @@ impl World {
             }
             Output::Proposed { reply, result } => self.proposed(id, reply, result)?,
             Output::Appended {
-                reply: Some(reply),
+                reply: Some(AppendCall::Transaction(caller)),
+                result,
+            } => self.on_appended(id, caller, result),
+            Output::Inquire(group, inquiry) => self.inquire(id, group, *inquiry),
+            Output::Appended {
+                reply: Some(AppendCall::Plain(reply)),
                 result: Ok(appended),
             } => self.acknowledged(reply, appended),
             Output::Appended {
@@ -370,6 +391,16 @@ impl World {
             METADATA_GROUP => self
                 .on_metadata_event(id, event)
                 .or_else(|error| self.failed(id, &error)),
+            group
+                if self
+                    .running(id)
+                    .transactions
+                    .as_ref()
+                    .is_some_and(|it| it.0 == group) =>
+            {
+                self.coordinate_transactions(id, |it, now, out| it.on_event(event, now, out))
+                    .expect("it has one")
+            }
             group => self.coordinate(id, group, |coordinator, now, out| {
                 coordinator.on_event(event, now, out)
             })?,
@@ -381,7 +412,7 @@ impl World {
         &mut self,
         id: NodeId,
         group: GroupId,
-        work: impl FnOnce(&mut Coordinator<GroupCall>, Now, &mut Vec<groups::Output<GroupCall>>) -> T,
+        work: impl FnOnce(&mut Coordinator<GroupReply>, Now, &mut Vec<groups::Output<GroupReply>>) -> T,
     ) -> Result<T, Broken> {
         let now = self.now(id, Canary::ExpiredOffsets);
         let (engine, mut outputs) = (self.running(id), Vec::new());
@@ -389,9 +420,16 @@ impl World {
         let coordinator = coordinator.expect("it is opened with its partition");
         coordinator.set_level(engine.metadata.state().level());
         let result = work(coordinator, now, &mut outputs);
-        for (call, answer) in engine.submit(group, outputs) {
-            self.answered(call, answer)?;
+        let inquiries = coordinator.take_inquiries();
+        for (reply, answer) in engine.submit(group, outputs) {
+            match reply {
+                GroupReply::Member(call) => self.answered(call, answer)?,
+                GroupReply::Transaction(caller) => self.on_offsets(id, caller, answer)?,
+            }
         }
+        inquiries
+            .into_iter()
+            .for_each(|it| self.inquire(id, group, it));
         Ok(result)
     }
 }

@@ -6,9 +6,11 @@ use laminarmq_core::shard::Input;
 use laminarmq_replica::{GroupId, LogIndex};
 
 use super::engine::Requester;
+use super::transactions::Message;
 use super::world::{Event, World, number};
+use crate::checkers::Broken;
 
-/// A request or a response on its way from one node to another.
+/// A request or a response in flight from one node to another.
 #[derive(Clone)]
 pub(super) struct Forwarded {
     from: NodeId,
@@ -24,6 +26,7 @@ pub(super) enum Body {
     Propose(Bytes, Requester),
     /// The command was committed.
     Committed(Requester, LogIndex),
+    Transaction(Message),
 }
 
 impl World {
@@ -50,7 +53,8 @@ impl World {
             body: body.clone(),
         };
         if from == to {
-            return self.on_forwarded(forwarded);
+            // It passes the queues of the process, but not the network.
+            return self.within(1, Event::Forwarded(Box::new(forwarded)));
         }
         let (now, late) = (self.clock.now(), self.counts.late);
         let arrivals = self
@@ -73,9 +77,9 @@ impl World {
             lifetime,
             body,
         }: Forwarded,
-    ) {
+    ) -> Result<(), Broken> {
         if !self.is_running(to, lifetime) || self.network.is_blocked(number(from), number(to)) {
-            return;
+            return Ok(());
         }
         match body {
             Body::Propose(command, reply) => {
@@ -98,6 +102,8 @@ impl World {
                 bootstrap.for_each(|it| it.registered(incarnation));
             }
             Body::Committed(..) => {}
+            Body::Transaction(message) => self.on_message(from, to, message)?,
         }
+        Ok(())
     }
 }

@@ -9,6 +9,7 @@ use laminarmq_core::groups::{
 use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_kafka::Uuid;
 
+use super::engine::GroupReply;
 use super::world::{Event, World};
 use crate::checkers::Broken;
 use crate::clock::Time;
@@ -121,7 +122,7 @@ impl World {
         );
         let name = if member == ALONE { "alone" } else { "members" };
         self.coordinate(id, group, |coordinator, now, out| {
-            coordinator.handle(name, request, call, now, out);
+            coordinator.handle(name, request, GroupReply::Member(call), now, out);
         })
     }
 

@@ -1,8 +1,8 @@
 //! Whole nodes. Shards, the metadata, group coordinators, and the decisions at a start are those of `laminarmq-core`; this module
 //! moves messages, bytes and time, as the broker does.
 //!
-//! Raft messages and heartbeats pass the faulty network. Other requests between nodes take no time, and need both directions of it.
-//! Requests of clients take no time either. All topics have `flush=sync`.
+//! Raft messages, heartbeats and requests to the leader of a partition pass the faulty network. Other requests between nodes take no
+//! time, and need both directions of it. Most requests of clients take no time either. All topics have `flush=sync`.
 
 mod checks;
 mod controller;
@@ -19,6 +19,7 @@ mod promises;
 mod startup;
 mod topics;
 mod traffic;
+mod transactions;
 mod world;
 
 pub(crate) use traffic::{REST_SECONDS, Traffic, measure};

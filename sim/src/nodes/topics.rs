@@ -4,11 +4,13 @@ use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{Command, CreatePolicy, NewTopic, plan_create};
 use laminarmq_core::shard::{Ack, Append, Appended, Input, Read, ReadFrom};
-use laminarmq_core::topics::{GROUPS_TOPIC, TopicDefaults};
+use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, TopicDefaults, is_internal};
 use laminarmq_kafka::Uuid;
 use laminarmq_kafka::batch::Compression;
 use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset, TrimTo};
 
+use super::engine::AppendCall;
+use super::transactions::{OUTPUT_PARTITIONS, OUTPUTS};
 use super::world::{Changes, DAY_MS, Event, START_MS, World, number};
 use crate::checkers::Broken;
 use crate::consumer::records_of;
@@ -116,6 +118,14 @@ impl World {
         }
     }
 
+    fn partitions_of(&self, topic: &str) -> usize {
+        match topic {
+            TOPIC => self.topics.partitions.len(),
+            OUTPUTS => OUTPUT_PARTITIONS,
+            _ => 1,
+        }
+    }
+
     fn next_command(&mut self, id: NodeId) -> Option<Command> {
         let (new_id, choice) = (Uuid(self.random_bytes()()), self.random.below(8));
         let other = Some(self.random.pick(&["a", "b"])).filter(|_| !self.is_calm());
@@ -125,9 +135,10 @@ impl World {
                 level: FeatureLevel::SUPPORTED.0,
             });
         }
-        let missing = [TOPIC, GROUPS_TOPIC]
-            .into_iter()
-            .find(|name| state.topic(name).is_none());
+        let needed = [TOPIC, GROUPS_TOPIC, TRANSACTIONS_TOPIC, OUTPUTS];
+        let count = if self.transactions.len() > 0 { 4 } else { 2 };
+        let mut needed = needed.into_iter().take(count);
+        let missing = needed.find(|name| state.topic(name).is_none());
         let name = missing.or(other)?;
         let mut policy = CreatePolicy {
             node: id,
@@ -142,11 +153,7 @@ impl World {
             } else {
                 3
             },
-            default_partitions: if name == TOPIC {
-                u32::try_from(self.topics.partitions.len()).ok()?
-            } else {
-                1
-            },
+            default_partitions: u32::try_from(self.partitions_of(name)).ok()?,
             defaults: TopicDefaults::default(),
             partitions_max: 100,
         };
@@ -166,7 +173,7 @@ impl World {
             let requested = NewTopic {
                 name: name.to_owned(),
                 settings,
-                internal: name == GROUPS_TOPIC,
+                internal: is_internal(name),
                 ..NewTopic::default()
             };
             return Some(Command::CreateTopic(
@@ -252,7 +259,7 @@ impl World {
             batch,
             ack,
             roll_before_ms: None,
-            reply: Some(reply),
+            reply: Some(AppendCall::Plain(reply)),
         }));
     }
 

@@ -18,6 +18,7 @@ use super::engine::Engine;
 use super::forwarding::Forwarded;
 use super::groups::GroupClients;
 use super::topics::TopicClients;
+use super::transactions::{Late, TransactionClients};
 use crate::checkers::{Broken, Leaders};
 use crate::clock::{Clock, Time};
 use crate::disk::{Disk, DiskFaults};
@@ -53,6 +54,10 @@ pub(super) enum Event {
     Produce(usize),
     Consume,
     Member(usize),
+    Transact(usize),
+    /// A delayed request of a transactional producer arrives.
+    Late(Late),
+    ConsumeCommitted,
     Fault,
     CheckSettled,
 }
@@ -123,6 +128,8 @@ pub(super) struct World {
     pub(super) leaders: BTreeMap<GroupId, Leaders>,
     pub(super) topics: TopicClients,
     pub(super) groups: GroupClients,
+    /// Without producers, unless the scenario has transactions.
+    pub(super) transactions: TransactionClients,
     pub(super) fault_every_millis: u64,
     /// The end of the faults.
     pub(super) calm_at: Time,
@@ -167,6 +174,8 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
             (Changes::Redundant, 4),
         ]),
         Scenario::Journal | Scenario::JournalSyncs => (Changes::Any, 3),
+        Scenario::Transactions if plan.seed % 4 == 1 => (Changes::Any, 3),
+        Scenario::Transactions if plan.seed % 4 == 2 => (Changes::Redundant, 3),
         _ => (Changes::None, random.pick(&[3, 3, 3, 5])),
     };
     let mut world = World::new(plan, changes, founders, random);
@@ -175,6 +184,9 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
         world.checks_logs = true;
         world.topics = TopicClients::new(6, &[2, 2, 2, 2, 24]);
         world.fault_every_millis /= 3;
+    }
+    if options.scenario == Scenario::Transactions {
+        world.transactions = TransactionClients::new();
     }
     let first = world.nodes[&world.ids[0]].directory.root.clone();
     first.plan_cut(plan.cut_at);
@@ -221,6 +233,7 @@ impl World {
             leaders: BTreeMap::new(),
             topics: TopicClients::new(2, &[2]),
             groups: GroupClients::default(),
+            transactions: TransactionClients::default(),
             fault_every_millis: random.pick(if changes == Changes::None {
                 &[400, 900, 1_800]
             } else {
@@ -239,7 +252,7 @@ impl World {
             }
             Event::Local(..) => {}
             Event::Deliver(envelope) => self.deliver(envelope),
-            Event::Forwarded(forwarded) => self.on_forwarded(*forwarded),
+            Event::Forwarded(forwarded) => self.on_forwarded(*forwarded)?,
             Event::Heartbeat { from, to } => self
                 .engine(to)
                 .into_iter()
@@ -254,6 +267,9 @@ impl World {
             Event::Produce(producer) => self.produce(producer),
             Event::Consume => self.consume(),
             Event::Member(member) => self.send_as_member(member)?,
+            Event::Transact(instance) => self.transact(instance)?,
+            Event::Late(request) => self.deliver_request(request)?,
+            Event::ConsumeCommitted => self.consume_committed()?,
             Event::Fault => self.inject(),
             Event::CheckSettled => {
                 self.end_faults();
@@ -280,6 +296,8 @@ impl World {
             .map(Event::Start)
             .chain((0..self.topics.producers.len()).map(Event::Produce))
             .chain((0..self.groups.members.len()).map(Event::Member))
+            .chain((0..self.transactions.len()).map(Event::Transact))
+            .chain((self.transactions.len() > 0).then_some(Event::ConsumeCommitted))
             .chain([Event::Administer, Event::Consume, Event::Fault])
             .chain(
                 matches!(self.changes, Changes::Any | Changes::Redundant).then_some(Event::Operate),

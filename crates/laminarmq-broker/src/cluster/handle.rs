@@ -84,11 +84,8 @@ pub(crate) async fn join(
     let others = book.registry.others(config.node.0);
     let liveness = Arc::new(NodeLiveness::new(config.node.0, others.clone()));
     let (me, cluster_id) = (config.node.0, dir.meta().cluster_id.clone());
-    let own_address = config
-        .own_address()
-        .expect("the settings were checked")
-        .clone();
-    let nodes = KnownNodes::new(book, cluster_id, me, own_address, Arc::clone(&trust));
+    let address = config.own_address().expect("the settings were checked");
+    let nodes = KnownNodes::new(book, cluster_id, me, address.clone(), Arc::clone(&trust));
     let nodes = Arc::new(nodes);
     let (move_reports, reports) = mpsc::channel(MOVE_REPORTS_LEN);
     let inbox = Arc::new(PeerInbox {
@@ -102,6 +99,7 @@ pub(crate) async fn join(
         rooms: Arc::new(Rooms::new(others.into_iter())),
         slow_disks: Arc::default(),
         forwarded: Arc::default(),
+        transaction_requests: Arc::default(),
         client_addresses: Arc::new(ClientAddresses::new(me, clients)),
         budget: ReceiveBudget::new(limits.queue_bytes),
         time: dir.time(),
@@ -124,6 +122,7 @@ pub(crate) async fn join(
         move_reports,
         slow_disks: Arc::clone(&inbox.slow_disks),
         forwarded: Arc::clone(&inbox.forwarded),
+        transaction_requests: Arc::clone(&inbox.transaction_requests),
         peers: Peers::start(peer_config, env.clone(), Arc::clone(&inbox) as _),
         trust,
         key_files: Arc::new(starting.key_files),

@@ -8,9 +8,9 @@ use super::port_requests::PortRequests;
 use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
-    ClientAddresses, EpochReports, ForwardedHandler, KnownNodes, LeaderCache, PartitionLeader,
-    Rooms, Rpc, SlowDisks, decode_isrs, decode_leaders, end_offsets, leader_discovery,
-    proposal_answer, quorum, sizes,
+    ClientAddresses, EpochReports, ForwardedHandler, KnownNodes, LeaderCache, LeaderRequestHandler,
+    PartitionLeader, Rooms, Rpc, SlowDisks, decode_isrs, decode_leaders, end_offsets,
+    leader_discovery, proposal_answer, quorum, sizes,
 };
 use crate::base::routing::{
     MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here,
@@ -39,6 +39,7 @@ pub(super) struct PeerInbox {
     pub(super) rooms: Arc<Rooms>,
     pub(super) slow_disks: Arc<SlowDisks>,
     pub(super) forwarded: Arc<ForwardedHandler>,
+    pub(super) transaction_requests: Arc<LeaderRequestHandler>,
     pub(super) client_addresses: Arc<ClientAddresses>,
     pub(super) budget: ReceiveBudget,
     pub(super) time: Arc<Timekeeper>,
@@ -193,6 +194,9 @@ impl Inbox for PeerInbox {
             Some(Rpc::Forward) => {
                 let answer = self.forwarded.respond(bytes);
                 answer.unwrap_or_else(|| Box::pin(async { Bytes::new() }))
+            }
+            Some(rpc @ (Rpc::AskCoordinator | Rpc::Mark)) => {
+                self.transaction_requests.respond(rpc, bytes)
             }
             Some(Rpc::IgnoresCase) => {
                 let answer = ignores_case(self.directories.ignores_case);

@@ -71,8 +71,8 @@ pub(crate) use reports::offline::report as report_offline_replicas;
 pub(crate) use reports::slow_disk::report as report_slow_disk;
 pub(crate) use room::Rooms;
 pub(crate) use rpc::{
-    Rpc, decode_isrs, decode_leaders, encode_isrs, encode_leaders, proposal_answer,
-    read_proposal_answer,
+    LeaderRequestHandler, Rpc, decode_isrs, decode_leaders, encode_isrs, encode_leaders,
+    proposal_answer, read_proposal_answer,
 };
 pub(crate) use sizes::ReplicaSizes;
 pub(crate) use slow_disks::SlowDisks;
@@ -102,6 +102,7 @@ pub(crate) struct Cluster {
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) slow_disks: Arc<SlowDisks>,
     pub(crate) forwarded: Arc<ForwardedHandler>,
+    pub(crate) transaction_requests: Arc<LeaderRequestHandler>,
     /// The addresses of the nodes for Kafka clients, by listener.
     pub(crate) client_addresses: Arc<ClientAddresses>,
 }

@@ -21,13 +21,14 @@
 //!                                                        voters, learners: u32 count, count x { i32 node, u64 last index }
 //! SlowDisk     u8: 0 the sender's disk works, 1 it hangs, 2 it has hung recently    response  empty
 //! Forward      see `forwarded`
+//! AskCoordinator, Mark   see `laminarmq_core::participant`
 //! ```
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
 //! can be sent to nodes of any version.
 
 use super::{Cluster, Isr};
 use crate::base::routing::ProposeAnswer;
-use crate::cluster::peer::{CallError, RequestKind};
+use crate::cluster::peer::{AnswerFuture, CallError, RequestKind};
 use crate::limits::{ISR_UPDATE_GROUPS_MAX, PEER_CALL_BYTES_MAX, REPLICAS_MAX, RPC_WAIT_MAX, TICK};
 use bytes::Bytes;
 use laminarmq_core::features::{Feature, FeatureLevel};
@@ -36,7 +37,7 @@ use laminarmq_core::shard::ShardError;
 use laminarmq_replica::wire::{Cursor, Decode, Short};
 use laminarmq_replica::{GroupId, LogIndex, Term};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -80,6 +81,10 @@ pub(crate) enum Rpc {
     SlowDisk = 17,
     /// Passes on a request of a client, because the sender's disk hangs.
     Forward = 18,
+    /// Asks the coordinator of a transaction about it.
+    AskCoordinator = 19,
+    /// Ends a transaction in a partition that the receiver leads.
+    Mark = 20,
 }
 
 impl Rpc {
@@ -103,6 +108,8 @@ impl Rpc {
             Self::Quorum,
             Self::SlowDisk,
             Self::Forward,
+            Self::AskCoordinator,
+            Self::Mark,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }
@@ -297,6 +304,33 @@ pub(crate) fn decode_isrs(bytes: &[u8]) -> Option<Vec<GroupIsr>> {
     };
     let groups: Option<Vec<_>> = Cursor::whole(bytes, |it| it.list(read))?;
     groups.filter(|groups| groups.len() <= ISR_UPDATE_GROUPS_MAX)
+}
+
+type Handler = Box<dyn Fn(Rpc, Bytes) -> Option<AnswerFuture> + Send + Sync>;
+
+/// Serves requests that other nodes send to this one as a leader. Empty until this node has opened its partitions.
+#[derive(Default)]
+pub(crate) struct LeaderRequestHandler(OnceLock<Handler>);
+
+impl std::fmt::Debug for LeaderRequestHandler {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("LeaderRequestHandler")
+    }
+}
+
+impl LeaderRequestHandler {
+    pub(crate) fn set(
+        &self,
+        respond: impl Fn(Rpc, Bytes) -> Option<AnswerFuture> + Send + Sync + 'static,
+    ) {
+        assert!(self.0.set(Box::new(respond)).is_ok(), "it has one handler");
+    }
+
+    /// The response is empty if the request is not served.
+    pub(super) fn respond(&self, rpc: Rpc, request: Bytes) -> AnswerFuture {
+        let answer = self.0.get().and_then(|respond| respond(rpc, request));
+        answer.unwrap_or_else(|| Box::pin(async { Bytes::new() }))
+    }
 }
 
 #[cfg(test)]

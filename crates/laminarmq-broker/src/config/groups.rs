@@ -1,4 +1,4 @@
-//! Settings of consumer groups.
+//! Settings of consumer groups and transactions.
 
 use crate::limits;
 use laminarmq_core::groups::CoordinatorConfig;
@@ -23,6 +23,9 @@ pub struct GroupConfig {
     /// Memory limit for the groups of one partition of `__consumer_offsets`, in bytes. At the limit, new groups
     /// are rejected; established ones may use a quarter more. Default and maximum [`limits::GROUP_STATE_BYTES_MAX`].
     pub state_bytes: u64,
+    /// Memory limit for the transactional ids of one partition of `__transaction_state`, in bytes. At the limit, new ids are
+    /// rejected. Default 128 MiB; a smaller share of the node's memory lowers it.
+    pub transaction_bytes: u64,
 }
 
 impl Default for GroupConfig {
@@ -33,6 +36,7 @@ impl Default for GroupConfig {
             session_timeout_max: limits::GROUP_SESSION_MAX_DEFAULT,
             offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
             state_bytes: limits::GROUP_STATE_BYTES_MAX,
+            transaction_bytes: laminarmq_core::limits::TRANSACTION_STATE_BYTES_MAX,
         }
     }
 }

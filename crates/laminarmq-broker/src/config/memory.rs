@@ -11,21 +11,24 @@ use crate::limits::security::logins::{
 use crate::limits::{
     COMPACTION_BYTES_MAX, CONNECTION_MEMORY_BYTES, FETCH_BYTES_MAX, GROUP_STATE_BYTES_MIN,
     MEMORY_FIXED_BYTES, MEMORY_MIN, PARTITION_MEMORY_BYTES, PEER_QUEUE_BYTES, PEER_QUEUE_BYTES_MIN,
-    SEARCH_MEMORY_BYTES, SEARCHES_MAX,
+    SEARCH_MEMORY_BYTES, SEARCHES_MAX, TRANSACTION_STATE_BYTES_MIN,
 };
 use laminarmq_core::groups::GROUPS_PARTITIONS;
+use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
 
 /// Shares in percent of the memory that remains after the fixed part. The rest covers fragmentation in the allocator
 /// and the pages of `/metrics`.
 const REQUESTS: u64 = 20;
 const FETCHES: u64 = 16;
-const TAILS: u64 = 8;
-const SEARCHES: u64 = 8;
+const TAILS: u64 = 6;
+const SEARCHES: u64 = 7;
 const COMPACTION: u64 = 4;
 const GROUPS: u64 = 8;
 /// See [`CoordinatorConfig::reserve_bytes`](laminarmq_core::groups::CoordinatorConfig::reserve_bytes).
 const GROUPS_RESERVE: u64 = GROUPS / 4;
 const PRODUCERS: u64 = 6;
+/// A fifth of it is for the partitions of open transactions.
+const TRANSACTIONS: u64 = 3;
 const CONNECTIONS: u64 = 8;
 const PARTITIONS: u64 = 8;
 const _: () = assert!(
@@ -37,6 +40,7 @@ const _: () = assert!(
         + GROUPS
         + GROUPS_RESERVE
         + PRODUCERS
+        + TRANSACTIONS
         + CONNECTIONS
         + PARTITIONS
         <= 88,
@@ -103,6 +107,10 @@ impl Memory {
         let of_groups = share(GROUPS) / u64::from(GROUPS_PARTITIONS);
         let of_groups = of_groups.max(GROUP_STATE_BYTES_MIN);
         config.groups.state_bytes = config.groups.state_bytes.min(of_groups);
+        let of_transactions = share(TRANSACTIONS) / 5 * 4 / u64::from(TRANSACTIONS_PARTITIONS);
+        let most = config.groups.transaction_bytes;
+        config.groups.transaction_bytes =
+            most.min(of_transactions.max(TRANSACTION_STATE_BYTES_MIN));
 
         let peer_queue = count(of_peers, PEER_BUFFERS * others.max(1));
         Self {
@@ -142,6 +150,7 @@ mod tests {
                 + shares.searches as u64 * SEARCH_MEMORY_BYTES
                 + shares.compaction_bytes
                 + shares.producer_bytes
+                + config.groups.transaction_bytes / 4 * 5 * u64::from(TRANSACTIONS_PARTITIONS)
                 + (groups.state_bytes + groups.reserve_bytes()) * u64::from(GROUPS_PARTITIONS)
                 + limits.connections as u64 * CONNECTION_MEMORY_BYTES
                 + limits.partitions as u64 * PARTITION_MEMORY_BYTES;
@@ -178,7 +187,10 @@ mod tests {
     fn default_memory_lowers_no_limit() {
         for memory in [MEMORY_DEFAULT, MEMORY_MAX] {
             let (config, shares) = within(memory);
-            let defaults = BrokerConfig::default();
+            let mut defaults = BrokerConfig::default();
+            // Only the share of transactional ids still grows with the memory.
+            assert!(config.groups.transaction_bytes > 32 << 20);
+            defaults.groups.transaction_bytes = config.groups.transaction_bytes;
             assert_eq!(config.groups, defaults.groups);
             assert_eq!(
                 config.limits.bytes_in_flight,

@@ -1,4 +1,4 @@
-//! Runs the group coordinators on a separate thread.
+//! Runs the coordinators of groups, and those of [transactions](super::transactions), on a separate thread.
 //!
 //! - The shards send committed commands and the results of proposals through one queue, in log order. The
 //!   service drains this queue first, even while it waits for room in the mailbox of a shard. So a shard
@@ -7,9 +7,11 @@
 //! - A coordinator serves requests while this node leads its partition, once the partition is in the
 //!   [`Image`].
 
+use super::errands::{Errand, Errands};
+use super::transactions::{Outbox, TransactionCoordinators, TransactionRequest};
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
-use crate::base::routing::{CommandReply, Router, ShardInput, host_input};
+use crate::base::routing::{CommandReply, Router, host_input};
 use crate::config::GroupConfig;
 use crate::disk::timekeeping::Timekeeper;
 use crate::limits::{GROUP_OUTBOX_LEN, GROUP_REQUESTS_LEN, SHARD_BATCH_LEN};
@@ -20,10 +22,11 @@ use laminarmq_core::groups::{
 };
 use laminarmq_core::host::{LogEvent, ProposalToken};
 use laminarmq_core::metadata::Image;
+use laminarmq_core::participant::{Ending, Ticket, TransactionError, Verdict};
 use laminarmq_core::shard::Input;
 use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_replica::GroupId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -43,6 +46,11 @@ pub(crate) enum ServiceRequest {
     Overview {
         reply: oneshot::Sender<Result<Vec<GroupOverview>, GroupError>>,
     },
+    /// Ends a transaction in a partition of `__consumer_offsets`. The response is that of a commit.
+    Mark(GroupId, Ending, oneshot::Sender<Answer>),
+    /// The result of an [`Errand::OfGroups`].
+    Verdict(GroupId, Ticket, Result<Verdict, TransactionError>),
+    Transaction(TransactionRequest),
     /// Stops the service.
     Stop,
 }
@@ -78,20 +86,32 @@ impl GroupsHandle {
             .await
     }
 
+    /// Sends a request with a reply handle. `None`: the handle was dropped, or the service has stopped.
+    pub(crate) async fn call<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> ServiceRequest,
+    ) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.0.send(request(reply)).await.ok()?;
+        answer.await.ok()
+    }
+
     async fn ask_all<T>(
         &self,
         request: impl FnOnce(oneshot::Sender<Result<T, GroupError>>) -> ServiceRequest,
     ) -> Result<T, GroupError> {
-        let (reply, answer) = oneshot::channel();
-        let sent = self.0.send(request(reply)).await;
-        sent.map_err(|_| GroupError::NotCoordinator)?;
-        answer.await.unwrap_or(Err(GroupError::NotCoordinator))
+        self.call(request)
+            .await
+            .unwrap_or(Err(GroupError::NotCoordinator))
     }
 }
 
 /// Dependencies of the service.
 pub(crate) struct GroupsWiring {
     pub(crate) config: GroupConfig,
+    /// Memory for the transactional ids of each partition, in bytes.
+    pub(crate) transaction_bytes: u64,
+    pub(crate) errands: Errands,
     pub(crate) env: Env,
     pub(crate) time: Arc<Timekeeper>,
     pub(crate) router: Arc<Router>,
@@ -110,8 +130,8 @@ pub(crate) struct GroupService {
     coordinators: BTreeMap<GroupId, Coordinator<Reply>>,
     /// The partitions of `__consumer_offsets`, in order; empty until the topic exists.
     partitions: Vec<GroupId>,
-    /// Inputs that are not yet sent to the shards, oldest first.
-    outbox: VecDeque<(GroupId, ShardInput)>,
+    transactions: TransactionCoordinators,
+    outbox: Outbox,
     outputs: Vec<Output<Reply>>,
     started: Instant,
 }
@@ -127,11 +147,17 @@ impl GroupService {
         let limit = wiring.config.state_bytes;
         wiring.metrics.group_memory.set_limit(limit);
         Self {
+            transactions: TransactionCoordinators::new(
+                wiring.transaction_bytes,
+                wiring.env.clone(),
+                wiring.errands.clone(),
+                Arc::clone(&wiring.metrics),
+            ),
             wiring,
             requests,
             coordinators: BTreeMap::new(),
             partitions: Vec::new(),
-            outbox: VecDeque::new(),
+            outbox: Outbox::new(),
             outputs: Vec::new(),
             started: Instant::now(),
         }
@@ -205,7 +231,8 @@ impl GroupService {
         let deadlines = self
             .coordinators
             .values()
-            .filter_map(Coordinator::next_deadline);
+            .filter_map(Coordinator::next_deadline)
+            .chain(self.transactions.next_deadline());
         // Without a deadline, the loop wakes up after `IDLE`.
         self.started + deadlines.min().unwrap_or(self.started.elapsed() + IDLE)
     }
@@ -222,12 +249,23 @@ impl GroupService {
 
     fn take_event(&mut self, event: LogEvent) {
         let (group, mut result) = (event.group(), Ok(()));
-        self.coordinate(group, |coordinator, now, out| {
-            result = coordinator.on_event(event, now, out);
-        });
+        let subject = if self.wiring.router.is_transaction_log(group) {
+            let now = self.now();
+            result = self
+                .transactions
+                .coordinate(group, &mut self.outbox, |it, out| {
+                    it.on_event(event, now, out)
+                });
+            "transactions"
+        } else {
+            self.coordinate(group, |coordinator, now, out| {
+                result = coordinator.on_event(event, now, out);
+            });
+            "consumer groups"
+        };
         if let Err(reason) = result {
             self.wiring.failure.set(&format!(
-                "cannot apply a command of the consumer groups in partition group {group}: {reason}"
+                "cannot apply a command of the {subject} in partition group {group}: {reason}"
             ));
         }
     }
@@ -254,7 +292,10 @@ impl GroupService {
         let coordinator = self.coordinator(group);
         let before = coordinator.memory();
         work(coordinator, now, &mut outputs);
-        let after = coordinator.memory();
+        let (after, inquiries) = (coordinator.memory(), coordinator.take_inquiries());
+        self.wiring
+            .errands
+            .send(inquiries.into_iter().map(|it| Errand::OfGroups(group, it)));
         if let Some(partition) = self.partitions.iter().position(|it| *it == group) {
             let metrics = &self.wiring.metrics.group_memory;
             metrics.record(partition, after.bytes, after.rejections - before.rejections);
@@ -282,6 +323,14 @@ impl GroupService {
     }
 
     fn not_proposed(&mut self, group: GroupId, token: ProposalToken) {
+        if self.wiring.router.is_transaction_log(group) {
+            let now = self.now();
+            return self
+                .transactions
+                .coordinate(group, &mut self.outbox, |it, out| {
+                    it.on_not_proposed(token, now, out);
+                });
+        }
         self.coordinate(group, |coordinator, now, out| {
             coordinator.on_not_proposed(token, now, out);
         });
@@ -289,6 +338,7 @@ impl GroupService {
 
     fn refresh_image(&mut self) {
         let image = Arc::clone(&self.wiring.image.borrow_and_update());
+        self.transactions.refresh_image(&image);
         if self.partitions.is_empty()
             && let Some(topic) = image.topic(GROUPS_TOPIC)
         {
@@ -341,6 +391,19 @@ impl GroupService {
             ServiceRequest::Overview { reply } => {
                 let _ = reply.send(self.of_all(|_, coordinator| coordinator.overview()));
             }
+            ServiceRequest::Mark(group, ending, reply) => {
+                self.coordinate(group, |it, _, out| it.mark(&ending, reply, out));
+            }
+            ServiceRequest::Verdict(group, ticket, verdict) => {
+                self.coordinate(group, |it, now, out| {
+                    it.on_verdict(ticket, verdict, now, out);
+                });
+            }
+            ServiceRequest::Transaction(request) => {
+                let now = self.now();
+                self.transactions
+                    .take_request(request, &self.wiring.router, now, &mut self.outbox);
+            }
             ServiceRequest::Stop => unreachable!("the loop ends with it"),
         }
     }
@@ -357,6 +420,7 @@ impl GroupService {
     }
 
     fn tick(&mut self) {
+        self.transactions.tick(self.now(), &mut self.outbox);
         for group in self.partitions.clone() {
             self.coordinate(group, |coordinator, now, out| coordinator.tick(now, out));
         }

@@ -31,3 +31,12 @@ pub const GROUP_OUTBOX_LEN: usize = 1024;
 /// Capacity of the queue from the shards to the group coordinator, for committed commands and results of
 /// proposals.
 pub const GROUP_EVENTS_LEN: usize = 256;
+
+/// Maximum number of markers and questions to transaction coordinators that are queued on a node, and of those in flight.
+pub const TRANSACTION_ERRANDS_MAX: usize = 16_384;
+
+/// Minimum memory for the transactional ids of one partition of `__transaction_state`, in bytes.
+pub const TRANSACTION_STATE_BYTES_MIN: u64 = 64 << 10;
+
+/// Maximum size of the pattern of ListTransactions, and of its compiled form, in bytes.
+pub const TRANSACTION_PATTERN_BYTES_MAX: usize = 256 << 10;

@@ -1,7 +1,8 @@
-//! Metrics of the state that clients leave in memory: consumer groups and idempotent producers.
+//! Metrics of the state that clients leave in memory: consumer groups, transactional ids and idempotent producers.
 
 use super::{counter, gauge, registered};
 use laminarmq_core::groups::GROUPS_PARTITIONS;
+use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 
 #[derive(Debug)]
@@ -44,6 +45,40 @@ impl GroupMemoryMetrics {
             set(gauge, bytes);
         }
         self.rejections.inc_by(new_rejections);
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct TransactionMemoryMetrics {
+    /// By partition of `__transaction_state`, because each has its own limit.
+    bytes: Vec<IntGauge>,
+    limit: IntGauge,
+}
+
+impl TransactionMemoryMetrics {
+    pub(super) fn new(registry: &Registry) -> Self {
+        let options = Opts::new(
+            "laminarmq_transaction_state_bytes",
+            "Memory of the transactional ids in a partition of __transaction_state.",
+        );
+        let bytes = registered(registry, IntGaugeVec::new(options, &["partition"]));
+        let of_partition = |number: u32| bytes.with_label_values(&[&number.to_string()]);
+        Self {
+            bytes: (0..TRANSACTIONS_PARTITIONS).map(of_partition).collect(),
+            limit: gauge(
+                registry,
+                "laminarmq_transaction_state_bytes_max",
+                "Memory of a partition of __transaction_state at which it rejects new transactional ids.",
+            ),
+        }
+    }
+
+    pub(crate) fn set_limit(&self, bytes: u64) {
+        set(&self.limit, bytes);
+    }
+
+    pub(crate) fn record(&self, partition: usize, bytes: u64) {
+        self.bytes.get(partition).inspect(|gauge| set(gauge, bytes));
     }
 }
 

@@ -29,7 +29,7 @@ pub(crate) use connections::ConnectionMetrics;
 pub(crate) use data::Amount;
 pub(crate) use data::DataMetrics;
 pub(crate) use flush::FlushMetrics;
-use memory::{GroupMemoryMetrics, ProducerMemoryMetrics};
+use memory::{GroupMemoryMetrics, ProducerMemoryMetrics, TransactionMemoryMetrics};
 use register::{SECONDS, counter, counters, gauge, histogram, registered, seconds};
 pub(crate) use reporter::Reporter;
 pub(crate) use requests::RequestMetrics;
@@ -54,6 +54,7 @@ pub(crate) struct Metrics {
     pub(crate) data: DataMetrics,
     pub(crate) flush: FlushMetrics,
     pub(crate) group_memory: GroupMemoryMetrics,
+    pub(crate) transaction_memory: TransactionMemoryMetrics,
     pub(crate) producer_memory: ProducerMemoryMetrics,
     pub(crate) compaction: CompactionMetrics,
     pub(crate) scrub: ScrubMetrics,
@@ -89,6 +90,7 @@ impl Metrics {
             data: DataMetrics::new(&registry),
             flush: FlushMetrics::new(&registry),
             group_memory: GroupMemoryMetrics::new(&registry),
+            transaction_memory: TransactionMemoryMetrics::new(&registry),
             producer_memory: ProducerMemoryMetrics::new(&registry),
             compaction: CompactionMetrics::new(&registry),
             scrub: ScrubMetrics::new(&registry),

@@ -13,6 +13,8 @@ use std::sync::Arc;
 pub(crate) struct Partitions {
     topics: Vec<(Labels, Arc<TopicImage>)>,
     rows: Vec<Row>,
+    /// The oldest open transaction of each partition that this node leads, and when it began.
+    transactions: Vec<(Labels, i64)>,
     /// Status of the metadata group.
     metadata: PartitionStatus,
     reporter: Reporter,
@@ -46,6 +48,7 @@ impl Partitions {
         let mut all = Self {
             topics: Vec::new(),
             rows: Vec::new(),
+            transactions: Vec::new(),
             metadata: status(router, METADATA_GROUP).unwrap_or_default(),
             reporter,
         };
@@ -60,6 +63,18 @@ impl Partitions {
                     all.reporter
                         .reports_partition(&partition.nodes, status.as_ref(), leader);
                 let number = number.to_string();
+                if let Some(open) = status
+                    .filter(|it| it.leads)
+                    .and_then(|it| it.oldest_transaction)
+                {
+                    let producer = open.transaction.producer_id.to_string();
+                    let labels = Labels::of(&[
+                        ("topic", name),
+                        ("partition", &number),
+                        ("producer_id", &producer),
+                    ]);
+                    all.transactions.push((labels, open.transaction.started_ms));
+                }
                 all.rows.push(Row {
                     labels: Labels::of(&[("topic", name), ("partition", &number)]),
                     is_reported: reports.unwrap_or(reports_cluster),
@@ -110,6 +125,18 @@ impl Partitions {
         self.cluster(out);
         self.offsets(out);
         self.replication(out);
+        self.transactions(out);
+    }
+
+    fn transactions(&self, out: &mut Exposition) {
+        let mut family = out.family(
+            "laminarmq_partition_open_transaction_start_time_seconds",
+            Kind::Gauge,
+            "When the open transaction that holds back consumers with read_committed began, in seconds since the Unix epoch.",
+        );
+        for (labels, started_ms) in &self.transactions {
+            family.sample(labels, started_ms / 1000);
+        }
     }
 
     fn cluster(&self, out: &mut Exposition) {

@@ -65,6 +65,7 @@ fn status(start: u64, end: u64, leads: bool) -> PartitionStatus {
         corrupt_segments: 0,
         start_offset: Offset(start),
         log_bytes: 100 + end,
+        oldest_transaction: None,
     }
 }
 

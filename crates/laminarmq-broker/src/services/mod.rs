@@ -9,6 +9,7 @@ mod connections;
 mod context;
 mod disk;
 pub(crate) mod groups;
+mod internal_topics;
 pub(crate) mod leaders;
 pub(crate) mod membership;
 pub(crate) mod metadata;
@@ -19,6 +20,7 @@ pub(crate) mod producers;
 pub(crate) mod quorum;
 pub(crate) mod security;
 pub(crate) mod topics;
+pub(crate) mod transactions;
 
 pub(crate) use change::ChangeError;
 pub(crate) use context::{Caller, NodeContext, Origin, RequestContext};

@@ -3,7 +3,7 @@
 use super::RequestContext;
 use super::security::access::{Cluster, Permit, Topic, op};
 use laminarmq_core::shard::ShardError;
-use laminarmq_replica::ProducerDescription;
+use laminarmq_replica::ReplicaDescription;
 
 pub(crate) async fn next_id(
     context: RequestContext<'_>,
@@ -13,18 +13,18 @@ pub(crate) async fn next_id(
     node.producer_ids.next(&node.controller).await
 }
 
-/// The producers of a partition that this node leads.
+/// The producers and the transactions of a partition that this node leads.
 pub(crate) async fn describe(
     context: RequestContext<'_>,
     permit: Permit<op::Read, Topic<&str>>,
     partition: i32,
-) -> Result<Vec<ProducerDescription>, ShardError> {
+) -> Result<ReplicaDescription, ShardError> {
     let image = context.node.image();
     let partition = image.partition(permit.name(), partition);
     let group = partition.ok_or(ShardError::NoPartition)?.group;
     let found = context.node.describe_replica(group).await?;
     match found.is_leader {
-        true => Ok(found.producers),
+        true => Ok(found),
         false => Err(ShardError::NotLeader),
     }
 }

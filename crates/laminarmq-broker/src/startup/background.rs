@@ -5,11 +5,13 @@ use crate::base::routing::Router;
 use crate::base::supervisor::Supervisor;
 use crate::cluster::{self, Cluster, ClusterHandle};
 use crate::disk::data_dir::DataDir;
+use crate::engine::errands::Errand;
 use crate::kafka::connections::Listener;
 use crate::kafka::forwarded_responder;
 use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::Sockets;
 use crate::services::monitoring::Monitoring;
+use crate::services::transactions::delivery;
 use crate::services::{NodeContext, RequestContext, node_port};
 use crate::tasks::{
     balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
@@ -17,6 +19,7 @@ use crate::tasks::{
 };
 use std::io;
 use std::sync::Arc;
+use tokio::sync::mpsc;
 
 /// Starts what the replicas need to take part in their groups.
 pub(super) fn start_cluster(
@@ -58,6 +61,21 @@ pub(super) fn start_disk_checks(
     tasks.spawn("watchdog", watching);
     let space = Arc::clone(dir.space());
     tasks.spawn("free space", free_space::run(space, router, cluster));
+}
+
+/// Starts to carry markers and questions between partitions and transaction coordinators, and serves those of other nodes.
+pub(super) fn start_transactions(
+    tasks: &mut Supervisor,
+    node: &Arc<NodeContext>,
+    errands: mpsc::Receiver<Errand>,
+) {
+    if let Some(cluster) = &node.cluster {
+        cluster.transaction_requests.set(delivery::responder(node));
+    }
+    tasks.spawn(
+        "transactions",
+        crate::tasks::errands::run(Arc::clone(node), errands),
+    );
 }
 
 /// Starts the periodic work, once the partitions are open.

@@ -239,6 +239,7 @@ impl Start {
             descriptors: self.descriptors,
             space: Arc::clone(dir.space()),
         });
+        background::start_transactions(tasks, &node, engine.take_errands());
         background::start_periodic(tasks, &node, dir).map_err(StartError::Thread)?;
         if let Some(handle) = &mut workers.cluster {
             background::start_membership(tasks, &node, handle, dir).await;

@@ -12,6 +12,7 @@ use crate::engine::controller::{
     Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
     Opener, Request,
 };
+use crate::engine::errands::{Errand, Errands};
 use crate::engine::flusher::{FlushThreads, Flusher, NodeJournal};
 use crate::engine::groups::{GroupService, GroupsHandle, GroupsWiring, ServiceRequest};
 use crate::engine::shards::{DiskJobs, Removals, ShardThread, ShardWiring};
@@ -98,6 +99,8 @@ impl Engine {
         // are opened.
         let wiring = GroupsWiring {
             config: config.groups.clone(),
+            transaction_bytes: config.groups.transaction_bytes,
+            errands: storage.errands.clone(),
             env: env.clone(),
             time: dir.time(),
             router: Arc::clone(&storage.router),
@@ -150,6 +153,13 @@ impl Engine {
 
     pub(crate) fn groups(&self) -> GroupsHandle {
         self.groups.clone()
+    }
+
+    pub(crate) fn take_errands(&mut self) -> mpsc::Receiver<Errand> {
+        self.storage
+            .errands_to_run
+            .take()
+            .expect("one task runs them")
     }
 
     pub(crate) fn flusher(&self) -> Flusher {
@@ -220,6 +230,9 @@ struct Storage {
     removals_thread: JoinHandle<()>,
     /// Stops these two threads.
     stop_files: watch::Sender<bool>,
+    errands: Errands,
+    /// Until the task that runs them has started.
+    errands_to_run: Option<mpsc::Receiver<Errand>>,
     jobs: Arc<DiskJobs>,
     job_threads: Vec<JoinHandle<()>>,
 }
@@ -249,6 +262,7 @@ impl Storage {
         let (applied_sender, applied) = mpsc::channel(APPLIED_QUEUE_LEN);
         let (events_sender, events) = mpsc::channel(GROUP_EVENTS_LEN);
         let (removals, jobs) = (Arc::new(Removals::default()), DiskJobs::new());
+        let (errands, errands_to_run) = Errands::channel();
         let job_threads = jobs.start(&router, failure)?;
         let shard = |(number, mailbox)| {
             ShardThread::spawn(ShardWiring {
@@ -260,6 +274,7 @@ impl Storage {
                 jobs: Arc::clone(&jobs),
                 applied: applied_sender.clone(),
                 groups: events_sender.clone(),
+                errands: errands.clone(),
                 failure: failure.clone(),
                 cluster: cluster.cloned(),
                 space: Arc::clone(dir.space()),
@@ -283,6 +298,8 @@ impl Storage {
             files_thread: spawn_thread("files", failure, tending)?,
             removals_thread: spawn_thread("removals", failure, removing)?,
             stop_files,
+            errands,
+            errands_to_run: Some(errands_to_run),
             jobs,
             job_threads,
         };

@@ -4,6 +4,7 @@ pub(crate) mod balancer;
 pub(crate) mod certificates;
 pub(crate) mod clock_checks;
 pub(crate) mod compaction;
+pub(crate) mod errands;
 pub(crate) mod features;
 pub(crate) mod free_space;
 pub(crate) mod preferred_leaders;

@@ -651,7 +651,6 @@ async fn group_requests_before_find_coordinator_are_rejected() {
         key_type: 1,
         ..FindCoordinatorRequest::default()
     };
-    // Clients learn from this node that there are no transactions.
     let found = client.ask(3, &transactions).await;
     assert_eq!((found.error_code, found.node_id), (NONE, 1));
 }

@@ -26,3 +26,4 @@ mod scrub;
 mod security;
 mod settings;
 mod topics;
+mod transactions;

@@ -8,9 +8,7 @@ use laminarmq_broker::{Broker, Clock, Entropy, Env};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchHeader, Compression};
 use laminarmq_kafka::messages::fetch::FetchPartition;
-use laminarmq_kafka::messages::{
-    ApiVersionsRequest, FetchRequest, MetadataRequest, ProduceRequest,
-};
+use laminarmq_kafka::messages::{ApiVersionsRequest, FetchRequest, MetadataRequest};
 use std::sync::Arc;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -374,14 +372,6 @@ async fn only_acks_all_1_and_0_are_valid() {
         .send(9, &produce_request("nowhere", &[(0, batch(&["b"]))], 0))
         .await;
     assert_eq!(client.receive_frame().await, None);
-    let mut client = Client::connect(fixture.broker.kafka_addr()).await;
-    let transactional = ProduceRequest {
-        transactional_id: Some("x".to_owned()),
-        ..produce_request("t", &[(0, batch(&["a"]))], -1)
-    };
-    let response = client.ask(9, &transactional).await;
-    let code = response.responses[0].partition_responses[0].error_code;
-    assert_eq!(code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
 }
 
 #[tokio::test(flavor = "multi_thread")]

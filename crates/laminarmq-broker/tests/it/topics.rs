@@ -411,16 +411,4 @@ async fn producer_ids_are_unique() {
             fixture.broker = start(fixture.dir.path()).await;
         }
     }
-    let mut client = Client::connect(fixture.broker.kafka_addr()).await;
-    let transactional = InitProducerIdRequest {
-        transactional_id: Some("x".to_owned()),
-        ..InitProducerIdRequest::default()
-    };
-    let refused = client.ask(4, &transactional).await;
-    assert_eq!(refused.producer_id, -1);
-    assert_eq!(
-        refused.error_code,
-        ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    );
-    assert!(!refused.error_code.retriable());
 }

@@ -7,7 +7,7 @@ use crate::features::FeatureLevel;
 use crate::ids::NodeId;
 use crate::limits::BALANCE_IDLE_INTERVAL;
 use crate::metadata::{Command, Image, NodeCommand, NodeState};
-use crate::topics::GROUPS_TOPIC;
+use crate::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use laminarmq_replica::Membership;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,7 +36,7 @@ struct Urgent {
     registry_revision: u64,
     level: FeatureLevel,
     /// With two nodes, that topic is created without its second copy.
-    has_groups_topic: bool,
+    internal_topics: usize,
 }
 
 impl Balancer {
@@ -54,7 +54,10 @@ impl Balancer {
         let urgent = Urgent {
             registry_revision: image.registry().revision,
             level: image.level(),
-            has_groups_topic: image.topic(GROUPS_TOPIC).is_some(),
+            internal_topics: [GROUPS_TOPIC, TRANSACTIONS_TOPIC]
+                .iter()
+                .filter_map(|it| image.topic(it))
+                .count(),
         };
         self.idle
             .is_none_or(|(at, seen)| seen != urgent || now >= at + BALANCE_IDLE_INTERVAL)
@@ -101,7 +104,11 @@ impl Balancer {
         let urgent = Urgent {
             registry_revision: view.registry.revision,
             level: view.level,
-            has_groups_topic: view.topics.iter().any(|it| it.name == GROUPS_TOPIC),
+            internal_topics: view
+                .topics
+                .iter()
+                .filter(|it| is_internal(&it.name))
+                .count(),
         };
         self.idle = is_idle.then_some((now, urgent));
         commands

@@ -4,6 +4,7 @@
 //! chunks: the cursor visits every record and offset that does not change, and the changes have the others.
 
 use super::command::Change;
+use super::pending::{PendingKey, pending_size};
 use super::record::OffsetKey;
 use super::state::{State, Stored};
 use crate::limits::GROUP_CHUNK_BYTES;
@@ -16,6 +17,8 @@ pub(super) struct Cursor {
     group: String,
     /// The part of that group that is already written.
     written: Written,
+    /// The last pending offset that is written. They come after the groups.
+    pending: Option<PendingKey>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -46,7 +49,24 @@ impl Cursor {
             self.group.push('\0');
             self.written = Written::Nothing;
         }
+        self.write_pending(state, &mut chunk);
         (!chunk.changes.is_empty()).then_some(chunk.changes)
+    }
+
+    fn write_pending(&mut self, state: &State, chunk: &mut Chunk) {
+        for (at @ (transaction, group, key), offset) in state.pending.after(self.pending.as_ref()) {
+            let size = pending_size(group, offset.metadata.as_deref());
+            if !chunk.has_room(size) {
+                return;
+            }
+            chunk.bytes += size;
+            chunk.changes.push(Change::PendingOffsets {
+                transaction: *transaction,
+                group: group.to_string(),
+                offsets: vec![(*key, offset.clone())],
+            });
+            self.pending = Some(at.clone());
+        }
     }
 
     /// Adds a group to the chunk. Returns false if the chunk is full before the group is complete.

@@ -11,6 +11,7 @@ use super::bytes::{Decoder, Encoder};
 use super::decode_error::{CommandError, VERSION};
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
 use crate::host::CheckpointMode;
+use crate::participant::TransactionRef;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
 
@@ -24,6 +25,8 @@ const CHECKPOINT_BEGIN: u8 = 7;
 const CHECKPOINT_CHUNK: u8 = 8;
 const CHECKPOINT_END: u8 = 9;
 const INTERLEAVED_BEGIN: u8 = 10;
+const PENDING_OFFSETS: u8 = 11;
+const REMOVE_PENDING: u8 = 12;
 
 /// A command in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,6 +77,17 @@ pub(super) enum Change {
     /// Removes the offsets of these topics in all groups.
     RemoveTopics {
         topics: Vec<Uuid>,
+    },
+    /// Offsets of an open transaction. If it commits, they are written again as `Offsets`.
+    PendingOffsets {
+        transaction: TransactionRef,
+        group: String,
+        offsets: Vec<(OffsetKey, CommittedOffset)>,
+    },
+    /// Removes the pending offsets of a transaction in all groups.
+    RemovePending {
+        producer_id: i64,
+        number: u64,
     },
 }
 
@@ -150,16 +164,39 @@ impl Command {
     }
 }
 
+fn encode_offsets(out: &mut Encoder, group: &str, offsets: &[(OffsetKey, CommittedOffset)]) {
+    out.text(group);
+    out.list(offsets.iter(), |out, (key, offset)| {
+        key.encode(out);
+        offset.encode(out);
+    });
+}
+
 impl Change {
     fn encode(&self, out: &mut Encoder) {
         match self {
             Change::Offsets { group, offsets } => {
                 out.u8(OFFSETS);
-                out.text(group);
-                out.list(offsets.iter(), |out, (key, offset)| {
-                    key.encode(out);
-                    offset.encode(out);
-                });
+                encode_offsets(out, group, offsets);
+            }
+            Change::PendingOffsets {
+                transaction,
+                group,
+                offsets,
+            } => {
+                out.u8(PENDING_OFFSETS);
+                out.i64(transaction.producer_id);
+                out.u64(transaction.number);
+                out.u32(transaction.coordinator);
+                encode_offsets(out, group, offsets);
+            }
+            Change::RemovePending {
+                producer_id,
+                number,
+            } => {
+                out.u8(REMOVE_PENDING);
+                out.i64(*producer_id);
+                out.u64(*number);
             }
             Change::Group { group, record } => {
                 out.u8(GROUP);
@@ -188,12 +225,26 @@ impl Change {
     }
 
     fn decode(kind: u8, input: &mut Decoder<'_>) -> Result<Self, CommandError> {
+        let offset = |input: &mut Decoder<'_>| {
+            Ok((OffsetKey::decode(input)?, CommittedOffset::decode(input)?))
+        };
         Ok(match kind {
             OFFSETS => Change::Offsets {
                 group: input.text()?,
-                offsets: input.list(|input| {
-                    Ok((OffsetKey::decode(input)?, CommittedOffset::decode(input)?))
-                })?,
+                offsets: input.list(offset)?,
+            },
+            PENDING_OFFSETS => Change::PendingOffsets {
+                transaction: TransactionRef {
+                    producer_id: input.i64()?,
+                    number: input.u64()?,
+                    coordinator: input.u32()?,
+                },
+                group: input.text()?,
+                offsets: input.list(offset)?,
+            },
+            REMOVE_PENDING => Change::RemovePending {
+                producer_id: input.i64()?,
+                number: input.u64()?,
             },
             GROUP => Change::Group {
                 group: input.text()?,
@@ -225,7 +276,9 @@ impl Change {
             | Change::Generation { group, .. }
             | Change::RemoveGroup { group }
             | Change::RemoveOffsets { group, .. } => Some(group),
-            Change::RemoveTopics { .. } => None,
+            Change::RemoveTopics { .. }
+            | Change::PendingOffsets { .. }
+            | Change::RemovePending { .. } => None,
         }
     }
 }

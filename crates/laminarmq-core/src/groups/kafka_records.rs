@@ -58,7 +58,10 @@ fn items(index: u64, changes: &[Change]) -> impl Iterator<Item = (Offset, Item<'
             }
             Change::Group { group, record } => items.push(Item::Group(group, Some(record))),
             Change::RemoveGroup { group } => items.push(Item::Group(group, None)),
-            Change::Generation { .. } | Change::RemoveTopics { .. } => {}
+            Change::Generation { .. }
+            | Change::RemoveTopics { .. }
+            | Change::PendingOffsets { .. }
+            | Change::RemovePending { .. } => {}
         }
     }
     let offsets = command_offsets(LogIndex(index));

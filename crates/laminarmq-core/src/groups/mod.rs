@@ -24,6 +24,7 @@ mod hosted;
 mod kafka_records;
 mod lag;
 mod partitioner;
+mod pending;
 mod record;
 mod request;
 mod state;

@@ -1,6 +1,7 @@
 //! Requests to a coordinator and their responses.
 
 use super::record::{CommittedOffset, OffsetKey};
+use crate::participant::{self, TransactionError};
 use bytes::Bytes;
 
 /// A request about one group.
@@ -16,6 +17,12 @@ pub enum Request {
         members: Vec<MemberRef>,
     },
     Commit(Commit),
+    /// The offsets take effect when the transaction commits. The response is that of a commit.
+    CommitInTransaction(Commit, Box<participant::Join>),
+    /// As `Fetch`, but the response is [`Answer::Unstable`] if open transactions have offsets of the partitions.
+    FetchStable {
+        keys: Option<Vec<OffsetKey>>,
+    },
     /// `None`: all offsets.
     Fetch {
         keys: Option<Vec<OffsetKey>>,
@@ -123,6 +130,8 @@ pub enum GroupError {
     NotFound,
     #[error("members of the group are subscribed to the topic")]
     Subscribed,
+    #[error(transparent)]
+    Transaction(#[from] TransactionError),
 }
 
 /// The response to the [`Request`] of the same name.
@@ -141,6 +150,12 @@ pub enum Answer {
     },
     /// The requested offsets in the order of the request, or all offsets.
     Fetch(Result<Vec<(OffsetKey, Option<CommittedOffset>)>, GroupError>),
+    /// The result of a fetch, of which some offsets may still be replaced by open transactions.
+    Unstable {
+        found: Vec<(OffsetKey, Option<CommittedOffset>)>,
+        /// In ascending order.
+        unstable: Vec<OffsetKey>,
+    },
     Describe(Result<Description, GroupError>),
     Delete(Result<(), GroupError>),
     /// One result per topic, in the order of the request.
@@ -250,8 +265,8 @@ impl Request {
             Request::Sync(_) => Answer::Sync(Err(error)),
             Request::Heartbeat { .. } => Answer::Heartbeat(Err(error)),
             Request::Leave { .. } => Answer::Leave(Err(error)),
-            Request::Commit(_) => Answer::Commit(Err(error)),
-            Request::Fetch { .. } => Answer::Fetch(Err(error)),
+            Request::Commit(_) | Request::CommitInTransaction(..) => Answer::Commit(Err(error)),
+            Request::Fetch { .. } | Request::FetchStable { .. } => Answer::Fetch(Err(error)),
             Request::Describe => Answer::Describe(Err(error)),
             Request::Delete => Answer::Delete(Err(error)),
             Request::DeleteOffsets { .. } => Answer::DeleteOffsets(Err(error)),
@@ -274,7 +289,7 @@ impl Answer {
             Answer::Heartbeat(_) => Answer::Heartbeat(Err(error)),
             Answer::Leave(_) => Answer::Leave(Err(error)),
             Answer::Commit(_) | Answer::PartialCommit { .. } => Answer::Commit(Err(error)),
-            Answer::Fetch(_) => Answer::Fetch(Err(error)),
+            Answer::Fetch(_) | Answer::Unstable { .. } => Answer::Fetch(Err(error)),
             Answer::Describe(_) => Answer::Describe(Err(error)),
             Answer::Delete(_) => Answer::Delete(Err(error)),
             Answer::DeleteOffsets(_) => Answer::DeleteOffsets(Err(error)),

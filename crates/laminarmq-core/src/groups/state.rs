@@ -7,8 +7,9 @@
 //!   its chunks belong to an interleaved checkpoint, and void an exclusive one.
 
 use super::command::{Change, Command};
+use super::pending::PendingOffsets;
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
-use crate::host::CheckpointMode;
+use crate::host::{CheckpointMode, Loading};
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 
@@ -19,8 +20,10 @@ pub(super) struct State {
     /// Number of offsets per topic.
     topics: BTreeMap<Uuid, usize>,
     bytes: u64,
-    /// The checkpoint whose end has not been reached.
-    unfinished: Option<Box<Unfinished>>,
+    pub(super) pending: PendingOffsets,
+    loading: Loading<State>,
+    /// The mode of the last checkpoint.
+    loading_mode: Option<CheckpointMode>,
 }
 
 /// Stored data of one group. Never empty.
@@ -32,17 +35,12 @@ pub(super) struct Stored {
     pub(super) offsets: BTreeMap<OffsetKey, CommittedOffset>,
 }
 
-#[derive(Debug)]
-struct Unfinished {
-    id: u64,
-    mode: CheckpointMode,
-    chunks: u32,
-    state: State,
-}
-
 impl PartialEq for State {
     fn eq(&self, other: &Self) -> bool {
-        self.groups == other.groups && self.topics == other.topics && self.bytes == other.bytes
+        self.groups == other.groups
+            && self.topics == other.topics
+            && self.bytes == other.bytes
+            && self.pending == other.pending
     }
 }
 
@@ -81,7 +79,7 @@ impl State {
 
     /// Approximate size of the state in memory and in a checkpoint.
     pub(super) fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes + self.pending.bytes()
     }
 
     /// Applies a command. `mine`: it belongs to a checkpoint that is written from this state, so it
@@ -89,43 +87,33 @@ impl State {
     pub(super) fn apply(&mut self, command: Command, mine: bool) {
         match command {
             Command::Change(change) => {
-                self.unfinished
-                    .take_if(|u| u.mode == CheckpointMode::Exclusive);
-                if let Some(unfinished) = &mut self.unfinished {
-                    unfinished.state.change(change.clone());
+                if self.loading_mode == Some(CheckpointMode::Exclusive) {
+                    self.loading = Loading::default();
+                } else if let Some(state) = self.loading.state() {
+                    state.change(change.clone());
                 }
                 self.change(change);
             }
             Command::CheckpointBegin { id, mode } => {
-                let state = State::default();
-                let unfinished = Unfinished {
-                    id,
-                    mode,
-                    chunks: 0,
-                    state,
+                self.loading = if mine {
+                    Loading::default()
+                } else {
+                    Loading::begin(id)
                 };
-                self.unfinished = (!mine).then(|| Box::new(unfinished));
+                self.loading_mode = Some(mode);
             }
             Command::CheckpointChunk {
                 id,
                 number,
                 changes,
             } => {
-                let unfinished = self.unfinished.take();
-                let fits = |u: &Unfinished| u.id == id && u.chunks == number;
-                if let Some(mut unfinished) = unfinished.filter(|u| fits(u)) {
-                    unfinished.chunks += 1;
-                    for change in changes {
-                        unfinished.state.change(change);
-                    }
-                    self.unfinished = Some(unfinished);
+                if let Some(state) = self.loading.chunk(id, number) {
+                    changes.into_iter().for_each(|change| state.change(change));
                 }
             }
             Command::CheckpointEnd { id, chunks } => {
-                let unfinished = self.unfinished.take();
-                let fits = |u: &Unfinished| u.id == id && u.chunks == chunks;
-                if let Some(unfinished) = unfinished.filter(|u| fits(u)) {
-                    *self = unfinished.state;
+                if let Some(state) = self.loading.end(id, chunks) {
+                    *self = state;
                 }
             }
         }
@@ -166,6 +154,15 @@ impl State {
                 }
             }),
             Change::RemoveTopics { topics } => self.remove_topics(&topics),
+            Change::PendingOffsets {
+                transaction,
+                group,
+                offsets,
+            } => self.pending.insert(transaction, &group, offsets),
+            Change::RemovePending {
+                producer_id,
+                number,
+            } => self.pending.remove(producer_id, number),
         }
     }
 

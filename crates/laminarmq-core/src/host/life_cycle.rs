@@ -68,7 +68,7 @@ pub(crate) trait LifeCycle<M: StateMachine + Default, R> {
     fn refuse(answer: M::Answer) -> M::Answer;
 
     /// Called when a proposal that changes `subject` is committed; see [`StateMachine::encode`].
-    fn on_committed(&mut self, subject: &str, token: ProposalToken);
+    fn on_committed(&mut self, subject: &str, token: ProposalToken, now: Now);
 
     /// Processes an event of the partition. After an error, the state is incomplete and the node must stop.
     fn on_log_event(
@@ -142,7 +142,7 @@ pub(crate) trait LifeCycle<M: StateMachine + Default, R> {
         match progress.phase {
             Phase::Active if committed => {
                 if let Some(subject) = host.committed(token, out) {
-                    self.on_committed(&subject, token);
+                    self.on_committed(&subject, token, now);
                 }
             }
             Phase::Active => self.give_up(out),

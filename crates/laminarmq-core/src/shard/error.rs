@@ -1,5 +1,6 @@
 //! Errors of shard requests.
 
+use crate::participant::TransactionError;
 use laminarmq_replica::{FetchError, Offset, ProposeError, TrimError};
 
 /// Why a shard rejected a request. After any error but [`ShardError::Unconfirmed`] and
@@ -101,6 +102,9 @@ pub enum ShardError {
         /// The epoch of the batch.
         given: i16,
     },
+    /// The transaction of a batch or a marker does not allow it now.
+    #[error(transparent)]
+    Transaction(#[from] TransactionError),
     /// The log cannot be read at this position.
     #[error("{0}")]
     Unreadable(String),
@@ -138,6 +142,8 @@ impl From<ProposeError> for ShardError {
                 ShardError::OldProducerEpoch { current, given }
             }
             ProposeError::Membership(reason) => ShardError::Unreadable(reason),
+            ProposeError::NoTransaction => TransactionError::InvalidState.into(),
+            ProposeError::TooManyTransactions => TransactionError::Concurrent.into(),
             ProposeError::NoRoom => ShardError::NoRoom,
             ProposeError::Ended => ShardError::Failed,
         }

@@ -52,12 +52,13 @@ pub use step::Shard;
 use crate::envelope::Envelope;
 use crate::ids::NodeId;
 use crate::moves::Target;
+use crate::participant::{Ending, Join, Ticket, TransactionError, Verdict};
 use bytes::Bytes;
 use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
 use laminarmq_replica::{
-    Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery, PersistDone, Replica,
-    ReplicaDescription, ReplicaId, Term, TrimTo, Tuning,
+    AbortSearch, Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery,
+    OpenTransaction, PersistDone, Replica, ReplicaDescription, ReplicaId, Term, TrimTo, Tuning,
 };
 use std::ops::Range;
 use std::sync::Arc;
@@ -95,6 +96,8 @@ pub type DescribeReply = Box<dyn FnOnce(Result<ReplicaDescription, ShardError>) 
 pub struct CompactableSegments<E: LogEnv> {
     /// Full segments whose entries are committed, applied and durable on this replica, oldest first.
     pub segments: Vec<SegmentRewrite<E>>,
+    /// Finds the aborted transactions in them.
+    pub aborts: AbortSearch<E>,
     /// All members have compacted the entries below this index.
     pub compacted_by_all: LogIndex,
     /// The producer state does not depend on the entries before this index.
@@ -131,6 +134,8 @@ pub enum Input<O: ShardTypeConfig> {
     Several(Vec<Self>),
     /// Appends a batch.
     Append(Append<O>),
+    /// Takes part in a transaction.
+    Transaction(GroupId, Box<TransactionInput<O>>),
     /// Plans reads.
     Read {
         /// The reads.
@@ -309,6 +314,16 @@ pub enum Input<O: ShardTypeConfig> {
     },
 }
 
+/// What a partition gets as a [participant](crate::participant) of transactions.
+pub enum TransactionInput<O: ShardTypeConfig> {
+    /// Appends a batch of a transaction.
+    Append(Append<O>, Join),
+    /// The result of an [`Output::Inquire`].
+    Verdict(Ticket, Result<Verdict, TransactionError>),
+    /// Ends a transaction. The result is an [`Output::Appended`].
+    Mark(Ending, O::AppendReply),
+}
+
 /// A partition that a shard takes ownership of.
 pub struct AssignedPartition<O: ShardTypeConfig> {
     /// The opened replica.
@@ -410,6 +425,8 @@ pub struct PartitionStatus {
     pub high_watermark: Option<Offset>,
     /// The end offset for consumers. Differs from the high watermark in a log of commands.
     pub readable_end: Offset,
+    /// The open transaction that holds back consumers with `read_committed`.
+    pub oldest_transaction: Option<OpenTransaction>,
     /// The current leader epoch.
     pub epoch: Term,
     /// Whether this replica is the leader.

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::envelope::Envelope;
 use crate::moves::MoveCommand;
+use crate::participant::Inquiry;
 use bytes::Bytes;
 use laminarmq::PrefixRemoval;
 use laminarmq_replica::{
@@ -177,6 +178,9 @@ pub enum Output<O: ShardTypeConfig> {
     },
     /// Propose this to the metadata group. It may be lost: it is repeated until the target of the partition changes.
     Move(Box<MoveCommand>),
+    /// Take this question of a partition to its coordinator, and return the result as
+    /// [`TransactionInput::Verdict`](super::TransactionInput::Verdict).
+    Inquire(GroupId, Box<Inquiry>),
     /// A tick was processed.
     Ticked,
     /// The data directory failed and must not be used any longer.

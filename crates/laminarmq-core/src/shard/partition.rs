@@ -7,11 +7,14 @@ mod damage;
 mod effects;
 mod members;
 mod nodes;
+mod participation;
 mod producer_limit;
 mod room;
 mod sequence_gaps;
 mod status;
+mod transactions;
 
+use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
 use super::delayed_appends::DelayedAppends;
@@ -66,6 +69,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     persisting: bool,
     doubt: Option<OnRecovered>,
     sequence_gaps: SequenceGaps,
+    participation: Participation<O>,
     producer_account: Option<Box<ProducerAccount>>,
     space: Arc<dyn DiskSpace>,
     observed: Observed,
@@ -122,6 +126,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             persisting: false,
             doubt,
             sequence_gaps: SequenceGaps::default(),
+            participation: Participation::default(),
             producer_account: None,
             space,
             observed: Observed::default(),
@@ -314,6 +319,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         for delayed in self.delayed.take(|_| true) {
             delayed.refuse(unconfirmed.clone(), out);
         }
+        self.refuse_registrations(error, out);
         for append in std::mem::take(&mut self.backlog) {
             out.push(Output::Appended {
                 reply: append.reply,

@@ -2,7 +2,9 @@
 
 use super::partition::Partition;
 use super::retention::RetentionTime;
-use super::{Append, AssignedPartition, Input, Output, ShardError, ShardTypeConfig};
+use super::{
+    Append, AssignedPartition, Input, Output, ShardError, ShardTypeConfig, TransactionInput,
+};
 use crate::ids::NodeId;
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
@@ -117,6 +119,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Remove { group, reply } => self.remove(group, reply, out),
             Input::Several(inputs) => inputs.into_iter().for_each(|it| self.take(it, out)),
             Input::Append(append) => self.append(append, out),
+            Input::Transaction(group, input) => self.take_part(group, *input, out),
             Input::Read { reads, reply } => {
                 // Earlier inputs of this step must be in the logs before the reads are planned.
                 for read in &reads {
@@ -361,6 +364,25 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
     }
 
+    fn take_part(&mut self, group: GroupId, input: TransactionInput<O>, out: &mut Vec<Output<O>>) {
+        match (self.partition(group), input) {
+            (Ok((partition, token)), input) => {
+                if let Err(fatal) = partition.take_part(input, token, out) {
+                    self.fail_of(group, &fatal, out);
+                }
+            }
+            (
+                Err(error),
+                TransactionInput::Append(Append { reply, .. }, _)
+                | TransactionInput::Mark(_, reply),
+            ) => {
+                let result = Err(error);
+                out.push(Output::Appended { reply, result });
+            }
+            (Err(_), TransactionInput::Verdict(..)) => {}
+        }
+    }
+
     /// The result of a job whose partition was removed meanwhile is ignored.
     fn persisted(&mut self, group: GroupId, done: PersistDone, out: &mut Vec<Output<O>>) {
         if let Some(reply) = self.removing.remove(&group) {
@@ -414,6 +436,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 | partition.hand_over_if_slow()
                 | partition.change_members(&mut token, out)
                 | partition.tick(unreachable, out)
+                | partition.tend_transactions(&mut token, out)
         });
         self.token = token;
     }

@@ -3,7 +3,9 @@
 pub mod name;
 pub mod settings;
 
-pub use name::{GROUPS_TOPIC, METADATA_TOPIC, NameError, check_name, is_internal};
+pub use name::{
+    GROUPS_TOPIC, METADATA_TOPIC, NameError, TRANSACTIONS_TOPIC, check_name, is_internal,
+};
 pub use settings::{
     Described, DynamicConfigs, Edit, Operation, Resource, SettingError, TimestampType,
     TopicDefaults, TopicSettings, ValueType, collect_pairs, describe_group, describe_loggers,

@@ -10,6 +10,9 @@ pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// The topic that stores consumer groups and their offsets.
 pub const GROUPS_TOPIC: &str = "__consumer_offsets";
 
+/// The topic with the state of transactional ids.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+
 /// Why a topic name is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
@@ -28,7 +31,7 @@ pub enum NameError {
 }
 
 /// Topics in which the broker stores its own records.
-const INTERNAL: [&str; 3] = [METADATA_TOPIC, GROUPS_TOPIC, "__transaction_state"];
+const INTERNAL: [&str; 3] = [METADATA_TOPIC, GROUPS_TOPIC, TRANSACTIONS_TOPIC];
 
 /// Whether the topic is internal: clients can describe it, but not change or delete it.
 pub fn is_internal(name: &str) -> bool {

@@ -170,18 +170,22 @@ impl BatchBuilder {
     /// If there are no records.
     #[must_use]
     pub fn build(&mut self) -> Bytes {
+        self.build_with(Attributes::of(self.codec))
+    }
+
+    pub(super) fn build_with(&mut self, attributes: Attributes) -> Bytes {
         assert!(!self.is_empty(), "a batch has at least one record");
         self.expected_size = self.buffer.len();
         let batch = if self.codec == Compression::None {
             let mut batch = self.buffer.split();
-            self.seal(&mut batch);
+            self.seal(attributes, &mut batch);
             batch.freeze()
         } else {
             let mut batch = std::mem::take(&mut self.compressed);
             batch.clear();
             batch.resize(HEAD_BYTES, 0);
             compress(self.codec, &self.buffer[HEAD_BYTES..], &mut batch);
-            self.seal(&mut batch);
+            self.seal(attributes, &mut batch);
             self.compressed = batch;
             Bytes::copy_from_slice(&self.compressed)
         };
@@ -189,8 +193,14 @@ impl BatchBuilder {
         batch
     }
 
+    /// As [`Self::build`], for a batch of a transaction. It must have a [producer](Self::set_producer).
+    #[must_use]
+    pub fn build_transactional(&mut self) -> Bytes {
+        self.build_with(Attributes::of(self.codec).with_transaction())
+    }
+
     /// Writes the header before the records.
-    fn seal(&self, batch: &mut [u8]) {
+    fn seal(&self, attributes: Attributes, batch: &mut [u8]) {
         let producer = self.producer.unwrap_or(ProducerStamp {
             id: NO_PRODUCER_ID,
             epoch: -1,
@@ -201,7 +211,7 @@ impl BatchBuilder {
             size: batch.len(),
             partition_leader_epoch: -1,
             crc: 0,
-            attributes: Attributes::of(self.codec),
+            attributes,
             last_offset_delta: self.count - 1,
             base_timestamp: self.base_timestamp,
             max_timestamp: self.max_timestamp,

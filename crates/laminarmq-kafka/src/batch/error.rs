@@ -66,7 +66,7 @@ pub enum BatchError {
     #[error("control batches are not accepted from clients")]
     ControlBatch,
     /// Transactions are not supported yet.
-    #[error("transactional record batches are not supported")]
+    #[error("a transactional record batch needs a request with a transactional id")]
     Transactional,
     /// The batch has the flag for log append time, which only brokers may set.
     #[error("producers must not set log append time")]

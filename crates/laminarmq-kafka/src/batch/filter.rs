@@ -8,7 +8,7 @@
 //!   last offset.
 //! - **Tombstones** (records without a value) are removed later than other records. The time from which they may be removed
 //!   is the delete horizon. As in Kafka, it replaces the base timestamp of the batch, with a flag in the attributes. The
-//!   timestamp deltas are relative to it, so that consumers need not know about it.
+//!   timestamp deltas are relative to it, so that consumers need not know about it. Control records count as tombstones.
 //!
 //! The memory is that for the decompressed records (see [`BatchLimits`]) and for the new batch.
 
@@ -69,7 +69,7 @@ pub fn retain_records(
             return;
         }
         records += 1;
-        tombstones += i32::from(!key.has_value);
+        tombstones += i32::from(!key.has_value || header.attributes.is_control());
         match retained.last_mut() {
             Some(last) if last.end == at.start => last.end = at.end,
             _ => retained.push(at),

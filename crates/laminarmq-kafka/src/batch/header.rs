@@ -124,6 +124,14 @@ impl Attributes {
         self.0 & Self::TRANSACTIONAL != 0
     }
 
+    pub(super) fn with_transaction(self) -> Self {
+        Self(self.0 | Self::TRANSACTIONAL)
+    }
+
+    pub(super) fn of_marker() -> Self {
+        Self(Self::TRANSACTIONAL | Self::CONTROL)
+    }
+
     /// Whether this is a control batch, which contains markers (of transactions) instead of user records.
     #[must_use]
     pub fn is_control(self) -> bool {

@@ -22,6 +22,7 @@ mod error;
 mod filter;
 mod header;
 mod input;
+mod marker;
 mod record;
 mod records;
 mod validate;
@@ -34,5 +35,6 @@ pub use header::{
     Attributes, BatchHeader, HEAD_BYTES, Head, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP,
     set_base_offset_and_epoch, verify,
 };
+pub use marker::{Marker, Outcome};
 pub use records::{Batch, Batches, Header, Record, Records, batches, records};
-pub use validate::{BatchLimits, CheckedBatch, validate};
+pub use validate::{BatchLimits, CheckedBatch, validate, validate_transactional};

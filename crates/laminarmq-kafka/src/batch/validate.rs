@@ -253,6 +253,29 @@ impl CheckedBatch {
 /// A max timestamp that does not match the records is corrected (with the CRC) instead of rejected: some
 /// clients leave it at -1, and lookups by timestamp depend on it.
 pub fn validate(bytes: Bytes, limits: &BatchLimits) -> Result<CheckedBatch, BatchError> {
+    validate_as(bytes, limits, Scope::Plain)
+}
+
+/// As [`validate`], for a batch of a transaction, which must be marked as transactional and have a producer id.
+pub fn validate_transactional(
+    bytes: Bytes,
+    limits: &BatchLimits,
+) -> Result<CheckedBatch, BatchError> {
+    validate_as(bytes, limits, Scope::Transaction)
+}
+
+/// Whether the request of a batch has a transactional id.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Plain,
+    Transaction,
+}
+
+fn validate_as(
+    bytes: Bytes,
+    limits: &BatchLimits,
+    scope: Scope,
+) -> Result<CheckedBatch, BatchError> {
     if bytes.len() > limits.batch_bytes_max {
         return Err(BatchError::TooLarge {
             size: bytes.len(),
@@ -260,7 +283,7 @@ pub fn validate(bytes: Bytes, limits: &BatchLimits) -> Result<CheckedBatch, Batc
         });
     }
     let mut header = verify(&bytes)?;
-    check_fields(&header)?;
+    check_fields(&header, scope)?;
     let codec = header.attributes.codec()?;
 
     let records = &bytes[HEAD_BYTES..];
@@ -286,13 +309,15 @@ pub fn validate(bytes: Bytes, limits: &BatchLimits) -> Result<CheckedBatch, Batc
 }
 
 /// Validates the fields of the header that do not depend on the records.
-fn check_fields(header: &BatchHeader) -> Result<(), BatchError> {
+fn check_fields(header: &BatchHeader, scope: Scope) -> Result<(), BatchError> {
     let attributes = header.attributes;
     if attributes.is_control() {
         return Err(BatchError::ControlBatch);
     }
-    if attributes.is_transactional() {
-        return Err(BatchError::Transactional);
+    match (scope, attributes.is_transactional()) {
+        (Scope::Plain, true) => return Err(BatchError::Transactional),
+        (Scope::Transaction, false) => return Err(BatchError::Attributes(attributes.0)),
+        _ => {}
     }
     if attributes.is_log_append_time() {
         return Err(BatchError::AppendTimeFromProducer);
@@ -308,7 +333,7 @@ fn check_fields(header: &BatchHeader) -> Result<(), BatchError> {
     }
     let valid = match header.producer_id {
         // The other two fields then have no meaning, and clients set them to different values.
-        NO_PRODUCER_ID => true,
+        NO_PRODUCER_ID => scope == Scope::Plain,
         id => id >= 0 && header.producer_epoch >= 0 && header.base_sequence >= 0,
     };
     if !valid {

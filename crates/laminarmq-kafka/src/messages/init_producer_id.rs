@@ -1,4 +1,4 @@
-//! InitProducerId: the producer id of an idempotent producer.
+//! InitProducerId: the producer id of an idempotent or transactional producer.
 
 use crate::ErrorCode;
 use crate::schema::schema;

@@ -20,7 +20,12 @@ const TOPIC: &str = "golden";
 const GROUP: &str = "golden-group";
 
 /// APIs that the scripts of the clients do not use.
-const NOT_SENT: [ApiKey; 4] = [
+const NOT_SENT: [ApiKey; 9] = [
+    ApiKey::AddPartitionsToTxn,
+    ApiKey::AddOffsetsToTxn,
+    ApiKey::EndTxn,
+    ApiKey::WriteTxnMarkers,
+    ApiKey::TxnOffsetCommit,
     ApiKey::OffsetForLeaderEpoch,
     ApiKey::SaslAuthenticate,
     ApiKey::AlterClientQuotas,

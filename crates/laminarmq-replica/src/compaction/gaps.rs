@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use laminarmq::{LogEnv, ReadError, RecordRef, SegmentRewrite};
 
-use crate::{EntryKind, FLAG_PRODUCER, FLAG_ROLL, LogIndex};
+use crate::{EntryKind, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, LogIndex};
 
 /// What becomes of batches of which no record remains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum EmptyBatches {
     /// They become fillers, and neighbours take the space of one.
     Merge {
         /// See [`Replica::durable_checkpoint`](crate::Replica::durable_checkpoint). Batches of idempotent producers after it
-        /// keep their headers; checkpoints before it become fillers, too.
+        /// keep their headers; checkpoints and begins before it become fillers, too.
         checkpoint: LogIndex,
     },
 }
@@ -48,15 +48,15 @@ impl Removable {
                 ranges.push(start..entry.index);
             }
             Some(EntryKind::Filler) => {}
-            Some(EntryKind::Producers) if entry.index < checkpoint => {}
+            Some(EntryKind::Producers | EntryKind::Begin) if entry.index < checkpoint => {}
             _ => start = entry.index + 1,
         })?;
         Ok(Self { ranges, checkpoint })
     }
 
     pub(super) fn contains(&self, record: &RecordRef<'_>) -> bool {
-        let has_producer_state =
-            record.flags & FLAG_PRODUCER != 0 || record.kind == EntryKind::Producers.as_u8();
+        let has_producer_state = record.flags & (FLAG_PRODUCER | FLAG_MARKER) != 0
+            || !EntryKind::stored_has_offsets(record.kind);
         let is_needed = has_producer_state && record.index >= self.checkpoint;
         let at = self
             .ranges

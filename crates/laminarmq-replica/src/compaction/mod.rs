@@ -14,12 +14,15 @@
 //! - **Tombstones** are removed in two steps, so that a deleted key never returns. The first pass removes the older records
 //!   of the key, and sets the delete horizon of the batch. A later pass removes the tombstone, if the horizon has passed and
 //!   all members have compacted their logs past it.
+//! - **Transactions**: only segments before the last stable offset are compacted. Aborted records supersede nothing, and are
+//!   removed. Markers are removed like tombstones, so no member still has aborted records when their marker goes.
 //! - Memory: the [`KeyMap`], and one batch with its decompressed records. If there are more keys than fit into the map, several
 //!   passes are needed.
 //!
 //! Each replica compacts its own log. Replicas with different compacted segments have the same entries, apart from removed
 //! records.
 
+mod aborted;
 mod backlog;
 mod gaps;
 mod key_map;

@@ -9,10 +9,11 @@ use laminarmq_kafka::batch::{
     BatchHeader, BatchLimits, RecordKey, remove_delete_horizon, retain_records, visit_keys,
 };
 
+use super::aborted::AbortedBatches;
 use super::gaps::Removable;
 use super::key_map::{KeyHash, Survivors};
 use super::{Backlog, EmptyBatches, KeyMap};
-use crate::{EntryKind, LogIndex, Offset};
+use crate::{AbortSearch, EntryKind, FLAG_MARKER, FetchError, LogIndex, Offset};
 
 /// The rules and limits of a pass.
 #[derive(Debug, Clone, Copy)]
@@ -95,6 +96,9 @@ pub enum PassError {
     /// A record cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// The aborted transactions cannot be read.
+    #[error(transparent)]
+    Aborts(#[from] FetchError),
     /// A segment cannot be rewritten.
     #[error(transparent)]
     Rewrite(RewriteError),
@@ -135,20 +139,25 @@ pub struct Pass {
     /// See [`Self::undecodable`].
     undecodable: Option<Offset>,
     tombstones: Option<Tombstones>,
+    aborted: AbortedBatches,
 }
 
 impl Pass {
-    /// Reads the keys of the uncompacted segments. `segments` and `backlog` are those of one partition. `resume` is the resume
+    /// Reads the keys of the uncompacted segments. `segments`, `aborts` and `backlog` are those of one partition. `resume` is the resume
     /// point of its previous pass.
     ///
     /// Calls `pace` with the number of bytes that were read; it may wait, and returns false to stop the pass.
     pub fn begin<E: LogEnv>(
         segments: &[SegmentRewrite<E>],
+        aborts: AbortSearch<E>,
         backlog: &Backlog,
         resume: Option<ResumePoint>,
         rules: PassRules,
         pace: &mut impl FnMut(usize) -> bool,
-    ) -> Result<Self, PassError> {
+    ) -> Result<Self, PassError>
+    where
+        AbortSearch<E>: Send + 'static,
+    {
         let (compacted, rest) = segments.split_at(backlog.compacted);
         let uncompacted = &rest[..backlog.uncompacted];
         let mut pass = Self {
@@ -161,6 +170,7 @@ impl Pass {
             resume: None,
             undecodable: None,
             tombstones: None,
+            aborted: AbortedBatches::new(aborts),
         };
         for (number, segment) in uncompacted.iter().enumerate() {
             let info = *segment.info();
@@ -204,7 +214,10 @@ impl Pass {
             if !pace(record.value.len()) {
                 return Err(PassError::Stopped);
             }
-            if !EntryKind::stored_has_offsets(record.kind) {
+            if !EntryKind::stored_has_offsets(record.kind)
+                || record.flags & FLAG_MARKER != 0
+                || self.aborted.contains(&record, segment.info().end_index)?
+            {
                 continue;
             }
             let mut full = None;
@@ -285,14 +298,30 @@ impl Pass {
             EmptyBatches::Keep => segment,
             EmptyBatches::Merge { .. } => segment.sparse(),
         };
-        let mut removed = 0;
+        let (mut removed, mut failure) = (0, None);
         let segment = segment.run(is_complete, |record| {
             if !pace(record.value.len()) {
                 return Rewrite::Stop;
             }
-            self.change(record, &removable, is_complete, &mut removed)
-        })?;
-        Ok(Some(Rewritten { segment, removed }))
+            // A compacted segment has no aborted records.
+            let is_aborted = match info.is_compacted {
+                true => Ok(false),
+                false => self.aborted.contains(record, info.end_index),
+            };
+            match is_aborted {
+                Ok(true) => self.remove_aborted(record, &removable, &mut removed),
+                Ok(false) => self.change(record, &removable, is_complete, &mut removed),
+                Err(error) => {
+                    failure = Some(error);
+                    Rewrite::Stop
+                }
+            }
+        });
+        failure.map_or(Ok(()), Err)?;
+        Ok(Some(Rewritten {
+            segment: segment?,
+            removed,
+        }))
     }
 
     /// Whether a segment contains a batch that the pass changes.
@@ -324,9 +353,14 @@ impl Pass {
         removed: &mut u64,
     ) -> Rewrite {
         match EntryKind::from_u8(record.kind) {
+            Some(EntryKind::Data) if record.flags & FLAG_MARKER != 0 => {
+                return self.change_marker(record, removable, is_complete);
+            }
             Some(EntryKind::Data) => {}
             Some(EntryKind::Filler) => return FILLER,
-            Some(EntryKind::Producers) if removable.contains(record) => return FILLER,
+            Some(EntryKind::Producers | EntryKind::Begin) if removable.contains(record) => {
+                return FILLER;
+            }
             _ => return Rewrite::Keep,
         }
         let mut removed_here = 0;
@@ -339,6 +373,54 @@ impl Pass {
             return FILLER;
         }
         changed.map_or(Rewrite::Keep, Rewrite::Replace)
+    }
+
+    fn remove_aborted(
+        &mut self,
+        record: &RecordRef<'_>,
+        removable: &Removable,
+        removed: &mut u64,
+    ) -> Rewrite {
+        let retains = |_: RecordKey<'_>| {
+            *removed += 1;
+            false
+        };
+        match retain_records(record.value, &self.rules.limits, None, retains) {
+            Ok(_) if removable.contains(record) => FILLER,
+            Ok(empty) => empty.map_or(Rewrite::Keep, Rewrite::Replace),
+            Err(_) => {
+                self.undecodable.get_or_insert(Offset(record.key));
+                Rewrite::Keep
+            }
+        }
+    }
+
+    /// A marker gets a delete horizon, and becomes a filler after it. It is never emptied: some clients fail at such a batch.
+    fn change_marker(
+        &mut self,
+        record: &RecordRef<'_>,
+        removable: &Removable,
+        is_complete: bool,
+    ) -> Rewrite {
+        let rules = &self.rules;
+        if self.undecodable.is_some() || !is_complete {
+            return Rewrite::Keep;
+        }
+        let index = LogIndex(record.index);
+        let until = |horizon_ms| Tombstones { index, horizon_ms };
+        let set = BatchHeader::parse(record.value).ok();
+        let set = set.and_then(|header| header.delete_horizon_ms()).map(until);
+        if removable.contains(record) {
+            if set.is_some_and(|it| it.are_expired(rules.now_ms, rules.compacted_by_all)) {
+                return FILLER;
+            }
+            self.tombstones = self.tombstones.or(set).or(rules.horizon_ms().map(until));
+        }
+        let changed = retain_records(record.value, &rules.limits, rules.horizon_ms(), |_| true);
+        changed
+            .ok()
+            .flatten()
+            .map_or(Rewrite::Keep, Rewrite::Replace)
     }
 
     /// Returns the batch without superseded records and expired tombstones, or `None` if it does not change.

@@ -486,7 +486,7 @@ fn is_membership(entry: &Entry) -> bool {
 
 /// The descriptor of an entry that is already in the log; it contains only the kind.
 fn stored_descriptor(kind: EntryKind) -> Bytes {
-    const KINDS: [u8; 8] = [0, 1, 2, 3, 4, 5, 6, 7];
+    const KINDS: [u8; 9] = [0, 1, 2, 3, 4, 5, 6, 7, 8];
     let at = usize::from(kind.as_u8());
     Bytes::from_static(&KINDS).slice(at..=at)
 }

@@ -1,9 +1,10 @@
 //! The encoded producer state: the payload of an [`EntryKind::Producers`](crate::EntryKind::Producers) entry.
 //!
 //! ```text
-//! version u8 = 1, count u32, then for each producer, the one with the oldest newest batch first:
+//! version u8, count u32, then for each producer, the one with the oldest newest batch first:
 //!   id i64, epoch i16, batches u8 (1 to 5), then for each batch, oldest first:
 //!     index u64, base offset u64, base sequence i32, records minus one u32, max timestamp i64
+//! in version 2: the transactions
 //! ```
 //!
 //! Numbers are little-endian. The format is described in `docs/formats/log-entries.md`.
@@ -13,10 +14,13 @@ use std::collections::VecDeque;
 use thiserror::Error;
 
 use super::{BATCHES_KEPT, KnownBatch, PRODUCERS_MAX, Producer, Table};
+use crate::transactions;
 use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
 
 const VERSION: u8 = 1;
+/// Written once the log has had a transaction, which needs feature level 9.
+const VERSION_WITH_TRANSACTIONS: u8 = 2;
 pub(super) const HEADER_BYTES: usize = 1 + 4;
 const BATCH_BYTES: usize = 8 + 8 + 4 + 4 + 8;
 pub(super) const PRODUCER_BYTES_MAX: usize = 8 + 2 + 1 + BATCHES_KEPT * BATCH_BYTES;
@@ -35,6 +39,51 @@ pub(crate) enum CheckpointError {
 impl From<Short> for CheckpointError {
     fn from(Short: Short) -> Self {
         Self::Short
+    }
+}
+
+/// The contents of a checkpoint.
+pub(crate) struct Checkpoint {
+    pub(crate) producers: Table,
+    pub(crate) transactions: transactions::Table,
+}
+
+impl Checkpoint {
+    /// Decodes and checks the checkpoint in the entry at `index`. All its batches must be before that entry.
+    pub(crate) fn decode(bytes: &[u8], index: LogIndex) -> Result<Self, CheckpointError> {
+        let mut cursor = Cursor::new(bytes);
+        let version = cursor.u8()?;
+        if !matches!(version, VERSION | VERSION_WITH_TRANSACTIONS) {
+            return Err(CheckpointError::Version);
+        }
+        let producers = Table::decode_from(&mut cursor, index)?;
+        let transactions = match version {
+            VERSION => Some(transactions::Table::default()),
+            _ => transactions::Table::decode(&mut cursor),
+        };
+        let transactions = transactions.filter(|_| cursor.remaining() == 0);
+        Ok(Self {
+            producers,
+            transactions: transactions.ok_or(CheckpointError::Contents)?,
+        })
+    }
+}
+
+impl super::Producers {
+    /// Encodes a checkpoint with all transactions, and the `kept` producers that wrote last.
+    pub(crate) fn encode(&self, kept: usize) -> Vec<u8> {
+        let (mut out, transactions) = (self.table.encode_newest(kept), self.transactions.table());
+        if transactions.is_used() {
+            out[0] = VERSION_WITH_TRANSACTIONS;
+            transactions.encode(&mut out);
+        }
+        out
+    }
+
+    /// Replaces the state with a checkpoint that was appended to the log.
+    pub(crate) fn load(&mut self, index: LogIndex, checkpoint: Checkpoint) {
+        self.replace(index, checkpoint.producers);
+        self.transactions.replace(index, checkpoint.transactions);
     }
 }
 
@@ -74,12 +123,12 @@ impl Table {
         out
     }
 
-    /// Decodes and checks the checkpoint in the entry at `index`. All its batches must be before that entry.
+    #[cfg(test)]
     pub(crate) fn decode(bytes: &[u8], index: LogIndex) -> Result<Self, CheckpointError> {
-        let mut cursor = Cursor::new(bytes);
-        if cursor.u8()? != VERSION {
-            return Err(CheckpointError::Version);
-        }
+        Ok(Checkpoint::decode(bytes, index)?.producers)
+    }
+
+    fn decode_from(cursor: &mut Cursor<'_>, index: LogIndex) -> Result<Self, CheckpointError> {
         let count = cursor.u32()? as usize;
         if count > PRODUCERS_MAX {
             return Err(CheckpointError::Contents);
@@ -91,7 +140,7 @@ impl Table {
             let epoch = cursor.u16()?.cast_signed();
             let producer = Producer {
                 epoch,
-                batches: batches(&mut cursor)?,
+                batches: batches(cursor)?,
             };
             let age = producer.newest().index;
             let known = table.known.insert(id, producer).is_some();
@@ -101,7 +150,7 @@ impl Table {
             newest = age;
             table.by_age.insert(age, id);
         }
-        if cursor.remaining() > 0 || newest >= index {
+        if newest >= index {
             return Err(CheckpointError::Contents);
         }
         Ok(table)

@@ -16,6 +16,8 @@
 mod checkpoint;
 mod undo;
 
+pub(crate) use checkpoint::Checkpoint;
+
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +28,7 @@ use laminarmq_kafka::batch::ProducerStamp;
 
 use self::undo::{Before, Of, Undo};
 
+use crate::transactions::{OPEN_BYTES, OPEN_TRANSACTIONS_MAX, Transactions};
 use crate::{LogIndex, Offset, ProducerDescription};
 
 /// Number of batches to keep per producer: the maximum that an idempotent client has in flight.
@@ -38,7 +41,10 @@ pub const PRODUCERS_MAX: usize = 10_000;
 pub const PRODUCERS_BYTES_MAX: u64 = 2 << 20;
 
 const _: () = assert!(
-    (checkpoint::HEADER_BYTES + PRODUCERS_MAX * checkpoint::PRODUCER_BYTES_MAX) as u64
+    (checkpoint::HEADER_BYTES
+        + PRODUCERS_MAX * checkpoint::PRODUCER_BYTES_MAX
+        + 12
+        + OPEN_TRANSACTIONS_MAX * OPEN_BYTES) as u64
         <= PRODUCERS_BYTES_MAX
 );
 
@@ -118,6 +124,7 @@ pub(crate) struct Table {
 pub(crate) struct Producers {
     table: Table,
     undo: Undo,
+    pub(crate) transactions: Transactions,
     /// Epoch and next sequence number of the producers with proposals since the last `Ready`.
     proposed: HashMap<i64, (i16, i32)>,
 }
@@ -191,6 +198,7 @@ impl Producers {
     /// The `Ready` is processed: proposed batches are now in the log, or were dropped.
     pub(crate) fn end_ready(&mut self) {
         self.proposed.clear();
+        self.transactions.end_ready();
     }
 
     /// Records a batch that was appended to the log.

@@ -81,6 +81,7 @@ impl Producers {
     /// from the log.
     pub(crate) fn settle(&mut self, last: LogIndex) {
         self.undo.forget_before(LogIndex(last.get() + 1));
+        self.transactions.settle(last);
     }
 
     /// Undoes the changes of the entries from `from` on. Returns false if there is no undo information for them; the
@@ -90,6 +91,7 @@ impl Producers {
         if from < self.undo.from {
             return false;
         }
+        self.transactions.truncate(from);
         while let Some(change) = self.undo.changes.pop_back_if(|it| it.index >= from) {
             match change.what {
                 Before::Batch { id, of, forgotten } => {

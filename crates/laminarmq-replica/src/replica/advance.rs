@@ -227,6 +227,7 @@ impl<E: LogEnv> Replica<E> {
                 EntryKind::Data
                 | EntryKind::Noop
                 | EntryKind::Producers
+                | EntryKind::Begin
                 | EntryKind::Command
                 | EntryKind::Filler => {}
             }

@@ -11,8 +11,8 @@ use crate::replica::{Answered, Replica, Tracked};
 use crate::tail_cache::Cached;
 use crate::unwritten::Placed;
 use crate::{
-    DropReason, Effects, EntryKind, FLAG_PRODUCER, FLAG_ROLL, Fatal, LogIndex, LogPoint, Offset,
-    Payload, Token,
+    DropReason, Effects, EntryKind, FLAG_PRODUCER, FLAG_ROLL, FLAG_TRANSACTION, Fatal, LogIndex,
+    LogPoint, Offset, Payload, Token,
 };
 
 /// Approximate size in bytes of a record in a segment without its value. Only the leader's decision
@@ -165,13 +165,26 @@ impl<E: LogEnv> Replica<E> {
                 } else {
                     0
                 };
+                let is_transactional = header.attributes.is_transactional();
                 (
                     EntryKind::Data,
-                    roll | producer,
+                    roll | producer
+                        | if is_transactional {
+                            FLAG_TRANSACTION
+                        } else {
+                            0
+                        },
                     payload,
                     Some(header),
                     records,
                 )
+            }
+            Waiting::Marker(ending) => {
+                let base = i64::try_from(base_offset.get());
+                let base = base.map_err(|_| bad(at.index, "no offsets are left"))?;
+                let (flags, payload, header) =
+                    self.marker_entry(&ending, base, at.term.leader_epoch());
+                (EntryKind::Data, roll | flags, payload, Some(header), 1)
             }
             Waiting::Own(kind, payload) => (kind, roll, payload, None, 0),
             Waiting::Sent {

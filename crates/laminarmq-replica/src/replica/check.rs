@@ -25,14 +25,15 @@ use laminarmq_kafka::batch::BatchHeader;
 
 use crate::config::ENTRY_BYTES_CEILING;
 use crate::payload_queue::Waiting;
-use crate::producers::Table;
+use crate::producers::Checkpoint;
 use crate::replica::Replica;
 use crate::replica::append::{parse_head, record_count};
+use crate::replica::transactions::{marker_note, orphan};
 use crate::trim::Trim;
 use crate::{
-    AppendResult, Copies, EntryKind, FLAGS_KNOWN, LogIndex, LogPoint, MembershipAt,
-    MembershipChange, Offset, PeerBody, PeerEntry, PeerError, PeerMessage, RepairRequest,
-    ReplicaId, Role, StoredEntry, Term, VoteReply,
+    AppendResult, Copies, EntryKind, FLAG_MARKER, FLAG_TRANSACTION, FLAGS_KNOWN, LogIndex,
+    LogPoint, MembershipAt, MembershipChange, Offset, OpenTransaction, PeerBody, PeerEntry,
+    PeerError, PeerMessage, RepairRequest, ReplicaId, Role, StoredEntry, Term, VoteReply,
 };
 
 /// Maximum index, which no log reaches. It prevents integer overflows.
@@ -275,6 +276,12 @@ fn check_batch(entry: &PeerEntry) -> Result<(BatchHeader, Range<Offset>), &'stat
     }
     let base = u64::try_from(header.base_offset).map_err(|_| "an offset that does not follow")?;
     let records = record_count(&header).ok_or("an impossible number of records")?;
+    let is_invalid = |flag, is_valid: &dyn Fn() -> bool| entry.flags & flag != 0 && !is_valid();
+    if is_invalid(FLAG_MARKER, &|| marker_note(&entry.payload).is_some())
+        || is_invalid(FLAG_TRANSACTION, &|| orphan(&header).is_some())
+    {
+        return Err("a batch that does not match its flags");
+    }
     Ok((header, Offset(base)..Offset(base + records)))
 }
 
@@ -493,9 +500,15 @@ fn check_entries_alone(term: Term, prev: LogPoint, entries: &[PeerEntry]) -> Res
                 }
             }
             EntryKind::Producers => {
-                let table = Table::decode(&entry.payload.body, entry.index);
+                let table = Checkpoint::decode(&entry.payload.body, entry.index);
                 if !entry.payload.head.is_empty() || table.is_err() {
                     return at("not a checkpoint of the producer state");
+                }
+            }
+            EntryKind::Begin => {
+                let open = OpenTransaction::decode_begin(&entry.payload.body);
+                if !entry.payload.head.is_empty() || open.is_none() {
+                    return at("not the begin of a transaction");
                 }
             }
             EntryKind::Command if entry.payload.is_empty() => return at("a command without bytes"),

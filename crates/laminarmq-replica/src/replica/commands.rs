@@ -24,7 +24,7 @@ impl<E: LogEnv> Replica<E> {
     pub fn readable_offsets(&self) -> Range<Offset> {
         if !self.config.state_machine {
             self.start_offset()..self.high_watermark()
-        } else if self.is_unused() {
+        } else if self.config.hides_commands || self.is_unused() {
             Offset(0)..Offset(0)
         } else {
             Offset(0)..command_offsets(self.visible).end

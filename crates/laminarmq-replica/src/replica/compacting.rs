@@ -18,10 +18,11 @@ use laminarmq::{
 
 use crate::config::Flush;
 use crate::replica::Replica;
-use crate::{Fatal, LogIndex};
+use crate::{Fatal, Isolation, LogIndex};
 
 impl<E: LogEnv> Replica<E> {
-    /// The sealed segments whose entries are all committed and applied, and durable on this replica; the oldest first.
+    /// The sealed segments whose entries are all committed, applied, durable on this replica, and before the last stable
+    /// offset; the oldest first.
     /// None while a snapshot is being installed, while entries wait for free disk space, and while the replica is in
     /// doubt or damaged.
     #[must_use]
@@ -84,6 +85,7 @@ impl<E: LogEnv> Replica<E> {
                 self.tail_cache
                     .evict_below(LogIndex(info.map_or(0, |info| info.end_index)));
                 self.tail_cache_changed();
+                self.forget_aborts_before(info.map_or(0, |info| info.end_index));
                 self.consensus.store_mut().read_ahead.invalidate();
                 Ok(installed == Installed::Yes)
             }
@@ -99,6 +101,16 @@ impl<E: LogEnv> Replica<E> {
         }
     }
 
+    /// Compaction may have removed the markers before this entry.
+    fn forget_aborts_before(&mut self, index: u64) {
+        if self.producers.transactions.table().is_used() {
+            let offset = self
+                .base_offset_of(LogIndex(index))
+                .unwrap_or(self.end_offset);
+            self.producers.transactions.aborts.forget_before(offset);
+        }
+    }
+
     fn settled_segments(&self) -> impl Iterator<Item = SegmentInfo> {
         let is_steady = !self.ended
             && self.install.is_none()
@@ -106,8 +118,11 @@ impl<E: LogEnv> Replica<E> {
             && self.halt.is_none()
             && !self.is_damaged()
             && self.consensus.store().unwritten().is_none();
-        let applied = self.applied.min(self.visible).get();
+        let end = self
+            .readable_entries_end(Isolation::ReadCommitted)
+            .unwrap_or(0);
+        let end = end.min(self.applied.get() + 1);
         let segments = self.log().segments().filter(|segment| !segment.is_write);
-        segments.take_while(move |segment| is_steady && segment.end_index <= applied + 1)
+        segments.take_while(move |segment| is_steady && segment.end_index <= end)
     }
 }

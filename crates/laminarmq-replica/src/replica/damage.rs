@@ -132,7 +132,12 @@ impl<E: LogEnv> Replica<E> {
     /// Whether the producer state may lack batches that a repair can bring back. A leader would then store retries twice, and pass the
     /// wrong state on in its checkpoints.
     pub(super) fn awaits_producers(&self) -> bool {
-        let matters = |kind| matches!(kind, EntryKind::Data | EntryKind::Producers);
+        let matters = |kind| {
+            matches!(
+                kind,
+                EntryKind::Data | EntryKind::Producers | EntryKind::Begin
+            )
+        };
         let lost = || {
             self.consensus
                 .store()

@@ -3,7 +3,7 @@
 use laminarmq::LogEnv;
 
 use crate::replica::Replica;
-use crate::{Damage, LogIndex, Membership, ReplicaId, Term};
+use crate::{Damage, LogIndex, Membership, OpenTransaction, ReplicaId, Term};
 
 /// The state of a replica and its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct ReplicaDescription {
     pub settled_members: Option<Membership>,
     /// The idempotent producers, ordered by id.
     pub producers: Vec<ProducerDescription>,
+    /// The open transactions, the oldest first.
+    pub transactions: Vec<OpenTransaction>,
     /// Set if the log is known to be corrupt.
     pub damage: Option<Damage>,
 }
@@ -64,6 +66,7 @@ impl<E: LogEnv> Replica<E> {
                 .collect(),
             settled_members: self.may_change_members().then(|| self.members().clone()),
             producers: self.producers.table().describe(),
+            transactions: self.open_transactions().copied().collect(),
             damage: self.damage(),
         }
     }

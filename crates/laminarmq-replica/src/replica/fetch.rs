@@ -1,7 +1,7 @@
 //! Fetches: plans that describe where the requested bytes are. The caller reads and sends them.
 //!
 //! A plan starts with the whole batch that contains the requested offset, or with the next one if compaction has removed it, and
-//! ends before the high watermark. Internal entries are skipped.
+//! ends before the high watermark or the last stable offset. Internal entries are skipped.
 //!
 //! Compaction leaves batches without records, and some clients fail at two of them in a row. What is read for sending has at most
 //! one, at its end: if it ends at the high watermark, which consumers must reach, or if the plan has nothing else.
@@ -9,10 +9,11 @@
 use bytes::Bytes;
 use laminarmq::{EntryInfo, FileSlice, LogEnv, PartialRecord, ReadError, ReadPlan, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
+use std::ops::Range;
 
 use crate::config::SENT_FROM_FILE_MIN;
 use crate::replica::Replica;
-use crate::{EntryKind, FetchError, GroupId, LogIndex, Offset, Payload};
+use crate::{Aborted, EntryKind, FetchError, GroupId, LogIndex, Offset, Payload};
 
 /// The isolation level of a consumer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,19 +55,10 @@ pub struct FetchPlan<E: LogEnv> {
     pub last_stable_offset: Offset,
     /// The start offset when the plan was created.
     pub start_offset: Offset,
-    /// Aborted transactions in the range; always empty, since transactions are not supported.
-    pub aborted: Vec<AbortedTransaction>,
+    /// With [`Isolation::ReadCommitted`]: the aborted transactions that have batches in the plan, and possibly later ones.
+    pub aborted: Aborted<E>,
     /// The requested offset, if the log has commands instead of batches. See [`Self::read_entries`].
     pub commands_from: Option<Offset>,
-}
-
-/// An aborted transaction, whose records a consumer with [`Isolation::ReadCommitted`] skips.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AbortedTransaction {
-    /// The producer of the transaction.
-    pub producer_id: i64,
-    /// Offset of its first record.
-    pub first_offset: Offset,
 }
 
 /// A buffer or a file range of a fetch response.
@@ -261,7 +253,7 @@ impl<E: LogEnv> Replica<E> {
             high_watermark: readable.end,
             last_stable_offset: self.visible_end(Isolation::ReadCommitted),
             start_offset: readable.start,
-            aborted: Vec::new(),
+            aborted: Aborted::Known(Vec::new()),
             commands_from: self.config.state_machine.then_some(offset),
         };
         if self.config.state_machine {
@@ -275,8 +267,15 @@ impl<E: LogEnv> Replica<E> {
             let (start, end) = (self.start_offset(), self.end_offset());
             return Err(FetchError::OutOfRange { offset, start, end });
         }
-        if offset < self.visible_end(query.isolation) && !self.plan_from_memory(&query, &mut plan) {
-            self.plan_from_files(&query, &mut plan)?;
+        if offset >= self.visible_end(query.isolation) {
+            return Ok(plan);
+        }
+        let entries = match self.plan_from_memory(&query, &mut plan) {
+            Some(entries) => entries,
+            None => self.plan_from_files(&query, &mut plan)?,
+        };
+        if query.isolation == Isolation::ReadCommitted && !entries.is_empty() {
+            plan.aborted = self.aborted(offset, entries);
         }
         Ok(plan)
     }
@@ -290,16 +289,14 @@ impl<E: LogEnv> Replica<E> {
         }
     }
 
-    /// Adds batches from the tail cache to the plan. Returns false if the first one is not cached.
-    fn plan_from_memory(&self, query: &FetchQuery, plan: &mut FetchPlan<E>) -> bool {
-        let Some(entries) = self.tail_cache.holding(query.offset) else {
-            return false;
-        };
+    /// Adds batches from the tail cache to the plan. Returns their entries, or `None` if the first one is not cached.
+    fn plan_from_memory(&self, query: &FetchQuery, plan: &mut FetchPlan<E>) -> Option<Range<u64>> {
+        let entries = self.tail_cache.holding(query.offset)?;
         let end = self.visible_end(query.isolation);
         let batches = entries
             .filter(|entry| entry.kind.has_offsets())
             .take_while(|entry| entry.base_offset < end);
-        let mut last_empty = None;
+        let (mut last_empty, mut planned) = (None, None);
         for batch in batches {
             let bytes = batch.payload.len() as u64;
             let first = plan.bytes == 0;
@@ -307,6 +304,8 @@ impl<E: LogEnv> Replica<E> {
                 break;
             }
             plan.bytes += bytes;
+            let index = batch.at.index.get();
+            planned.get_or_insert(index..index).end = index + 1;
             // A follower that catches up gets compacted batches.
             last_empty = end_of_cached_empty(&batch.payload).map(|end| (end, &batch.payload));
             match last_empty {
@@ -320,27 +319,42 @@ impl<E: LogEnv> Replica<E> {
             let whole = batch.pieces().concat();
             plan.pieces.push(Piece::Memory(whole.into()));
         }
-        true
+        Some(planned.unwrap_or_default())
     }
 
+    /// Returns the planned entries.
     fn plan_from_files(
         &self,
         query: &FetchQuery,
         plan: &mut FetchPlan<E>,
-    ) -> Result<(), FetchError> {
+    ) -> Result<Range<u64>, FetchError> {
         let planned = self
             .plan_batches(query)
             .inspect_err(|error| self.suspect_read(error));
         let Some((first, range)) = planned? else {
-            return Ok(());
+            return Ok(0..0);
         };
         if first.length > query.max_bytes && !query.at_least_one {
-            return Ok(());
+            return Ok(0..0);
         }
         plan.bytes = range.byte_len();
         plan.starts_empty = first.length == HEAD_BYTES as u64;
+        let entries = range.range();
         plan.pieces.push(Piece::File(FileRange { plan: range }));
-        Ok(())
+        Ok(entries)
+    }
+
+    /// The index after the last entry that a consumer may read.
+    pub(super) fn readable_entries_end(&self, isolation: Isolation) -> Result<u64, ReadError> {
+        let (end, offset) = (self.visible.get() + 1, self.visible_end(isolation));
+        if offset >= self.high_watermark {
+            return Ok(end);
+        }
+        let last = match offset.get().checked_sub(1) {
+            Some(key) => poll_ready(self.log().last_with_key_at_most(key))?,
+            None => None,
+        };
+        Ok(last.map_or(0, |it| it.index + 1).min(end))
     }
 
     /// Plans a read from the batch with the requested offset, or from the next one. Returns the index entry of that batch.
@@ -348,7 +362,7 @@ impl<E: LogEnv> Replica<E> {
         &self,
         query: &FetchQuery,
     ) -> Result<Option<(EntryInfo, ReadPlan<E>)>, FetchError> {
-        let (log, end) = (self.log(), self.visible.get() + 1);
+        let (log, end) = (self.log(), self.readable_entries_end(query.isolation)?);
         let found = if self.is_damaged() {
             self.batch_among_lost(query.offset)?
         } else {
@@ -359,7 +373,7 @@ impl<E: LogEnv> Replica<E> {
                     .map(|it| (it, end)),
             }
         };
-        let Some((first, limit)) = found else {
+        let Some((first, limit)) = found.filter(|(first, _)| first.index < end) else {
             return Ok(None);
         };
         let range = poll_ready(log.plan(first.index..end.min(limit), query.max_bytes))?;

@@ -37,6 +37,7 @@ mod reopen;
 mod repair;
 mod repair_source;
 mod snapshot;
+mod transactions;
 mod trim;
 
 use std::collections::VecDeque;
@@ -59,7 +60,7 @@ use crate::{
 pub use commands::{OFFSETS_PER_COMMAND, command_offsets};
 pub use damage::Damage;
 pub use describe::{ProducerDescription, ReplicaDescription};
-pub use fetch::{AbortedTransaction, FetchPlan, FetchQuery, FileRange, Isolation, Piece, Sendable};
+pub use fetch::{FetchPlan, FetchQuery, FileRange, Isolation, Piece, Sendable};
 pub use offsets::{FoundOffset, OffsetAnswer, OffsetQuery, OffsetSearch};
 pub use peers::PeerProgress;
 pub use producer_state::Proposed;
@@ -407,12 +408,6 @@ impl<E: LogEnv> Replica<E> {
         self.high_watermark
     }
 
-    /// The end offset for consumers that read only committed data. Equal to the high watermark,
-    /// since transactions are not supported.
-    pub fn last_stable_offset(&self) -> Offset {
-        self.high_watermark
-    }
-
     /// False on a new leader until the first entry of its term is committed. Until then its high
     /// watermark may be lower than one that consumers have already seen.
     pub fn is_watermark_known(&self) -> bool {
@@ -431,6 +426,11 @@ impl<E: LogEnv> Replica<E> {
     /// Whether the group has a state machine; see [`ReplicaConfig::state_machine`].
     pub fn has_state_machine(&self) -> bool {
         self.config.state_machine
+    }
+
+    /// See [`ReplicaConfig::hides_commands`].
+    pub fn hides_commands(&self) -> bool {
+        self.config.hides_commands
     }
 
     /// Whether the entry at `index` is persisted on a quorum, so that it can be acknowledged.

@@ -74,6 +74,7 @@ pub struct OffsetSearch<E: LogEnv> {
     start: Offset,
     wanted: Wanted,
     is_of_commands: bool,
+    last_stable_offset: Offset,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +102,12 @@ impl<E: LogEnv> OffsetSearch<E> {
             }
             found => found,
         }
+    }
+
+    /// The last stable offset at the time of the query. With [`Isolation::ReadCommitted`], a result at or after it does not count.
+    #[must_use]
+    pub fn last_stable_offset(&self) -> Offset {
+        self.last_stable_offset
     }
 
     /// Whether the log has commands instead of batches. Use [`Self::run_on_commands`] then.
@@ -308,6 +315,7 @@ impl<E: LogEnv> Replica<E> {
             start: self.start_offset(),
             wanted,
             is_of_commands: self.config.state_machine,
+            last_stable_offset: self.visible_end(Isolation::ReadCommitted),
         })
     }
 }

@@ -81,6 +81,7 @@ impl<E: LogEnv> Replica<E> {
         };
         let mut replica = Self::assemble(config, log, start, facts, random)?;
         replica.uninitialized = uninitialized;
+        replica.producers.settle(replica.visible);
         replica.high_watermark = replica.offset_after(replica.visible)?;
         if let Some(resumed) = resumed {
             replica.resume(resumed);

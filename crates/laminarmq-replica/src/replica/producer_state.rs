@@ -10,13 +10,15 @@ use laminarmq_kafka::batch::{BatchHeader, CheckedBatch, HEAD_BYTES, ProducerStam
 
 use crate::losses::Losses;
 use crate::payload_queue::Waiting;
-use crate::producers::{KnownBatch, PRODUCERS_BYTES_MAX, Producers, SequenceError, Table, Verdict};
+use crate::producers::{
+    Checkpoint, KnownBatch, PRODUCERS_BYTES_MAX, Producers, SequenceError, Table, Verdict,
+};
 use crate::replica::Replica;
 use crate::replica::append::parse_head;
 use crate::unwritten::Unwritten;
 use crate::{
-    EntryKind, FLAG_PRODUCER, FLAG_ROLL, Fatal, LogIndex, Offset, OpenError, Payload, ProposeError,
-    Token,
+    EntryKind, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, Fatal, LogIndex, Offset, OpenError, Payload,
+    ProposeError, Token,
 };
 
 /// Size in bytes of the batches between two checkpoints; after a crash, at most this much is read
@@ -126,6 +128,7 @@ impl<E: LogEnv> Replica<E> {
         token: Token,
     ) -> Result<Proposed, ProposeError> {
         self.may_propose(batch.size() as u64)?;
+        self.check_transaction(&batch)?;
         let stamp = batch.producer();
         if let Some(stamp) = stamp
             && let Verdict::Duplicate(known) = self.check_producer(stamp, &batch)?
@@ -258,7 +261,7 @@ impl<E: LogEnv> Replica<E> {
     pub(super) fn checkpoint_payload(&self) -> Payload {
         let table = self.producers.table();
         let evicted = self.checkpoint.eviction.map_or(0, |it| it.count(table));
-        Payload::whole(Bytes::from(table.encode_newest(table.len() - evicted)))
+        Payload::whole(Bytes::from(self.producers.encode(table.len() - evicted)))
     }
 
     /// Restores the producer state from before entry `from`: the entries from there on were
@@ -271,6 +274,7 @@ impl<E: LogEnv> Replica<E> {
             let store = self.consensus.store();
             let end = store.written_end().min(from);
             (self.producers, self.checkpoint) = read_producers(store.log(), &store.losses, end)?;
+            self.producers.settle(self.visible);
             let unwritten = store.unwritten().into_iter().flat_map(Unwritten::iter);
             let unwritten: Vec<_> = unwritten.map(|entry| entry.cached.clone()).collect();
             for entry in unwritten {
@@ -306,14 +310,21 @@ impl<E: LogEnv> Replica<E> {
             }
             EntryKind::Producers => {
                 let what = NO_CHECKPOINT;
-                let table = Table::decode(&payload.body, index)
+                let checkpoint = Checkpoint::decode(&payload.body, index)
                     .map_err(|_| Fatal::Entry { index, what })?;
-                self.producers.replace(index, table);
+                self.producers.load(index, checkpoint);
                 self.checkpoint.written(index);
                 return Ok(());
             }
             _ => {}
         }
+        let learned = self
+            .producers
+            .learn_transaction(index, (kind, flags), payload, header);
+        learned.ok_or(Fatal::Entry {
+            index,
+            what: NO_TRANSACTION,
+        })?;
         self.checkpoint.count(flags, payload.len() as u64);
         Ok(())
     }
@@ -338,10 +349,11 @@ fn known_batch(index: LogIndex, header: &BatchHeader) -> Option<(i64, i16, Known
 #[derive(Debug)]
 pub(super) enum ProducersUnread {
     Read(ReadError),
-    /// The entry is not a valid checkpoint.
-    Entry(LogIndex),
+    /// The entry is not what its kind and its flags say.
+    Entry(LogIndex, &'static str),
 }
 
+const NO_TRANSACTION: &str = "not an entry of a transaction";
 const NO_CHECKPOINT: &str = "not a checkpoint of the producer state";
 
 impl From<ReadError> for ProducersUnread {
@@ -354,10 +366,7 @@ impl From<ProducersUnread> for OpenError {
     fn from(error: ProducersUnread) -> Self {
         match error {
             ProducersUnread::Read(error) => Self::Read(error),
-            ProducersUnread::Entry(index) => Self::Entry {
-                index,
-                what: NO_CHECKPOINT,
-            },
+            ProducersUnread::Entry(index, what) => Self::Entry { index, what },
         }
     }
 }
@@ -366,10 +375,7 @@ impl From<ProducersUnread> for Fatal {
     fn from(error: ProducersUnread) -> Self {
         match error {
             ProducersUnread::Read(error) => Self::Read(error),
-            ProducersUnread::Entry(index) => Self::Entry {
-                index,
-                what: NO_CHECKPOINT,
-            },
+            ProducersUnread::Entry(index, what) => Self::Entry { index, what },
         }
     }
 }
@@ -387,8 +393,11 @@ pub(super) fn read_producers<E: LogEnv>(
         if poll_ready(log.entry(index))?.kind == EntryKind::Producers.as_u8() {
             let record = poll_ready(log.read(index))?;
             let at = LogIndex(index);
-            let table = Table::decode(&record.value, at).map_err(|_| ProducersUnread::Entry(at))?;
-            producers.replace(at, table);
+            let checkpoint = Checkpoint::decode(&record.value, at);
+            producers.load(
+                at,
+                checkpoint.map_err(|_| ProducersUnread::Entry(at, NO_CHECKPOINT))?,
+            );
             since.written(LogIndex(index));
             first = index + 1;
             break;
@@ -397,19 +406,42 @@ pub(super) fn read_producers<E: LogEnv>(
     for index in losses.intact(first..end.get()) {
         let entry = poll_ready(log.entry(index))?;
         since.count(entry.flags, entry.length);
-        if !EntryKind::stored_has_offsets(entry.kind) || entry.flags & FLAG_PRODUCER == 0 {
-            continue;
-        }
-        let value = poll_ready(log.read(index))?.value;
-        let header = value.get(..HEAD_BYTES).map(BatchHeader::parse);
-        if let Some(Ok(header)) = header
-            && let Some((id, epoch, batch)) = known_batch(LogIndex(index), &header)
-        {
-            producers.append(id, epoch, batch);
-            // Entries that are already in the log need no undo information.
-            producers.settle(LogIndex(index));
+        let kind = EntryKind::from_u8(entry.kind).filter(|kind| match kind {
+            EntryKind::Data => entry.flags & (FLAG_PRODUCER | FLAG_MARKER) != 0,
+            kind => *kind == EntryKind::Begin,
+        });
+        if let Some(kind) = kind {
+            let payload = Payload::whole(poll_ready(log.read(index))?.value);
+            replay(
+                &mut producers,
+                LogIndex(index),
+                (kind, entry.flags),
+                &payload,
+            )?;
         }
     }
-    producers.settle(LogIndex(end.get() - 1));
+    let last = LogIndex(end.get() - 1);
+    producers.settle(last);
+    producers.transactions.was_read(last);
     Ok((producers, since))
+}
+
+/// Updates the producer state for a batch or a begin that is already in the log, and needs no undo information.
+fn replay(
+    producers: &mut Producers,
+    index: LogIndex,
+    (kind, flags): (EntryKind, u8),
+    payload: &Payload,
+) -> Result<(), ProducersUnread> {
+    let head = payload
+        .body
+        .get(..HEAD_BYTES)
+        .filter(|_| kind.has_offsets());
+    let header = head.and_then(|head| BatchHeader::parse(head).ok());
+    if let Some((id, epoch, batch)) = header.and_then(|it| known_batch(index, &it)) {
+        producers.append(id, epoch, batch);
+    }
+    let learned = producers.learn_transaction(index, (kind, flags), payload, header.as_ref());
+    producers.settle(index);
+    learned.ok_or(ProducersUnread::Entry(index, NO_TRANSACTION))
 }

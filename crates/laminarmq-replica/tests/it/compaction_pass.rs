@@ -6,6 +6,7 @@ use laminarmq_kafka::batch::{
     BatchBuilder, BatchHeader, BatchLimits, Compression, HEAD_BYTES, NewRecord, records,
     retain_records, set_base_offset_and_epoch,
 };
+use laminarmq_replica::AbortSearch;
 use laminarmq_replica::compaction::{
     Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
 };
@@ -97,7 +98,15 @@ impl Partition {
         let infos = segments.iter().map(SegmentRewrite::info);
         let backlog = Backlog::of(infos, &ALWAYS, rules.now_ms);
         let pace = &mut |_| true;
-        let mut pass = Pass::begin(&segments, &backlog, self.resume, rules, pace).unwrap();
+        let mut pass = Pass::begin(
+            &segments,
+            AbortSearch::in_whole(&self.log),
+            &backlog,
+            self.resume,
+            rules,
+            pace,
+        )
+        .unwrap();
         let mut installed = 0;
         for segment in segments.into_iter().take(pass.segments()) {
             if let Some(rewritten) = pass.rewrite(segment, pace).unwrap() {
@@ -268,9 +277,24 @@ fn stopped_pass_changes_nothing() {
     let before = partition.read();
     let segments = partition.segments();
     let backlog = Backlog::of(segments.iter().map(SegmentRewrite::info), &ALWAYS, 1_000);
-    let stopped = Pass::begin(&segments, &backlog, None, RULES, &mut |_| false);
+    let stopped = Pass::begin(
+        &segments,
+        AbortSearch::in_whole(&partition.log),
+        &backlog,
+        None,
+        RULES,
+        &mut |_| false,
+    );
     assert!(matches!(stopped, Err(PassError::Stopped)));
-    let mut pass = Pass::begin(&segments, &backlog, None, RULES, &mut |_| true).unwrap();
+    let mut pass = Pass::begin(
+        &segments,
+        AbortSearch::in_whole(&partition.log),
+        &backlog,
+        None,
+        RULES,
+        &mut |_| true,
+    )
+    .unwrap();
     for segment in segments {
         let stopped = pass.rewrite(segment, &mut |_| false);
         assert!(matches!(stopped, Err(PassError::Stopped)));

@@ -48,7 +48,7 @@ fn produce(group: &mut Group, leader: u64, away: u64, numbers: std::ops::Range<i
     }
 }
 
-fn compact(node: &mut Node) {
+pub(crate) fn compact(node: &mut Node) {
     let replica = &mut node.replica;
     let segments = replica.compactable();
     let policy = CompactionPolicy {
@@ -68,7 +68,15 @@ fn compact(node: &mut Node) {
         memory: 1 << 16,
         secret: [1, 2],
     };
-    let mut pass = Pass::begin(&segments, &backlog, None, rules, &mut |_| true).unwrap();
+    let mut pass = Pass::begin(
+        &segments,
+        replica.abort_search(),
+        &backlog,
+        None,
+        rules,
+        &mut |_| true,
+    )
+    .unwrap();
     for segment in segments {
         if let Some(rewritten) = pass.rewrite(segment, &mut |_| true).unwrap() {
             assert!(replica.install_compacted(rewritten.segment).unwrap());

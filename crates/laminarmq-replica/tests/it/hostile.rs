@@ -306,7 +306,11 @@ impl Target {
                     Payload::whole(Bytes::from_static(&[1, 0, 0, 0, 0]))
                 }
                 (
-                    EntryKind::Trim | EntryKind::Command | EntryKind::Producers | EntryKind::Filler,
+                    EntryKind::Trim
+                    | EntryKind::Command
+                    | EntryKind::Producers
+                    | EntryKind::Filler
+                    | EntryKind::Begin,
                     _,
                 ) => Payload::whole(Bytes::from_static(b"bytes")),
             };

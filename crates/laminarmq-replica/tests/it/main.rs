@@ -20,5 +20,6 @@ mod rules;
 mod single;
 mod snapshot;
 mod times;
+mod transactions;
 mod trim;
 mod tuning;

@@ -175,7 +175,7 @@ fn outside_is_an_error_and_the_unseen_end_is_empty() {
     let end = model.times.len() as u64;
     for offset in end..=end + 3 {
         let plan = node.replica.fetch(node.query(offset, 1_000)).unwrap();
-        assert!(plan.is_empty() && plan.aborted.is_empty());
+        assert!(plan.is_empty() && plan.aborted.known() == Some(&[]));
         assert_eq!(
             (plan.high_watermark, plan.last_stable_offset),
             (Offset(end), Offset(end))

@@ -13,6 +13,7 @@ use super::brokers::control;
 use super::gaps::Gaps;
 use super::{BrokerArgs, JsonArgs};
 use crate::failure::Failure;
+use crate::output::human::elapsed;
 use crate::output::table::{Align, Table};
 use crate::output::{Out, human};
 
@@ -180,17 +181,6 @@ fn table(connections: &[(i32, ClientConnection)]) -> Table {
         table.row(cells.into_iter().take(count));
     }
     table
-}
-
-/// Formats a time as one word, with its two largest units: `59s`, `3m20s`, `2d5h`.
-fn elapsed(seconds: u64) -> String {
-    let (minutes, hours, days) = (seconds / 60, seconds / 3600, seconds / 86_400);
-    match (days, hours, minutes) {
-        (0, 0, 0) => format!("{seconds}s"),
-        (0, 0, _) => format!("{minutes}m{}s", seconds % 60),
-        (0, _, _) => format!("{hours}h{}m", minutes % 60),
-        _ => format!("{days}d{}h", hours % 24),
-    }
 }
 
 #[cfg(test)]

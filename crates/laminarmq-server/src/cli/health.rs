@@ -9,12 +9,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use laminarmq_broker::control::{BlockedNode, Description};
 use serde_json::json;
 
+use super::transaction::Open;
 use super::{BrokerArgs, moves};
 use crate::failure::Failure;
 use crate::output::{Out, human};
 use addresses::SharedAddress;
 use disks::DiskProblems;
 use laminarmq_client::{Client, ClientError, Cluster, Moves, Topic};
+use std::time::Duration;
+
+/// Transactions that are open for longer are listed.
+const LONG_TRANSACTION: Duration = Duration::from_secs(30);
 
 /// Nodes that do not respond, with the error.
 pub(super) type Silent = BTreeMap<i32, ClientError>;
@@ -38,6 +43,8 @@ struct Missing {
     /// Nodes whose drain or removal cannot end.
     blocked: Vec<BlockedNode>,
     disks: DiskProblems,
+    /// Transactions that are open for long. Only those that are overdue are a problem.
+    transactions: Vec<Open>,
 }
 
 impl Missing {
@@ -51,6 +58,7 @@ impl Missing {
             addresses,
             blocked,
             disks,
+            transactions,
             // They have no leader.
             directories: _,
         } = self;
@@ -62,6 +70,7 @@ impl Missing {
             && addresses.is_empty()
             && blocked.is_empty()
             && disks.is_empty()
+            && !transactions.iter().any(Open::is_overdue)
     }
 
     /// The next step for the worst problem. Deleting a topic is never one: other nodes may have a complete copy.
@@ -78,6 +87,8 @@ impl Missing {
             "check the disks of the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.blocked.is_empty() {
             "resolve what blocks the drain or the removal, or stop it with `laminarmq cluster remove NODE --cancel`"
+        } else if self.nodes.is_empty() && self.transactions.iter().any(Open::is_overdue) {
+            "check the leaders and the disks of the transaction's partitions, and the clock of this machine"
         } else {
             "start the nodes that are down, and check their logs"
         }
@@ -155,6 +166,7 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
         .check_nodes(&client, &cluster, &silent, members.as_ref())
         .await;
     missing.disks = DiskProblems::find(&client, &cluster.nodes, &silent).await?;
+    missing.transactions = long_transactions(&client, &cluster, &silent).await;
     let moving: Vec<_> = moving
         .keys()
         .map(|(topic, partition)| format!("{topic}/{partition}"))
@@ -187,6 +199,7 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
             "unknown_disks": missing.disks.unknown_json(),
             "tls_between_nodes": links.name(),
             "nodes_without_key": links.without_key(),
+            "long_transactions": missing.transactions.iter().map(Open::json).collect::<Vec<_>>(),
             "moving_partitions": moving,
             "nodes_that_may_stop": may_stop,
         }))?;
@@ -199,6 +212,8 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
                 moving.join(" ")
             ))?;
         }
+        let mut long = missing.transactions.iter();
+        long.try_for_each(|it| out.line(format_args!("  {}", it.summary())))?;
         links.print(&mut out)?;
         if cluster.nodes.len() > 1 {
             out.line(format_args!("  {}", advice(&cluster, &missing, &may_stop)))?;
@@ -209,6 +224,18 @@ pub(super) async fn run(brokers: &BrokerArgs, as_json: bool) -> Result<(), Failu
         return Ok(());
     }
     Err(Failure::failed("the cluster is not healthy").hint(missing.hint()))
+}
+
+/// A node that cannot list its transactions has an earlier version, or has just become their coordinator.
+async fn long_transactions(client: &Client, cluster: &Cluster, silent: &Silent) -> Vec<Open> {
+    let mut nodes = cluster.nodes.clone();
+    nodes.retain(|it| !silent.contains_key(&it.id));
+    Open::all(
+        client
+            .transactions(&nodes, Some(LONG_TRANSACTION))
+            .await
+            .transactions,
+    )
 }
 
 fn health_text(

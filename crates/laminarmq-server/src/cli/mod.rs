@@ -38,6 +38,7 @@ mod time;
 mod token;
 mod topic;
 mod topic_config;
+mod transaction;
 mod transfer;
 mod usage;
 mod user;
@@ -105,6 +106,9 @@ enum Command {
     /// List, describe, reset and delete consumer groups
     #[command(subcommand, visible_alias = "groups")]
     Group(group::GroupCommand),
+    /// List the open transactions
+    #[command(subcommand, alias = "transactions")]
+    Transaction(transaction::TransactionCommand),
     /// Show the nodes of the cluster, its health, disks and clients
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -166,6 +170,7 @@ impl Command {
             Self::Serve(_) | Self::Completion(_) | Self::ManPages(_) => false,
             Self::Topic(command) => command.json(),
             Self::Group(command) => command.json(),
+            Self::Transaction(command) => command.json(),
             Self::Cluster(command) => command.json(),
             Self::Produce(args) => args.json.json,
             Self::Consume(args) => args.json.json,
@@ -185,6 +190,7 @@ impl Command {
             Self::Serve(args) => serve::run(&args.flags),
             Self::Topic(command) => on_client_runtime(topic::run(command)),
             Self::Group(command) => on_client_runtime(group::run(command)),
+            Self::Transaction(command) => on_client_runtime(transaction::run(command)),
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),

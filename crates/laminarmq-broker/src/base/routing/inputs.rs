@@ -2,7 +2,10 @@
 
 use laminarmq::FileEnv;
 use laminarmq_core::host::{self, ProposalToken};
-use laminarmq_core::shard::{Appended, Input, ShardError, ShardTypeConfig};
+use laminarmq_core::participant::Join;
+use laminarmq_core::shard::{
+    Append, Appended, Input, ShardError, ShardTypeConfig, TransactionInput,
+};
 use laminarmq_replica::{FetchPlan, GroupId, LogIndex, Offset, OffsetAnswer, TrimTo};
 use tokio::sync::{mpsc, oneshot};
 
@@ -35,6 +38,21 @@ pub(crate) enum CommandReply {
         group: GroupId,
         token: ProposalToken,
     },
+}
+
+/// The input for a batch; `join` is set if it is of a transaction.
+#[inline]
+pub(crate) fn append_input(
+    append: Append<BrokerTypeConfig>,
+    join: Option<Box<Join>>,
+) -> ShardInput {
+    match join {
+        None => Input::Append(append),
+        Some(join) => Input::Transaction(
+            append.group,
+            Box::new(TransactionInput::Append(append, *join)),
+        ),
+    }
 }
 
 /// Converts an output of a state machine to an input for its shard, or passes it to `respond`.

@@ -8,7 +8,9 @@ mod proposals;
 mod watch;
 
 pub(crate) use handover::Handover;
-pub(crate) use inputs::{BrokerTypeConfig, CommandReply, Mailbox, ShardInput, host_input};
+pub(crate) use inputs::{
+    BrokerTypeConfig, CommandReply, Mailbox, ShardInput, append_input, host_input,
+};
 use laminarmq::ReadError;
 use laminarmq_core::shard::Input;
 use laminarmq_replica::Corruption;
@@ -73,6 +75,8 @@ struct Table {
     routes: HashMap<GroupId, Arc<Route>>,
     /// Number of partitions per shard.
     load: Vec<usize>,
+    /// The partitions of `__transaction_state` that this process has had. They stay, because their events may come late.
+    transaction_logs: Vec<GroupId>,
 }
 
 impl Router {
@@ -86,6 +90,7 @@ impl Router {
             table: RwLock::new(Table {
                 routes: HashMap::new(),
                 load,
+                transaction_logs: Vec::new(),
             }),
         }
     }
@@ -121,6 +126,21 @@ impl Router {
         let before = table.routes.insert(group, Arc::clone(&route));
         assert!(before.is_none(), "group {group} was given to a shard twice");
         route
+    }
+
+    /// Records that the commands of a group are those of transactions.
+    pub(crate) fn add_transaction_log(&self, group: GroupId) {
+        let logs = &mut self
+            .table
+            .write()
+            .expect("no holder panics")
+            .transaction_logs;
+        logs.extend((!logs.contains(&group)).then_some(group));
+    }
+
+    pub(crate) fn is_transaction_log(&self, group: GroupId) -> bool {
+        let table = self.table.read().expect("no holder panics");
+        table.transaction_logs.contains(&group)
     }
 
     /// Returns the load of each shard, ordered by shard number.

@@ -89,11 +89,12 @@ pub(super) fn segment_file(base_index: u64, part: &str) -> String {
     format!("{base_index:020}.{part}")
 }
 
-/// Copies the entries of `from` to a new log in the directory `to`.
+/// Copies the entries of `from` to a new log in the directory `to`, and appends `last`.
 #[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(super) fn copy_log(
     from: &Candidate,
     to: &Path,
+    last: Option<Append<'_>>,
     owner: Ownership,
     meter: &Meter<'_>,
 ) -> Result<(), RecoverError> {
@@ -166,6 +167,9 @@ pub(super) fn copy_log(
             path: from.path.clone(),
             reason: format!("the log ends at entry {next}, before entry {}", from.end),
         });
+    }
+    if let Some(last) = last {
+        poll_ready(log.append(last)).map_err(|error| wrong(&error))?;
     }
     poll_ready(log.truncate_prefix(start)).map_err(|error| wrong(&error))?;
     poll_ready(log.close()).map_err(|error| wrong(&error))

@@ -7,6 +7,7 @@
 //! - Nodes and directories of the old cluster are rejected by the new one, because its id differs. So a lost majority that
 //!   returns cannot replace newer entries.
 //! - Terms and producer ids start far above all known ones: those of the lost nodes do not occur again.
+//! - Transactional producers are fenced, and their open transactions are aborted.
 //!
 //! [`RecoveryPlan::prepare`] reads, [`RecoveryPlan::write`] writes the new directories.
 

@@ -9,6 +9,8 @@ use crate::disk::data_dir::{Meta, Owner, PartitionMeta, PartitionName, Unfinishe
 use laminarmq::{Append, Log, LogOptions, poll_ready};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::TopicPartition;
+use laminarmq_core::topics::TRANSACTIONS_TOPIC;
+use laminarmq_core::transactions::recovered_command;
 use laminarmq_kafka::batch::NO_TIMESTAMP;
 use laminarmq_replica::{
     EntryKind, GroupState, LogIndex, LogStart, Membership, MembershipAt, RaftStateFile, ReplicaId,
@@ -174,7 +176,15 @@ impl RecoveryPlan {
             let path = new.dir.create_partition(&name, &meta)?;
             states.push((new.node, self.state(placed, replica, from.as_ref())));
             let Some(log) = &from else { continue };
-            copy_log(log, &path, self.owner, meter)?;
+            let fence = (planned.topic == TRANSACTIONS_TOPIC).then(recovered_command);
+            let fence = fence.as_deref().map(|it| [it]);
+            copy_log(
+                log,
+                &path,
+                fence.as_ref().map(|it| self.command(it)),
+                self.owner,
+                meter,
+            )?;
             // The other replicas share the files of the first one, which may be the only one on this file system.
             from = Some(log.copied_to(&path).map_err(|error| RecoverError::Read {
                 path: path.clone(),
@@ -233,6 +243,17 @@ impl RecoveryPlan {
         })
     }
 
+    /// An entry of the first term of the new cluster.
+    fn command<'a>(&self, value: &'a [&'a [u8]]) -> Append<'a> {
+        Append {
+            term: self.term.get(),
+            kind: EntryKind::Command.as_u8(),
+            timestamp: NO_TIMESTAMP,
+            value,
+            ..Append::default()
+        }
+    }
+
     fn write_commands(&self, path: &Path) -> Result<(), String> {
         let options = LogOptions {
             initial_index: 1,
@@ -240,14 +261,7 @@ impl RecoveryPlan {
         };
         let mut log = Log::open_dir(path, options).map_err(|error| error.to_string())?;
         for command in &self.metadata.commands {
-            let append = Append {
-                term: self.term.get(),
-                kind: EntryKind::Command.as_u8(),
-                timestamp: NO_TIMESTAMP,
-                value: &[command],
-                ..Append::default()
-            };
-            poll_ready(log.append(append)).map_err(|error| error.to_string())?;
+            poll_ready(log.append(self.command(&[command]))).map_err(|error| error.to_string())?;
         }
         poll_ready(log.close()).map_err(|error| error.to_string())
     }

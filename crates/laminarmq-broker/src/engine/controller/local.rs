@@ -83,6 +83,9 @@ impl LocalPartitions {
         answer: Readiness,
     ) -> Result<Ready, ShardError> {
         let (reply, ready) = oneshot::channel();
+        if replica.hides_commands() {
+            self.router.add_transaction_log(group);
+        }
         let shard = self.router.add(group).shard;
         let doubt = replica
             .is_in_doubt()

@@ -9,6 +9,7 @@ use crate::base::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
 use crate::base::supervisor::spawn_blocking_thread;
 use crate::cluster::{Cluster, Isr, PartitionLeader};
 use crate::disk::space::Space;
+use crate::engine::errands::{Errand, Errands};
 use crate::engine::flusher::{FlushJob, Flusher};
 use crate::limits::SHARD_BATCH_LEN;
 use laminarmq_core::envelope::Envelope;
@@ -32,8 +33,9 @@ pub(crate) struct ShardWiring {
     pub(crate) jobs: Arc<DiskJobs>,
     /// Events of the metadata group.
     pub(crate) applied: mpsc::Sender<LogEvent>,
-    /// Events of the partitions of `__consumer_offsets`.
+    /// Events of the partitions of `__consumer_offsets` and `__transaction_state`.
     pub(crate) groups: mpsc::Sender<LogEvent>,
+    pub(crate) errands: Errands,
     pub(crate) failure: FailStop,
     /// The other nodes; `None` for a single-node broker.
     pub(crate) cluster: Option<Cluster>,
@@ -216,6 +218,10 @@ impl Runner {
                     let _ = cluster.move_reports.try_send(*report);
                 }
             }
+            Output::Inquire(group, inquiry) => self
+                .wiring
+                .errands
+                .send([Errand::OfPartition(group, *inquiry)]),
             Output::Ticked => {
                 if let Some(cluster) = &self.wiring.cluster {
                     cluster.liveness.record_tick(self.wiring.number);

@@ -5,12 +5,15 @@ use super::Peer;
 use super::response::{Answer, Respond, Response};
 use crate::services::RequestContext;
 use bytes::Bytes;
-use laminarmq_core::features::{self, FeatureLevel};
+use laminarmq_core::features::{self, Feature, FeatureLevel};
 use laminarmq_kafka::api::api_versions_answer;
 use laminarmq_kafka::frame::encode_response_as;
 use laminarmq_kafka::messages::ApiVersionsRequest;
 use laminarmq_kafka::messages::api_versions::{FinalizedFeatureKey, SupportedFeatureKey};
 use laminarmq_kafka::{EncodeError, RequestHeader};
+
+/// Clients use the transaction protocol of KIP-890 if this feature has level 2.
+const TRANSACTION_VERSION: &str = "transaction.version";
 
 /// The response has a version of its own, so it is encoded here.
 pub(super) struct Versions(FeatureLevel);
@@ -50,6 +53,19 @@ pub(crate) fn answer(
         min_version_level: number(FeatureLevel::FIRST),
         max_version_level: number(finalized),
     }];
+    if finalized.has(Feature::Transactions) {
+        let name = || TRANSACTION_VERSION.to_owned();
+        response.supported_features.push(SupportedFeatureKey {
+            name: name(),
+            min_version: 1,
+            max_version: 2,
+        });
+        response.finalized_features.push(FinalizedFeatureKey {
+            name: name(),
+            min_version_level: 2,
+            max_version_level: 2,
+        });
+    }
     // Levels are never lowered, so the level is also its epoch.
     response.finalized_features_epoch = finalized.0.into();
     encode_response_as(header.correlation_id, version, &response)

@@ -10,6 +10,7 @@ use laminarmq_core::access::Denied;
 use laminarmq_core::groups::GroupError;
 use laminarmq_core::metadata::{AlterError, CreateError, DeleteError, GrowError, MoveError};
 use laminarmq_core::metadata::{ResourceType, SecurityRejection};
+use laminarmq_core::participant::TransactionError;
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::{SettingError, check_name};
 use laminarmq_kafka::ErrorCode;
@@ -36,6 +37,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         ShardError::Discard(_) => ErrorCode::INVALID_REQUEST,
         ShardError::SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         ShardError::OldProducerEpoch { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
+        ShardError::Transaction(error) => participant_code(*error, ErrorCode::NOT_ENOUGH_REPLICAS),
         // Producers refresh their metadata and retry, here or on a leader that has disk space.
         ShardError::NoRoom | ShardError::Unreadable(_) | ShardError::Failed => {
             ErrorCode::KAFKA_STORAGE_ERROR
@@ -47,9 +49,12 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
     match error {
         ProduceError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         ProduceError::Denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-        ProduceError::RequiredAcks(_) => ErrorCode::INVALID_REQUIRED_ACKS,
-        // Fatal for every client, which is correct: transactions are not supported.
-        ProduceError::Transactional => ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ProduceError::RequiredAcks(_) | ProduceError::TransactionAcks => {
+            ErrorCode::INVALID_REQUIRED_ACKS
+        }
+        ProduceError::TransactionDenied | ProduceError::TransactionsDisabled => {
+            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+        }
         ProduceError::NoRecords | ProduceError::Keys(_) => ErrorCode::INVALID_RECORD,
         ProduceError::Batch(error) => error.error_code(),
         ProduceError::Timestamps(_) => ErrorCode::INVALID_TIMESTAMP,
@@ -58,6 +63,51 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         // The code for fetches is unknown to producers.
         ProduceError::Refused(ShardError::NotAvailable) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         ProduceError::Refused(error) => shard_error_code(error),
+    }
+}
+
+/// How a client is notified that its producer is fenced.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Fencing {
+    Fenced,
+    InvalidEpoch,
+}
+
+impl Fencing {
+    /// `first` is the first version of the API whose clients know `PRODUCER_FENCED`.
+    pub(super) fn of(version: i16, first: i16) -> Self {
+        if version < first {
+            Self::InvalidEpoch
+        } else {
+            Self::Fenced
+        }
+    }
+}
+
+pub(super) fn transaction_code(error: TransactionError, fencing: Fencing) -> ErrorCode {
+    match (error, fencing) {
+        (TransactionError::NotCoordinator, _) => ErrorCode::NOT_COORDINATOR,
+        (TransactionError::Loading, _) => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+        (TransactionError::Concurrent, _) => ErrorCode::CONCURRENT_TRANSACTIONS,
+        (TransactionError::Fenced, Fencing::Fenced) => ErrorCode::PRODUCER_FENCED,
+        (TransactionError::Fenced, Fencing::InvalidEpoch) => ErrorCode::INVALID_PRODUCER_EPOCH,
+        (TransactionError::UnknownProducer, _) => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+        (TransactionError::InvalidState, _) => ErrorCode::INVALID_TXN_STATE,
+        (TransactionError::Timeout, _) => ErrorCode::INVALID_TRANSACTION_TIMEOUT,
+        (TransactionError::Id, _) => ErrorCode::INVALID_REQUEST,
+        (TransactionError::TooManyIds | TransactionError::TooManyPartitions, _) => {
+            ErrorCode::POLICY_VIOLATION
+        }
+    }
+}
+
+/// For a write to a partition or a group. Its client knows no errors of the transaction's coordinator, but retries on `retry`.
+fn participant_code(error: TransactionError, retry: ErrorCode) -> ErrorCode {
+    match error {
+        TransactionError::NotCoordinator
+        | TransactionError::Loading
+        | TransactionError::Concurrent => retry,
+        error => transaction_code(error, Fencing::InvalidEpoch),
     }
 }
 
@@ -161,6 +211,9 @@ pub(super) fn group_code(error: &GroupError) -> ErrorCode {
         GroupError::NotEmpty => ErrorCode::NON_EMPTY_GROUP,
         GroupError::NotFound => ErrorCode::GROUP_ID_NOT_FOUND,
         GroupError::Subscribed => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
+        GroupError::Transaction(error) => {
+            participant_code(*error, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+        }
     }
 }
 

@@ -1,14 +1,15 @@
-//! FindCoordinator: returns the coordinator of a consumer group. The first request creates the topic
-//! `__consumer_offsets`.
+//! FindCoordinator: returns the coordinator of a consumer group or a transactional id. The first request creates the topic
+//! `__consumer_offsets` or `__transaction_state`.
 //!
-//! Transactions are not supported. Every node is the coordinator of all transactional ids: it reports that there are no
-//! transactions, and rejects producers that want to begin one ([`super::init_producer_id`]).
+//! Until the feature level of transactions is finalized, every node is the coordinator of all transactional ids: it reports that there
+//! are no transactions, and rejects producers that want to begin one ([`super::init_producer_id`]).
 
 use super::error_codes::denial;
 use crate::services::RequestContext;
 use crate::services::groups;
 use crate::services::metadata::{Broker, brokers};
 use crate::services::security::access::{Group, TransactionalId, op};
+use crate::services::transactions;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::find_coordinator::{
     Coordinator, KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION,
@@ -30,15 +31,9 @@ pub(super) async fn handle(
         true => std::slice::from_ref(&request.key),
         false => &request.coordinator_keys[..],
     };
-    let brokers = brokers(context);
-    let of_transaction = |key| {
-        let permit = context.permit(op::Describe, TransactionalId(key));
-        permit.map_err(|it| denial(&it))?;
-        this_node(context, &brokers)
-    };
     let mut found = match request.key_type {
         KEY_TYPE_GROUP => of_groups(context, keys).await,
-        KEY_TYPE_TRANSACTION => keys.iter().map(of_transaction).collect(),
+        KEY_TYPE_TRANSACTION => of_transactions(context, keys).await,
         other => {
             let why = format!("unknown coordinator type {other}");
             vec![Err((ErrorCode::INVALID_REQUEST, why)); keys.len()]
@@ -68,22 +63,42 @@ async fn of_groups(context: RequestContext<'_>, keys: &[String]) -> Vec<Result<B
     let found = permits.into_iter().map(|permit| {
         let permit = permit.map_err(|it| denial(&it))?;
         is_there.clone()?;
-        let node = groups::coordinator(context, permit);
-        let found = brokers.iter().find(|broker| Some(broker.id) == node);
-        found.cloned().ok_or_else(|| {
-            let why = "the leader of the partition that stores this group is unknown; retry";
-            (ErrorCode::COORDINATOR_NOT_AVAILABLE, why.to_owned())
-        })
+        broker(&brokers, groups::coordinator(context, permit))
     });
     found.collect()
 }
 
-fn this_node(context: RequestContext<'_>, brokers: &[Broker]) -> Result<Broker, Refused> {
-    let found = brokers
+async fn of_transactions(
+    context: RequestContext<'_>,
+    keys: &[String],
+) -> Vec<Result<Broker, Refused>> {
+    let permits: Vec<_> = keys
         .iter()
-        .find(|broker| broker.id == context.node.node_id);
+        .map(|it| context.permit(op::Describe, TransactionalId(&**it)))
+        .collect();
+    let is_enabled = transactions::are_enabled(context.node);
+    let is_there = match permits.iter().flatten().next() {
+        Some(permit) if is_enabled => transactions::create_topic(context, *permit).await,
+        _ => Ok(()),
+    };
+    let brokers = brokers(context);
+    let found = permits.into_iter().map(|permit| {
+        let permit = permit.map_err(|it| denial(&it))?;
+        is_there
+            .clone()
+            .map_err(|why| (ErrorCode::COORDINATOR_NOT_AVAILABLE, why))?;
+        match is_enabled {
+            true => broker(&brokers, transactions::coordinator(context, permit)),
+            false => broker(&brokers, Some(context.node.node_id)),
+        }
+    });
+    found.collect()
+}
+
+fn broker(brokers: &[Broker], coordinator: Option<i32>) -> Result<Broker, Refused> {
+    let found = brokers.iter().find(|it| Some(it.id) == coordinator);
     found.cloned().ok_or_else(|| {
-        let why = "this node is not part of the cluster yet; retry";
+        let why = "the leader of the partition that stores this id is unknown; retry";
         (ErrorCode::COORDINATOR_NOT_AVAILABLE, why.to_owned())
     })
 }

@@ -23,13 +23,13 @@ fn is_forwarded(request: &AnyRequest) -> bool {
     match request {
         AnyRequest::Metadata(_)
         | AnyRequest::FindCoordinator(_)
-        | AnyRequest::InitProducerId(_)
         | AnyRequest::CreateTopics(_)
         | AnyRequest::DeleteTopics(_)
         | AnyRequest::CreatePartitions(_)
         | AnyRequest::DescribeTopicPartitions(_)
         | AnyRequest::AlterPartitionReassignments(_)
         | AnyRequest::ListPartitionReassignments(_) => true,
+        AnyRequest::InitProducerId(it) => it.transactional_id.is_none(),
         AnyRequest::DescribeConfigs(it) => it.resources.iter().all(|it| it.resource_type == TOPIC),
         AnyRequest::AlterConfigs(it) => it.resources.iter().all(|it| it.resource_type == TOPIC),
         AnyRequest::IncrementalAlterConfigs(it) => {

@@ -1,20 +1,32 @@
 //! InitProducerId: assigns a unique producer id. The metadata group allocates ids to a node in blocks. Ids
-//! that are unused when the broker stops are never used.
+//! that are unused when the broker stops are never used. A transactional id gets its producer from its coordinator.
 
-use super::error_codes::{change_code, denied};
+use super::error_codes::{Fencing, change_code, denied, transaction_code};
+use super::transactions;
 use crate::services::security::access::{Cluster, op};
+use crate::services::transactions::are_enabled;
 use crate::services::{RequestContext, producers};
+use laminarmq_core::participant::{Producer, Protocol};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{InitProducerIdRequest, InitProducerIdResponse};
+
+/// First version whose clients know `PRODUCER_FENCED`.
+const FENCED_FROM: i16 = 4;
 
 pub(super) async fn handle(
     context: RequestContext<'_>,
     request: &InitProducerIdRequest,
+    version: i16,
 ) -> InitProducerIdResponse {
-    if request.transactional_id.is_some() {
-        // Transactions are not supported. Clients retry on most errors, some of them forever. All clients
-        // treat this error as fatal and report it to the user.
-        return failed(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+    if let Some(id) = &request.transactional_id {
+        return match transactional(context, id, request, version).await {
+            Ok(Producer { id, epoch }) => InitProducerIdResponse {
+                producer_id: id,
+                producer_epoch: epoch,
+                ..InitProducerIdResponse::default()
+            },
+            Err(code) => failed(code),
+        };
     }
     let permit = match context.permit(op::IdempotentWrite, Cluster) {
         Ok(permit) => permit,
@@ -33,6 +45,27 @@ pub(super) async fn handle(
             code => code,
         }),
     }
+}
+
+async fn transactional(
+    context: RequestContext<'_>,
+    id: &str,
+    request: &InitProducerIdRequest,
+    version: i16,
+) -> Result<Producer, ErrorCode> {
+    let transactional = transactions::permit(context, id, Protocol::Classic)?;
+    if !are_enabled(context.node) {
+        return Err(transactions::DISABLED);
+    }
+    let current = match (request.producer_id, request.producer_epoch) {
+        (-1, -1) => None,
+        (id @ 0.., epoch @ 0..) => Some(Producer { id, epoch }),
+        _ => return Err(ErrorCode::INVALID_REQUEST),
+    };
+    let next = transactional
+        .init(context.node, request.transaction_timeout_ms, current)
+        .await;
+    next.map_err(|it| transaction_code(it, Fencing::of(version, FENCED_FROM)))
 }
 
 fn failed(error_code: ErrorCode) -> InitProducerIdResponse {

@@ -59,7 +59,7 @@ pub(super) async fn handle(
         let mut partitions = Vec::with_capacity(asked.len());
         for (partition_index, query, lookup) in asked {
             let found = service
-                .found(lookup)
+                .found(lookup, isolation)
                 .await
                 .map_err(|error| error_code(&error, version));
             let mut partition = match found.and_then(|found| Ok(query?.and(found))) {

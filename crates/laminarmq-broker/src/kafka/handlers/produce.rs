@@ -11,6 +11,7 @@
 
 use super::change_wait_of;
 use super::error_codes::produce_code;
+use super::transactions;
 use crate::base::routing::Handover;
 use crate::limits::PRODUCE_WAIT_MAX;
 use crate::metrics::{Amount, Metrics};
@@ -18,7 +19,9 @@ use crate::net::Timer;
 use crate::services::RequestContext;
 use crate::services::partitions::{Appending, PartitionService, ProduceError, Wait};
 use crate::services::security::access::{Permit, Topic, op};
+use crate::services::transactions::Transactional;
 use bytes::Bytes;
+use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Appended, ShardError};
 use laminarmq_kafka::messages::produce::{
@@ -27,6 +30,9 @@ use laminarmq_kafka::messages::produce::{
 };
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
+
+/// First version that adds its partitions to the transaction.
+const TRANSACTIONS_2_FROM: i16 = 12;
 
 /// A request whose batches were handed to their partitions.
 #[derive(Debug)]
@@ -61,10 +67,14 @@ enum Pending {
 pub(super) async fn start(
     context: RequestContext<'_>,
     request: ProduceRequest,
+    version: i16,
     frame_length: usize,
 ) -> Started {
     let image = context.node.image();
-    let transactional = request.transactional_id.is_some();
+    let transactional = request
+        .transactional_id
+        .as_deref()
+        .map(|id| transactional(context, id, version));
     let mut topics = Vec::with_capacity(request.topic_data.len());
     let mut handover = Handover::default();
     for TopicProduceData {
@@ -75,10 +85,14 @@ pub(super) async fn start(
         let mut partitions = Vec::with_capacity(partition_data.len());
         let permit = context.permit_in(&image, op::Write, Topic(&*name)).ok();
         for data in partition_data {
-            let wait = if transactional {
-                Err(ProduceError::Transactional)
-            } else {
-                Wait::of(request.acks)
+            let wait = match &transactional {
+                None => Wait::of(request.acks),
+                Some(None) => Err(ProduceError::TransactionDenied),
+                Some(_) if !image.level().has(Feature::Transactions) => {
+                    Err(ProduceError::TransactionsDisabled)
+                }
+                Some(_) if request.acks != -1 => Err(ProduceError::TransactionAcks),
+                Some(Some(it)) => Ok(Wait::Transaction(it)),
             };
             partitions.push(
                 StartedPartition::start(
@@ -103,6 +117,16 @@ pub(super) async fn start(
     }
 }
 
+/// `None`: the caller lacks the right.
+fn transactional<'a>(
+    context: RequestContext<'_>,
+    id: &'a str,
+    version: i16,
+) -> Option<Transactional<'a>> {
+    let protocol = transactions::protocol(version, TRANSACTIONS_2_FROM);
+    transactions::permit(context, id, protocol).ok()
+}
+
 /// Maximum time to wait for the batches of a request.
 pub(super) fn wait_max(acks: i16, timeout_ms: i32) -> Duration {
     // Only `acks=all` waits for other replicas, so the client's timeout applies only to it.
@@ -119,7 +143,7 @@ impl StartedPartition {
         image: &Image,
         permit: Option<Permit<op::Write, Topic<&str>>>,
         data: PartitionProduceData,
-        wait: Result<Wait, ProduceError>,
+        wait: Result<Wait<'_>, ProduceError>,
         frame_length: usize,
         handover: Option<&mut Handover>,
     ) -> Self {

@@ -10,7 +10,7 @@ use super::admin::{
 };
 use super::groups::{
     delete_groups, describe_groups, heartbeat, join_group, leave_group, list_groups, offset_commit,
-    offset_delete, offset_fetch, sync_group,
+    offset_delete, offset_fetch, sync_group, txn_offset_commit,
 };
 use super::replicas::{
     alter_log_dirs, elect_leaders, producers, quorum, reassignments, topic_partitions,
@@ -65,12 +65,12 @@ requests! {
     |context, peer, version, frame_length|
 
     // Records
-    Produce(it), Request => produce::start(context, it, frame_length).await;
+    Produce(it), Request => produce::start(context, it, version, frame_length).await;
     Fetch(it), Response => fetch::handle(context, peer, it).await;
     ListOffsets(it), Response => list_offsets::handle(context, it, version).await;
     OffsetForLeaderEpoch(it), Response => offset_for_leader_epoch::handle(context, it).await;
     DeleteRecords(it), Response => delete_records::handle(context, it).await;
-    InitProducerId(it), Response => init_producer_id::handle(context, &it).await;
+    InitProducerId(it), Response => init_producer_id::handle(context, &it, version).await;
     DescribeProducers(it), Request => producers::describe(context, it).await;
 
     // Cluster
@@ -111,8 +111,13 @@ requests! {
     DeleteGroups(it), Response => delete_groups::handle(context, it).await;
 
     // Transactions
-    DescribeTransactions(it), Request => transactions::describe(context, it);
-    ListTransactions(it), Request => transactions::list(it);
+    AddPartitionsToTxn(it), Response => transactions::add_partitions(context, it, version).await;
+    AddOffsetsToTxn(it), Response => transactions::add_offsets(context, &it, version).await;
+    TxnOffsetCommit(it), Response => txn_offset_commit::handle(context, it, version).await;
+    EndTxn(it), Response => transactions::end(context, &it, version).await;
+    WriteTxnMarkers(it), Response => transactions::admin::write_markers(context, it).await;
+    DescribeTransactions(it), Response => transactions::admin::describe(context, it).await;
+    ListTransactions(it), Response => transactions::admin::list(context, it).await;
 
     // Security
     DescribeAcls(it), Request => acls::describe(context, it);

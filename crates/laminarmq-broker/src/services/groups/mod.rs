@@ -3,20 +3,19 @@
 mod offsets;
 
 use super::RequestContext;
+use super::internal_topics;
 use super::metadata::leader;
 use super::monitoring::EndOffsets;
 use super::security::access::{Cluster, Group, Permit, op};
-use crate::limits::GROUP_SEGMENT_BYTES;
 use laminarmq_core::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
     partition_for,
 };
-use laminarmq_core::metadata::{CreateError, NewTopic};
 use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_replica::GroupId;
 pub(crate) use offsets::{
-    FetchedOffsets, OffsetCommit, OffsetError, PartitionCommit, Partitions, commit_offsets,
-    delete_offsets, fetch_offsets,
+    FetchedOffsets, OffsetCommit, OffsetError, PartitionCommit, Partitions, Stability,
+    commit_offsets, delete_offsets, fetch_offsets,
 };
 
 /// The node that leads the partition that stores the group, if it is known.
@@ -33,47 +32,12 @@ fn raft_group(context: RequestContext<'_>, group: &str) -> Option<GroupId> {
     Some(partitions[partition_for(group, partitions.len())].group)
 }
 
-/// Creates the topic `__consumer_offsets` if it does not exist. It always uses `flush=sync` and has no
-/// retention limits, regardless of the defaults of the broker: the group coordinator truncates its log.
+/// Creates the topic `__consumer_offsets` if it does not exist.
 pub(crate) async fn create_topic(
     context: RequestContext<'_>,
     _: Permit<op::Describe, Group<&str>>,
 ) -> Result<(), String> {
-    if context.node.image().topic(GROUPS_TOPIC).is_some() {
-        return Ok(());
-    }
-    let settings = [
-        ("flush", "sync".to_owned()),
-        ("segment.bytes", GROUP_SEGMENT_BYTES.to_string()),
-        ("retention.ms", "-1".to_owned()),
-        ("retention.bytes", "-1".to_owned()),
-    ];
-    let requested = NewTopic {
-        name: GROUPS_TOPIC.to_owned(),
-        partitions: Some(GROUPS_PARTITIONS.cast_signed()),
-        settings: settings
-            .into_iter()
-            .map(|(name, value)| (name.to_owned(), Some(value)))
-            .collect(),
-        internal: true,
-        ..NewTopic::default()
-    };
-    let made = context
-        .node
-        .controller
-        .create_topics(vec![requested], false)
-        .await;
-    let why = match made.map(|mut results| results.remove(0)) {
-        // Another request created it concurrently.
-        Ok(Ok(_) | Err(CreateError::Exists)) => return Ok(()),
-        Ok(Err(error)) => error.to_string(),
-        Err(error) => error.to_string(),
-    };
-    tracing::error!(
-        why,
-        "cannot create the topic __consumer_offsets: consumer groups are unavailable"
-    );
-    Err(why)
+    internal_topics::create(context.node, GROUPS_TOPIC, GROUPS_PARTITIONS).await
 }
 
 /// Sends the request of a member to the coordinator of its group. The response has the same kind as the request.

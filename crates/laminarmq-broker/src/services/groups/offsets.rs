@@ -10,6 +10,8 @@ use laminarmq_core::groups::{
     Answer, Commit, CommittedOffset, GroupError, MemberRef, NewOffset, OffsetKey, Request,
 };
 use laminarmq_core::metadata::Image;
+use laminarmq_core::participant::Join;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Topics with partition numbers.
 pub(crate) type Partitions = Vec<(String, Vec<i32>)>;
@@ -48,11 +50,12 @@ pub(crate) struct PartitionCommit {
     pub(crate) metadata: Option<String>,
 }
 
-/// Returns once the valid offsets are synced to disk on a quorum.
+/// Returns once the valid offsets are synced to disk on a quorum. Those of a transaction take effect when it commits.
 pub(crate) async fn commit_offsets(
     context: RequestContext<'_>,
     permit: Permit<op::Read, Group<String>>,
     commit: OffsetCommit,
+    transaction: Option<Join>,
 ) -> ByPartition {
     let image = context.node.image();
     let (mut offsets, mut results) = (Vec::new(), ByPartition::new());
@@ -73,7 +76,11 @@ pub(crate) async fn commit_offsets(
         offsets,
         retention_ms: commit.retention_ms,
     };
-    let answer = send(context, permit, Request::Commit(commit)).await;
+    let request = match transaction {
+        Some(join) => Request::CommitInTransaction(commit, Box::new(join)),
+        None => Request::Commit(commit),
+    };
+    let answer = send(context, permit, request).await;
     let partitions = results.iter_mut().flat_map(|(_, partitions)| partitions);
     for ((_, result), key) in partitions.filter(|(_, result)| result.is_ok()).zip(keys) {
         *result = result_of(key, &answer).map_err(OffsetError::Group);
@@ -178,6 +185,17 @@ pub(crate) struct FetchedOffsets {
     pub(crate) found: TopicOffsets,
     /// The requested topics that the caller may not describe.
     pub(crate) denied: Partitions,
+    /// The partitions whose offsets an open transaction may replace, if the caller has asked for stable ones.
+    pub(crate) unstable: Unstable,
+}
+
+pub(crate) type Unstable = BTreeMap<String, BTreeSet<i32>>;
+
+/// Whether a fetch reports the offsets that open transactions may replace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stability {
+    Any,
+    Required,
 }
 
 /// Returns the offsets of the `wanted` partitions in request order, or those of all topics that the caller may describe. Missing
@@ -186,34 +204,48 @@ pub(crate) async fn fetch_offsets(
     context: RequestContext<'_>,
     permit: Permit<op::Describe, Group<String>>,
     wanted: Option<Partitions>,
+    stability: Stability,
 ) -> Result<FetchedOffsets, GroupError> {
     let Some(wanted) = wanted else {
-        let mut found = fetch(context, permit, None).await?;
+        let (mut found, unstable) = fetch(context, permit, None, stability).await?;
         found.retain(|(topic, _)| context.may(op::Describe, Topic(topic)).is_some());
         let denied = Partitions::new();
-        return Ok(FetchedOffsets { found, denied });
+        return Ok(FetchedOffsets {
+            found,
+            denied,
+            unstable,
+        });
     };
     let is_allowed = |topic: &(String, _)| context.permit(op::Describe, Topic(topic)).is_ok();
     let (wanted, denied) = wanted.into_iter().partition(is_allowed);
-    let found = fetch(context, permit, Some(wanted)).await?;
-    Ok(FetchedOffsets { found, denied })
+    let (found, unstable) = fetch(context, permit, Some(wanted), stability).await?;
+    Ok(FetchedOffsets {
+        found,
+        denied,
+        unstable,
+    })
 }
 
 async fn fetch(
     context: RequestContext<'_>,
     permit: Permit<op::Describe, Group<String>>,
     wanted: Option<Partitions>,
-) -> Result<TopicOffsets, GroupError> {
+    stability: Stability,
+) -> Result<(TopicOffsets, Unstable), GroupError> {
     let image = context.node.image();
     let keys = wanted.as_ref().map(|topics| keys(&image, topics));
-    let answer = send(context, permit, Request::Fetch { keys }).await;
-    let offsets = match answer {
-        Answer::Fetch(Ok(offsets)) => offsets,
+    let request = match stability {
+        Stability::Any => Request::Fetch { keys },
+        Stability::Required => Request::FetchStable { keys },
+    };
+    let (offsets, unstable) = match send(context, permit, request).await {
+        Answer::Fetch(Ok(offsets)) => (offsets, Unstable::new()),
+        Answer::Unstable { found, unstable } => (found, by_name(&image, &unstable)),
         Answer::Fetch(Err(error)) => return Err(error),
         other => mismatch(&other),
     };
     let Some(wanted) = wanted else {
-        return Ok(by_topic(&image, offsets));
+        return Ok((by_topic(&image, offsets), unstable));
     };
     // The results for the existing topics, in request order.
     let mut offsets = offsets.into_iter();
@@ -224,7 +256,21 @@ async fn fetch(
         let found = partitions.map(|partition| (partition, exists.then(&mut next).flatten()));
         (name, found.collect())
     };
-    Ok(wanted.into_iter().map(&mut of_topic).collect())
+    Ok((wanted.into_iter().map(&mut of_topic).collect(), unstable))
+}
+
+fn by_name(image: &Image, keys: &[OffsetKey]) -> Unstable {
+    let mut names = Unstable::new();
+    for (topic, key) in keys
+        .iter()
+        .filter_map(|key| Some((image.topic_by_id(key.topic)?, key)))
+    {
+        names
+            .entry(topic.topic.name.clone())
+            .or_default()
+            .insert(key.partition);
+    }
+    names
 }
 
 /// The keys of the existing topics' partitions.

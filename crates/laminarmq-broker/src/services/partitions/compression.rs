@@ -3,8 +3,9 @@
 //! The work runs on a blocking thread. The connection waits for it, so its batches keep their order.
 
 use super::ProduceError;
-use crate::base::routing::BrokerTypeConfig;
+use crate::base::routing::{BrokerTypeConfig, append_input};
 use crate::services::NodeContext;
+use laminarmq_core::participant::Join;
 use laminarmq_core::shard::{Append, Input, ShardError};
 use laminarmq_kafka::batch::{BatchLimits, Compression};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use tokio::task::spawn_blocking;
 pub(super) async fn convert_and_append(
     context: &NodeContext,
     shard: usize,
-    mut append: Append<BrokerTypeConfig>,
+    (mut append, join): (Append<BrokerTypeConfig>, Option<Box<Join>>),
     (codec, level): (Compression, Option<i32>),
     limits: BatchLimits,
 ) -> Result<(), ProduceError> {
@@ -25,7 +26,10 @@ pub(super) async fn convert_and_append(
     let job = spawn_blocking(move || (sent.recompress(codec, level, &limits), permit));
     let (converted, permit) = job.await.map_err(|_| ShardError::Closing)?;
     append.batch = converted?;
-    context.router.send(shard, Input::Append(append)).await?;
+    context
+        .router
+        .send(shard, append_input(append, join))
+        .await?;
     // The budget of requests does not cover the result, which may be much larger. If the shard has stopped, the reply to the
     // append says so.
     let release = Input::Release(Box::new(permit));

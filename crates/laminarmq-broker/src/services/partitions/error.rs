@@ -14,8 +14,12 @@ pub(crate) enum ProduceError {
     Denied,
     #[error("invalid acks={0}: must be -1, 0 or 1")]
     RequiredAcks(i16),
-    #[error("transactions are not supported")]
-    Transactional,
+    #[error("the user lacks the right Write on the transactional id; see `laminarmq acl explain`")]
+    TransactionDenied,
+    #[error("transactions need a later feature level; see `laminarmq cluster finalize-upgrade`")]
+    TransactionsDisabled,
+    #[error("a batch of a transaction needs acks=all")]
+    TransactionAcks,
     #[error("the request has no records for the partition")]
     NoRecords,
     #[error(transparent)]

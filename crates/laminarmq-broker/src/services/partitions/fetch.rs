@@ -14,6 +14,7 @@ use crate::base::routing::Waiter;
 use crate::services::NodeContext;
 use crate::services::security::access::{Permit, Topic, op};
 use laminarmq_core::shard::{ReadFrom, ShardError};
+use laminarmq_replica::Aborted;
 use laminarmq_replica::FetchQuery;
 use std::pin::pin;
 use std::sync::Arc;
@@ -137,6 +138,7 @@ fn drop_what_does_not_fit(plans: &mut [Plan], bounds: Bounds) {
         has_records |= !plan.starts_empty;
         if !is_first && bytes + plan.bytes > bounds.max_bytes {
             plan.pieces.clear();
+            plan.aborted = Aborted::Known(Vec::new());
             plan.bytes = 0;
         }
         bytes += plan.bytes;

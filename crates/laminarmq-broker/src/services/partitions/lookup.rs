@@ -7,7 +7,7 @@ use laminarmq::FileEnv;
 use laminarmq_core::groups::record_times;
 use laminarmq_core::shard::{Input, Lookup, ShardError};
 use laminarmq_kafka::batch::BatchLimits;
-use laminarmq_replica::{FoundOffset, OffsetAnswer, OffsetQuery};
+use laminarmq_replica::{FoundOffset, Isolation, OffsetAnswer, OffsetQuery};
 use tokio::task::spawn_blocking;
 
 /// Accepts every batch that was valid under the limits at the time of its append.
@@ -41,6 +41,7 @@ impl PartitionService<'_> {
     pub(crate) async fn found(
         self,
         lookup: Pending<OffsetAnswer<FileEnv>>,
+        isolation: Isolation,
     ) -> Result<Option<FoundOffset>, ShardError> {
         let search = match lookup.result().await? {
             OffsetAnswer::Found(found) => return Ok(Some(found)),
@@ -49,11 +50,13 @@ impl PartitionService<'_> {
         };
         let permit = self.context.batch_jobs.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
+        let stable = search.last_stable_offset();
         let searching = spawn_blocking(|| match search.is_of_commands() {
             true => search.run_on_commands(record_times),
             false => search.run(&LIMITS),
         });
         let interrupted = |_| ShardError::Unreadable("reading was interrupted".to_owned());
-        Ok(searching.await.map_err(interrupted)??)
+        let found = searching.await.map_err(interrupted)??;
+        Ok(found.filter(|it| isolation == Isolation::ReadUncommitted || it.offset < stable))
     }
 }

@@ -5,24 +5,31 @@ use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
 use super::{PartitionService, ProduceError};
 use crate::base::routing::Handover;
+use crate::base::routing::append_input;
 use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use crate::metrics::Amount;
 use crate::services::NodeContext;
 use crate::services::security::access::{Permit, Topic, op};
+use crate::services::transactions::Transactional;
 use bytes::Bytes;
-use laminarmq_core::shard::{Ack, Append, Appended, Input, ShardError};
+use laminarmq_core::participant::{Join, Participant, Producer};
+use laminarmq_core::shard::{Ack, Append, Appended, ShardError};
 use laminarmq_core::topics::{TimestampType, TopicSettings};
-use laminarmq_kafka::batch::{BatchLimits, CheckedBatch, validate};
+use laminarmq_kafka::batch::{
+    BatchError, BatchHeader, BatchLimits, CheckedBatch, validate, validate_transactional,
+};
 use tokio::sync::oneshot;
 
 /// The acknowledgement that the client requested.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Wait {
+pub(crate) enum Wait<'a> {
     Leader,
     Quorum,
+    /// As `Quorum`, in a request with a transactional id. Its batches need not be transactional.
+    Transaction(&'a Transactional<'a>),
 }
 
-impl Wait {
+impl Wait<'_> {
     pub(crate) fn of(acks: i16) -> Result<Self, ProduceError> {
         match acks {
             0 | 1 => Ok(Self::Leader),
@@ -49,6 +56,22 @@ pub(crate) struct Appending {
     pub(crate) result: oneshot::Receiver<Result<Appended, ShardError>>,
 }
 
+impl Appending {
+    #[inline]
+    fn of(batch: &CheckedBatch, result: oneshot::Receiver<Result<Appended, ShardError>>) -> Self {
+        let is_stamped = batch.attributes().is_log_append_time();
+        Self {
+            append_time_ms: is_stamped.then(|| batch.max_timestamp()),
+            amount: Amount {
+                bytes: batch.size() as u64,
+                batches: 1,
+                records: batch.record_count().into(),
+            },
+            result,
+        }
+    }
+}
+
 impl PartitionService<'_> {
     /// Returns once the shard or `handover` has the batch, so consecutive calls keep their order.
     #[inline]
@@ -57,7 +80,7 @@ impl PartitionService<'_> {
         permit: Permit<op::Write, Topic<&str>>,
         partition: i32,
         records: Bytes,
-        wait: Wait,
+        wait: Wait<'_>,
         handover: Option<&mut Handover>,
     ) -> Result<Appending, ProduceError> {
         let (context, topic) = (self.context, permit.name());
@@ -69,29 +92,27 @@ impl PartitionService<'_> {
             .image
             .topic(topic)
             .ok_or(ProduceError::UnknownPartition)?;
+        let participant = Participant {
+            topic: topic.topic.id,
+            partition,
+        };
         let partition = topic
             .topic
             .partition(partition)
             .ok_or(ProduceError::UnknownPartition)?;
         let (group, settings) = (partition.group, &topic.settings);
-        let batch = check(context, settings, records)?;
+        let (batch, join) = match wait {
+            Wait::Transaction(it) if is_transactional(&records) => {
+                check_in_transaction(context, settings, records, *it, participant)?
+            }
+            _ => (check(context, settings, records, validate)?, None),
+        };
         let shard = self.shard_of(group)?;
         let (reply, result) = oneshot::channel();
-        let appending = Appending {
-            append_time_ms: batch
-                .attributes()
-                .is_log_append_time()
-                .then(|| batch.max_timestamp()),
-            amount: Amount {
-                bytes: batch.size() as u64,
-                batches: 1,
-                records: batch.record_count().into(),
-            },
-            result,
-        };
+        let appending = Appending::of(&batch, result);
         let ack = match wait {
             Wait::Leader => Ack::Leader,
-            Wait::Quorum => Ack::Quorum {
+            Wait::Quorum | Wait::Transaction(_) => Ack::Quorum {
                 min_in_sync: settings.min_in_sync(partition.replication()),
             },
         };
@@ -113,7 +134,7 @@ impl PartitionService<'_> {
             Box::pin(convert_and_append(
                 context,
                 shard,
-                append,
+                (append, join),
                 target,
                 limits(settings),
             ))
@@ -121,22 +142,45 @@ impl PartitionService<'_> {
             return Ok(appending);
         }
         if let Some(handover) = handover {
-            handover.add(shard, Input::Append(append));
+            handover.add(shard, append_input(append, join));
             return Ok(appending);
         }
         let place = match context.router.try_reserve(shard) {
             Ok(place) => place,
             Err(_) => context.router.reserve(shard).await?,
         };
-        place.send(Input::Append(append));
+        place.send(append_input(append, join));
         Ok(appending)
     }
+}
+
+fn is_transactional(batch: &[u8]) -> bool {
+    BatchHeader::parse(batch).is_ok_and(|it| it.attributes.is_transactional())
+}
+
+fn check_in_transaction(
+    context: &NodeContext,
+    settings: &TopicSettings,
+    records: Bytes,
+    transactional: Transactional<'_>,
+    participant: Participant,
+) -> Result<(CheckedBatch, Option<Box<Join>>), ProduceError> {
+    let batch = check(context, settings, records, validate_transactional)?;
+    let producer = Producer {
+        id: batch.header().producer_id,
+        epoch: batch.header().producer_epoch,
+    };
+    let join = transactional
+        .join(producer, participant)
+        .map_err(ShardError::from)?;
+    Ok((batch, Some(Box::new(join))))
 }
 
 fn check(
     context: &NodeContext,
     settings: &TopicSettings,
     records: Bytes,
+    validate: impl FnOnce(Bytes, &BatchLimits) -> Result<CheckedBatch, BatchError>,
 ) -> Result<CheckedBatch, ProduceError> {
     if records.is_empty() {
         return Err(ProduceError::NoRecords);

@@ -8,7 +8,7 @@ use laminarmq_core::groups::to_batches;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
-use laminarmq_replica::{FetchPlan, Offset, Piece, Sendable};
+use laminarmq_replica::{FetchError, FetchPlan, Offset, Piece, Sendable};
 use std::sync::Arc;
 
 pub(super) type Plan = Result<FetchPlan<FileEnv>, ShardError>;
@@ -23,8 +23,12 @@ pub(crate) struct Batches {
 }
 
 impl Batches {
-    fn of(plan: &FetchPlan<FileEnv>, records: Vec<Sendable>) -> Self {
-        let aborted = plan.aborted.iter().map(|aborted| AbortedTransaction {
+    fn of(
+        plan: &FetchPlan<FileEnv>,
+        aborted: &[laminarmq_replica::AbortedTransaction],
+        records: Vec<Sendable>,
+    ) -> Self {
+        let aborted = aborted.iter().map(|aborted| AbortedTransaction {
             producer_id: aborted.producer_id,
             first_offset: aborted.first_offset.0.cast_signed(),
         });
@@ -42,8 +46,9 @@ pub(super) async fn read(
     context: &NodeContext,
     plans: Vec<Plan>,
 ) -> Vec<Result<Batches, ShardError>> {
-    let in_file =
-        |plan: &FetchPlan<FileEnv>| plan.pieces.iter().any(|p| matches!(p, Piece::File(_)));
+    let in_file = |plan: &FetchPlan<FileEnv>| {
+        plan.aborted.known().is_none() || plan.pieces.iter().any(|p| matches!(p, Piece::File(_)))
+    };
     if !plans.iter().flatten().any(in_file) {
         return read_now(plans, &context.image(), &context.router);
     }
@@ -84,7 +89,7 @@ fn read_cached(plans: Vec<Plan>) -> (Vec<Option<Batches>>, Vec<Plan>) {
         budget = budget
             .checked_sub(plan.bytes)
             .filter(|_| plan.commands_from.is_none())?;
-        let batches = Batches::of(plan, plan.read_cached()?);
+        let batches = Batches::of(plan, plan.aborted.known()?, plan.read_cached()?);
         if plan.was_read_ahead() {
             ahead.extend(plan.read_ahead());
         }
@@ -105,10 +110,19 @@ fn read_cached(plans: Vec<Plan>) -> (Vec<Option<Batches>>, Vec<Plan>) {
 fn read_now(plans: Vec<Plan>, image: &Image, router: &Router) -> Vec<Result<Batches, ShardError>> {
     let read = |plan: Plan| {
         let plan = plan?;
-        let (group, mut batches) = (plan.group, Batches::of(&plan, Vec::new()));
-        let read = match plan.commands_from {
-            None => plan.read_for_sending(),
-            Some(from) => {
+        let aborted = match plan.aborted.resolve() {
+            Ok(aborted) => Ok(aborted),
+            // The log was trimmed meanwhile. The next fetch is planned without those entries.
+            Err(FetchError::Read(ReadError::OutOfBounds(_))) => Err(ReadError::Truncated),
+            Err(FetchError::Read(error)) => Err(error),
+            Err(error) => return Err(error.into()),
+        };
+        let known = aborted.as_deref().unwrap_or_default();
+        let (group, mut batches) = (plan.group, Batches::of(&plan, known, Vec::new()));
+        let read = match (aborted, plan.commands_from) {
+            (Err(error), _) => Err(error),
+            (Ok(_), None) => plan.read_for_sending(),
+            (Ok(_), Some(from)) => {
                 // Records are longer than their commands, and the response has a share of memory for the latter.
                 let max_bytes = plan.bytes;
                 let converted = plan

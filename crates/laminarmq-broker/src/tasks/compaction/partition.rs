@@ -7,6 +7,7 @@ use laminarmq_core::features::Feature;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::time::millis;
 use laminarmq_kafka::batch::BatchLimits;
+use laminarmq_replica::FetchError;
 use laminarmq_replica::GroupId;
 use laminarmq_replica::compaction::{
     Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
@@ -69,7 +70,14 @@ impl Compactor {
             secret: [context.env.next_u64(), context.env.next_u64()],
         };
         let mut step = |bytes| pace.step(bytes);
-        let mut pass = Pass::begin(&segments, &backlog, resume, rules, &mut step)?;
+        let mut pass = Pass::begin(
+            &segments,
+            compactable.aborts,
+            &backlog,
+            resume,
+            rules,
+            &mut step,
+        )?;
         let (mut before, mut after, mut removed) = (0, 0, 0);
         for segment in segments.into_iter().take(pass.segments()) {
             let old_bytes = segment.info().store_bytes;
@@ -131,7 +139,9 @@ impl Compactor {
         let (topic, partition) = (&due.topic, due.partition);
         let is_gone = self.context.router.route(due.group).is_none();
         if let CompactError::Pass(
-            PassError::Read(error) | PassError::Rewrite(RewriteError::Read(error)),
+            PassError::Read(error)
+            | PassError::Aborts(FetchError::Read(error))
+            | PassError::Rewrite(RewriteError::Read(error)),
         ) = error
         {
             self.context.router.report_unreadable(due.group, error);

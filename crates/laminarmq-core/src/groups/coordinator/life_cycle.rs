@@ -65,6 +65,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
                 out.push(Output::Reply { reply, answer });
             }
         }
+        self.refuse_registrations(out);
         self.member_bytes = 0;
         self.timers.clear();
         self.leaving_topics.clear();
@@ -75,7 +76,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
     }
 
     /// Responses of the group no longer wait for this proposal.
-    fn on_committed(&mut self, name: &str, token: ProposalToken) {
+    fn on_committed(&mut self, name: &str, token: ProposalToken, _: Now) {
         let Some(group) = self.groups.get_mut(name) else {
             return;
         };

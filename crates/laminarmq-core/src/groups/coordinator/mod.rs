@@ -4,10 +4,13 @@ mod admin;
 mod expiry;
 mod life_cycle;
 mod offsets;
+mod participation;
 mod space;
+mod transactions;
 
 pub use space::GroupMemory;
 
+use self::participation::Participation;
 use self::space::Rejections;
 use super::group::Group;
 use super::request::{Answer, GroupError, Join, MemberRef, Request, Sync};
@@ -44,6 +47,7 @@ pub struct Coordinator<R> {
     leaving_topics: BTreeSet<Uuid>,
     expiry_due: Duration,
     rejections: Rejections,
+    participation: Participation<R>,
 }
 
 impl<R> Coordinator<R> {
@@ -61,6 +65,7 @@ impl<R> Coordinator<R> {
             leaving_topics: BTreeSet::new(),
             expiry_due: Duration::ZERO,
             rejections: Rejections::default(),
+            participation: Participation::default(),
         }
     }
 
@@ -147,6 +152,13 @@ impl<R> Coordinator<R> {
                 let answer = Answer::Fetch(Ok(self.fetch(group, keys)));
                 out.push(Output::Reply { reply, answer });
             }
+            Request::CommitInTransaction(commit, join) => {
+                self.commit_in_transaction(group, commit, *join, reply, out);
+            }
+            Request::FetchStable { keys } => {
+                let answer = self.fetch_stable(group, keys);
+                out.push(Output::Reply { reply, answer });
+            }
             Request::Describe => self.describe(group, reply, now, out),
             Request::Delete => self.delete(group, reply, out),
             Request::DeleteOffsets { topics } => self.delete_offsets(group, &topics, reply, out),
@@ -159,7 +171,12 @@ impl<R> Coordinator<R> {
         // An empty id is valid for a group that only stores offsets, as in Kafka.
         let may_be_empty = matches!(
             request,
-            Request::Commit(_) | Request::Fetch { .. } | Request::Describe | Request::Delete
+            Request::Commit(_)
+                | Request::CommitInTransaction(..)
+                | Request::Fetch { .. }
+                | Request::FetchStable { .. }
+                | Request::Describe
+                | Request::Delete
         );
         if group.len() > GROUP_ID_BYTES_MAX || group.is_empty() && !may_be_empty {
             return Err(GroupError::GroupId);
@@ -178,7 +195,9 @@ impl<R> Coordinator<R> {
                     return Err(GroupError::Full);
                 }
             }
-            Request::Commit(_) if !known && groups >= GROUPS_PER_PARTITION_MAX => {
+            Request::Commit(_) | Request::CommitInTransaction(..)
+                if !known && groups >= GROUPS_PER_PARTITION_MAX =>
+            {
                 return Err(GroupError::NoRoomForOffsets);
             }
             Request::Sync(Sync { member, .. }) | Request::Heartbeat { member, .. } => {
@@ -284,6 +303,7 @@ impl<R> Coordinator<R> {
             self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
             self.expire(now);
         }
+        self.sweep_transactions(now, out);
         self.advance(out);
     }
 
@@ -292,8 +312,8 @@ impl<R> Coordinator<R> {
         if !self.is_active() {
             return None;
         }
-        let timers = self.timers.next();
-        Some(timers.map_or(self.expiry_due, |next| next.min(self.expiry_due)))
+        let deadlines = [self.timers.next(), self.next_sweep(), Some(self.expiry_due)];
+        deadlines.into_iter().flatten().min()
     }
 }
 

@@ -6,7 +6,7 @@ use crate::groups::group::{Group, Phase};
 use crate::groups::record::{CommittedOffset, OffsetKey};
 use crate::groups::request::{Answer, Commit, GroupError, NewOffset};
 use crate::groups::{Now, Output, Outputs};
-use crate::host::LifeCycle;
+use crate::host::{LifeCycle, ProposalToken};
 use crate::limits::GROUP_OFFSETS_BYTES;
 use laminarmq_kafka::Uuid;
 use std::sync::Arc;
@@ -41,20 +41,23 @@ impl<R> Coordinator<R> {
             }
             Answer::PartialCommit { rejected }
         };
-        let retention_ms = commit.retention_ms;
-        let committed = |new: NewOffset| {
-            let offset = CommittedOffset {
-                offset: new.offset,
-                leader_epoch: new.leader_epoch,
-                metadata: new.metadata,
-                committed_ms: now.wall_ms,
-                retention_ms,
-            };
-            (new.key, offset)
-        };
-        // The log preserves the order, so all parts are committed once the last one is.
-        let mut last = None;
-        let mut offsets = commit.offsets.into_iter().map(committed).peekable();
+        let offsets = committed(commit, now);
+        let last = self.propose_offsets(offsets, |offsets| Change::Offsets {
+            group: group.to_owned(),
+            offsets,
+        });
+        self.host
+            .hold(last.expect("there is at least one offset"), reply, answer);
+    }
+
+    /// Proposes offsets in parts of a limited size, and returns the last one. The log preserves the order, so all parts are
+    /// committed once that one is.
+    pub(super) fn propose_offsets(
+        &mut self,
+        offsets: impl IntoIterator<Item = (OffsetKey, CommittedOffset)>,
+        change: impl Fn(Vec<(OffsetKey, CommittedOffset)>) -> Change,
+    ) -> Option<ProposalToken> {
+        let (mut offsets, mut last) = (offsets.into_iter().peekable(), None);
         while offsets.peek().is_some() {
             let mut bytes = 0;
             let part = std::iter::from_fn(|| {
@@ -63,15 +66,12 @@ impl<R> Coordinator<R> {
                     bytes <= GROUP_OFFSETS_BYTES
                 })
             });
-            let offsets = part.collect();
-            let group = group.to_owned();
-            last = Some(self.host.propose(Change::Offsets { group, offsets }));
+            last = Some(self.host.propose(change(part.collect())));
         }
-        let last = last.expect("there is at least one offset");
-        self.host.hold(last, reply, answer);
+        last
     }
 
-    fn may_commit(
+    pub(super) fn may_commit(
         &mut self,
         group: &str,
         commit: &Commit,
@@ -168,6 +168,23 @@ impl<R> Coordinator<R> {
         }
         self.advance(out);
     }
+}
+
+/// The offsets of a commit, as they are stored.
+pub(super) fn committed(
+    commit: Commit,
+    now: Now,
+) -> impl Iterator<Item = (OffsetKey, CommittedOffset)> {
+    commit.offsets.into_iter().map(move |new: NewOffset| {
+        let offset = CommittedOffset {
+            offset: new.offset,
+            leader_epoch: new.leader_epoch,
+            metadata: new.metadata,
+            committed_ms: now.wall_ms,
+            retention_ms: commit.retention_ms,
+        };
+        (new.key, offset)
+    })
 }
 
 /// Maximum number of topics per command. It keeps commands far below their size limit.

@@ -11,6 +11,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             compacted_by_all: self.replica.compacted_by_all(),
             checkpoint: self.replica.durable_checkpoint(),
             unsynced: self.replica.sync_sealed(),
+            aborts: self.replica.abort_search(),
             segments: self.replica.compactable(),
         }
     }

@@ -11,7 +11,7 @@ use crate::ids::{METADATA_GROUP, NodeId};
 use crate::shard::{ShardError, ShardTypeConfig};
 use crate::space::{Level, Need};
 use laminarmq_kafka::batch::CheckedBatch;
-use laminarmq_replica::{PeerBody, PeerMessage, ReplicaId};
+use laminarmq_replica::{FLAG_MARKER, PeerBody, PeerMessage, ReplicaId};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Checks that there is disk space for a batch. Duplicates need none. A replica that is not the leader
@@ -45,7 +45,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.replica.members().has_quorum(|id| has_room(id, &full))
     }
 
-    /// Whether a message contains batches that would use the space reserved for deletions. Such a message
+    /// Whether a message contains batches, other than markers, that would use the space reserved for deletions. Such a message
     /// is dropped, and the leader sends it again.
     pub(super) fn has_no_room_for(&self, message: &PeerMessage) -> bool {
         if self.space.level() < Level::Exhausted {
@@ -54,7 +54,9 @@ impl<O: ShardTypeConfig> Partition<O> {
         let PeerBody::Append { entries, .. } = &message.body else {
             return false;
         };
-        entries.iter().any(|entry| entry.kind.has_offsets())
+        entries
+            .iter()
+            .any(|entry| entry.kind.has_offsets() && entry.flags & FLAG_MARKER == 0)
     }
 
     /// Retries writes that wait for disk space, and transfers the leadership to a node that has space.

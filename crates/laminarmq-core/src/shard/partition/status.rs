@@ -21,6 +21,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             start_offset: self.replica.start_offset(),
             high_watermark: known.then(|| self.replica.high_watermark()),
             readable_end: self.replica.readable_offsets().end,
+            oldest_transaction: self.replica.open_transactions().next().copied(),
             epoch,
             leads,
             leader: self.replica.leader(),

@@ -5,6 +5,7 @@ mod groups;
 mod records;
 mod replicas;
 mod security;
+mod transactions;
 
 use bytes::Bytes;
 use laminarmq_kafka::{AnyRequest, ApiKey, RequestHeader, Writer};
@@ -73,6 +74,11 @@ pub fn valid_requests(api: ApiKey, version: i16, topic: &str) -> Vec<Bytes> {
         ApiKey::ListPartitionReassignments => replicas::list_partition_reassignments(topic),
         ApiKey::DescribeQuorum => replicas::describe_quorum(),
         ApiKey::DescribeProducers => replicas::describe_producers(topic),
+        ApiKey::AddPartitionsToTxn => transactions::add_partitions(topic),
+        ApiKey::AddOffsetsToTxn => transactions::add_offsets(),
+        ApiKey::EndTxn => transactions::end(),
+        ApiKey::WriteTxnMarkers => transactions::write_markers(topic),
+        ApiKey::TxnOffsetCommit => transactions::commit_offsets(version, topic),
         ApiKey::DescribeTransactions => replicas::describe_transactions(),
         ApiKey::ListTransactions => replicas::list_transactions(version),
         ApiKey::ListConfigResources => replicas::list_config_resources(version),

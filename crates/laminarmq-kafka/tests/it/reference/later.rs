@@ -8,6 +8,9 @@ use kafka_protocol::messages::{RequestKind, ResponseKind};
 
 /// Fields of the other implementation from versions that this codec does not support.
 pub(crate) const FIELDS: &[&str] = &[
+    "AddPartitionsToTxnRequest.transactions",
+    "AddPartitionsToTxnResponse.error_code",
+    "AddPartitionsToTxnResponse.results_by_transaction",
     "OffsetCommitRequestTopic.topic_id",
     "OffsetCommitResponseTopic.topic_id",
     "OffsetFetchRequestTopics.topic_id",
@@ -64,6 +67,7 @@ pub(crate) fn request(request: RequestKind, version: i16) -> Bytes {
         DescribeUserScramCredentials DescribeQuorum DescribeProducers DescribeTransactions
         ListTransactions ListConfigResources DescribeTopicPartitions
         SaslAuthenticate AlterClientQuotas AlterUserScramCredentials
+        AddPartitionsToTxn AddOffsetsToTxn EndTxn WriteTxnMarkers TxnOffsetCommit
     )
 }
 
@@ -82,5 +86,6 @@ pub(crate) fn response(response: ResponseKind, version: i16) -> Bytes {
         DescribeUserScramCredentials DescribeQuorum DescribeProducers DescribeTransactions
         ListTransactions ListConfigResources DescribeTopicPartitions
         SaslAuthenticate AlterClientQuotas AlterUserScramCredentials
+        AddPartitionsToTxn AddOffsetsToTxn EndTxn WriteTxnMarkers TxnOffsetCommit
     )
 }

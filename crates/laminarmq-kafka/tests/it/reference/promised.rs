@@ -4,14 +4,14 @@
 use laminarmq_kafka::ApiKey::{self, *};
 
 /// Every API, with its first and its last version.
-pub(crate) const PROMISED: [(ApiKey, i16, i16); 51] = [
+pub(crate) const PROMISED: [(ApiKey, i16, i16); 56] = [
     (Produce, 3, 12),
     (Fetch, 4, 12),
     (ListOffsets, 1, 10),
     (Metadata, 0, 12),
     (OffsetCommit, 2, 9),
     (OffsetFetch, 1, 9),
-    (FindCoordinator, 0, 4),
+    (FindCoordinator, 0, 6),
     (JoinGroup, 0, 9),
     (Heartbeat, 0, 4),
     (LeaveGroup, 0, 5),
@@ -22,7 +22,7 @@ pub(crate) const PROMISED: [(ApiKey, i16, i16); 51] = [
     (CreateTopics, 2, 7),
     (DeleteTopics, 1, 6),
     (DeleteRecords, 0, 2),
-    (InitProducerId, 0, 4),
+    (InitProducerId, 0, 5),
     (OffsetForLeaderEpoch, 2, 4),
     (DescribeConfigs, 1, 4),
     (AlterConfigs, 0, 2),
@@ -56,10 +56,15 @@ pub(crate) const PROMISED: [(ApiKey, i16, i16); 51] = [
     (SaslAuthenticate, 0, 2),
     (AlterClientQuotas, 0, 1),
     (AlterUserScramCredentials, 0, 0),
+    (AddPartitionsToTxn, 0, 3),
+    (AddOffsetsToTxn, 0, 4),
+    (EndTxn, 0, 5),
+    (WriteTxnMarkers, 1, 1),
+    (TxnOffsetCommit, 0, 5),
 ];
 
 /// Total number of versions.
-pub(crate) const VERSIONS: usize = 207;
+pub(crate) const VERSIONS: usize = 232;
 
 /// Each API in each version.
 pub(crate) fn every_version() -> impl Iterator<Item = (ApiKey, i16)> {

@@ -11,7 +11,7 @@ use laminarmq_kafka::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderTopic, OffsetForLeaderTopicResult,
 };
 use laminarmq_kafka::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
-use laminarmq_replica::{FoundOffset, OffsetQuery, Term};
+use laminarmq_replica::{FoundOffset, Isolation, OffsetQuery, Term};
 
 pub(in crate::kafka) async fn handle(
     context: RequestContext<'_>,
@@ -46,7 +46,7 @@ pub(in crate::kafka) async fn handle(
         for (partition, asked) in asked {
             partitions.push(EpochEndOffset {
                 partition,
-                ..answer(service.found(asked).await)
+                ..answer(service.found(asked, Isolation::ReadUncommitted).await)
             });
         }
         topics.push(OffsetForLeaderTopicResult { topic, partitions });

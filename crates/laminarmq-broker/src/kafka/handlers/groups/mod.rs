@@ -10,6 +10,7 @@ pub(super) mod offset_commit;
 pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
 pub(super) mod sync_group;
+pub(super) mod txn_offset_commit;
 
 use super::Peer;
 use super::error_codes::{denied, group_code, offset_code};

@@ -33,7 +33,7 @@ pub(in crate::kafka) async fn handle(
         topics: topics.collect(),
         retention_ms: Some(request.retention_time_ms).filter(|ms| *ms >= 0),
     };
-    let results = commit_offsets(context, permit, commit).await;
+    let results = commit_offsets(context, permit, commit, None).await;
     let partition = |(partition_index, result)| OffsetCommitResponsePartition {
         partition_index,
         error_code: offset_result(&result),

@@ -4,7 +4,7 @@
 
 use super::{group_code, permit};
 use crate::services::RequestContext;
-use crate::services::groups::{FetchedOffsets, Partitions, fetch_offsets};
+use crate::services::groups::{FetchedOffsets, Partitions, Stability, fetch_offsets};
 use crate::services::security::access::op;
 use laminarmq_core::groups::CommittedOffset;
 use laminarmq_kafka::ErrorCode;
@@ -27,6 +27,10 @@ pub(in crate::kafka) async fn handle(
     request: OffsetFetchRequest,
     version: i16,
 ) -> OffsetFetchResponse {
+    let stability = match request.require_stable {
+        true => Stability::Required,
+        false => Stability::Any,
+    };
     if version < SEVERAL_FROM {
         let topics = request.topics.map(|topics| {
             let topics = topics.into_iter();
@@ -34,7 +38,7 @@ pub(in crate::kafka) async fn handle(
                 .map(|topic| (topic.name, topic.partition_indexes))
                 .collect()
         });
-        return one(context, request.group_id, topics, version).await;
+        return one(context, request.group_id, topics, stability, version).await;
     }
     let mut groups = Vec::with_capacity(request.groups.len());
     for group in request.groups {
@@ -44,7 +48,7 @@ pub(in crate::kafka) async fn handle(
                 .map(|topic| (topic.name, topic.partition_indexes))
                 .collect()
         });
-        groups.push(of_several(context, group.group_id, wanted).await);
+        groups.push(of_several(context, group.group_id, wanted, stability).await);
     }
     OffsetFetchResponse {
         groups,
@@ -52,20 +56,36 @@ pub(in crate::kafka) async fn handle(
     }
 }
 
-/// The partitions of a topic with their offsets, and the error of all of them.
-type Listed = (String, Vec<(i32, CommittedOffset)>, ErrorCode);
+/// The partitions of a topic with their offsets and errors.
+type Listed = (String, Vec<(i32, CommittedOffset, ErrorCode)>);
 
 async fn fetch(
     context: RequestContext<'_>,
     group: String,
     wanted: Wanted,
+    stability: Stability,
 ) -> Result<Vec<Listed>, ErrorCode> {
-    let fetched = fetch_offsets(context, permit(context, op::Describe, group)?, wanted).await;
-    let FetchedOffsets { found, denied } = fetched.map_err(|it| group_code(&it))?;
+    let fetched = fetch_offsets(
+        context,
+        permit(context, op::Describe, group)?,
+        wanted,
+        stability,
+    )
+    .await;
+    let FetchedOffsets {
+        found,
+        denied,
+        unstable,
+    } = fetched.map_err(|it| group_code(&it))?;
     let found = found.into_iter().map(|(name, partitions)| {
-        let partitions = partitions.into_iter();
-        let offsets = partitions.map(|(it, found)| (it, found.unwrap_or(NEVER_COMMITTED)));
-        (name, offsets.collect(), ErrorCode::NONE)
+        let unstable = unstable.get(&name);
+        let offsets = partitions.into_iter().map(|(it, found)| {
+            match unstable.is_some_and(|all| all.contains(&it)) {
+                true => (it, NEVER_COMMITTED, ErrorCode::UNSTABLE_OFFSET_COMMIT),
+                false => (it, found.unwrap_or(NEVER_COMMITTED), ErrorCode::NONE),
+            }
+        });
+        (name, offsets.collect())
     });
     let denied = failed(denied, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     Ok(found.chain(denied).collect())
@@ -76,23 +96,25 @@ async fn one(
     context: RequestContext<'_>,
     group: String,
     wanted: Wanted,
+    stability: Stability,
     version: i16,
 ) -> OffsetFetchResponse {
-    let (error_code, found) = match fetch(context, group, wanted.clone()).await {
+    let (error_code, found) = match fetch(context, group, wanted.clone(), stability).await {
         Ok(found) => (ErrorCode::NONE, found),
         // Earlier versions return the error with each partition.
         Err(code) if version < GROUP_ERROR_FROM => (code, failed(wanted.unwrap_or_default(), code)),
         Err(code) => (code, Vec::new()),
     };
-    let topic = |(name, partitions, error_code): Listed| {
-        let partition =
-            |(partition_index, found): (i32, CommittedOffset)| OffsetFetchResponsePartition {
+    let topic = |(name, partitions): Listed| {
+        let partition = |(partition_index, found, error_code): (i32, CommittedOffset, _)| {
+            OffsetFetchResponsePartition {
                 partition_index,
                 committed_offset: found.offset,
                 committed_leader_epoch: found.leader_epoch,
                 metadata: Some(found.metadata.unwrap_or_default()),
                 error_code,
-            };
+            }
+        };
         let partitions = partitions.into_iter().map(partition).collect();
         OffsetFetchResponseTopic { name, partitions }
     };
@@ -107,20 +129,22 @@ async fn of_several(
     context: RequestContext<'_>,
     group: String,
     wanted: Wanted,
+    stability: Stability,
 ) -> OffsetFetchResponseGroup {
-    let (error_code, found) = match fetch(context, group.clone(), wanted).await {
+    let (error_code, found) = match fetch(context, group.clone(), wanted, stability).await {
         Ok(found) => (ErrorCode::NONE, found),
         Err(code) => (code, Vec::new()),
     };
-    let topic = |(name, partitions, error_code): Listed| {
-        let partition =
-            |(partition_index, found): (i32, CommittedOffset)| OffsetFetchResponsePartitions {
+    let topic = |(name, partitions): Listed| {
+        let partition = |(partition_index, found, error_code): (i32, CommittedOffset, _)| {
+            OffsetFetchResponsePartitions {
                 partition_index,
                 committed_offset: found.offset,
                 committed_leader_epoch: found.leader_epoch,
                 metadata: Some(found.metadata.unwrap_or_default()),
                 error_code,
-            };
+            }
+        };
         let partitions = partitions.into_iter().map(partition).collect();
         OffsetFetchResponseTopics { name, partitions }
     };
@@ -141,8 +165,10 @@ const NEVER_COMMITTED: CommittedOffset = CommittedOffset {
 
 fn failed(wanted: Partitions, error_code: ErrorCode) -> Vec<Listed> {
     let of_topic = |(name, partitions): (String, Vec<i32>)| {
-        let offsets = partitions.into_iter().map(|it| (it, NEVER_COMMITTED));
-        (name, offsets.collect(), error_code)
+        let offsets = partitions
+            .into_iter()
+            .map(|it| (it, NEVER_COMMITTED, error_code));
+        (name, offsets.collect())
     };
     wanted.into_iter().map(of_topic).collect()
 }

@@ -1,4 +1,4 @@
-//! DescribeProducers: the idempotent producers of partitions that this node leads.
+//! DescribeProducers: the idempotent and transactional producers of partitions that this node leads.
 
 use crate::kafka::handlers::error_codes::{denied, shard_error_code};
 use crate::limits::DESCRIBED_PRODUCERS_MAX;
@@ -11,6 +11,7 @@ use laminarmq_kafka::messages::describe_producers::{
 };
 use laminarmq_kafka::messages::{DescribeProducersRequest, DescribeProducersResponse};
 use laminarmq_replica::ProducerDescription;
+use std::collections::BTreeMap;
 
 type Refused = (ErrorCode, String);
 
@@ -71,6 +72,11 @@ async fn find(
     let refused = |refusal: ShardError| (shard_error_code(&refusal), refusal.to_string());
     let found = producers::describe(context, permit, partition).await;
     let found = found.map_err(refused)?;
+    let open = found
+        .transactions
+        .iter()
+        .map(|it| (it.transaction.producer_id, it.first_offset));
+    let (open, found): (BTreeMap<_, _>, _) = (open.collect(), found.producers);
     if found.len() > max {
         let why = format!(
             "more than {DESCRIBED_PRODUCERS_MAX} producers in one response; request fewer partitions"
@@ -82,9 +88,11 @@ async fn find(
         producer_epoch: producer.epoch.into(),
         last_sequence: producer.last_sequence,
         last_timestamp: producer.last_timestamp,
-        // Transactions are not supported.
+        // Markers differ in the numbers of their transactions.
         coordinator_epoch: -1,
-        current_txn_start_offset: -1,
+        current_txn_start_offset: open
+            .get(&producer.id)
+            .map_or(-1, |it| it.get().cast_signed()),
     };
     Ok(found.into_iter().map(state).collect())
 }

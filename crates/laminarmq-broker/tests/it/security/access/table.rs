@@ -73,12 +73,16 @@ table! {
     // The first request takes the path for single batches.
     Produce:
         produce_request(name, &[(0, batch(&["x"]))], -1) => [(Write, Topic)],
-        produce_request(name, &[(0, batch(&["x"])), (1, batch(&["y"]))], -1) => [(Write, Topic)];
+        produce_request(name, &[(0, batch(&["x"])), (1, batch(&["y"]))], -1) => [(Write, Topic)],
+        ProduceRequest { transactional_id: Some(name.to_owned()), ..produce_request(name, &[(0, batch(&["x"]))], -1) }
+            => [(Write, TransactionalId), (Write, Topic)];
     Fetch: fetch_request(name, &[(0, 0)]) => [(Read, Topic)];
     ListOffsets: offsets_request(name, 0, -1) => [(Describe, Topic)];
     OffsetForLeaderEpoch: end_of_epoch(name) => [(Describe, Topic)];
     DeleteRecords: trim(name) => [(Delete, Topic)];
-    InitProducerId: InitProducerIdRequest::default() => [(IdempotentWrite, Cluster)];
+    InitProducerId:
+        InitProducerIdRequest::default() => [(IdempotentWrite, Cluster)],
+        new!(InitProducerIdRequest { transactional_id: name.to_owned() }) => [(Write, TransactionalId)];
     DescribeProducers: new!(DescribeProducersRequest {
         topics: [new!(describe_producers::TopicRequest { name: name, partition_indexes: [0] })],
     }) => [(Read, Topic)];
@@ -138,6 +142,23 @@ table! {
     ListGroups: ListGroupsRequest::default() => [(Describe, Group)] else Without::Hidden;
     DeleteGroups: new!(DeleteGroupsRequest { groups_names: [name.to_owned()] }) => [(Delete, Group)];
 
+    AddPartitionsToTxn: new!(AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: name,
+        v3_and_below_topics: [new!(add_partitions_to_txn::AddPartitionsToTxnTopic { name: name, partitions: [0] })],
+    }) => [(Write, TransactionalId), (Write, Topic)];
+    AddOffsetsToTxn:
+        new!(AddOffsetsToTxnRequest { transactional_id: name, group_id: name }) => [(Write, TransactionalId), (Read, Group)];
+    TxnOffsetCommit: new!(TxnOffsetCommitRequest {
+        transactional_id: name,
+        group_id: name,
+        topics: [new!(txn_offset_commit::TxnOffsetCommitRequestTopic { name: name, partitions: [Default::default()] })],
+    }) => [(Write, TransactionalId), (Read, Group), (Read, Topic)];
+    EndTxn: new!(EndTxnRequest { transactional_id: name }) => [(Write, TransactionalId)];
+    WriteTxnMarkers: new!(WriteTxnMarkersRequest {
+        markers: [new!(write_txn_markers::WritableTxnMarker {
+            topics: [new!(write_txn_markers::WritableTxnMarkerTopic { name: name, partition_indexes: [0] })],
+        })],
+    }) => [(Alter, Cluster)];
     DescribeTransactions:
         new!(DescribeTransactionsRequest { transactional_ids: [name.to_owned()] }) => [(Describe, TransactionalId)];
     ListTransactions: ListTransactionsRequest::default() => [];

@@ -102,7 +102,7 @@ fn an_abandoned_checkpoint_is_replaced_at_once() {
     }
 }
 
-/// Proposals can be on their way to the partition while another node leads it for a moment.
+/// Proposals can be in flight to the partition while another node leads it for a moment.
 #[test]
 fn a_checkpoint_does_not_end_after_chunks_that_may_be_out_of_date() {
     let mut bench = beginning(5);

@@ -1,0 +1,190 @@
+//! The transaction coordinators of a node. They share the thread of the [group coordinators](super::groups).
+
+use super::errands::{Errand, Errands};
+use crate::base::env::Env;
+use crate::base::routing::{Router, ShardInput, host_input};
+use crate::metrics::Metrics;
+use laminarmq_core::host::Now;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::participant::{Question, TransactionError};
+use laminarmq_core::topics::TRANSACTIONS_TOPIC;
+use laminarmq_core::transactions::{
+    Answer, Coordinator, CoordinatorConfig, Description, MarkerOrder, Output, Request,
+    coordinator_for,
+};
+use laminarmq_replica::GroupId;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+type Reply = oneshot::Sender<Answer>;
+type Described<T> = oneshot::Sender<Result<T, TransactionError>>;
+/// Inputs that are not yet sent to the shards, oldest first.
+pub(super) type Outbox = VecDeque<(GroupId, ShardInput)>;
+
+pub(crate) enum TransactionRequest {
+    Client(String, Request, Reply),
+    Ask(Question, Reply),
+    Marked(MarkerOrder),
+    Describe(String, Described<Option<Description>>),
+    /// The ids that the function accepts.
+    List(
+        Box<dyn Fn(&Description) -> bool + Send>,
+        Described<Vec<Description>>,
+    ),
+}
+
+impl fmt::Debug for TransactionRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TransactionRequest")
+    }
+}
+
+/// A request whose reply handle is dropped has failed with [`TransactionError::NotCoordinator`].
+pub(super) struct TransactionCoordinators {
+    config: CoordinatorConfig,
+    env: Env,
+    errands: Errands,
+    metrics: Arc<Metrics>,
+    coordinators: BTreeMap<GroupId, Coordinator<Reply>>,
+    /// The partitions of `__transaction_state`, in order; empty until the topic exists.
+    partitions: Vec<GroupId>,
+}
+
+impl TransactionCoordinators {
+    /// `state_bytes` is the limit of each partition.
+    pub(super) fn new(state_bytes: u64, env: Env, errands: Errands, metrics: Arc<Metrics>) -> Self {
+        metrics.transaction_memory.set_limit(state_bytes);
+        Self {
+            config: CoordinatorConfig {
+                state_bytes,
+                ..CoordinatorConfig::default()
+            },
+            env,
+            errands,
+            metrics,
+            coordinators: BTreeMap::new(),
+            partitions: Vec::new(),
+        }
+    }
+
+    pub(super) fn refresh_image(&mut self, image: &Image) {
+        if let Some(topic) = image
+            .topic(TRANSACTIONS_TOPIC)
+            .filter(|_| self.partitions.is_empty())
+        {
+            self.partitions = topic.topic.partitions.iter().map(|it| it.group).collect();
+        }
+    }
+
+    /// Calls one coordinator and performs its outputs.
+    pub(super) fn coordinate<T>(
+        &mut self,
+        group: GroupId,
+        outbox: &mut Outbox,
+        work: impl FnOnce(&mut Coordinator<Reply>, &mut Vec<Output<Reply>>) -> T,
+    ) -> T {
+        let coordinator = self.coordinators.entry(group).or_insert_with(|| {
+            let env = self.env.clone();
+            Coordinator::new(self.config, Box::new(move || env.next_bytes16()))
+        });
+        let mut outputs = Vec::new();
+        let result = work(coordinator, &mut outputs);
+        self.errands
+            .send(coordinator.take_markers().into_iter().map(Errand::Marker));
+        if let Some(partition) = self.partitions.iter().position(|it| *it == group) {
+            self.metrics
+                .transaction_memory
+                .record(partition, coordinator.memory());
+        }
+        for output in outputs {
+            // The client may have disconnected.
+            let input = host_input(group, output, |reply, answer| {
+                let _ = reply.send(answer);
+            });
+            outbox.extend(input.map(|input| (group, input)));
+        }
+        result
+    }
+
+    pub(super) fn take_request(
+        &mut self,
+        request: TransactionRequest,
+        router: &Router,
+        now: Now,
+        outbox: &mut Outbox,
+    ) {
+        let partition = match &request {
+            TransactionRequest::Client(id, ..) | TransactionRequest::Describe(id, _) => {
+                coordinator_for(id)
+            }
+            TransactionRequest::Ask(question, _) => question.coordinator(),
+            TransactionRequest::Marked(order) => coordinator_for(&order.transactional_id),
+            TransactionRequest::List(..) => 0,
+        };
+        let group = self.partitions.get(partition as usize).copied();
+        // The coordinator of a blocked shard does not learn that another node has taken over.
+        let group = group.filter(|it| {
+            router
+                .shard_of(*it)
+                .is_some_and(|shard| !router.is_blocked(shard))
+        });
+        match (request, group) {
+            (TransactionRequest::List(is_wanted, reply), _) => {
+                drop(reply.send(self.list(router, &is_wanted)));
+            }
+            (_, None) => {}
+            (TransactionRequest::Client(id, request, reply), Some(group)) => {
+                self.coordinate(group, outbox, |it, out| {
+                    it.handle(&id, request, reply, now, out);
+                });
+            }
+            (TransactionRequest::Ask(question, reply), Some(group)) => {
+                self.coordinate(group, outbox, |it, out| it.ask(question, reply, now, out));
+            }
+            (TransactionRequest::Marked(order), Some(group)) => {
+                self.coordinate(group, outbox, |it, out| it.on_marked(&order, now, out));
+            }
+            (TransactionRequest::Describe(id, reply), Some(group)) => {
+                drop(reply.send(self.coordinate(group, outbox, |it, _| it.describe(&id))));
+            }
+        }
+    }
+
+    fn list(
+        &self,
+        router: &Router,
+        is_wanted: &impl Fn(&Description) -> bool,
+    ) -> Result<Vec<Description>, TransactionError> {
+        let mut all = Vec::new();
+        for (group, coordinator) in &self.coordinators {
+            match coordinator.list(is_wanted) {
+                // Clients already find a new leader that is still applying its log.
+                Err(_)
+                    if router
+                        .route(*group)
+                        .is_some_and(|it| it.watch.status().leads) =>
+                {
+                    return Err(TransactionError::Loading);
+                }
+                listed => all.extend(listed.unwrap_or_default()),
+            }
+        }
+        Ok(all)
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Duration> {
+        self.coordinators
+            .values()
+            .filter_map(Coordinator::next_deadline)
+            .min()
+    }
+
+    pub(super) fn tick(&mut self, now: Now, outbox: &mut Outbox) {
+        for group in self.coordinators.keys().copied().collect::<Vec<_>>() {
+            self.coordinate(group, outbox, |it, out| it.tick(now, out));
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The writes that wait until a coordinator has confirmed their transaction, on the leader of a partition.
+//!
+//! A verdict may arrive after the marker of its transaction. Writing afterwards would open that transaction again, so markers are
+//! noted while the question is in flight. An earlier marker needs no note: the coordinator has decided by then, and responds through
+//! its log. The owner must refuse all writes when its leadership ends, because another leader may get the marker.
+
+use super::{Inquiry, Join, Question, Ticket, Transaction, TransactionError, Verdict};
+use crate::limits::TRANSACTION_SWEEPS_MAX;
+use std::collections::BTreeMap;
+
+/// See the module's documentation. `W` is a write; the memory of requests bounds their number.
+pub(crate) struct Registrations<W>(BTreeMap<i64, Pending<W>>);
+
+struct Pending<W> {
+    join: Join,
+    serial: u64,
+    /// The highest number among the markers of the producer since the question was first asked.
+    ended: u64,
+    sweeps: u32,
+    /// In the order of their arrival.
+    writes: Vec<W>,
+}
+
+/// Writes that no longer wait, and their transaction.
+pub(crate) struct Registered<W> {
+    pub(crate) writes: Vec<W>,
+    pub(crate) transaction: Result<Transaction, TransactionError>,
+}
+
+impl<W> Default for Registrations<W> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<W> Pending<W> {
+    fn inquiry(&self) -> Inquiry {
+        Inquiry {
+            ticket: Ticket::Join {
+                producer_id: self.join.producer.id,
+                serial: self.serial,
+            },
+            question: Question::Join(self.join.clone()),
+        }
+    }
+}
+
+impl<W> Registrations<W> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn has(&self, producer_id: i64) -> bool {
+        self.0.contains_key(&producer_id)
+    }
+
+    /// Lets a write wait, and returns the question unless one is in flight. `serial` must be unique in this process. The write is
+    /// returned if those that wait are of another epoch.
+    pub(crate) fn park(&mut self, join: Join, write: W, serial: u64) -> Result<Option<Inquiry>, W> {
+        match self.0.get_mut(&join.producer.id) {
+            Some(pending) if pending.join != join => Err(write),
+            Some(pending) => {
+                pending.writes.push(write);
+                Ok(None)
+            }
+            None => {
+                let pending = Pending {
+                    join,
+                    serial,
+                    ended: 0,
+                    sweeps: 0,
+                    writes: vec![write],
+                };
+                let inquiry = pending.inquiry();
+                self.0.insert(pending.join.producer.id, pending);
+                Ok(Some(inquiry))
+            }
+        }
+    }
+
+    pub(crate) fn on_marker(&mut self, producer_id: i64, number: u64) {
+        if let Some(pending) = self.0.get_mut(&producer_id) {
+            pending.ended = pending.ended.max(number);
+        }
+    }
+
+    /// Returns the writes that waited for this verdict; `None` if it is late or repeated.
+    pub(crate) fn on_verdict(
+        &mut self,
+        ticket: Ticket,
+        verdict: Result<Verdict, TransactionError>,
+    ) -> Option<Registered<W>> {
+        let Ticket::Join {
+            producer_id,
+            serial,
+        } = ticket
+        else {
+            return None;
+        };
+        self.0.get(&producer_id).filter(|it| it.serial == serial)?;
+        let Pending {
+            join,
+            ended,
+            writes,
+            ..
+        } = self.0.remove(&producer_id)?;
+        let transaction = verdict.and_then(|verdict| match verdict {
+            Verdict::Open(it) if it.number > ended && it.producer_id == join.producer.id => Ok(it),
+            _ => Err(TransactionError::Concurrent),
+        });
+        Some(Registered {
+            writes,
+            transaction,
+        })
+    }
+
+    /// Repeats the questions that have had no verdict since the last sweep. Returns the writes that have waited too long.
+    pub(crate) fn sweep(&mut self, mut ask: impl FnMut(Inquiry)) -> Vec<W> {
+        let mut expired = Vec::new();
+        self.0.retain(|_, pending| {
+            pending.sweeps += 1;
+            if pending.sweeps > TRANSACTION_SWEEPS_MAX {
+                expired.append(&mut pending.writes);
+            } else if pending.sweeps > 1 {
+                ask(pending.inquiry());
+            }
+            !pending.writes.is_empty()
+        });
+        expired
+    }
+
+    pub(crate) fn take_all(&mut self) -> Vec<W> {
+        let all = std::mem::take(&mut self.0).into_values();
+        all.flat_map(|it| it.writes).collect()
+    }
+}

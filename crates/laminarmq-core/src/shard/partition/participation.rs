@@ -1,0 +1,26 @@
+//! The state of a partition as a participant of transactions.
+
+use crate::participant::Registrations;
+use crate::shard::{Append, ShardTypeConfig};
+use laminarmq_replica::{Offset, Term};
+
+/// What a leader has about transactions, apart from its log.
+pub(super) struct Participation<O: ShardTypeConfig> {
+    pub(super) registrations: Registrations<Append<O>>,
+    /// The term in which the registrations were started.
+    pub(super) term: Term,
+    pub(super) ticks: u32,
+    /// The end of the log when the coordinators were last asked. Younger transactions are not asked about.
+    pub(super) asked_at: Offset,
+}
+
+impl<O: ShardTypeConfig> Default for Participation<O> {
+    fn default() -> Self {
+        Self {
+            registrations: Registrations::default(),
+            term: Term(0),
+            ticks: 0,
+            asked_at: Offset(0),
+        }
+    }
+}

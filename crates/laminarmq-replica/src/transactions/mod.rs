@@ -1,0 +1,249 @@
+//! The transactions of a partition: which ones are open, and which ones were aborted.
+//!
+//! - Like the producer state, the open ones depend only on the log: a *begin* entry opens a transaction, a marker ends it, and a
+//!   checkpoint of the producer state has all of them. Truncating the log undoes the changes of the truncated entries.
+//! - The last stable offset depends on visible markers only. A transaction whose marker may still be truncated holds it back.
+//! - Aborted transactions are found in the log (`aborted`). Only the newest ones are in memory.
+//! - A batch whose begin entry is missing opens an *orphan*. That happens while a follower copies a trimmed or compacted log, until
+//!   it reaches a checkpoint, and after an operator has discarded the entry.
+
+mod aborted;
+mod format;
+
+pub(crate) use aborted::RecentAborts;
+pub use aborted::{AbortSearch, Aborted, AbortedTransaction};
+pub(crate) use format::{MarkerNote, OPEN_BYTES};
+
+use crate::{LogIndex, Offset};
+use laminarmq_kafka::batch::Outcome;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// Maximum number of open transactions of a partition.
+pub const OPEN_TRANSACTIONS_MAX: usize = 4096;
+
+/// A transaction, as its coordinator has registered it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Transaction {
+    /// Id of its producer.
+    pub producer_id: i64,
+    /// The epoch of its batches.
+    pub producer_epoch: i16,
+    /// Counts the transactions of a transactional id, from 1. It is 0 for an orphan.
+    pub number: u64,
+    /// The partition of `__transaction_state` that coordinates it.
+    pub coordinator: u32,
+    /// When it began, in milliseconds since the Unix epoch.
+    pub started_ms: i64,
+}
+
+/// A transaction that is open in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpenTransaction {
+    /// The transaction.
+    pub transaction: Transaction,
+    /// None of its records has a lower offset.
+    pub first_offset: Offset,
+}
+
+/// The decision of a coordinator, which a marker records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ending {
+    /// Id of the producer.
+    pub producer_id: i64,
+    /// The epoch for the marker.
+    pub producer_epoch: i16,
+    /// See [`Transaction::number`].
+    pub number: u64,
+    /// Whether the transaction is committed.
+    pub outcome: Outcome,
+    /// The time of the decision, in milliseconds since the Unix epoch.
+    pub decided_ms: i64,
+}
+
+impl Transaction {
+    /// Whether its begin entry is missing, so that its number and its coordinator are unknown.
+    #[must_use]
+    pub fn is_orphan(&self) -> bool {
+        self.number == 0
+    }
+}
+
+/// What a checkpoint has about transactions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Table {
+    open: BTreeMap<i64, OpenTransaction>,
+    /// The first offset and the producer id of each.
+    by_offset: BTreeSet<(Offset, i64)>,
+    /// All markers with [`FLAG_ABORT`](crate::FLAG_ABORT) are before this offset.
+    aborts_end: Offset,
+    /// Whether the log has ever had a transaction. Until then, checkpoints have the format of earlier versions.
+    is_used: bool,
+}
+
+impl Table {
+    pub(crate) fn is_used(&self) -> bool {
+        self.is_used
+    }
+
+    /// Sets the open transaction of a producer, and returns the previous one.
+    fn set(&mut self, id: i64, open: Option<OpenTransaction>) -> Option<OpenTransaction> {
+        let before = match open {
+            Some(open) => self.open.insert(id, open),
+            None => self.open.remove(&id),
+        };
+        if let Some(before) = before {
+            self.by_offset.remove(&(before.first_offset, id));
+        }
+        self.by_offset.extend(open.map(|it| (it.first_offset, id)));
+        self.is_used = true;
+        before
+    }
+}
+
+/// The state before an entry that is not visible yet.
+#[derive(Debug)]
+enum Before {
+    Producer(i64, Option<OpenTransaction>),
+    Table(Box<Table>),
+}
+
+impl Before {
+    fn first_offset(&self) -> Option<Offset> {
+        match self {
+            Self::Producer(_, open) => open.map(|it| it.first_offset),
+            Self::Table(table) => table.by_offset.first().map(|it| it.0),
+        }
+    }
+}
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub(crate) struct Transactions {
+    /// As of the end of the log.
+    table: Table,
+    /// In log order, with the index of the entry.
+    undo: VecDeque<(LogIndex, Before)>,
+    /// The entries up to this one were read from the log, and have no undo information. Set until they are visible.
+    read_up_to: Option<LogIndex>,
+    /// What the entries that were proposed since the last `Ready` make of the transactions of their producers.
+    proposed: BTreeMap<i64, Option<Transaction>>,
+    pub(crate) aborts: RecentAborts,
+}
+
+impl Transactions {
+    pub(crate) fn table(&self) -> &Table {
+        &self.table
+    }
+
+    /// The open transactions as of the end of the log, the oldest first.
+    pub(crate) fn open(&self) -> impl Iterator<Item = &OpenTransaction> {
+        let ids = self.table.by_offset.iter();
+        ids.map(|(_, id)| &self.table.open[id])
+    }
+
+    /// The open transaction of a producer as of the end of the log.
+    pub(crate) fn open_of(&self, producer_id: i64) -> Option<&OpenTransaction> {
+        self.table.open.get(&producer_id)
+    }
+
+    /// The open transaction of a producer after all proposals.
+    pub(crate) fn of(&self, producer_id: i64) -> Option<Transaction> {
+        match self.proposed.get(&producer_id) {
+            Some(proposed) => *proposed,
+            None => self.open_of(producer_id).map(|it| it.transaction),
+        }
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.table.open.len() + self.proposed.len() >= OPEN_TRANSACTIONS_MAX
+    }
+
+    pub(crate) fn propose(&mut self, producer_id: i64, open: Option<Transaction>) {
+        self.proposed.insert(producer_id, open);
+    }
+
+    /// The `Ready` is processed: proposed entries are now in the log, or were dropped.
+    pub(crate) fn end_ready(&mut self) {
+        self.proposed.clear();
+    }
+
+    /// The offset below which every transaction has a visible marker; `None` if all of them have one.
+    pub(crate) fn stable_end(&self) -> Option<Offset> {
+        if !self.table.is_used {
+            return None;
+        }
+        if self.read_up_to.is_some() {
+            // It is unknown which transactions the entries that are not visible have ended.
+            return Some(Offset(0));
+        }
+        let open = self.table.by_offset.first().map(|it| it.0);
+        let ending = self.undo.iter().filter_map(|(_, it)| it.first_offset());
+        ending.chain(open).min()
+    }
+
+    pub(crate) fn begin(&mut self, index: LogIndex, open: OpenTransaction) {
+        self.change(index, open.transaction.producer_id, Some(open));
+    }
+
+    /// Records a batch of a transaction. `orphan` describes the transaction if none is open.
+    pub(crate) fn append(&mut self, index: LogIndex, orphan: OpenTransaction) {
+        let id = orphan.transaction.producer_id;
+        if self.open_of(id).is_none() && self.table.open.len() < OPEN_TRANSACTIONS_MAX {
+            self.begin(index, orphan);
+        }
+    }
+
+    /// Records a marker. `aborted` is set if it has [`FLAG_ABORT`](crate::FLAG_ABORT).
+    pub(crate) fn end(&mut self, index: LogIndex, id: i64, aborted: Option<AbortedTransaction>) {
+        self.change(index, id, None);
+        if let Some(aborted) = aborted {
+            self.table.aborts_end = Offset(aborted.marker_offset.get() + 1);
+            self.aborts.push(index, aborted);
+        }
+    }
+
+    /// Replaces the state with a checkpoint that was appended to the log.
+    pub(crate) fn replace(&mut self, index: LogIndex, table: Table) {
+        if table.aborts_end > self.table.aborts_end {
+            // The markers are before the start of the log, or before the checkpoint with which it was opened.
+            self.aborts.forget_before(table.aborts_end);
+        }
+        let before = std::mem::replace(&mut self.table, table);
+        if before.is_used || self.table.is_used {
+            self.undo
+                .push_back((index, Before::Table(Box::new(before))));
+        }
+    }
+
+    fn change(&mut self, index: LogIndex, id: i64, open: Option<OpenTransaction>) {
+        let before = self.table.set(id, open);
+        self.undo.push_back((index, Before::Producer(id, before)));
+    }
+
+    /// The entries up to this one are visible, and are never truncated.
+    pub(crate) fn settle(&mut self, visible: LogIndex) {
+        while self.undo.pop_front_if(|it| it.0 <= visible).is_some() {}
+        self.read_up_to.take_if(|last| *last <= visible);
+    }
+
+    /// Drops the undo information of the entries up to `last`, which were read from the log.
+    pub(crate) fn was_read(&mut self, last: LogIndex) {
+        self.undo.clear();
+        self.read_up_to = Some(last);
+    }
+
+    /// Undoes the changes of the entries from `from` on, none of which [was read](Self::was_read).
+    pub(crate) fn truncate(&mut self, from: LogIndex) {
+        let mut aborts_end = self.table.aborts_end;
+        while let Some((_, before)) = self.undo.pop_back_if(|it| it.0 >= from) {
+            match before {
+                Before::Producer(id, open) => drop(self.table.set(id, open)),
+                Before::Table(table) => self.table = *table,
+            }
+            // A bound that is too high is still a bound.
+            aborts_end = aborts_end.max(self.table.aborts_end);
+        }
+        self.table.aborts_end = aborts_end;
+        self.aborts.truncate(from);
+    }
+}

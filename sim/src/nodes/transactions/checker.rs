@@ -1,0 +1,133 @@
+//! Checks what consumers get against what producers did. It knows nothing of coordinators, markers or logs.
+
+use std::collections::BTreeMap;
+
+use crate::checkers::Broken;
+
+/// One transaction, as its producer and the consumers see it.
+#[derive(Default)]
+pub(super) struct Attempt {
+    /// The partition and the offset of each acknowledged record, by its value.
+    pub(super) records: BTreeMap<String, (usize, u64)>,
+    /// Set once its offset is acknowledged: the term of the group's coordinator.
+    pub(super) offset_term: Option<u32>,
+    /// It is sent only after all records and the offset were acknowledged.
+    pub(super) is_commit_sent: bool,
+    /// Another producer got the transactional id before the commit was sent.
+    pub(super) is_fenced: bool,
+    /// Why it counts as committed.
+    committed: Option<&'static str>,
+    /// Why it counts as aborted.
+    aborted: Option<&'static str>,
+}
+
+/// What a consumer with `read_committed` makes of a record.
+pub(super) struct Fetched {
+    pub(super) offset: u64,
+    pub(super) value: String,
+    pub(super) is_aborted: bool,
+}
+
+pub(super) fn value(attempt: usize, place: usize) -> String {
+    format!("{attempt}.{place}")
+}
+
+impl Attempt {
+    pub(super) fn is_committed(&self) -> bool {
+        self.committed.is_some()
+    }
+
+    pub(super) fn commit_acknowledged(&mut self) {
+        self.committed.get_or_insert("its commit was acknowledged");
+    }
+
+    pub(super) fn abort_acknowledged(&mut self) {
+        self.aborted.get_or_insert("its abort was acknowledged");
+    }
+
+    /// A consumer has got a stable result for its offset, after that was acknowledged.
+    pub(super) fn offset_read(&mut self, is_there: bool) {
+        match is_there {
+            true => self.committed.get_or_insert("its offset is committed"),
+            false => self.aborted.get_or_insert("its offset is not committed"),
+        };
+    }
+
+    pub(super) fn check(&self, number: usize) -> Result<(), Broken> {
+        let Some(committed) = self.committed else {
+            return Ok(());
+        };
+        match self.aborted {
+            _ if self.is_fenced => Err(format!(
+                "transaction {number} is of a fenced producer, but {committed}"
+            )),
+            _ if !self.is_commit_sent => Err(format!(
+                "transaction {number} was never committed, but {committed}"
+            )),
+            Some(aborted) => Err(format!(
+                "transaction {number} is torn: {committed}, but {aborted}"
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Checks the records of a fetch.
+pub(super) fn fetched(attempts: &mut [Attempt], records: &[Fetched]) -> Result<(), Broken> {
+    for record in records {
+        let number = record
+            .value
+            .split('.')
+            .next()
+            .and_then(|it| it.parse::<usize>().ok());
+        let found = number.and_then(|it| Some((it, attempts.get_mut(it)?)));
+        let (number, attempt) =
+            found.ok_or_else(|| format!("nobody has written {:?}", record.value))?;
+        match record.is_aborted {
+            true => attempt
+                .aborted
+                .get_or_insert("one of its records is read as aborted"),
+            false => attempt
+                .committed
+                .get_or_insert("one of its records is read as committed"),
+        };
+        attempt.check(number)?;
+    }
+    Ok(())
+}
+
+/// Checks that a whole partition, from offset `start` on, has each record of each committed transaction once.
+pub(super) fn complete(
+    attempts: &[Attempt],
+    partition: usize,
+    start: u64,
+    records: &[Fetched],
+) -> Result<(), Broken> {
+    let committed = attempts
+        .iter()
+        .filter(|it| it.is_committed())
+        .flat_map(|it| &it.records);
+    let here = committed.filter(|(_, (at, offset))| *at == partition && *offset >= start);
+    let want: BTreeMap<u64, &str> = here
+        .map(|(value, (_, offset))| (*offset, &**value))
+        .collect();
+    let found: BTreeMap<u64, &str> = records
+        .iter()
+        .filter(|it| !it.is_aborted)
+        .map(|it| (it.offset, &*it.value))
+        .collect();
+    let differs = |one: &BTreeMap<u64, &str>, other: &BTreeMap<u64, &str>| {
+        let mut all = one.iter();
+        all.find(|(offset, value)| other.get(offset) != Some(value))
+            .map(|(offset, value)| format!("{value} at offset {offset}"))
+    };
+    match (differs(&want, &found), differs(&found, &want)) {
+        (Some(record), _) => Err(format!(
+            "partition {partition} lacks the committed record {record}"
+        )),
+        (_, Some(record)) => Err(format!(
+            "partition {partition} has the record {record}, which was not acknowledged there"
+        )),
+        (None, None) => Ok(()),
+    }
+}
