@@ -45,6 +45,8 @@ CANNOT = {
     "franz-go": set(),
     "sarama": {"cooperative"},
 }
+# kafka-go can request this isolation level, but still returns aborted records and transaction markers.
+WITHOUT_READ_COMMITTED = {"kafka-go"}
 # The checks mostly wait.
 CLIENTS_AT_ONCE = 3
 RESPONSE_SECONDS = 90
@@ -329,12 +331,16 @@ SUPERSEDED = [[("k", "v" * 1100)]] * 20
 COMPACTED_BATCHES = [KEPT, *SUPERSEDED, [("large", "v" * 1_100_000)], *SUPERSEDED, [("last", "x")]]
 
 
+def create_compacted(broker: str, topic: str, delete_retention_ms: int) -> None:
+    config = {"cleanup.policy": "compact", "segment.bytes": "1024", "min.cleanable.dirty.ratio": "0",
+              "max.message.bytes": "2000000", "delete.retention.ms": str(delete_retention_ms)}
+    admin = AdminClient({"bootstrap.servers": broker})
+    admin.create_topics([NewTopic(topic, 1, 1, config=config)])[topic].result(RESPONSE_SECONDS)
+
+
 def write_compacted(broker):
     """Write the topic that all clients read after their other checks, when the broker has compacted it."""
-    config = {"cleanup.policy": "compact", "segment.bytes": "1024", "min.cleanable.dirty.ratio": "0",
-              "max.message.bytes": "2000000", "delete.retention.ms": str(2**63 - 1)}
-    admin = AdminClient({"bootstrap.servers": broker})
-    admin.create_topics([NewTopic(COMPACTED, 1, 1, config=config)])[COMPACTED].result(RESPONSE_SECONDS)
+    create_compacted(broker, COMPACTED, 2**63 - 1)
     producer = Producer({"bootstrap.servers": broker, "enable.idempotence": True, "message.max.bytes": 2_000_000,
                          "linger.ms": 1000})
     producer.list_topics(COMPACTED, RESPONSE_SECONDS)
@@ -363,13 +369,92 @@ def compacted(bench):
          f"read {[(r['offset'], r['key'], r['time']) for r in got]}, expected {[r[:2] for r in newest]} at {NOW}")
 
 
+TRANSACTIONAL = "compacted-transactions"
+COMMITTED, ABORTED = "committed", "aborted"
+# A value with this suffix fills a segment.
+FILL = "." * 1100
+# The producer, its next batch, and how it then ends its transaction, if it does.
+TRANSACTION_STEPS = [
+    ("a", [("kept", COMMITTED), ("not-deleted", COMMITTED), ("k", COMMITTED + FILL)], COMMITTED),
+    ("a", [("kept", ABORTED), ("not-deleted", None), ("never-committed", ABORTED)], ABORTED),
+    # A reader drops this batch if the broker still reports the previous transaction, but has removed its marker.
+    ("a", [("after-abort", COMMITTED)], COMMITTED),
+    # Two transactions overlap, and span several segments.
+    ("a", [("shared", ABORTED + FILL)], None),
+    ("b", [("shared", COMMITTED), ("k", COMMITTED + FILL)], None),
+    ("a", [("shared", ABORTED + FILL)], ABORTED),
+    ("b", [("k", COMMITTED + FILL)], COMMITTED),
+    # Once the first of these is removed, compaction has passed all aborted records above.
+    ("a", [("k", COMMITTED + FILL)], COMMITTED),
+    ("a", [("k", COMMITTED + FILL)], COMMITTED),
+    ("b", [("next-segment", COMMITTED + FILL)], COMMITTED),
+    # The active segment is not compacted, so readers have to drop this record themselves.
+    ("b", [("kept", ABORTED)], ABORTED),
+    ("b", [("last", COMMITTED)], COMMITTED),
+]
+
+
+def transactional_producer(broker: str, name: str) -> Producer:
+    producer = Producer({"bootstrap.servers": broker, "transactional.id": f"{TRANSACTIONAL}-{name}",
+                         "retry.backoff.ms": 10})
+    producer.list_topics(TRANSACTIONAL, RESPONSE_SECONDS)
+    producer.init_transactions(RESPONSE_SECONDS)
+    producer.begin_transaction()
+    return producer
+
+
+def write_transactions(broker: str) -> None:
+    """Write a second compacted topic, from which the broker may remove transaction markers at once."""
+    create_compacted(broker, TRANSACTIONAL, 0)
+    producers = {name: transactional_producer(broker, name) for name in ("a", "b")}
+    for name, batch, outcome in TRANSACTION_STEPS:
+        producer = producers[name]
+        for key, value in batch:
+            producer.produce(TRANSACTIONAL, partition=0, key=key, value=value)
+        # An abort would discard the records that have not been sent.
+        want(producer.flush(RESPONSE_SECONDS) == 0, "a transaction was not written")
+        if outcome:
+            end = producer.commit_transaction if outcome == COMMITTED else producer.abort_transaction
+            end(RESPONSE_SECONDS)
+            producer.begin_transaction()
+
+
+def is_committed(value: str | None) -> bool:
+    return value is not None and value.startswith(COMMITTED)
+
+
+def committed_keys(bench: Bench, count: int) -> list[str]:
+    """Read the topic with transactions from its start; return the key of each committed record."""
+    client = bench.adapter()
+    got = client.call("read", topic=TRANSACTIONAL, partitions=1, count=count, isolation="read_committed")
+    client.kill()
+    offsets = [r["offset"] for r in got]
+    want(offsets == sorted(set(offsets)), f"read the offsets {offsets}")
+    others = [(r["offset"], r["key"]) for r in got if not is_committed(r["value"])]
+    want(not others or bench.client in WITHOUT_READ_COMMITTED, f"read records that were not committed: {others}")
+    return [r["key"] for r in got if is_committed(r["value"])]
+
+
+def compacted_aborts(bench: Bench) -> None:
+    """The newest committed record of each key is read; an aborted record is not read, and supersedes none."""
+    written = [key for _, batch, _ in TRANSACTION_STEPS for key, value in batch if is_committed(value)]
+    newest = [key for number, key in enumerate(written) if key not in written[number + 1:]]
+    deadline = time.monotonic() + RESPONSE_SECONDS
+    while (keys := committed_keys(bench, len(newest))) != newest:
+        # A read can stop early if it has counted superseded records or markers, but it cannot skip a key.
+        lost = set(newest) - set(keys) if newest[-1] in keys else set()
+        want(not lost, f"the committed records of {sorted(lost)} are missing")
+        want(time.monotonic() < deadline, f"not compacted, or not read to the end: read {keys}, expected {newest}")
+        time.sleep(2)
+
+
 CHECKS = {
     "none": round_trip("none"), "gzip": round_trip("gzip"), "snappy": round_trip("snappy"),
     "lz4": round_trip("lz4"), "zstd": round_trip("zstd"),
     "idempotent": idempotent, "group": group, "cooperative": cooperative, "static_member": static_member,
     "admin_of_groups": admin_of_groups, "at_time": at_time, "settings": settings,
     "delete_records": delete_records, "add_partitions": add_partitions, "delete_topic": delete_topic,
-    "compacted": compacted,
+    "compacted": compacted, "compacted_aborts": compacted_aborts,
 }
 
 
@@ -418,6 +503,7 @@ def main():
         broker, address = start_broker(directory)
         try:
             write_compacted(address)
+            write_transactions(address)
             found = {}
             with ThreadPoolExecutor(CLIENTS_AT_ONCE) as pool:
                 for results in pool.map(lambda client: run_checks(client, address), clients):

@@ -51,9 +51,9 @@ class Adapter:
                  "time": m.timestamp, "headers": [[k, rpc.text(v)] for k, v in m.headers]}
                 for batch in polled.values() for m in batch]
 
-    def read(self, topic, partitions, count):
+    def read(self, topic, partitions, count, isolation="read_uncommitted"):
         async def go():
-            consumer = AIOKafkaConsumer(**self.config, enable_auto_commit=False)
+            consumer = AIOKafkaConsumer(**self.config, enable_auto_commit=False, isolation_level=isolation)
             await consumer.start()
             try:
                 wanted = [TopicPartition(topic, p) for p in range(partitions)]

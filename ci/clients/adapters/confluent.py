@@ -58,8 +58,9 @@ class Adapter:
                    "value": rpc.text(message.value()), "time": message.timestamp()[1],
                    "headers": [[k, rpc.text(v)] for k, v in message.headers() or []]}
 
-    def read(self, topic, partitions, count):
-        consumer = Consumer({**self.config, "group.id": "unused", "enable.auto.commit": False})
+    def read(self, topic, partitions, count, isolation="read_committed"):
+        consumer = Consumer({**self.config, "group.id": "unused", "enable.auto.commit": False,
+                             "isolation.level": isolation})
         consumer.assign([TopicPartition(topic, p, 0) for p in range(partitions)])
         got, deadline = [], time.monotonic() + WAIT
         while len(got) < count and time.monotonic() < deadline:

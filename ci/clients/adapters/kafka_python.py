@@ -46,8 +46,8 @@ class Adapter:
                  "time": m.timestamp, "headers": [[k, rpc.text(v)] for k, v in m.headers]}
                 for batch in polled.values() for m in batch]
 
-    def read(self, topic, partitions, count):
-        consumer = KafkaConsumer(**self.config, group_id=None, enable_auto_commit=False)
+    def read(self, topic, partitions, count, isolation="read_uncommitted"):
+        consumer = KafkaConsumer(**self.config, group_id=None, enable_auto_commit=False, isolation_level=isolation)
         wanted = [TopicPartition(topic, p) for p in range(partitions)]
         consumer.assign(wanted)
         consumer.seek_to_beginning(*wanted)

@@ -60,8 +60,9 @@ const adapter = {
     }
   },
 
-  async read({ topic, count }) {
-    const consumer = kafka.consumer({ groupId: `read-${topic}-${process.pid}` });
+  async read({ topic, count, isolation = "read_committed" }) {
+    const consumer = kafka.consumer({ groupId: `read-${topic}-${process.pid}`,
+      readUncommitted: isolation !== "read_committed" });
     const got = [];
     await consumer.connect();
     await consumer.subscribe({ topics: [topic], fromBeginning: true });

@@ -75,7 +75,11 @@ func (c *franzClient) consume(consumer *kgo.Client) {
 }
 
 func (c *franzClient) read(a args) any {
-	consumer := c.connect(kgo.ConsumeTopics(a.Topic))
+	options := []kgo.Opt{kgo.ConsumeTopics(a.Topic)}
+	if a.Isolation == "read_committed" {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	consumer := c.connect(options...)
 	defer consumer.Close()
 	go c.consume(consumer)
 	return c.received.takeAtLeast(a.Count)

@@ -22,6 +22,7 @@ type args struct {
 	Count, Seconds                                       int
 	Offset                                               int64
 	TimeMs                                               int64 `json:"time_ms"`
+	Isolation                                            string
 	Idempotent                                           bool
 	Records                                              []record
 }

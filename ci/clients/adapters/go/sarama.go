@@ -69,7 +69,11 @@ func (c *saramaClient) receive(m *sarama.ConsumerMessage) {
 }
 
 func (c *saramaClient) read(a args) any {
-	consumer := must(sarama.NewConsumer(c.brokers, saramaConfig()))
+	config := saramaConfig()
+	if a.Isolation == "read_committed" {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
+	consumer := must(sarama.NewConsumer(c.brokers, config))
 	defer consumer.Close()
 	for partition := range a.Partitions {
 		reader := must(consumer.ConsumePartition(a.Topic, partition, sarama.OffsetOldest))
