@@ -21,11 +21,11 @@ BROKER_HEAP, HEAP = 384, 256
 STOP_SECONDS = 30
 
 
-def java(main, *arguments, heap=HEAP, options=()):
-    """The command that runs a class of Kafka, or one of src/."""
+def java(main, *arguments, heap=HEAP, options=(), installation=DIRECTORY):
+    """The command that runs a class of Kafka or of src/, or one of another installation."""
     return ["java", f"-Xmx{heap}m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", *options,
             f"-Dlog4j2.configurationFile={ROOT}/ci/ecosystem/log4j2.properties",
-            "-cp", f"{DIRECTORY}/classes:{DIRECTORY}/lib/*", main, *map(str, arguments)]
+            "-cp", f"{installation}/classes:{installation}/lib/*", main, *map(str, arguments)]
 
 
 class Processes:

@@ -59,6 +59,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario corruption --seed {first_seed} --seeds {seeds // 12} --compaction
 {run} --scenario disks --seed {first_seed} --seeds {seeds // 2}
 {run} --scenario journal --seed {first_seed} --seeds {seeds // 2} --require-all
+{run} --scenario transactions --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scale {nodes}
 """
 
@@ -98,6 +99,7 @@ LONG = [
     computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
     computes("release-bab95ba", "ci/drills/build-release bab95ba"),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
+    waits("exactly-once", "ci/ecosystem/run exactly-once", "tools", "ecosystem", weight=2),
     waits("security-long", "ci/security/run flood rotation adoption kafka applications", "tools", "ecosystem", weight=2),
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
     waits("disk-drill-long", DISK_DRILL + "all", "tools", "test-programs"),

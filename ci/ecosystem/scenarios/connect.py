@@ -30,12 +30,13 @@ heartbeat.interval.ms=1000
 
 
 class Worker:
-    def __init__(self, bed, name):
+    def __init__(self, bed, name, waits=True):
         self.bed, self.name, (self.port,) = bed, name, free_ports(1)
         settings = bed.write(f"{name}.properties", SETTINGS.format(address=bed.address, port=self.port, replicas=bed.replicas)
                              + bed.connect_login)
         self.process = bed.start(name, java("org.apache.kafka.connect.cli.ConnectDistributed", settings))
-        eventually(f"{name} starts", lambda: self.get("/connectors") is not None)
+        if waits:
+            eventually(f"{name} starts", lambda: self.get("/connectors") is not None)
 
     def get(self, path, body=None):
         """The response of the worker, or None if it is not ready: workers reject requests during a rebalance."""

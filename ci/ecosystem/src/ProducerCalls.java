@@ -3,17 +3,24 @@ import java.util.Map;
 import java.util.TreeMap;
 import java.util.concurrent.Callable;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.ListOffsetsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.OffsetSpec;
+import org.apache.kafka.clients.admin.TransactionDescription;
+import org.apache.kafka.clients.admin.TransactionState;
 import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.Producer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.common.IsolationLevel;
 import org.apache.kafka.common.TopicPartition;
 
 /** Every call of Producer. */
 final class ProducerCalls {
     private static final long DAY_MS = 86_400_000;
+    private static final TopicPartition TRANSACTED = new TopicPartition("transacted", 0);
+    private static final int END_TRIES = 100;
 
     private final Admin admin;
     private final Clients clients;
@@ -53,6 +60,7 @@ final class ProducerCalls {
     void run() throws Exception {
         Map<String, Map<String, String>> topics = new TreeMap<>(Map.of(
             "produced", Map.of(),
+            "transacted", Map.of(),
             "small", Map.of("max.message.bytes", "200"),
             "append-time", Map.of("message.timestamp.type", "LogAppendTime"),
             "two-in-sync", Map.of("min.insync.replicas", "2")));
@@ -103,6 +111,16 @@ final class ProducerCalls {
             return sent(producer, to("produced"));
         });
         transactions();
+        openTransaction();
+        fencing();
+        for (String timeout : List.of("0", String.valueOf(Integer.MAX_VALUE))) {
+            call("initTransactions with a timeout of " + timeout, () -> {
+                try (var producer = clients.producer(Map.of("transactional.id", "timeout", "transaction.timeout.ms", timeout))) {
+                    producer.initTransactions();
+                    return "ready";
+                }
+            });
+        }
     }
 
     private void transactions() {
@@ -128,5 +146,72 @@ final class ProducerCalls {
         } catch (RuntimeException ignored) {
             // A producer without transactions cannot abort the last one when it is closed.
         }
+    }
+
+    private void openTransaction() {
+        try (Producer<String, String> producer = clients.producer(Map.of("transactional.id", "open"))) {
+            call("beginTransaction and send", () -> begin(producer));
+            call("describeTransactions of an open one", () -> comparable(described("open")));
+            call("end offsets before commitTransaction", this::endOffsets);
+            call("describeTransactions of a committed one", () -> {
+                producer.commitTransaction();
+                return comparable(completed("open"));
+            });
+            call("end offsets after commitTransaction", this::endOffsets);
+        }
+    }
+
+    private void fencing() {
+        Map<String, String> settings = Map.of("transactional.id", "fenced");
+        try (var first = clients.producer(settings); var second = clients.producer(settings)) {
+            call("initTransactions during the transaction of another", () -> {
+                begin(first);
+                second.initTransactions();
+                return endOffsets();
+            });
+            call("commitTransaction of a fenced one", () -> {
+                first.commitTransaction();
+                return "committed";
+            });
+            call("commitTransaction of its successor", () -> {
+                second.beginTransaction();
+                Object sent = sent(second, to(TRANSACTED.topic()));
+                second.commitTransaction();
+                return sent;
+            });
+        }
+    }
+
+    private static Object begin(Producer<String, String> producer) throws Exception {
+        producer.initTransactions();
+        producer.beginTransaction();
+        return sent(producer, to(TRANSACTED.topic()));
+    }
+
+    private TransactionDescription described(String id) throws Exception {
+        return admin.describeTransactions(List.of(id)).description(id).get();
+    }
+
+    /** A commit returns before its markers are written. */
+    private TransactionDescription completed(String id) throws Exception {
+        for (int tries = 0; tries < END_TRIES && described(id).state() == TransactionState.PREPARE_COMMIT; tries++) {
+            Thread.sleep(50);
+        }
+        return described(id);
+    }
+
+    /** Without the producer id, which brokers choose. */
+    private static Object comparable(TransactionDescription transaction) {
+        return List.of(transaction.state(), transaction.producerEpoch(), transaction.transactionTimeoutMs(),
+            transaction.transactionStartTimeMs().isPresent(), transaction.topicPartitions());
+    }
+
+    private Object endOffsets() throws Exception {
+        Map<IsolationLevel, Long> ends = new TreeMap<>();
+        for (IsolationLevel level : IsolationLevel.values()) {
+            var found = admin.listOffsets(Map.of(TRANSACTED, OffsetSpec.latest()), new ListOffsetsOptions(level));
+            ends.put(level, found.partitionResult(TRANSACTED).get().offset());
+        }
+        return ends;
     }
 }
