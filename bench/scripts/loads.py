@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 class Load:
     name: str
     # produce; tail: a consumer reads while the producer writes; cached and cold: a consumer reads a full topic.
+    # transactions: a Java producer writes in transactions.
     mode: str = "produce"
     # Bytes of a value, and records of a request.
     size: int = 100
@@ -21,6 +22,8 @@ class Load:
     defaults: bool = False
     # Kafka's Java clients generate the load, and choose the batches.
     java: bool = False
+    # Milliseconds for which a transaction takes records; 0: it has one record.
+    commit_ms: int = 0
 
     @property
     def reads_only(self):
@@ -49,12 +52,15 @@ WRITES = [
 LOADS = [replace(load, name=f"{load.name}-{flush}", sync=flush == "sync") for load in WRITES for flush in ("os", "sync")]
 LOADS += [Load(f"consume-{mode}", mode=mode, **LARGE) for mode in ("cached", "cold")]
 JAVA = {"java": True, "size": 1024, "rate": 10_000, "partitions": 100}
+TRANSACTIONS = {"mode": "transactions", "java": True, "size": 1024}
 MANY = [
     Load("100-small", batch=10, connections=64, partitions=100),
     Load("1000-small", batch=10, connections=64, partitions=1000),
     Load("100-medium", size=1024, batch=16, connections=16, partitions=100),
     Load("java-produce", **JAVA),
     Load("java-consume", mode="tail", **JAVA),
+    Load("java-txn-single", **TRANSACTIONS),
+    Load("java-txn-100ms", commit_ms=100, partitions=100, **TRANSACTIONS),
 ]
 LOADS += [replace(load, name=f"defaults-{load.name}-r{replicas}", replicas=replicas, sync=True, defaults=True)
           for replicas in (1, 3) for load in MANY]

@@ -19,6 +19,8 @@ NATS_MODULES = {"nats-server": "github.com/nats-io/nats-server/v2@v2.15.3", "nat
 PERCENTILES = ("p50", "p99", "p99.9")
 JAVA = ["java", "-cp", f"{PEERS}/lib/*", f"-Dlog4j2.configurationFile={ROOT}/ci/ecosystem/log4j2.properties"]
 JAVA_WARM_UP_SECONDS = 25
+# Kafka commits only tens of transactions a second, and the JVM compiles a method fully after thousands of calls.
+COMMIT_WARM_UP_SECONDS = 120
 
 
 def need(program, package):
@@ -76,11 +78,16 @@ class KafkaProtocol(System):
     def warm_up(self, seconds: float) -> None:
         self.measure(JAVA_WARM_UP_SECONDS if self.load.java else seconds)
 
-    def measure_java(self, seconds: float) -> dict[str, float]:
+    def java_program(self) -> list[object]:
         load = self.load
+        if load.mode == "transactions":
+            return [f"{ROOT}/bench/scripts/Transactions.java", self.address, self.topic, load.commit_ms, load.size]
+        return [f"{ROOT}/bench/scripts/Latency.java", self.address, self.topic, load.mode, load.rate, load.size]
+
+    def measure_java(self, seconds: float) -> dict[str, float]:
         if not self.java:
             Kafka.install()
-            command = [*JAVA, f"{ROOT}/bench/scripts/Latency.java", self.address, self.topic, load.mode, load.rate, load.size]
+            command = [*JAVA, *self.java_program()]
             self.java = subprocess.Popen(list(map(str, command)), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         before = self.cpu_seconds()
         print(seconds, file=self.java.stdin, flush=True)
@@ -199,6 +206,9 @@ class Kafka(KafkaProtocol):
                 "log.dirs": f"{self.directory}/node-{node}",
                 **self.more_settings,
             }
+            if self.load.mode == "transactions" and self.load.replicas == 1:
+                # With the defaults, transactions need three brokers.
+                settings |= {"transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1}
             settings |= {} if self.load.defaults else {
                 # The kernel sizes the socket buffers, as for the other systems. Kafka's default is 100 KiB.
                 "socket.send.buffer.bytes": -1,
@@ -217,7 +227,9 @@ class Kafka(KafkaProtocol):
 
     def warm_up(self, seconds):
         # The JVM compiles its hot paths during the first seconds.
-        if self.load.defaults:
+        if self.load.mode == "transactions" and not self.load.commit_ms:
+            self.measure(COMMIT_WARM_UP_SECONDS)
+        elif self.load.defaults:
             self.measure(JAVA_WARM_UP_SECONDS)
         for _ in range(2 if self.load.defaults else 8):
             self.measure(max(seconds, 1))
@@ -291,7 +303,7 @@ class Nats(System):
 
     @staticmethod
     def supports(load):
-        return load.partitions == 1 and load.mode != "tail"
+        return load.partitions == 1 and load.mode != "tail" and not load.java
 
     def start(self):
         routes = [free_address() for _ in range(self.load.replicas)]
