@@ -136,6 +136,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(apis, 51);
+        assert_eq!(apis, 56);
     }
 }
