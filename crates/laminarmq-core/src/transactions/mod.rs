@@ -1,7 +1,7 @@
 //! The coordinator of transactions: Kafka's classic protocol, and that of KIP-890.
 //!
 //! A transactional id belongs to one partition of `__transaction_state` ([`coordinator_for`]), whose entries are commands (`command`).
-//! A [`Coordinator`] manages the ids of one partition; `rules` says what each request does to the [`record`] of its id.
+//! A [`Coordinator`] manages the ids of one partition; `rules` says what each request does to the `record` of its id.
 //!
 //! - Every response that a client or a partition acts on is sent after a commit, also an error. So a former leader decides nothing.
 //! - An id has one transaction at a time. The next one begins once every partition has committed the marker; until then its
