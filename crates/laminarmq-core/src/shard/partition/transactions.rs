@@ -191,7 +191,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             .partition(Transaction::is_orphan);
         let inquiries = known.iter().map(|it| Inquiry::resolve(it.into()));
         out.extend(inquiries.map(|it| Output::Inquire(self.group, Box::new(it))));
-        // Nobody can be asked about them, and they lack records.
+        // Their coordinator is unknown, and they lack records.
         for orphan in &orphans {
             let ending = Ending {
                 producer_id: orphan.producer_id,

@@ -147,7 +147,7 @@ impl<R> Coordinator<R> {
                 self.submit(&join.transactional_id, operation, reply, now, out);
             }
             Question::Resolve(it) => match self.open_transaction(it) {
-                // Nobody acts on this verdict, so it needs no commit.
+                // This verdict has no effect, so it needs no commit.
                 Some(verdict) => out.push(Output::Reply {
                     reply,
                     answer: Ok(Response::Verdict(verdict)),
