@@ -67,7 +67,7 @@ fn prepare(from: &[&Path], to: &Path, nodes: &[i32]) -> Result<RecoveryPlan, Rec
     RecoveryPlan::prepare(&from, target, Env::system(), &|_| {})
 }
 
-fn recover(from: &[&Path], to: &Path, nodes: &[i32]) -> RecoveryPlan {
+pub(crate) fn recover(from: &[&Path], to: &Path, nodes: &[i32]) -> RecoveryPlan {
     let plan = prepare(from, to, nodes).unwrap();
     println!("{:?} {:#?}", plan.notes(), plan.partitions());
     plan.write(&|_| {}).unwrap();

@@ -284,6 +284,38 @@ async fn records_and_offsets_appear_with_their_commit_also_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_keeps_the_outcomes_and_aborts_what_is_open() {
+    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let broker = start(old.path()).await;
+    let client = &mut Client::connect(broker.kafka_addr()).await;
+    client.create("t", 1, &[("retention.ms", "-1")]).await;
+    let mut producer = Producer::init(client).await;
+    for (offset, outcome) in [(1, Some(false)), (2, Some(true)), (3, None)] {
+        assert_eq!(producer.write(client, "v").await, NONE);
+        producer.commit_offset(client, offset).await;
+        if let Some(committed) = outcome {
+            assert_eq!(producer.end(client, committed).await, NONE);
+        }
+    }
+    stop(broker).await;
+    crate::recover::recover(&[old.path()], new.path(), &[]);
+
+    let broker = start(new.path()).await;
+    let client = &mut Client::connect(broker.kafka_addr()).await;
+    assert_eq!(aborted_before(client, 6).await, [0, 4]);
+    assert_eq!(
+        retrying(async || stable_offset(client).await).await,
+        (NONE, 2)
+    );
+    assert_eq!(producer.end(client, true).await, ErrorCode::PRODUCER_FENCED);
+    let mut next = Producer::init(client).await;
+    assert_eq!(next.write(client, "v").await, NONE);
+    assert_eq!(next.end(client, true).await, NONE);
+    assert_eq!(aborted_before(client, 8).await, [0, 4]);
+    stop(broker).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn invalid_requests_write_nothing() {
     let mut fixture = fixture().await;
     let client = &mut fixture.client;

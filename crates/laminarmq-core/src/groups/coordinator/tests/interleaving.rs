@@ -3,6 +3,7 @@
 use super::checkpoints::{kinds, long_commit};
 use super::*;
 use crate::groups::command::Change;
+use crate::participant::TransactionRef;
 use proptest::prelude::*;
 
 /// A coordinator with a state of about `chunks` chunks, which has just proposed the begin of a checkpoint.
@@ -69,6 +70,38 @@ fn a_commit_waits_for_one_round_of_a_checkpoint() {
     });
     assert!(replies.len() > 12, "{} rounds", replies.len());
     assert!(loaded(&commands) == bench.coordinator.state);
+}
+
+#[test]
+fn a_checkpoint_has_the_offsets_of_open_transactions() {
+    let mut bench = beginning(3);
+    let offset = bench
+        .coordinator
+        .state
+        .group("g0")
+        .unwrap()
+        .offsets
+        .values()
+        .next()
+        .unwrap()
+        .clone();
+    // More than one chunk, and older than the checkpoint.
+    for producer_id in 0..100 {
+        let transaction = TransactionRef {
+            producer_id,
+            number: 1,
+            coordinator: 0,
+        };
+        let offsets = vec![(key(1, 0), offset.clone())];
+        bench
+            .coordinator
+            .state
+            .pending
+            .insert(transaction, "g0", offsets);
+    }
+    let state = loaded(&finish(&mut bench, |_| {}));
+    assert_eq!(state.pending.after(None).count(), 100);
+    assert!(state == bench.coordinator.state);
 }
 
 #[test]
