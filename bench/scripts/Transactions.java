@@ -52,9 +52,15 @@ public final class Transactions {
     }
 
     public static void main(String[] arguments) {
-        Transactions transactions = new Transactions(arguments);
-        for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
-            transactions.round((long) (Double.parseDouble(input.nextLine()) * 1e9));
+        try {
+            Transactions transactions = new Transactions(arguments);
+            for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
+                transactions.round((long) (Double.parseDouble(input.nextLine()) * 1e9));
+            }
+        } catch (RuntimeException error) {
+            // Java 17 fails to print the exceptions of other threads for a program that runs from its source.
+            error.printStackTrace();
+            System.exit(1);
         }
     }
 
