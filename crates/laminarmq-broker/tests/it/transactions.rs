@@ -284,7 +284,7 @@ async fn records_and_offsets_appear_with_their_commit_also_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recovery_keeps_the_outcomes_and_aborts_what_is_open() {
+async fn a_recovery_keeps_the_outcomes_and_aborts_open_transactions() {
     let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let broker = start(old.path()).await;
     let client = &mut Client::connect(broker.kafka_addr()).await;
