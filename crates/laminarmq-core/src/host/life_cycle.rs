@@ -58,7 +58,8 @@ pub(crate) trait LifeCycle<M: StateMachine + Default, R> {
     /// Decodes a committed command, reports it to the [host](Host::applied), and applies it to the state.
     fn apply_command(&mut self, index: LogIndex, command: &[u8]) -> Result<(), String>;
 
-    /// Builds from the committed state what serving needs in addition, such as timers.
+    /// Builds from the committed state what serving needs in addition, such as timers. It must not propose: a partition that
+    /// rejects proposals, as during a transfer of its leadership, would make the coordinator load again without a pause.
     fn load(&mut self, now: Now, out: &mut Outputs<M, R>);
 
     /// Drops everything but the committed state, and fails the requests that wait elsewhere than in the host.

@@ -37,7 +37,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
         self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
         let active = self.state.all().filter(|(_, it)| it.record.is_active());
         for id in active.map(|(id, _)| Arc::clone(id)).collect::<Vec<_>>() {
-            self.serve(&id, now);
+            self.activate(id, now);
         }
     }
 

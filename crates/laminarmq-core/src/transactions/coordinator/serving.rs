@@ -105,6 +105,13 @@ impl<R> Coordinator<R> {
         }
     }
 
+    /// Starts to watch an id that the log has left active. What is due already is written by the next tick.
+    pub(super) fn activate(&mut self, id: Arc<str>, now: Now) {
+        let mut activity = Activity::default();
+        self.follow_record(&id, &mut activity, now);
+        self.activities.insert(id, activity);
+    }
+
     /// Starts the timeout or the markers that belong to the committed record, and repeats the markers when they are due.
     fn follow_record(&mut self, id: &Arc<str>, activity: &mut Activity<R>, now: Now) {
         let Some(stored) = self.state.get(id) else {

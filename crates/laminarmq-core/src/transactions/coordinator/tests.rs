@@ -418,3 +418,24 @@ fn checkpoints_keep_the_log_short_and_have_open_transactions() {
     bench.end(producer, Outcome::Commit, Classic).unwrap();
     assert_eq!(bench.mark(), [(7, Outcome::Commit)]);
 }
+
+#[test]
+fn a_rejected_abort_of_a_timed_out_transaction_is_repeated_by_the_next_tick() {
+    let mut bench = Bench::new();
+    let producer = bench.init();
+    bench.add(producer, 0, Classic);
+    bench.now.mono += TIMEOUT;
+    bench.now.expiry_ms += i64::try_from(TIMEOUT.as_millis()).unwrap();
+    let mut out = Vec::new();
+    bench.coordinator.tick(bench.now, &mut out);
+    let Some(Output::Propose { token, .. }) = out.pop() else {
+        panic!("no abort")
+    };
+    bench
+        .coordinator
+        .on_not_proposed(token, bench.now, &mut out);
+    bench.coordinator.tick(bench.now, &mut out);
+    assert_eq!(out, []);
+    bench.pass(Duration::from_secs(1));
+    assert_eq!(bench.mark(), [(0, Outcome::Abort)]);
+}
