@@ -4,7 +4,7 @@
 //! noted while the question is in flight. An earlier marker needs no note: the coordinator has decided by then, and responds through
 //! its log. The owner must refuse all writes when its leadership ends, because another leader may get the marker.
 
-use super::{Inquiry, Join, Question, Ticket, Transaction, TransactionError, Verdict};
+use super::{Inquiry, Join, Protocol, Question, Ticket, Transaction, TransactionError, Verdict};
 use crate::limits::TRANSACTION_SWEEPS_MAX;
 use std::collections::BTreeMap;
 
@@ -104,8 +104,15 @@ impl<W> Registrations<W> {
             writes,
             ..
         } = self.0.remove(&producer_id)?;
+        let is_current = |number| match join.protocol {
+            // Its transactions share an epoch, so a write that has waited beyond a marker would be taken for one of the next.
+            Protocol::Classic => ended == 0,
+            Protocol::Version2 => number > ended,
+        };
         let transaction = verdict.and_then(|verdict| match verdict {
-            Verdict::Open(it) if it.number > ended && it.producer_id == join.producer.id => Ok(it),
+            Verdict::Open(it) if is_current(it.number) && it.producer_id == join.producer.id => {
+                Ok(it)
+            }
             _ => Err(TransactionError::Concurrent),
         });
         Some(Registered {
@@ -132,5 +139,51 @@ impl<W> Registrations<W> {
     pub(crate) fn take_all(&mut self) -> Vec<W> {
         let all = std::mem::take(&mut self.0).into_values();
         all.flat_map(|it| it.writes).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::participant::{Participant, Producer};
+    use laminarmq_kafka::Uuid;
+
+    #[test]
+    fn a_classic_write_that_has_waited_beyond_a_marker_joins_no_later_transaction() {
+        for (protocol, number, is_accepted) in [
+            (Protocol::Classic, 7, false),
+            (Protocol::Classic, 8, false),
+            (Protocol::Version2, 7, false),
+            (Protocol::Version2, 8, true),
+        ] {
+            let join = Join {
+                transactional_id: "t".to_owned(),
+                coordinator: 0,
+                producer: Producer { id: 1, epoch: 0 },
+                participant: Participant {
+                    topic: Uuid([1; 16]),
+                    partition: 0,
+                },
+                protocol,
+            };
+            let mut registrations = Registrations::default();
+            let ticket = registrations.park(join, (), 1).unwrap().unwrap().ticket;
+            registrations.on_marker(1, 7);
+            let open = Transaction {
+                producer_id: 1,
+                producer_epoch: 0,
+                number,
+                coordinator: 0,
+                started_ms: 0,
+            };
+            let registered = registrations
+                .on_verdict(ticket, Ok(Verdict::Open(open)))
+                .unwrap();
+            assert_eq!(
+                registered.transaction.is_ok(),
+                is_accepted,
+                "{protocol:?}, {number}"
+            );
+        }
     }
 }
