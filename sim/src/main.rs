@@ -24,6 +24,7 @@ struct Arguments {
     /// membership: whole nodes that join and leave, and partitions that move. corruption: trio with many corrupt files.
     /// disks: nodes with corrupt files and disks that hang. journal: nodes with many partitions, whose logs are checked after each
     /// crash. journal-syncs: the same with a power loss at every sync of one node. transactions: nodes with transactional producers.
+    /// groups: nodes with a group of the consumer protocol.
     #[arg(long, default_value_t = Scenario::Trio)]
     scenario: Scenario,
     /// A fault outside of the model, which must be detected; an unknown name prints the list.
@@ -103,6 +104,7 @@ fn simulate(arguments: &Arguments, out: &mut impl Write) -> io::Result<u64> {
                 counts.missing_with_damage(arguments.scenario)
             }
             Scenario::Transactions => counts.missing_with_transactions(),
+            Scenario::Groups => counts.missing_with_groups(),
             Scenario::Journal | Scenario::JournalSyncs => counts.missing_with_journal(),
             _ => counts.missing(),
         };

@@ -93,6 +93,14 @@ counts! {
     removals: "background removals of segments",
     /// Generations of consumer groups.
     generations: "generations of groups",
+    /// Partitions that a member of the scenario `groups` has started to read.
+    granted_partitions: "partitions granted to members",
+    /// Such members that have stopped for a while.
+    frozen_members: "members frozen",
+    /// Changes of a running group to the consumer protocol.
+    upgrades: "groups upgraded",
+    /// Changes of a running group to the classic protocol.
+    downgrades: "groups downgraded",
     /// Acknowledged offset commits.
     offset_commits: "offset commits",
     /// Committed offsets that were compared with the acknowledged ones.
@@ -259,6 +267,21 @@ impl Counts {
             (self.unstable_offsets, "unstable offsets"),
             (self.forwards_lost, "lost forwarded requests"),
             (self.forwards_repeated, "duplicated forwarded requests"),
+        ];
+        all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
+    }
+
+    /// The events that the scenario `groups` must have, and that did not happen.
+    #[must_use]
+    pub fn missing_with_groups(&self) -> Vec<&'static str> {
+        let all = [
+            (self.granted_partitions, "granted partitions"),
+            (self.frozen_members, "frozen members"),
+            (self.upgrades, "upgrades"),
+            (self.downgrades, "downgrades"),
+            (self.offset_checks, "offset checks"),
+            (self.power_cuts, "power losses"),
+            (self.removed_partitions, "deleted topics"),
         ];
         all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
     }

@@ -37,6 +37,9 @@ pub enum Scenario {
     /// Whole nodes with transactional producers. A quarter of the seeds each has the faults of [`Self::Nodes`] and of
     /// [`Self::Disks`], and half of them those of [`Self::Membership`].
     Transactions,
+    /// Whole nodes with a group whose members use the consumer protocol, and in two of three seeds also the classic one. The faults are
+    /// those of [`Self::Transactions`].
+    Groups,
     /// A short run of [`Self::Journal`], repeated with a power loss at every sync of the first node.
     JournalSyncs,
 }
@@ -285,6 +288,14 @@ pub fn run(options: &Options) -> Outcome {
             },
             options,
         ),
+        Scenario::Groups => crate::nodes::run(
+            &Plan {
+                faults_millis: 45_000,
+                corrupts: options.seed % 4 == 3,
+                ..plan
+            },
+            options,
+        ),
         Scenario::Journal => crate::nodes::run(
             &Plan {
                 faults_millis: 25_000,
@@ -400,6 +411,7 @@ impl fmt::Display for Scenario {
             Self::Disks => "disks",
             Self::Journal => "journal",
             Self::Transactions => "transactions",
+            Self::Groups => "groups",
             Self::JournalSyncs => "journal-syncs",
         })
     }
@@ -418,9 +430,10 @@ impl FromStr for Scenario {
             "disks" => Ok(Self::Disks),
             "journal" => Ok(Self::Journal),
             "transactions" => Ok(Self::Transactions),
+            "groups" => Ok(Self::Groups),
             "journal-syncs" => Ok(Self::JournalSyncs),
             other => Err(format!(
-                "unknown scenario {other:?}; the scenarios are single, trio, nodes, membership, corruption, disks, journal, journal-syncs and transactions"
+                "unknown scenario {other:?}; the scenarios are single, trio, nodes, membership, corruption, disks, journal, journal-syncs, transactions and groups"
             )),
         }
     }

@@ -356,6 +356,12 @@ fn transactions_are_atomic_isolated_and_end() {
 }
 
 #[test]
+fn groups_have_single_owners_keep_their_offsets_and_become_stable() {
+    let counts = all_fine(Scenario::Groups, 1..7);
+    assert_eq!(counts.missing_with_groups(), Vec::<&str>::new());
+}
+
+#[test]
 fn second_of_two_nodes_loses_its_copies_without_a_vote() {
     // Every eighth seed has two nodes.
     let mut pairs = (16..160).step_by(8);

@@ -452,6 +452,7 @@ impl FakeBroker {
                 TopicProduceResponse {
                     partition_responses: answers.collect(),
                     name: topic.name,
+                    ..TopicProduceResponse::default()
                 }
             });
             ProduceResponse {
@@ -491,6 +492,7 @@ impl FakeBroker {
                         }
                     })
                     .collect(),
+                ..FetchableTopicResponse::default()
             });
             FetchResponse {
                 responses: topics.collect(),

@@ -201,6 +201,7 @@ impl FakeGroup {
                         }
                     })
                     .collect(),
+                ..OffsetCommitResponseTopic::default()
             });
         OffsetCommitResponse {
             topics: topics.collect(),
@@ -363,6 +364,7 @@ pub(super) fn fetch(
                     },
                 )
                 .collect(),
+            ..OffsetFetchResponseTopics::default()
         });
         OffsetFetchResponseGroup {
             group_id: asked.group_id.clone(),

@@ -64,7 +64,7 @@ mod tests {
         };
         let pick = |min, max| Versions::of(&offered(min, max)).pick::<ProduceRequest>(&broker);
         assert_eq!(pick(0, 7).ok(), Some(7));
-        let ours = laminarmq_kafka::api::codec_versions(ApiKey::Produce).expect("an API of ours");
+        let ours = <ProduceRequest as laminarmq_kafka::Message>::VERSIONS;
         assert_eq!(pick(0, i16::MAX).ok(), Some(ours.max));
         assert!(pick(ours.max + 1, i16::MAX).is_err());
         // An API that the broker does not support at all.

@@ -60,6 +60,8 @@ pub enum Feature {
     ForwardLane,
     /// Transactions: their topic, their entries in partitions, their offsets in groups, and their requests between nodes.
     Transactions,
+    /// Groups with the consumer protocol.
+    ConsumerProtocol,
 }
 
 impl Feature {
@@ -84,6 +86,7 @@ impl Feature {
             Self::InterleavedCheckpoints | Self::ForwardLane | Self::Transactions => {
                 FeatureLevel(9)
             }
+            Self::ConsumerProtocol => FeatureLevel(10),
         }
     }
 }
@@ -92,7 +95,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(9);
+    pub const SUPPORTED: Self = Self(10);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

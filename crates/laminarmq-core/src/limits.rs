@@ -75,6 +75,12 @@ pub const GROUP_PROTOCOLS_MAX: usize = 64;
 /// the group's record.
 pub const GROUP_BYTES_MAX: u64 = 8 << 20;
 
+/// Maximum number of partitions of the topics that a group with the consumer protocol is subscribed to.
+pub const GROUP_PARTITIONS_MAX: usize = 50_000;
+
+/// Maximum length of the regular expression of a subscription, in bytes.
+pub const GROUP_PATTERN_BYTES_MAX: usize = 8 << 10;
+
 /// Maximum memory for the groups of one partition of `__consumer_offsets`, in bytes: their stored state and
 /// their active members.
 pub const GROUP_STATE_BYTES_MAX: u64 = 128 << 20;

@@ -89,14 +89,16 @@ pub fn api_versions_answer(api_version: i16) -> (ApiVersionsResponse, i16) {
 /// ```text
 /// Api: Request => Response, first..=last, flexible from N;
 /// Api: Request => Response, first..=last, flexible from N, listed from M;
+/// Api: Request => Response, first..=last, flexible from N, listed from M, chosen up to K;
 /// ```
 ///
-/// A broker supports only APIs with `listed`.
+/// A broker supports only APIs with `listed`. With `chosen`, [`Message::VERSIONS`] ends at that version.
 macro_rules! apis {
     ($(
         $api:ident : $request:ident => $response:ident,
         $min:literal ..= $max:literal, flexible from $flexible:expr
-        $(, listed from $listed:literal)? ;
+        $(, listed from $listed:literal)?
+            $(, chosen up to $chosen:literal)? ;
     )+) => {
         const SUPPORTED: &[ApiRange] = &{
             const ALL: &[Option<ApiRange>] = &[$( apis!(@range $api $min $max $($listed)?), )+];
@@ -154,7 +156,8 @@ macro_rules! apis {
         $(
             impl Message for $request {
                 const API: ApiKey = ApiKey::$api;
-                const VERSIONS: Versions = Versions { min: $min, max: $max };
+                const VERSIONS: Versions = Versions { min: $min, max: apis!(@chosen $max $($chosen)?) };
+                const ALL_VERSIONS: Versions = Versions { min: $min, max: $max };
                 const FLEXIBLE_FROM: i16 = $flexible;
                 const NAME: &'static str = stringify!($request);
             }
@@ -165,7 +168,8 @@ macro_rules! apis {
 
             impl Message for $response {
                 const API: ApiKey = ApiKey::$api;
-                const VERSIONS: Versions = Versions { min: $min, max: $max };
+                const VERSIONS: Versions = Versions { min: $min, max: apis!(@chosen $max $($chosen)?) };
+                const ALL_VERSIONS: Versions = Versions { min: $min, max: $max };
                 const FLEXIBLE_FROM: i16 = $flexible;
                 const NAME: &'static str = stringify!($response);
             }
@@ -276,6 +280,12 @@ macro_rules! apis {
             }
         }
     };
+    (@chosen $max:literal) => {
+        $max
+    };
+    (@chosen $max:literal $chosen:literal) => {
+        $chosen
+    };
     (@range $api:ident $min:literal $max:literal) => { None };
     (@range $api:ident $min:literal $max:literal $listed:literal) => {
         Some(ApiRange {
@@ -331,12 +341,12 @@ const fn collect<const N: usize>(ranges: &[Option<ApiRange>]) -> [ApiRange; N] {
 apis! {
     // Advertised from version 0: otherwise older versions of librdkafka assume that the broker does not support
     // compression, and silently send uncompressed batches.
-    Produce: ProduceRequest => ProduceResponse, 3..=12, flexible from 9, listed from 0;
-    Fetch: FetchRequest => FetchResponse, 4..=12, flexible from 12, listed from 4;
-    ListOffsets: ListOffsetsRequest => ListOffsetsResponse, 1..=10, flexible from 6, listed from 1;
-    Metadata: MetadataRequest => MetadataResponse, 0..=12, flexible from 9, listed from 0;
-    OffsetCommit: OffsetCommitRequest => OffsetCommitResponse, 2..=9, flexible from 8, listed from 2;
-    OffsetFetch: OffsetFetchRequest => OffsetFetchResponse, 1..=9, flexible from 6, listed from 1;
+    Produce: ProduceRequest => ProduceResponse, 3..=13, flexible from 9, listed from 0, chosen up to 12;
+    Fetch: FetchRequest => FetchResponse, 4..=18, flexible from 12, listed from 4, chosen up to 12;
+    ListOffsets: ListOffsetsRequest => ListOffsetsResponse, 1..=11, flexible from 6, listed from 1;
+    Metadata: MetadataRequest => MetadataResponse, 0..=13, flexible from 9, listed from 0;
+    OffsetCommit: OffsetCommitRequest => OffsetCommitResponse, 2..=10, flexible from 8, listed from 2, chosen up to 9;
+    OffsetFetch: OffsetFetchRequest => OffsetFetchResponse, 1..=10, flexible from 6, listed from 1, chosen up to 9;
     FindCoordinator: FindCoordinatorRequest => FindCoordinatorResponse, 0..=6, flexible from 3, listed from 0;
     JoinGroup: JoinGroupRequest => JoinGroupResponse, 0..=9, flexible from 6, listed from 0;
     Heartbeat: HeartbeatRequest => HeartbeatResponse, 0..=4, flexible from 4, listed from 0;
@@ -354,7 +364,7 @@ apis! {
     AddPartitionsToTxn: AddPartitionsToTxnRequest => AddPartitionsToTxnResponse, 0..=3, flexible from 3, listed from 0;
     AddOffsetsToTxn: AddOffsetsToTxnRequest => AddOffsetsToTxnResponse, 0..=4, flexible from 3, listed from 0;
     EndTxn: EndTxnRequest => EndTxnResponse, 0..=5, flexible from 3, listed from 0;
-    WriteTxnMarkers: WriteTxnMarkersRequest => WriteTxnMarkersResponse, 1..=1, flexible from 1, listed from 1;
+    WriteTxnMarkers: WriteTxnMarkersRequest => WriteTxnMarkersResponse, 1..=2, flexible from 1, listed from 1;
     TxnOffsetCommit: TxnOffsetCommitRequest => TxnOffsetCommitResponse, 0..=5, flexible from 3, listed from 0;
     DescribeAcls: DescribeAclsRequest => DescribeAclsResponse, 1..=3, flexible from 2, listed from 1;
     CreateAcls: CreateAclsRequest => CreateAclsResponse, 1..=3, flexible from 2, listed from 1;
@@ -362,7 +372,7 @@ apis! {
     DescribeConfigs: DescribeConfigsRequest => DescribeConfigsResponse, 1..=4, flexible from 4, listed from 1;
     AlterConfigs: AlterConfigsRequest => AlterConfigsResponse, 0..=2, flexible from 2, listed from 0;
     AlterReplicaLogDirs: AlterReplicaLogDirsRequest => AlterReplicaLogDirsResponse, 1..=2, flexible from 2, listed from 1;
-    DescribeLogDirs: DescribeLogDirsRequest => DescribeLogDirsResponse, 1..=4, flexible from 2, listed from 1;
+    DescribeLogDirs: DescribeLogDirsRequest => DescribeLogDirsResponse, 1..=5, flexible from 2, listed from 1;
     SaslAuthenticate: SaslAuthenticateRequest => SaslAuthenticateResponse, 0..=2, flexible from 2, listed from 0;
     CreatePartitions: CreatePartitionsRequest => CreatePartitionsResponse, 0..=3, flexible from 2, listed from 0;
     CreateDelegationToken: CreateDelegationTokenRequest => CreateDelegationTokenResponse, 1..=3, flexible from 2, listed from 1;
@@ -380,11 +390,13 @@ apis! {
     DescribeUserScramCredentials: DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse, 0..=0, flexible from 0, listed from 0;
     AlterUserScramCredentials: AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse, 0..=0, flexible from 0, listed from 0;
     DescribeQuorum: DescribeQuorumRequest => DescribeQuorumResponse, 0..=2, flexible from 0, listed from 0;
-    UpdateFeatures: UpdateFeaturesRequest => UpdateFeaturesResponse, 0..=1, flexible from 0, listed from 0;
+    UpdateFeatures: UpdateFeaturesRequest => UpdateFeaturesResponse, 0..=2, flexible from 0, listed from 0, chosen up to 1;
     DescribeCluster: DescribeClusterRequest => DescribeClusterResponse, 0..=2, flexible from 0, listed from 0;
     DescribeProducers: DescribeProducersRequest => DescribeProducersResponse, 0..=0, flexible from 0, listed from 0;
     DescribeTransactions: DescribeTransactionsRequest => DescribeTransactionsResponse, 0..=0, flexible from 0, listed from 0;
     ListTransactions: ListTransactionsRequest => ListTransactionsResponse, 0..=2, flexible from 0, listed from 0;
+    ConsumerGroupHeartbeat: ConsumerGroupHeartbeatRequest => ConsumerGroupHeartbeatResponse, 0..=1, flexible from 0, listed from 0;
+    ConsumerGroupDescribe: ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse, 0..=1, flexible from 0, listed from 0;
     ListConfigResources: ListConfigResourcesRequest => ListConfigResourcesResponse, 0..=1, flexible from 0, listed from 0;
     DescribeTopicPartitions: DescribeTopicPartitionsRequest => DescribeTopicPartitionsResponse, 0..=0, flexible from 0, listed from 0;
 }

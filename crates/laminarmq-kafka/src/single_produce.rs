@@ -9,7 +9,10 @@ use bytes::{BufMut, Bytes};
 use crate::api::{flexible_from, supported_range};
 use crate::primitives::reader::{DecodeError, Reader};
 use crate::primitives::varint;
-use crate::{ApiKey, RequestHeader};
+use crate::{ApiKey, RequestHeader, Uuid};
+
+/// First version with the id of the topic instead of its name.
+const TOPIC_ID_FROM: i16 = 13;
 
 /// A produce request with one batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +32,7 @@ pub struct SingleProduce {
 pub struct ResponseTo {
     api_version: i16,
     correlation_id: i32,
-    /// Topic name: valid UTF-8, not longer than the protocol allows; a slice of the frame.
+    /// A slice of the frame: the id of the topic, or its name, which is valid UTF-8 and not longer than the protocol allows.
     topic: Bytes,
     partition: i32,
 }
@@ -79,10 +82,14 @@ impl SingleProduce {
         if is_transactional || r.long_len(flexible)? != Some(1) {
             return Ok(None);
         }
-        let Some(length) = r.string_len(flexible)? else {
-            return Ok(None);
+        let topic = if api_version >= TOPIC_ID_FROM {
+            r.shared(size_of::<Uuid>() as u64)?
+        } else {
+            let Some(length) = r.string_len(flexible)? else {
+                return Ok(None);
+            };
+            r.shared_text(length)?
         };
-        let topic = r.shared_text(length)?;
         if r.long_len(flexible)? != Some(1) {
             return Ok(None);
         }
@@ -111,10 +118,23 @@ impl SingleProduce {
 }
 
 impl ResponseTo {
-    /// Name of the topic.
+    /// Name of the topic; empty if the request has its [id](Self::topic_id).
     #[must_use]
     pub fn topic(&self) -> &str {
+        if self.api_version >= TOPIC_ID_FROM {
+            return "";
+        }
         std::str::from_utf8(&self.topic).expect("checked by `parse`")
+    }
+
+    /// Id of the topic, in the versions that have no name.
+    #[must_use]
+    pub fn topic_id(&self) -> Option<Uuid> {
+        let id = self
+            .topic
+            .first_chunk()
+            .filter(|_| self.api_version >= TOPIC_ID_FROM);
+        id.copied().map(Uuid)
     }
 
     /// Number of the partition within the topic.
@@ -164,10 +184,10 @@ impl ResponseTo {
         no_tags(out);
         array_of(out, 1);
         let topic_length = u16::try_from(self.topic.len()).expect("checked by `parse`");
-        if flexible {
-            varint::put_u32(out, u32::from(topic_length) + 1);
-        } else {
+        if !flexible {
             out.put_u16(topic_length);
+        } else if version < TOPIC_ID_FROM {
+            varint::put_u32(out, u32::from(topic_length) + 1);
         }
         out.put_slice(&self.topic);
         array_of(out, 1);

@@ -337,6 +337,7 @@ impl Client {
         let topic = FetchTopic {
             topic: topic.to_owned(),
             partitions: vec![asked],
+            ..FetchTopic::default()
         };
         let request = FetchRequest {
             max_bytes: FETCH_BYTES,
@@ -429,6 +430,7 @@ fn produce_request(topic: &str, partition: i32, acks: i16, batch: Bytes) -> Prod
         topic_data: vec![TopicProduceData {
             name: topic.to_owned(),
             partition_data: vec![data],
+            ..TopicProduceData::default()
         }],
         ..Default::default()
     }

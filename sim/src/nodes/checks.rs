@@ -313,7 +313,7 @@ impl World {
         if !self.are_clients_done() {
             return Some("a client has no acknowledgement".to_owned());
         }
-        if let Some(reason) = self.open_transaction() {
+        if let Some(reason) = self.open_transaction().or_else(|| self.unstable_group()) {
             return Some(reason);
         }
         self.replicated_groups(self.ids[0])

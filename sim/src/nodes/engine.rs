@@ -16,6 +16,7 @@ use laminarmq_core::wall_clock::Reading;
 use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
 
+use super::consumers::ConsumerCall;
 use super::forwarding::Body;
 use super::groups::GroupCall;
 use super::topics::Call;
@@ -53,6 +54,7 @@ pub(super) enum AppendCall {
 /// Who waits for the response of a group's coordinator.
 pub(super) enum GroupReply {
     Member(GroupCall),
+    Consumer(ConsumerCall),
     Transaction(Caller),
 }
 
@@ -191,6 +193,9 @@ impl World {
             Input::Room,
         ]);
         for group in engine.coordinators.keys().copied().collect::<Vec<_>>() {
+            if self.consumers.len() > 0 {
+                self.tick_consumers(id, group)?;
+            }
             self.coordinate(id, group, Coordinator::tick)?;
         }
         self.coordinate_transactions(id, transactions::Coordinator::tick);
@@ -424,12 +429,14 @@ impl World {
         for (reply, answer) in engine.submit(group, outputs) {
             match reply {
                 GroupReply::Member(call) => self.answered(call, answer)?,
+                GroupReply::Consumer(call) => self.on_consumer_response(call, answer)?,
                 GroupReply::Transaction(caller) => self.on_offsets(id, caller, answer)?,
             }
         }
         inquiries
             .into_iter()
             .for_each(|it| self.inquire(id, group, it));
+        self.record_coordinator(id, group);
         Ok(result)
     }
 }

@@ -104,6 +104,9 @@ impl World {
         let offset = &mut self.node(id).offset;
         offset.wall_ms = (offset.wall_ms + jump + suspended).max(0);
         offset.steady_ms += suspended;
+        if suspended > 0 {
+            self.consumers.end_sessions();
+        }
         self.note(format_args!(
             "{id}'s clock jumps by {jump} ms, after {suspended} ms"
         ));

@@ -5,6 +5,7 @@
 //! time, and need both directions of it. Most requests of clients take no time either. All topics have `flush=sync`.
 
 mod checks;
+mod consumers;
 mod controller;
 mod directory;
 mod disks;

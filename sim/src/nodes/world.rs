@@ -12,6 +12,7 @@ use laminarmq_core::wall_clock::{Reading, WallClock};
 use laminarmq_replica::journal::Checkpoint;
 use laminarmq_replica::{DiskJob, GroupId, MembershipAt};
 
+use super::consumers::{self, Consumers};
 use super::directory::Directory;
 use super::disks::{Hang, LastHang};
 use super::engine::Engine;
@@ -34,6 +35,9 @@ pub(super) const START_MS: i64 = 40 * DAY_MS;
 /// The longest tick; clocks differ.
 pub(super) const TICK_MICROS_MAX: u64 = 115_000;
 
+/// Far more steps than one event causes.
+const STEPS_AT_ONCE_MAX: u32 = 100_000;
+
 pub(super) enum Event {
     Start(NodeId),
     /// For the process of a node that has this lifetime.
@@ -54,6 +58,7 @@ pub(super) enum Event {
     Produce(usize),
     Consume,
     Member(usize),
+    Consumer(usize),
     Transact(usize),
     /// A delayed request of a transactional producer arrives.
     Late(Late),
@@ -128,6 +133,8 @@ pub(super) struct World {
     pub(super) leaders: BTreeMap<GroupId, Leaders>,
     pub(super) topics: TopicClients,
     pub(super) groups: GroupClients,
+    /// Without members, unless the scenario is that of groups.
+    pub(super) consumers: Consumers,
     /// Without producers, unless the scenario has transactions.
     pub(super) transactions: TransactionClients,
     pub(super) fault_every_millis: u64,
@@ -174,8 +181,8 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
             (Changes::Redundant, 4),
         ]),
         Scenario::Journal | Scenario::JournalSyncs => (Changes::Any, 3),
-        Scenario::Transactions if plan.seed % 4 == 1 => (Changes::Any, 3),
-        Scenario::Transactions if plan.seed % 4 == 2 => (Changes::Redundant, 3),
+        Scenario::Transactions | Scenario::Groups if plan.seed % 4 == 1 => (Changes::Any, 3),
+        Scenario::Transactions | Scenario::Groups if plan.seed % 4 == 2 => (Changes::Redundant, 3),
         _ => (Changes::None, random.pick(&[3, 3, 3, 5])),
     };
     let mut world = World::new(plan, changes, founders, random);
@@ -187,6 +194,10 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     }
     if options.scenario == Scenario::Transactions {
         world.transactions = TransactionClients::new();
+    }
+    if options.scenario == Scenario::Groups {
+        world.consumers = Consumers::new(!plan.seed.is_multiple_of(3));
+        world.topics = TopicClients::new(consumers::PARTITIONS, &[2]);
     }
     let first = world.nodes[&world.ids[0]].directory.root.clone();
     first.plan_cut(plan.cut_at);
@@ -233,6 +244,7 @@ impl World {
             leaders: BTreeMap::new(),
             topics: TopicClients::new(2, &[2]),
             groups: GroupClients::default(),
+            consumers: Consumers::default(),
             transactions: TransactionClients::default(),
             fault_every_millis: random.pick(if changes == Changes::None {
                 &[400, 900, 1_800]
@@ -267,6 +279,7 @@ impl World {
             Event::Produce(producer) => self.produce(producer),
             Event::Consume => self.consume(),
             Event::Member(member) => self.send_as_member(member)?,
+            Event::Consumer(member) => self.act_as_consumer(member)?,
             Event::Transact(instance) => self.transact(instance)?,
             Event::Late(request) => self.deliver_request(request)?,
             Event::ConsumeCommitted => self.consume_committed()?,
@@ -276,15 +289,21 @@ impl World {
                 self.within(500, Event::CheckSettled);
             }
         }
-        while let Some(id) = self
-            .ids
-            .iter()
-            .copied()
-            .find(|id| self.engine(*id).is_some_and(|it| !it.inputs.is_empty()))
-        {
-            self.step(id)?;
+        self.run_steps()
+    }
+
+    /// Steps the nodes until none has an input. No time passes meanwhile.
+    fn run_steps(&mut self) -> Result<(), Broken> {
+        for _ in 0..STEPS_AT_ONCE_MAX {
+            let has_inputs = |id: &NodeId| self.engine(*id).is_some_and(|it| !it.inputs.is_empty());
+            match self.ids.iter().copied().find(has_inputs) {
+                Some(id) => self.step(id)?,
+                None => return Ok(()),
+            }
         }
-        Ok(())
+        Err(format!(
+            "a node is in a busy loop: {STEPS_AT_ONCE_MAX} steps without a pause"
+        ))
     }
 
     /// Runs until the faults have ended, and the cluster has settled.
@@ -296,6 +315,7 @@ impl World {
             .map(Event::Start)
             .chain((0..self.topics.producers.len()).map(Event::Produce))
             .chain((0..self.groups.members.len()).map(Event::Member))
+            .chain((0..self.consumers.len()).map(Event::Consumer))
             .chain((0..self.transactions.len()).map(Event::Transact))
             .chain((self.transactions.len() > 0).then_some(Event::ConsumeCommitted))
             .chain([Event::Administer, Event::Consume, Event::Fault])

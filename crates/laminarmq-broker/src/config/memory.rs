@@ -20,6 +20,7 @@ use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
 /// and the pages of `/metrics`.
 const REQUESTS: u64 = 20;
 const FETCHES: u64 = 16;
+const SESSIONS: u64 = 1;
 const TAILS: u64 = 6;
 const SEARCHES: u64 = 7;
 const COMPACTION: u64 = 4;
@@ -34,6 +35,7 @@ const PARTITIONS: u64 = 8;
 const _: () = assert!(
     REQUESTS
         + FETCHES
+        + SESSIONS
         + TAILS
         + SEARCHES
         + COMPACTION
@@ -43,8 +45,8 @@ const _: () = assert!(
         + TRANSACTIONS
         + CONNECTIONS
         + PARTITIONS
-        <= 88,
-    "about an eighth is left"
+        <= 89,
+    "about a ninth is left"
 );
 const _: () = assert!(MEMORY_FIXED_BYTES < MEMORY_MIN);
 
@@ -65,6 +67,8 @@ const RESPONSES_AT_ONCE: u32 = 8;
 pub(crate) struct Memory {
     /// Maximum record bytes of a fetch response. A first batch that is larger is still returned.
     pub(crate) fetch_bytes: u32,
+    /// Memory for all fetch sessions, in bytes.
+    pub(crate) session_bytes: u32,
     /// Maximum number of concurrent offset lookups by timestamp and conversions to another codec.
     pub(crate) searches: usize,
     /// Size of the key map of the compaction, in bytes.
@@ -115,6 +119,7 @@ impl Memory {
         let peer_queue = count(of_peers, PEER_BUFFERS * others.max(1));
         Self {
             fetch_bytes: FETCH_BYTES_MAX.min(limits.fetch_bytes_in_flight / RESPONSES_AT_ONCE),
+            session_bytes: u32::try_from(share(SESSIONS)).unwrap_or(u32::MAX),
             searches: count(share(SEARCHES), SEARCH_MEMORY_BYTES).clamp(1, SEARCHES_MAX),
             compaction_bytes: share(COMPACTION).min(COMPACTION_BYTES_MAX),
             producer_bytes: share(PRODUCERS),

@@ -21,6 +21,7 @@ use laminarmq_core::groups::{
     partition_for,
 };
 use laminarmq_core::host::{LogEvent, ProposalToken};
+use laminarmq_core::limits::GROUP_EXPIRY_INTERVAL;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::participant::{Ending, Ticket, TransactionError, Verdict};
 use laminarmq_core::shard::Input;
@@ -134,6 +135,8 @@ pub(crate) struct GroupService {
     outbox: Outbox,
     outputs: Vec<Output<Reply>>,
     started: Instant,
+    /// When the coordinators next look for the offsets of deleted topics.
+    next_sweep: Instant,
 }
 
 impl GroupService {
@@ -160,6 +163,7 @@ impl GroupService {
             outbox: Outbox::new(),
             outputs: Vec::new(),
             started: Instant::now(),
+            next_sweep: Instant::now() + GROUP_EXPIRY_INTERVAL,
         }
     }
 
@@ -271,13 +275,18 @@ impl GroupService {
     }
 
     fn coordinator(&mut self, group: GroupId) -> &mut Coordinator<Reply> {
-        let GroupsWiring { config, env, .. } = &self.wiring;
+        let GroupsWiring {
+            config, env, image, ..
+        } = &self.wiring;
         self.coordinators.entry(group).or_insert_with(|| {
             let env = env.clone();
-            Coordinator::new(
+            let mut coordinator = Coordinator::new(
                 config.to_coordinator(),
                 Box::new(move || env.next_bytes16()),
-            )
+            );
+            // It may load its groups before the next change of the metadata.
+            coordinator.set_catalog(Arc::<Image>::clone(&image.borrow()), &mut Vec::new());
+            coordinator
         })
     }
 
@@ -357,7 +366,7 @@ impl GroupService {
         for group in self.partitions.clone() {
             self.coordinate(group, |coordinator, _, out| {
                 coordinator.set_level(image.level());
-                coordinator.retain_topics(|id| image.topic_by_id(id).is_some(), out);
+                coordinator.set_catalog(Arc::<Image>::clone(&image), out);
             });
         }
     }
@@ -423,6 +432,12 @@ impl GroupService {
         self.transactions.tick(self.now(), &mut self.outbox);
         for group in self.partitions.clone() {
             self.coordinate(group, |coordinator, now, out| coordinator.tick(now, out));
+        }
+        if self.next_sweep <= Instant::now() {
+            self.next_sweep = Instant::now() + GROUP_EXPIRY_INTERVAL;
+            for group in self.partitions.clone() {
+                self.coordinate(group, |coordinator, _, out| coordinator.sweep_topics(out));
+            }
         }
     }
 }

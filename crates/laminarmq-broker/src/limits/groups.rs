@@ -38,5 +38,5 @@ pub const TRANSACTION_ERRANDS_MAX: usize = 16_384;
 /// Minimum memory for the transactional ids of one partition of `__transaction_state`, in bytes.
 pub const TRANSACTION_STATE_BYTES_MIN: u64 = 64 << 10;
 
-/// Maximum size of the pattern of ListTransactions, and of its compiled form, in bytes.
+/// Maximum size of the pattern of ListTransactions, and of the compiled form of any pattern, in bytes.
 pub const TRANSACTION_PATTERN_BYTES_MAX: usize = 256 << 10;

@@ -117,3 +117,13 @@ const _: () = assert!(EMPTY_RUN_READ_BYTES_MAX <= super::BATCH_BYTES_MAX);
 
 /// Maximum number of long runs of empty batches that are remembered for a partition.
 pub(crate) const EMPTY_RUNS_MAX: usize = 16;
+
+/// Approximate memory for a partition of a fetch session, in bytes, without the name of its topic.
+pub(crate) const SESSION_PARTITION_BYTES: usize = 448;
+
+/// Maximum time that a response waits for the election of a leader, so that it can name it. Clients that get no name wait as long
+/// before they ask for metadata.
+pub(crate) const LEADER_HINT_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// Time for which the responses of a connection do not wait again after that wait was in vain.
+pub(crate) const LEADER_HINT_PAUSE: Duration = Duration::from_secs(1);

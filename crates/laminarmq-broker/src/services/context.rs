@@ -46,7 +46,9 @@ pub(crate) struct NodeContext {
     pub(crate) frame_bytes: Arc<Semaphore>,
     /// The unused part of `limits.fetch_bytes_in_flight`.
     pub(crate) fetch_bytes: Arc<Semaphore>,
-    /// Permits for jobs that decompress a batch: searches by timestamp, and conversions to another codec.
+    /// The unused part of the memory for fetch sessions, in bytes.
+    pub(crate) session_bytes: Arc<Semaphore>,
+    /// Permits for jobs that take long and much memory: searches by timestamp, conversions to another codec, and patterns of topics.
     pub(crate) batch_jobs: Arc<Semaphore>,
     pub(crate) memory: Memory,
     /// Becomes true when the broker shuts down.

@@ -16,12 +16,16 @@ pub(crate) mod metadata;
 pub(crate) mod monitoring;
 pub(crate) mod node_port;
 pub(crate) mod partitions;
+pub(crate) mod patterns;
 pub(crate) mod producers;
 pub(crate) mod quorum;
+pub(crate) mod redirection;
 pub(crate) mod security;
+mod topic_ref;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 
 pub(crate) use change::ChangeError;
 pub(crate) use context::{Caller, NodeContext, Origin, RequestContext};
 pub(crate) use laminarmq_core::access::Principal;
+pub(crate) use topic_ref::TopicRef;

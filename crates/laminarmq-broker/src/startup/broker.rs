@@ -289,6 +289,7 @@ impl Start {
                 .map_err(StartError::Security)?,
             frame_bytes: byte_budget(self.config.limits.bytes_in_flight),
             fetch_bytes: byte_budget(self.config.limits.fetch_bytes_in_flight),
+            session_bytes: byte_budget(self.memory.session_bytes),
             batch_jobs: Arc::new(Semaphore::new(self.memory.searches)),
             memory: self.memory,
             config: self.config.clone(),

@@ -7,6 +7,7 @@ mod directories;
 mod fencing;
 mod in_sync;
 mod leader_discovery;
+mod leader_hints;
 mod levels;
 mod links;
 mod listeners;
@@ -420,6 +421,7 @@ async fn committed_offsets_survive_loss_of_coordinator() {
                 committed_offset: 42,
                 ..OffsetCommitRequestPartition::default()
             }],
+            ..OffsetCommitRequestTopic::default()
         }],
         ..OffsetCommitRequest::default()
     };

@@ -148,7 +148,7 @@ async fn unknown_api_versions_request_is_answered_in_version_0() {
         .iter()
         .find(|api| api.api_key == 0)
         .unwrap();
-    assert_eq!((produce.min_version, produce.max_version), (0, 12));
+    assert_eq!((produce.min_version, produce.max_version), (0, 13));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -261,6 +261,8 @@ fn default_request(api: i16) -> laminarmq_kafka::AnyRequest {
         28 => TxnOffsetCommitRequest::default().into(),
         65 => DescribeTransactionsRequest::default().into(),
         66 => ListTransactionsRequest::default().into(),
+        68 => ConsumerGroupHeartbeatRequest::default().into(),
+        69 => ConsumerGroupDescribeRequest::default().into(),
         74 => ListConfigResourcesRequest::default().into(),
         75 => DescribeTopicPartitionsRequest::default().into(),
         other => panic!("api {other} is served: give it a request here"),

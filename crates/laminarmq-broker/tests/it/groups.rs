@@ -156,6 +156,7 @@ fn commit_request(
                 committed_leader_epoch: 1,
                 committed_metadata: metadata.map(str::to_owned),
             }],
+            ..OffsetCommitRequestTopic::default()
         }
     };
     OffsetCommitRequest {
@@ -401,6 +402,7 @@ async fn committed_offsets_round_trip() {
     let topic = |name: &str, partitions: &[i32]| OffsetFetchRequestTopics {
         name: name.to_owned(),
         partition_indexes: partitions.to_vec(),
+        ..OffsetFetchRequestTopics::default()
     };
     let group = |id: &str, topics| OffsetFetchRequestGroup {
         group_id: id.to_owned(),

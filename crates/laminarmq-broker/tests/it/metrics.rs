@@ -233,6 +233,7 @@ async fn group_lag_is_reported() {
                 committed_leader_epoch: -1,
                 committed_metadata: None,
             }],
+            ..OffsetCommitRequestTopic::default()
         }],
         ..OffsetCommitRequest::default()
     };

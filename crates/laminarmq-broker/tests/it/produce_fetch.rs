@@ -264,13 +264,13 @@ async fn invalid_fetches_return_their_error_code() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn fetch_sessions_are_not_created() {
+async fn a_fetch_without_a_session_starts_none() {
     let mut fixture = fixture().await;
     let client = &mut fixture.client;
     client.create("t", 1, &[]).await;
     client.produce("t", 0, batch(&["a"])).await;
     let mut request = fetch_request("t", &[(0, 0)]);
-    request.session_epoch = 0;
+    request.session_epoch = -1;
     let response = client.ask(12, &request).await;
     assert_eq!(
         (response.session_id, response.error_code),

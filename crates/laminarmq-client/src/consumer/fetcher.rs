@@ -208,6 +208,7 @@ impl Fetcher {
             topics: vec![FetchTopic {
                 topic: self.topic.clone(),
                 partitions: wanted.collect(),
+                ..FetchTopic::default()
             }],
             ..FetchRequest::default()
         }

@@ -30,6 +30,10 @@ pub enum GroupState {
     PreparingRebalance,
     /// The leader is computing the assignment.
     CompletingRebalance,
+    /// Consumer protocol: the coordinator has not computed the assignment yet.
+    Assigning,
+    /// Consumer protocol: partitions are changing their owners.
+    Reconciling,
     /// All members have their assignment.
     Stable,
     /// The group does not exist (any more).
@@ -44,6 +48,8 @@ impl GroupState {
             "Empty" => Self::Empty,
             "PreparingRebalance" => Self::PreparingRebalance,
             "CompletingRebalance" => Self::CompletingRebalance,
+            "Assigning" => Self::Assigning,
+            "Reconciling" => Self::Reconciling,
             "Stable" => Self::Stable,
             "Dead" => Self::Dead,
             other => Self::Other(other.to_owned()),
@@ -58,6 +64,8 @@ impl Display for GroupState {
             Self::Empty => "Empty",
             Self::PreparingRebalance => "PreparingRebalance",
             Self::CompletingRebalance => "CompletingRebalance",
+            Self::Assigning => "Assigning",
+            Self::Reconciling => "Reconciling",
             Self::Stable => "Stable",
             Self::Dead => "Dead",
             Self::Other(word) if word.is_empty() => "-",
@@ -84,6 +92,8 @@ impl ListedGroup {
             GroupState::Empty | GroupState::Dead => Some(false),
             GroupState::PreparingRebalance
             | GroupState::CompletingRebalance
+            | GroupState::Assigning
+            | GroupState::Reconciling
             | GroupState::Stable => Some(true),
             GroupState::Other(_) => None,
         }

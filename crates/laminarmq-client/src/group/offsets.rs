@@ -208,6 +208,7 @@ fn fetch_request(group: &str, of: Option<&TopicPartitions>, version: i16) -> Off
                 .map(|(name, partitions)| OffsetFetchRequestTopics {
                     name: name.clone(),
                     partition_indexes: partitions.clone(),
+                    ..OffsetFetchRequestTopics::default()
                 });
             topics.collect()
         });
@@ -253,6 +254,7 @@ fn commit_request(group: &str, by: &Committer, offsets: &AnnotatedOffsets) -> Of
         OffsetCommitRequestTopic {
             name: name.clone(),
             partitions: partitions.collect(),
+            ..OffsetCommitRequestTopic::default()
         }
     });
     OffsetCommitRequest {

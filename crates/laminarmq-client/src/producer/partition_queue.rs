@@ -330,6 +330,7 @@ impl Target {
                     index: partition,
                     records: Some(batch.clone()),
                 }],
+                ..TopicProduceData::default()
             }],
             ..ProduceRequest::default()
         };

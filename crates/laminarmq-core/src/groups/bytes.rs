@@ -49,12 +49,13 @@ impl Encoder {
     }
 
     pub(super) fn option(&mut self, text: Option<&str>) {
-        match text {
-            None => self.u8(0),
-            Some(text) => {
-                self.u8(1);
-                self.text(text);
-            }
+        self.optional(text, Self::text);
+    }
+
+    pub(super) fn optional<T>(&mut self, value: Option<T>, encode: impl FnOnce(&mut Self, T)) {
+        self.u8(value.is_some().into());
+        if let Some(value) = value {
+            encode(self, value);
         }
     }
 
@@ -101,9 +102,16 @@ impl Decoder<'_> {
     }
 
     pub(super) fn option(&mut self) -> Result<Option<String>, CommandError> {
+        self.optional(Self::text)
+    }
+
+    pub(super) fn optional<T>(
+        &mut self,
+        decode: impl FnOnce(&mut Self) -> Result<T, CommandError>,
+    ) -> Result<Option<T>, CommandError> {
         match self.u8()? {
             0 => Ok(None),
-            1 => self.text().map(Some),
+            1 => decode(self).map(Some),
             other => Err(CommandError::Option(other)),
         }
     }

@@ -72,7 +72,7 @@ impl Cursor {
     /// Adds a group to the chunk. Returns false if the chunk is full before the group is complete.
     fn write(&mut self, name: &str, stored: &Stored, chunk: &mut Chunk) -> bool {
         if self.written == Written::Nothing {
-            let size = stored.record.as_ref().map_or(0, |record| record.size());
+            let size = stored.record_size();
             if !chunk.has_room(size) {
                 return false;
             }
@@ -123,6 +123,13 @@ impl Chunk {
             self.changes.push(Change::Group {
                 group: group(),
                 record: record.clone(),
+            });
+        }
+        if let Some(record) = &stored.consumers {
+            covered = record.header.epoch;
+            self.changes.push(Change::Consumers {
+                group: group(),
+                delta: record.to_delta(),
             });
         }
         if stored.highest_generation > covered {

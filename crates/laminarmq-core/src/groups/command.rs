@@ -8,6 +8,7 @@
 //! or setting. The format is documented in `docs/formats/group-commands.md`.
 
 use super::bytes::{Decoder, Encoder};
+use super::consumer_record::Delta;
 use super::decode_error::{CommandError, VERSION};
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
 use crate::host::CheckpointMode;
@@ -27,6 +28,8 @@ const CHECKPOINT_END: u8 = 9;
 const INTERLEAVED_BEGIN: u8 = 10;
 const PENDING_OFFSETS: u8 = 11;
 const REMOVE_PENDING: u8 = 12;
+const CONSUMERS: u8 = 13;
+const RECOVERED: u8 = 14;
 
 /// A command in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,6 +92,20 @@ pub(super) enum Change {
         producer_id: i64,
         number: u64,
     },
+    /// Changes a group with the consumer protocol. It replaces the record of a classic group.
+    Consumers {
+        group: String,
+        delta: Delta,
+    },
+    /// The log was recovered into a new cluster: the groups with the consumer protocol lose their members.
+    Recovered {
+        now_ms: i64,
+    },
+}
+
+/// The command that ends a recovered log. It needs [`Feature::ConsumerProtocol`](crate::features::Feature).
+pub fn recovered_command(now_ms: i64) -> Vec<u8> {
+    Command::from(Change::Recovered { now_ms }).encode()
 }
 
 impl From<Change> for Command {
@@ -198,6 +215,15 @@ impl Change {
                 out.i64(*producer_id);
                 out.u64(*number);
             }
+            Change::Consumers { group, delta } => {
+                out.u8(CONSUMERS);
+                out.text(group);
+                delta.encode(out);
+            }
+            Change::Recovered { now_ms } => {
+                out.u8(RECOVERED);
+                out.i64(*now_ms);
+            }
             Change::Group { group, record } => {
                 out.u8(GROUP);
                 out.text(group);
@@ -250,6 +276,13 @@ impl Change {
                 group: input.text()?,
                 record: GroupRecord::decode(input)?,
             },
+            CONSUMERS => Change::Consumers {
+                group: input.text()?,
+                delta: Delta::decode(input)?,
+            },
+            RECOVERED => Change::Recovered {
+                now_ms: input.i64()?,
+            },
             GENERATION => Change::Generation {
                 group: input.text()?,
                 generation: input.i32()?,
@@ -274,10 +307,12 @@ impl Change {
             Change::Offsets { group, .. }
             | Change::Group { group, .. }
             | Change::Generation { group, .. }
+            | Change::Consumers { group, .. }
             | Change::RemoveGroup { group }
             | Change::RemoveOffsets { group, .. } => Some(group),
             Change::RemoveTopics { .. }
             | Change::PendingOffsets { .. }
+            | Change::Recovered { .. }
             | Change::RemovePending { .. } => None,
         }
     }

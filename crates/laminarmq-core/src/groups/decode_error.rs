@@ -15,6 +15,8 @@ pub(super) enum CommandError {
     Kind(u8),
     #[error("group of type {0}, which version {VERSION} does not have")]
     GroupType(u8),
+    #[error("assignor number {0}, which version {VERSION} does not have")]
+    Assignor(u8),
     #[error("group command ends early")]
     Short,
     #[error("group command with {0} bytes too many")]

@@ -10,6 +10,7 @@
 //! The formats are in `docs/formats/group-commands.md`.
 
 use super::command::{Change, Command};
+use super::kafka_consumer_records::ConsumerItem;
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
 use crate::metadata::Image;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -31,6 +32,8 @@ const PLACEHOLDER_GROUP: &str = "__laminarmq_placeholder";
 enum Item<'a> {
     Offset(&'a str, OffsetKey, Option<&'a CommittedOffset>),
     Group(&'a str, Option<&'a GroupRecord>),
+    /// With the time of the change.
+    Consumers(&'a str, i64, ConsumerItem<'a>),
 }
 
 /// The changes in an entry. A node stops when it applies an invalid command, so there is nothing to report here.
@@ -58,7 +61,12 @@ fn items(index: u64, changes: &[Change]) -> impl Iterator<Item = (Offset, Item<'
             }
             Change::Group { group, record } => items.push(Item::Group(group, Some(record))),
             Change::RemoveGroup { group } => items.push(Item::Group(group, None)),
-            Change::Generation { .. }
+            Change::Consumers { group, delta } => items.extend(
+                ConsumerItem::all_of(delta)
+                    .map(|it| Item::Consumers(group, delta.header.since_ms, it)),
+            ),
+            Change::Recovered { .. }
+            | Change::Generation { .. }
             | Change::RemoveTopics { .. }
             | Change::PendingOffsets { .. }
             | Change::RemovePending { .. } => {}
@@ -158,6 +166,7 @@ impl Item<'_> {
         match self {
             Self::Offset(_, _, offset) => offset.map(|it| it.committed_ms),
             Self::Group(_, record) => record.map(|it| it.since_ms),
+            Self::Consumers(_, time_ms, _) => Some(*time_ms),
         }
     }
 
@@ -169,6 +178,14 @@ impl Item<'_> {
                 put_text(&mut out, Some(group));
                 put_text(&mut out, Some(&image.topic_by_id(key.topic)?.topic.name));
                 out.put_i32(key.partition);
+            }
+            Self::Consumers(group, _, item) => {
+                let (version, member) = item.key();
+                out.put_i16(version);
+                [Some(*group), member]
+                    .into_iter()
+                    .flatten()
+                    .for_each(|it| put_text(&mut out, Some(it)));
             }
             Self::Group(group, _) => {
                 out.put_i16(GROUP_KEY_VERSION);
@@ -189,6 +206,7 @@ impl Item<'_> {
                 out.put_i64(offset.committed_ms);
             }
             Self::Group(_, record) => put_group(&mut out, record?),
+            Self::Consumers(_, _, item) => return item.value(),
         }
         Some(out)
     }

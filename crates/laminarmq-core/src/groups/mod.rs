@@ -1,4 +1,4 @@
-//! Consumer groups: Kafka's classic group protocol, and committed offsets.
+//! Consumer groups: Kafka's classic protocol, its consumer protocol (KIP-848), and committed offsets.
 //!
 //! A group belongs to one partition of `__consumer_offsets` ([`partition_for`]). The log of that partition
 //! contains commands instead of record batches (`command`). A [`Coordinator`] manages the groups of one
@@ -13,16 +13,25 @@
 //! - The log stays short: the coordinator periodically writes a checkpoint of the whole state
 //!   (`checkpoint`), and the log before it is truncated.
 
+mod assignors;
 mod bytes;
+mod catalog;
 mod checkpoint;
 mod command;
 mod config;
+mod consumer_description;
+mod consumer_group;
+mod consumer_record;
+mod consumer_request;
 mod coordinator;
 mod decode_error;
 mod group;
 mod hosted;
+mod kafka_consumer_records;
 mod kafka_records;
 mod lag;
+mod member_names;
+mod migration;
 mod partitioner;
 mod pending;
 mod record;
@@ -30,9 +39,19 @@ mod request;
 mod state;
 mod state_machine;
 mod subscription;
+#[cfg(test)]
+mod test_catalog;
 mod timers;
+mod timing;
 
 pub use crate::host::Now;
+pub use assignors::Assignor;
+pub use catalog::{Catalog, TopicShape};
+pub use command::recovered_command;
+pub use consumer_record::Partitions;
+pub use consumer_request::{
+    ConsumerDescription, ConsumerHeartbeat, ConsumerMemberDescription, Membership, Resolution,
+};
 pub use coordinator::{Coordinator, GroupMemory};
 pub use hosted::Output;
 use hosted::{GroupHost, Outputs};
@@ -41,8 +60,10 @@ pub use lag::{GroupLag, PartitionLag};
 pub use partitioner::{GROUPS_PARTITIONS, partition_for};
 pub use record::{CommittedOffset, OffsetKey};
 pub use request::{
-    Answer, Commit, Description, GroupError, GroupOverview, GroupStateName, GroupSummary, Join,
-    JoinRefused, Joined, MemberDescription, MemberRef, NewOffset, Request, Sync,
+    Answer, Commit, Description, GroupError, GroupLimit, GroupOverview, GroupStateName,
+    GroupSummary, GroupType, Join, JoinRefused, Joined, MemberDescription, MemberRef, NewOffset,
+    Request, Sync,
 };
+pub use timing::GroupTiming;
 
 pub use config::CoordinatorConfig;

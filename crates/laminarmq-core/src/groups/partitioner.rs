@@ -7,12 +7,16 @@ pub const GROUPS_PARTITIONS: u32 = 8;
 /// Returns the partition of `group`; `partitions` is at least 1. The partition is the XOR of the two
 /// halves of the 64-bit FNV-1a hash of the group name, modulo the number of partitions.
 pub fn partition_for(group: &str, partitions: usize) -> usize {
+    let hash = fnv1a(group.bytes());
+    let folded = (hash ^ hash >> 32) & u64::from(u32::MAX);
+    usize::try_from(folded % partitions as u64).expect("less than the number of partitions")
+}
+
+pub(super) fn fnv1a(bytes: impl Iterator<Item = u8>) -> u64 {
     const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0000_0100_0000_01b3;
     let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(PRIME);
-    let hash = group.bytes().fold(OFFSET_BASIS, step);
-    let folded = (hash ^ hash >> 32) & u64::from(u32::MAX);
-    usize::try_from(folded % partitions as u64).expect("less than the number of partitions")
+    bytes.fold(OFFSET_BASIS, step)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Requests to a coordinator and their responses.
 
+use super::consumer_request::{ConsumerDescription, ConsumerHeartbeat, Membership, Resolution};
 use super::record::{CommittedOffset, OffsetKey};
 use crate::participant::{self, TransactionError};
 use bytes::Bytes;
@@ -16,6 +17,9 @@ pub enum Request {
     Leave {
         members: Vec<MemberRef>,
     },
+    ConsumerHeartbeat(Box<ConsumerHeartbeat>),
+    /// Describes a group with the consumer protocol; others are not found.
+    DescribeConsumers,
     Commit(Commit),
     /// The offsets take effect when the transaction commits. The response is that of a commit.
     CommitInTransaction(Commit, Box<participant::Join>),
@@ -75,7 +79,7 @@ pub struct Sync {
 /// OffsetCommit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Commit {
-    /// Negative if the client is not a member of the group.
+    /// The generation, or the epoch of the member. Negative if the client is not a member of the group.
     pub generation: i32,
     pub member: MemberRef,
     pub offsets: Vec<NewOffset>,
@@ -130,8 +134,43 @@ pub enum GroupError {
     NotFound,
     #[error("members of the group are subscribed to the topic")]
     Subscribed,
+    #[error(
+        "the consumer protocol needs a later feature level; see `laminarmq cluster finalize-upgrade`"
+    )]
+    Disabled,
+    #[error("invalid heartbeat: {0}")]
+    InvalidHeartbeat(&'static str),
+    #[error("invalid regular expression: {0}")]
+    Pattern(String),
+    #[error("the epoch of the member is out of date; give up all partitions and join again")]
+    FencedEpoch,
+    #[error("this is not the current epoch of the member; retry after the next heartbeat")]
+    StaleEpoch,
+    #[error(
+        "a member with the same group.instance.id is still in the group; stop it, or wait for its session timeout"
+    )]
+    UnreleasedInstance,
+    #[error("the group would exceed its limit of {0}; use several groups")]
+    Limit(GroupLimit),
+    #[error("the group has the classic protocol")]
+    Classic,
+    #[error(
+        "the group cannot change to the consumer protocol while it has members, because {0}; stop them first"
+    )]
+    NotMigratable(&'static str),
     #[error(transparent)]
     Transaction(#[from] TransactionError),
+}
+
+/// A limit of each group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum GroupLimit {
+    #[error("{} members", crate::limits::GROUP_MEMBERS_MAX)]
+    Members,
+    #[error("{} partitions", crate::limits::GROUP_PARTITIONS_MAX)]
+    Partitions,
+    #[error("{} MiB of subscriptions and assignments", crate::limits::GROUP_BYTES_MAX >> 20)]
+    Bytes,
 }
 
 /// The response to the [`Request`] of the same name.
@@ -142,6 +181,10 @@ pub enum Answer {
     Heartbeat(Result<(), GroupError>),
     /// One result per member, in the order of the request.
     Leave(Result<Vec<Result<(), GroupError>>, GroupError>),
+    ConsumerHeartbeat(Result<Membership, GroupError>),
+    /// The heartbeat had no effect. It must be repeated with the topics of this pattern.
+    Unresolved(Resolution),
+    DescribeConsumers(Result<ConsumerDescription, GroupError>),
     Commit(Result<(), GroupError>),
     /// The offsets were committed, except those of these partitions, for which there is no space.
     PartialCommit {
@@ -217,8 +260,26 @@ pub struct MemberDescription {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupSummary {
     pub group: String,
+    pub group_type: GroupType,
     pub state: GroupStateName,
     pub protocol_type: String,
+}
+
+/// The protocol by which a group assigns partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GroupType {
+    Classic,
+    Consumer,
+}
+
+impl GroupType {
+    /// The name of the type in responses.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Classic => "classic",
+            Self::Consumer => "consumer",
+        }
+    }
 }
 
 /// A group with its committed offsets, for metrics and tools.
@@ -236,6 +297,10 @@ pub enum GroupStateName {
     Empty,
     PreparingRebalance,
     CompletingRebalance,
+    /// Consumer protocol: the target assignment is out of date.
+    Assigning,
+    /// Consumer protocol: some members do not have their targets yet.
+    Reconciling,
     Stable,
     /// The group does not exist.
     Dead,
@@ -248,6 +313,8 @@ impl GroupStateName {
             Self::Empty => "Empty",
             Self::PreparingRebalance => "PreparingRebalance",
             Self::CompletingRebalance => "CompletingRebalance",
+            Self::Assigning => "Assigning",
+            Self::Reconciling => "Reconciling",
             Self::Stable => "Stable",
             Self::Dead => "Dead",
         }
@@ -267,6 +334,8 @@ impl Request {
             Request::Leave { .. } => Answer::Leave(Err(error)),
             Request::Commit(_) | Request::CommitInTransaction(..) => Answer::Commit(Err(error)),
             Request::Fetch { .. } | Request::FetchStable { .. } => Answer::Fetch(Err(error)),
+            Request::ConsumerHeartbeat(_) => Answer::ConsumerHeartbeat(Err(error)),
+            Request::DescribeConsumers => Answer::DescribeConsumers(Err(error)),
             Request::Describe => Answer::Describe(Err(error)),
             Request::Delete => Answer::Delete(Err(error)),
             Request::DeleteOffsets { .. } => Answer::DeleteOffsets(Err(error)),
@@ -290,6 +359,10 @@ impl Answer {
             Answer::Leave(_) => Answer::Leave(Err(error)),
             Answer::Commit(_) | Answer::PartialCommit { .. } => Answer::Commit(Err(error)),
             Answer::Fetch(_) | Answer::Unstable { .. } => Answer::Fetch(Err(error)),
+            Answer::ConsumerHeartbeat(_) | Answer::Unresolved(_) => {
+                Answer::ConsumerHeartbeat(Err(error))
+            }
+            Answer::DescribeConsumers(_) => Answer::DescribeConsumers(Err(error)),
             Answer::Describe(_) => Answer::Describe(Err(error)),
             Answer::Delete(_) => Answer::Delete(Err(error)),
             Answer::DeleteOffsets(_) => Answer::DeleteOffsets(Err(error)),

@@ -7,6 +7,7 @@
 //!   its chunks belong to an interleaved checkpoint, and void an exclusive one.
 
 use super::command::{Change, Command};
+use super::consumer_record::{ConsumerRecord, Delta};
 use super::pending::PendingOffsets;
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
 use crate::host::{CheckpointMode, Loading};
@@ -32,6 +33,8 @@ pub(super) struct Stored {
     /// The highest generation number that was ever used, or 0.
     pub(super) highest_generation: i32,
     pub(super) record: Option<GroupRecord>,
+    /// Instead of `record`, if the group last had the consumer protocol.
+    pub(super) consumers: Option<Box<ConsumerRecord>>,
     pub(super) offsets: BTreeMap<OffsetKey, CommittedOffset>,
 }
 
@@ -46,7 +49,21 @@ impl PartialEq for State {
 
 impl Stored {
     fn is_empty(&self) -> bool {
-        self.highest_generation == 0 && self.record.is_none() && self.offsets.is_empty()
+        self.highest_generation == 0 && self.record_size() == 0 && self.offsets.is_empty()
+    }
+
+    /// Approximate size of the record of either protocol; 0 if there is none.
+    pub(super) fn record_size(&self) -> u64 {
+        self.record.as_ref().map_or(0, GroupRecord::size)
+            + self.consumers.as_ref().map_or(0, |it| it.size())
+    }
+
+    /// When the members last changed: milliseconds since 1970.
+    pub(super) fn since_ms(&self) -> Option<i64> {
+        self.record
+            .as_ref()
+            .map(|it| it.since_ms)
+            .or(self.consumers.as_ref().map(|it| it.header.since_ms))
     }
 }
 
@@ -132,10 +149,12 @@ impl State {
             }
             Change::Group { group, record } => self.stored(group, |state, stored| {
                 state.bytes += record.size();
-                state.bytes -= stored.record.as_ref().map_or(0, GroupRecord::size);
+                state.bytes -= stored.record_size();
                 stored.highest_generation = stored.highest_generation.max(record.generation);
-                stored.record = Some(record);
+                (stored.record, stored.consumers) = (Some(record), None);
             }),
+            Change::Consumers { group, delta } => self.change_consumers(group, delta),
+            Change::Recovered { now_ms } => self.remove_consumers(now_ms),
             Change::Generation { group, generation } => self.stored(group, |_, stored| {
                 stored.highest_generation = stored.highest_generation.max(generation);
             }),
@@ -143,8 +162,8 @@ impl State {
                 for (key, offset) in std::mem::take(&mut stored.offsets) {
                     state.forget(key, &offset);
                 }
-                state.bytes -= stored.record.take().map_or(0, |record| record.size());
-                stored.highest_generation = 0;
+                state.bytes -= stored.record_size();
+                *stored = Stored::default();
             }),
             Change::RemoveOffsets { group, keys } => self.stored(group, |state, stored| {
                 for key in keys {
@@ -163,6 +182,26 @@ impl State {
                 producer_id,
                 number,
             } => self.pending.remove(producer_id, number),
+        }
+    }
+
+    fn change_consumers(&mut self, group: String, delta: Delta) {
+        self.stored(group, |state, stored| {
+            state.bytes -= stored.record_size();
+            stored.highest_generation = stored.highest_generation.max(delta.header.epoch);
+            stored.record = None;
+            stored.consumers.get_or_insert_default().apply(delta);
+            state.bytes += stored.record_size();
+        });
+    }
+
+    fn remove_consumers(&mut self, now_ms: i64) {
+        let groups = self.groups.iter();
+        let deltas: Vec<_> = groups
+            .filter_map(|(name, it)| Some((name.clone(), it.consumers.as_ref()?.recovery(now_ms))))
+            .collect();
+        for (group, delta) in deltas {
+            self.change_consumers(group, delta);
         }
     }
 

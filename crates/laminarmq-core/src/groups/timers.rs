@@ -18,6 +18,8 @@ pub(super) enum Timer {
     Session(String),
     /// Timeout of a member id that was assigned and not used yet.
     Pending(String),
+    /// A member of a group with the consumer protocol is removed unless it has given up its revoked partitions by then.
+    Revocation(String),
 }
 
 type Key = (Arc<str>, Timer);
@@ -53,6 +55,10 @@ impl Timers {
                 self.queue.insert((due, key));
             }
         }
+    }
+
+    pub(super) fn is_set(&self, group: &Arc<str>, timer: Timer) -> bool {
+        self.deadlines.contains_key(&(Arc::clone(group), timer))
     }
 
     pub(super) fn cancel(&mut self, group: &Arc<str>, timer: Timer) {

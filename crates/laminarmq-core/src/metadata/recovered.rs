@@ -106,6 +106,10 @@ impl RecoveredMetadata {
 }
 
 impl NewMetadata {
+    pub fn level(&self) -> FeatureLevel {
+        self.state.level()
+    }
+
     pub fn security(&self) -> &super::SecurityState {
         self.state.security()
     }

@@ -40,6 +40,8 @@ schema! {
         total_bytes: i64 = -1, ignorable 4..;
         /// Free bytes of its file system, or -1.
         usable_bytes: i64 = -1, ignorable 4..;
+        /// Whether it gets no new partitions.
+        is_cordoned: bool, ignorable 5..;
     }
 
     /// A topic in a log directory.

@@ -1,7 +1,7 @@
 //! Fetch: reads record batches, starting at given offsets.
 
 use crate::schema::schema;
-use crate::{ErrorCode, Records};
+use crate::{ErrorCode, Records, Uuid};
 
 schema! {
     /// Requests batches, and waits for them if necessary.
@@ -10,6 +10,8 @@ schema! {
         cluster_id: Option<String>, ignorable 12.., nullable 12.., tag 0;
         /// The sender's broker id, or -1 for a consumer.
         replica_id: i32 = -1, in 0..=14;
+        /// The sender, if it is a broker.
+        replica_state: ReplicaState, ignorable 15.., tag 1;
         /// Maximum time to wait for `min_bytes`, in milliseconds.
         max_wait_ms: i32, in 0..;
         /// Minimum size of the response in bytes; the broker waits until this much is available.
@@ -30,10 +32,20 @@ schema! {
         rack_id: String, ignorable 11..;
     }
 
+    /// A broker that fetches.
+    ReplicaState {
+        /// Id of the broker, or -1 for a consumer.
+        replica_id: i32 = -1, in 15..;
+        /// Epoch of the broker, or -1.
+        replica_epoch: i64 = -1, in 15..;
+    }
+
     /// The partitions of one topic to fetch.
     FetchTopic {
         /// Its name.
         topic: String, ignorable 0..=12;
+        /// Its id.
+        topic_id: Uuid, ignorable 13..;
         /// The partitions.
         partitions: Vec<FetchPartition>, in 0..;
     }
@@ -52,12 +64,18 @@ schema! {
         log_start_offset: i64 = -1, ignorable 5..;
         /// Maximum number of bytes from this partition.
         partition_max_bytes: i32, in 0..;
+        /// Id of the sender's directory, if it is a broker.
+        replica_directory_id: Uuid, ignorable 17.., tag 0;
+        /// The high watermark that the sender knows, if it is a broker.
+        high_watermark: i64 = i64::MAX, ignorable 18.., tag 1;
     }
 
     /// Partitions of one topic to remove from the fetch session.
     ForgottenTopic {
         /// Its name.
         topic: String, ignorable 7..=12;
+        /// Its id.
+        topic_id: Uuid, ignorable 13..;
         /// Their partition numbers.
         partitions: Vec<i32>, in 7..;
     }
@@ -72,12 +90,28 @@ schema! {
         session_id: i32, in 7..;
         /// The topics.
         responses: Vec<FetchableTopicResponse>, in 0..;
+        /// Addresses of the leaders that the partitions name.
+        node_endpoints: Vec<NodeEndpoint>, ignorable 16.., tag 0;
+    }
+
+    /// A broker and its address.
+    NodeEndpoint {
+        /// Id of the broker.
+        node_id: i32, in 16..;
+        /// Host name or IP address.
+        host: String, in 16..;
+        /// Port.
+        port: i32, in 16..;
+        /// Its rack, if it has one.
+        rack: Option<String>, in 16.., nullable 16..;
     }
 
     /// Batches of one topic.
     FetchableTopicResponse {
         /// Its name.
         topic: String, ignorable 0..=12;
+        /// Its id.
+        topic_id: Uuid, ignorable 13..;
         /// The partitions.
         partitions: Vec<PartitionData>, in 0..;
     }

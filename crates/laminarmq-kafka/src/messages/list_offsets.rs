@@ -13,6 +13,8 @@ pub const MAX_TIMESTAMP: i64 = -3;
 pub const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
 /// Special timestamp: the last offset in remote storage. From version 9.
 pub const LATEST_TIERED_TIMESTAMP: i64 = -5;
+/// Special timestamp: the first offset that is not copied to remote storage yet. From version 11.
+pub const EARLIEST_PENDING_UPLOAD_TIMESTAMP: i64 = -6;
 
 schema! {
     /// Requests an offset of each partition.

@@ -38,6 +38,8 @@ schema! {
         topics: Vec<MetadataResponseTopic>, in 0..;
         /// The client's permissions on the cluster as a bit field; `i32::MIN` if not requested.
         cluster_authorized_operations: i32 = i32::MIN, in 8..=10;
+        /// Error code of the whole request; 0 if there is none.
+        error_code: ErrorCode, ignorable 13..;
     }
 
     /// A broker and its address.

@@ -1,7 +1,7 @@
 //! OffsetCommit: commits offsets of a consumer group.
 
-use crate::ErrorCode;
 use crate::schema::schema;
+use crate::{ErrorCode, Uuid};
 
 schema! {
     /// The offsets to commit.
@@ -23,7 +23,9 @@ schema! {
     /// Offsets of one topic.
     OffsetCommitRequestTopic {
         /// Its name.
-        name: String, in 0..;
+        name: String, ignorable 0..=9;
+        /// Its id.
+        topic_id: Uuid, ignorable 10..;
         /// The partitions.
         partitions: Vec<OffsetCommitRequestPartition>, in 0..;
     }
@@ -51,7 +53,9 @@ schema! {
     /// The results for one topic.
     OffsetCommitResponseTopic {
         /// Its name.
-        name: String, in 0..;
+        name: String, ignorable 0..=9;
+        /// Its id.
+        topic_id: Uuid, ignorable 10..;
         /// The partitions.
         partitions: Vec<OffsetCommitResponsePartition>, in 0..;
     }

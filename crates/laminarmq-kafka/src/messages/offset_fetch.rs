@@ -1,7 +1,7 @@
 //! OffsetFetch: returns committed offsets of consumer groups.
 
-use crate::ErrorCode;
 use crate::schema::schema;
+use crate::{ErrorCode, Uuid};
 
 schema! {
     /// Requests the offsets of one group, or of several from version 8.
@@ -39,7 +39,9 @@ schema! {
     /// The requested partitions of one topic of a group.
     OffsetFetchRequestTopics {
         /// Its name.
-        name: String, in 8..;
+        name: String, ignorable 8..=9;
+        /// Its id.
+        topic_id: Uuid, ignorable 10..;
         /// Partition numbers.
         partition_indexes: Vec<i32>, in 8..;
     }
@@ -91,7 +93,9 @@ schema! {
     /// Offsets of one topic of a group.
     OffsetFetchResponseTopics {
         /// Its name.
-        name: String, in 8..;
+        name: String, ignorable 8..=9;
+        /// Its id.
+        topic_id: Uuid, ignorable 10..;
         /// The partitions.
         partitions: Vec<OffsetFetchResponsePartitions>, in 8..;
     }

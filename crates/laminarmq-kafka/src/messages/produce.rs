@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::ErrorCode;
 use crate::schema::schema;
+use crate::{ErrorCode, Uuid};
 
 schema! {
     /// Batches for some partitions.
@@ -22,7 +22,9 @@ schema! {
     /// Batches for one topic.
     TopicProduceData {
         /// Its name.
-        name: String, in 0..=12;
+        name: String, ignorable 0..=12;
+        /// Its id.
+        topic_id: Uuid, ignorable 13..;
         /// The partitions.
         partition_data: Vec<PartitionProduceData>, in 0..;
     }
@@ -48,7 +50,9 @@ schema! {
     /// The results for one topic.
     TopicProduceResponse {
         /// The topic's name.
-        name: String, in 0..=12;
+        name: String, ignorable 0..=12;
+        /// Its id.
+        topic_id: Uuid, ignorable 13..;
         /// The partitions.
         partition_responses: Vec<PartitionProduceResponse>, in 0..;
     }

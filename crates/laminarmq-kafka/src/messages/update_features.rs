@@ -35,7 +35,7 @@ schema! {
         /// The error message, or null.
         error_message: Option<String>, in 0.., nullable 0..;
         /// The features.
-        results: Vec<UpdatableFeatureResult>, in 0..;
+        results: Vec<UpdatableFeatureResult>, ignorable 0..=1;
     }
 
     /// The result for one feature.

@@ -22,6 +22,8 @@ schema! {
         topics: Vec<WritableTxnMarkerTopic>, in 0..;
         /// Epoch of the transaction's coordinator.
         coordinator_epoch: i32, in 0..;
+        /// The `transaction.version` of the transaction.
+        transaction_version: i8, ignorable 2..;
     }
 
     /// Partitions of one topic.

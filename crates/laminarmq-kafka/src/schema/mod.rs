@@ -88,8 +88,12 @@ impl Versions {
 pub trait Message: Wire + Default + Debug + Clone + PartialEq {
     /// The API of the message.
     const API: ApiKey;
-    /// The versions that can be encoded and decoded.
+    /// The versions from which a client can choose the highest without further changes: they name topics by their names, and
+    /// have the same results.
     const VERSIONS: Versions;
+    /// The versions that can be encoded and decoded. Those after [`Self::VERSIONS`] lack a field that earlier ones need; most of
+    /// them have topic ids instead of names.
+    const ALL_VERSIONS: Versions = Self::VERSIONS;
     /// The first version with compact lengths and tagged fields.
     const FLEXIBLE_FROM: i16;
     /// The message's name, for error messages.
@@ -97,7 +101,7 @@ pub trait Message: Wire + Default + Debug + Clone + PartialEq {
 
     /// Decodes the body in this version and leaves any bytes after it; [`Self::decode_exact`] rejects them.
     fn decode(r: &mut Reader, version: i16) -> Result<Self, DecodeError> {
-        if !Self::VERSIONS.contains(version) {
+        if !Self::ALL_VERSIONS.contains(version) {
             return Err(r
                 .error(DecodeReason::UnsupportedVersion(version))
                 .or_at(Self::NAME, "version"));
@@ -117,7 +121,7 @@ pub trait Message: Wire + Default + Debug + Clone + PartialEq {
     /// Encodes the body in this version. Fails if a field has a value that the version cannot represent,
     /// unless the field is ignorable.
     fn encode(&self, w: &mut Writer, version: i16) -> Result<(), EncodeError> {
-        if !Self::VERSIONS.contains(version) {
+        if !Self::ALL_VERSIONS.contains(version) {
             return Err(EncodeError::new(EncodeReason::UnsupportedVersion(version))
                 .or_at(Self::NAME, "version"));
         }

@@ -282,6 +282,7 @@ fn records_of_a_response_share_the_frame() {
                 records: vec![records.slice(..3000), records.slice(3000..)].into(),
                 ..Default::default()
             }],
+            ..laminarmq_kafka::messages::fetch::FetchableTopicResponse::default()
         }],
         ..Default::default()
     };

@@ -51,11 +51,11 @@ fn a_value_that_the_version_cannot_carry() {
     assert_eq!(encode(&request, 10), encode(&FetchRequest::default(), 10));
     assert_ne!(encode(&request, 11), encode(&FetchRequest::default(), 11));
     assert_eq!(
-        encode(&request, 13),
+        encode(&request, 19),
         Err(refused(
             "FetchRequest",
             "version",
-            EncodeReason::UnsupportedVersion(13)
+            EncodeReason::UnsupportedVersion(19)
         ))
     );
 }
@@ -138,6 +138,7 @@ fn produce_request(records: &Bytes) -> ProduceRequest {
                 index: 0,
                 records: Some(records.clone()),
             }],
+            ..produce::TopicProduceData::default()
         }],
         ..Default::default()
     }
@@ -168,6 +169,7 @@ fn long_payload_is_linked_and_short_payload_copied() {
                 records: Records::from(pieces.to_vec()),
                 ..Default::default()
             }],
+            ..fetch::FetchableTopicResponse::default()
         }],
         ..Default::default()
     };
@@ -241,12 +243,12 @@ fn api_versions_lists_the_supported_ranges() {
         .map(|v| (v.api_key, v.min_version, v.max_version))
         .collect();
     let expected = [
-        (0, 0, 12),
-        (1, 4, 12),
-        (2, 1, 10),
-        (3, 0, 12),
-        (8, 2, 9),
-        (9, 1, 9),
+        (0, 0, 13),
+        (1, 4, 18),
+        (2, 1, 11),
+        (3, 0, 13),
+        (8, 2, 10),
+        (9, 1, 10),
         (10, 0, 6),
         (11, 0, 9),
         (12, 0, 4),
@@ -264,7 +266,7 @@ fn api_versions_lists_the_supported_ranges() {
         (24, 0, 3),
         (25, 0, 4),
         (26, 0, 5),
-        (27, 1, 1),
+        (27, 1, 2),
         (28, 0, 5),
         (29, 1, 3),
         (30, 1, 3),
@@ -272,7 +274,7 @@ fn api_versions_lists_the_supported_ranges() {
         (32, 1, 4),
         (33, 0, 2),
         (34, 1, 2),
-        (35, 1, 4),
+        (35, 1, 5),
         (36, 0, 2),
         (37, 0, 3),
         (38, 1, 3),
@@ -290,18 +292,20 @@ fn api_versions_lists_the_supported_ranges() {
         (50, 0, 0),
         (51, 0, 0),
         (55, 0, 2),
-        (57, 0, 1),
+        (57, 0, 2),
         (60, 0, 2),
         (61, 0, 0),
         (65, 0, 0),
         (66, 0, 2),
+        (68, 0, 1),
+        (69, 0, 1),
         (74, 0, 1),
         (75, 0, 0),
     ];
     assert_eq!(listed, expected);
 
     let produce = api::supported_range(ApiKey::Produce).unwrap();
-    assert!(!produce.serves(2) && produce.serves(3) && produce.serves(12) && !produce.serves(13));
+    assert!(!produce.serves(2) && produce.serves(3) && produce.serves(13) && !produce.serves(14));
     for range in supported_apis() {
         let codec = api::codec_versions(range.api).unwrap();
         assert!(codec.contains(range.min_served) && codec.contains(range.max));

@@ -20,7 +20,9 @@ const TOPIC: &str = "golden";
 const GROUP: &str = "golden-group";
 
 /// APIs that the scripts of the clients do not use.
-const NOT_SENT: [ApiKey; 9] = [
+const NOT_SENT: [ApiKey; 11] = [
+    ApiKey::ConsumerGroupHeartbeat,
+    ApiKey::ConsumerGroupDescribe,
     ApiKey::AddPartitionsToTxn,
     ApiKey::AddOffsetsToTxn,
     ApiKey::EndTxn,

@@ -22,7 +22,7 @@ use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 
 use fields::Fields;
-use promised::{PROMISED, VERSIONS, every_version};
+use promised::{NEWER, PROMISED, VERSIONS, every_version, last_version};
 use tree::Tree;
 
 mod fields;
@@ -182,7 +182,7 @@ fn check_response_header(key: ApiKey, version: i16, correlation_id: i32) {
 /// null in a version that does not allow it.)
 fn check_downgrade(key: ApiKey, version: i16, entropy: &[u8]) {
     let source = &mut generate::Source::new(entropy);
-    let last = api::codec_versions(key).expect("it has some").max;
+    let last = last_version(key);
     let same =
         |ours: Result<Bytes, EncodeError>, theirs: Option<BytesMut>, context: &str| match ours
             .map_err(|e| e.reason)
@@ -246,12 +246,14 @@ fn entropy() -> impl Strategy<Value = Vec<u8>> {
 
 #[test]
 fn codec_covers_exactly_the_promised_versions() {
-    let has = |key: ApiKey| api::codec_versions(key).map(|v| (key, v.min, v.max));
+    let has = |key: ApiKey| {
+        api::codec_versions(key).map(|v| (key, v.min, v.max - i16::from(NEWER.contains(&key))))
+    };
     let codec: Vec<_> = ApiKey::ALL.iter().filter_map(|&key| has(key)).collect();
     assert_eq!(codec, sorted(PROMISED));
     assert_eq!(every_version().count(), VERSIONS);
     for range in laminarmq_kafka::supported_apis() {
-        for version in range.min_served..=range.max {
+        for version in range.min_served..=range.max - i16::from(NEWER.contains(&range.api)) {
             let promised = every_version().any(|one| one == (range.api, version));
             assert!(promised, "{} v{version}", range.api);
         }
@@ -302,7 +304,114 @@ fn the_values_reach_every_field() {
     });
     let fields = fields.into_inner();
     assert!(fields.len() > 400, "{}", fields.len());
-    assert_eq!(fields.constant(), [""; 0]);
+    let mut constant = fields.constant();
+    constant.retain(|field| !later::OWN_FIELDS.iter().any(|own| field.ends_with(own)));
+    assert_eq!(constant, [""; 0]);
+}
+
+#[test]
+fn newer_versions_append_their_fields() {
+    use laminarmq_kafka::Message;
+    use laminarmq_kafka::messages::{self, describe_log_dirs, write_txn_markers};
+
+    fn assert_adds<M: Message>(message: &M, version: i16, added: &[u8]) {
+        let [before, after] = [version - 1, version].map(|version| {
+            let mut w = Writer::new();
+            message.encode(&mut w, version).expect("it has the version");
+            joined(w)
+        });
+        // The empty lists of tagged fields of the last structure and of the message.
+        let (fields, tags) = before.split_at(before.len() - 2);
+        assert_eq!(after, [fields, added, tags].concat(), "{}", M::NAME);
+    }
+
+    assert_adds(&messages::ListOffsetsRequest::default(), 11, &[]);
+    let marker = write_txn_markers::WritableTxnMarker {
+        transaction_version: 2,
+        ..Default::default()
+    };
+    assert_adds(
+        &messages::WriteTxnMarkersRequest {
+            markers: vec![marker],
+        },
+        2,
+        &[2],
+    );
+    let directory = describe_log_dirs::DescribeLogDirsResult {
+        is_cordoned: true,
+        ..Default::default()
+    };
+    assert_adds(
+        &messages::DescribeLogDirsResponse {
+            results: vec![directory],
+            ..Default::default()
+        },
+        5,
+        &[1],
+    );
+}
+
+#[test]
+fn newer_versions_of_the_offset_apis_have_ids_in_place_of_names() {
+    use laminarmq_kafka::messages::{self, offset_commit as commit, offset_fetch as fetch};
+    use laminarmq_kafka::{Message, Uuid};
+    // The id has the bytes of the name with its length, so both versions must be equal.
+    let (name, topic_id) = (
+        || "fifteen-letters".to_owned(),
+        Uuid(*b"\x10fifteen-letters"),
+    );
+    fn assert_equal<M: Message>(message: &M) {
+        let [named, identified] = [9, 10].map(|version| {
+            let mut w = Writer::new();
+            message.encode(&mut w, version).expect("it has the version");
+            joined(w)
+        });
+        assert_eq!(named, identified, "{}", M::NAME);
+    }
+    let topics = vec![commit::OffsetCommitRequestTopic {
+        name: name(),
+        topic_id,
+        ..Default::default()
+    }];
+    assert_equal(&messages::OffsetCommitRequest {
+        topics,
+        ..Default::default()
+    });
+    let topics = vec![commit::OffsetCommitResponseTopic {
+        name: name(),
+        topic_id,
+        ..Default::default()
+    }];
+    assert_equal(&messages::OffsetCommitResponse {
+        topics,
+        ..Default::default()
+    });
+    let topics = Some(vec![fetch::OffsetFetchRequestTopics {
+        name: name(),
+        topic_id,
+        ..Default::default()
+    }]);
+    let groups = vec![fetch::OffsetFetchRequestGroup {
+        topics,
+        ..Default::default()
+    }];
+    assert_equal(&messages::OffsetFetchRequest {
+        groups,
+        ..Default::default()
+    });
+    let topics = vec![fetch::OffsetFetchResponseTopics {
+        name: name(),
+        topic_id,
+        ..Default::default()
+    }];
+    let groups = vec![fetch::OffsetFetchResponseGroup {
+        topics,
+        ..Default::default()
+    }];
+    assert_equal(&messages::OffsetFetchResponse {
+        groups,
+        ..Default::default()
+    });
 }
 
 #[test]

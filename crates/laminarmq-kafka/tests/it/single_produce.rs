@@ -8,7 +8,8 @@ use laminarmq_kafka::messages::produce::{
 use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{
-    AnyRequest, ApiKey, Reader, RequestHeader, encode_request, encode_response, supported_apis,
+    AnyRequest, ApiKey, Reader, RequestHeader, Uuid, encode_request, encode_response,
+    supported_apis,
 };
 
 fn versions() -> std::ops::RangeInclusive<i16> {
@@ -29,6 +30,7 @@ fn request(topics: &Topics<'_>, transactional: bool) -> ProduceRequest {
     };
     let topic = |(name, partitions): &(&str, &[(i32, &[u8])])| TopicProduceData {
         name: (*name).to_owned(),
+        topic_id: Uuid([0xf7; 16]),
         partition_data: partitions.iter().map(partition).collect(),
     };
     ProduceRequest {
@@ -78,6 +80,10 @@ fn agree(frame: &Bytes) -> bool {
     assert_eq!(single.acks, request.acks);
     assert_eq!(single.timeout_ms, request.timeout_ms);
     assert_eq!(single.to.topic(), topic.name);
+    assert_eq!(
+        single.to.topic_id(),
+        (header.api_version >= 13).then_some(topic.topic_id)
+    );
     assert_eq!(single.to.partition(), partition.index);
     assert_eq!(Some(&single.records), partition.records.as_ref());
     assert_eq!(SingleProduce::client_id(frame), header.client_id.as_deref());
@@ -90,6 +96,7 @@ fn agree(frame: &Bytes) -> bool {
     let response = ProduceResponse {
         responses: vec![TopicProduceResponse {
             name: topic.name.clone(),
+            topic_id: topic.topic_id,
             partition_responses: vec![PartitionProduceResponse {
                 index: partition.index,
                 base_offset: 0x0102_0304_0506,

@@ -75,6 +75,7 @@ mod tests {
                     base_offset: 123_456,
                     ..PartitionProduceResponse::default()
                 }],
+                ..TopicProduceResponse::default()
             }],
             ..ProduceResponse::default()
         };

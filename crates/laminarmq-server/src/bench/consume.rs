@@ -211,6 +211,7 @@ impl<'a> Reader<'a> {
             topics: vec![FetchTopic {
                 topic: self.work.leaders.topic.to_owned(),
                 partitions: partitions.collect(),
+                ..FetchTopic::default()
             }],
             ..FetchRequest::default()
         };

@@ -117,6 +117,7 @@ fn encode(shape: &Shape<'_>, batch: &bytes::Bytes, partition: i32) -> Result<Vec
                 index: partition,
                 records: Some(batch.clone()),
             }],
+            ..TopicProduceData::default()
         }],
         ..ProduceRequest::default()
     };

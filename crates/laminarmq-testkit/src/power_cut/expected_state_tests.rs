@@ -33,6 +33,7 @@ fn ack(correlation: i32, base_offset: i64) -> Vec<u8> {
     let topic = TopicProduceResponse {
         name: "t".to_owned(),
         partition_responses: vec![partition],
+        ..TopicProduceResponse::default()
     };
     let response = ProduceResponse {
         responses: vec![topic],

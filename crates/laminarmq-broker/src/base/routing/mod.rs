@@ -226,6 +226,11 @@ impl Router {
         }
     }
 
+    /// The number of times that a shard has become blocked.
+    pub(crate) fn blocking_count(&self) -> u64 {
+        *self.blockings.borrow()
+    }
+
     /// Changes each time that a shard becomes blocked.
     pub(crate) fn blockings(&self) -> tokio::sync::watch::Receiver<u64> {
         self.blockings.subscribe()

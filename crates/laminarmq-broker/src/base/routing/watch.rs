@@ -5,6 +5,7 @@
 //! immediately.
 
 use laminarmq_core::shard::PartitionStatus;
+use std::collections::hash_map::{Entry, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -20,7 +21,7 @@ pub(crate) struct PartitionWatch {
 #[derive(Debug, Default)]
 struct Inner {
     status: PartitionStatus,
-    waiting: Vec<Arc<Notify>>,
+    waiting: Vec<(Arc<Signal>, usize)>,
 }
 
 impl PartitionWatch {
@@ -49,8 +50,8 @@ impl PartitionWatch {
         self.version.fetch_add(1, Ordering::Release);
         let waiting = std::mem::take(&mut inner.waiting);
         drop(inner);
-        for notify in waiting {
-            notify.notify_one();
+        for (signal, key) in waiting {
+            signal.raise(key);
         }
     }
 
@@ -59,47 +60,89 @@ impl PartitionWatch {
     }
 }
 
-/// Waits for a change of any watched partition. Dropping it unregisters it from all of them.
+/// The keys of the partitions that have changed, for one waiter.
+#[derive(Debug, Default)]
+struct Signal {
+    changed: Mutex<Vec<usize>>,
+    notify: Notify,
+}
+
+impl Signal {
+    fn raise(&self, key: usize) {
+        self.changed.lock().expect("no holder panics").push(key);
+        self.notify.notify_one();
+    }
+}
+
+/// Waits for a change of any watched partition, and tells which have changed. Each is reported once, and must then be watched again.
+/// Dropping the waiter unregisters it from all of them.
 #[derive(Debug)]
 pub(crate) struct Waiter<R: AsRef<PartitionWatch>> {
-    notify: Arc<Notify>,
-    watched: Vec<R>,
+    signal: Arc<Signal>,
+    watched: HashMap<usize, R>,
 }
 
 impl<R: AsRef<PartitionWatch>> Waiter<R> {
     pub(crate) fn new() -> Self {
         Self {
-            notify: Arc::new(Notify::new()),
-            watched: Vec::new(),
+            signal: Arc::default(),
+            watched: HashMap::new(),
         }
     }
 
-    /// Adds a partition: the waiter wakes once its version differs from `version`.
-    pub(crate) fn watch(&mut self, partition: R, version: u64) {
-        let watch = partition.as_ref();
+    pub(crate) fn is_empty(&self) -> bool {
+        self.watched.is_empty()
+    }
+
+    /// Adds a partition unless its key is watched: the waiter wakes once its version differs from `version`.
+    pub(crate) fn watch(&mut self, key: usize, partition: R, version: u64) {
+        let Entry::Vacant(entry) = self.watched.entry(key) else {
+            return;
+        };
+        let watch = R::as_ref(entry.insert(partition));
         let mut inner = watch.lock();
         if watch.version() == version {
-            inner.waiting.push(Arc::clone(&self.notify));
-            drop(inner);
-            self.watched.push(partition);
+            inner.waiting.push((Arc::clone(&self.signal), key));
         } else {
-            self.notify.notify_one();
+            self.signal.raise(key);
         }
     }
 
-    /// Returns once one of the partitions has changed.
+    pub(crate) fn unwatch(&mut self, key: usize) {
+        if let Some(partition) = self.watched.remove(&key) {
+            self.unregister(key, &partition);
+        }
+    }
+
+    fn unregister(&self, key: usize, partition: &R) {
+        let waiting = &mut partition.as_ref().lock().waiting;
+        waiting.retain(|(signal, own)| !(*own == key && Arc::ptr_eq(signal, &self.signal)));
+    }
+
+    /// Returns once one of the partitions has changed, and sometimes earlier.
     pub(crate) async fn changed(&self) {
-        self.notify.notified().await;
+        self.signal.notify.notified().await;
+    }
+
+    /// Returns the keys of the partitions that have changed, and stops watching them.
+    pub(crate) fn take_changed(&mut self) -> Vec<usize> {
+        let mut changed =
+            std::mem::take(&mut *self.signal.changed.lock().expect("no holder panics"));
+        // A key may have been raised before it was unwatched and used again, so its partition may still have the waiter.
+        changed.retain(|key| {
+            self.watched
+                .remove(key)
+                .inspect(|it| self.unregister(*key, it))
+                .is_some()
+        });
+        changed
     }
 }
 
 impl<R: AsRef<PartitionWatch>> Drop for Waiter<R> {
     fn drop(&mut self) {
-        for partition in &self.watched {
-            let mut inner = partition.as_ref().lock();
-            inner
-                .waiting
-                .retain(|notify| !Arc::ptr_eq(notify, &self.notify));
+        for (key, partition) in &self.watched {
+            self.unregister(*key, partition);
         }
     }
 }
@@ -136,7 +179,7 @@ mod tests {
         let version = watch.version();
         watch.update(at(5));
         let mut waiter = Waiter::new();
-        waiter.watch(Arc::clone(&watch), version);
+        waiter.watch(0, Arc::clone(&watch), version);
         in_time(&waiter).await;
         assert_eq!(watch.status(), at(5));
     }
@@ -147,14 +190,15 @@ mod tests {
             .map(|_| Arc::new(PartitionWatch::default()))
             .collect();
         let mut waiter = Waiter::new();
-        for watch in &watches {
-            waiter.watch(Arc::clone(watch), watch.version());
+        for (key, watch) in watches.iter().enumerate() {
+            waiter.watch(key, Arc::clone(watch), watch.version());
         }
         let second = Arc::clone(&watches[1]);
         tokio::spawn(async move { second.update(at(1)) });
         in_time(&waiter).await;
         let waiting = |n: usize| watches[n].lock().waiting.len();
         assert_eq!([waiting(0), waiting(1), waiting(2)], [1, 0, 1]);
+        assert_eq!(waiter.take_changed(), [1]);
         drop(waiter);
         assert_eq!([waiting(0), waiting(1), waiting(2)], [0, 0, 0]);
     }
@@ -163,7 +207,7 @@ mod tests {
     async fn removed_partition_wakes_its_waiters() {
         let watch = Arc::new(PartitionWatch::default());
         let mut waiter = Waiter::new();
-        waiter.watch(Arc::clone(&watch), watch.version());
+        waiter.watch(0, Arc::clone(&watch), watch.version());
         watch.close();
         in_time(&waiter).await;
     }

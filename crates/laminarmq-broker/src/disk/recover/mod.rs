@@ -8,6 +8,7 @@
 //!   returns cannot replace newer entries.
 //! - Terms and producer ids start far above all known ones: those of the lost nodes do not occur again.
 //! - Transactional producers are fenced, and their open transactions are aborted.
+//! - Groups with the consumer protocol keep their offsets, and their members join again.
 //!
 //! [`RecoveryPlan::prepare`] reads, [`RecoveryPlan::write`] writes the new directories.
 
@@ -83,6 +84,8 @@ pub struct RecoveryPlan {
     term: Term,
     owner: Ownership,
     security: Option<Inherited>,
+    /// The time of the recovery, the same in all replicas: milliseconds since 1970.
+    now_ms: i64,
 }
 
 impl RecoveryPlan {
@@ -174,6 +177,7 @@ impl RecoveryPlan {
         );
         let margin = RECOVERED_TERMS.min((Term::MAX.get() - term.get()) / 2);
         Ok(Self {
+            now_ms: env.now_ms(),
             security: Inherited::read(&dirs, metadata.security(), &mut notes)?,
             cluster_id: recovered_cluster_id(&dirs[0].meta.cluster_id, &env),
             target,

@@ -7,10 +7,11 @@ use crate::base::parallel::in_parallel;
 use crate::disk::authority_files::AuthorityFiles;
 use crate::disk::data_dir::{Meta, Owner, PartitionMeta, PartitionName, UnfinishedDir};
 use laminarmq::{Append, Log, LogOptions, poll_ready};
+use laminarmq_core::features::Feature;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::TopicPartition;
-use laminarmq_core::topics::TRANSACTIONS_TOPIC;
-use laminarmq_core::transactions::recovered_command;
+use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+use laminarmq_core::{groups, transactions};
 use laminarmq_kafka::batch::NO_TIMESTAMP;
 use laminarmq_replica::{
     EntryKind, GroupState, LogIndex, LogStart, Membership, MembershipAt, RaftStateFile, ReplicaId,
@@ -176,7 +177,7 @@ impl RecoveryPlan {
             let path = new.dir.create_partition(&name, &meta)?;
             states.push((new.node, self.state(placed, replica, from.as_ref())));
             let Some(log) = &from else { continue };
-            let fence = (planned.topic == TRANSACTIONS_TOPIC).then(recovered_command);
+            let fence = self.fence(&planned.topic);
             let fence = fence.as_deref().map(|it| [it]);
             copy_log(
                 log,
@@ -241,6 +242,17 @@ impl RecoveryPlan {
             start: LogStart::default(),
             ..GroupState::first(METADATA_GROUP, replica, Membership::of_voters(replicas))
         })
+    }
+
+    /// The command that ends a recovered log of this topic, and fences the clients of the old cluster.
+    fn fence(&self, topic: &str) -> Option<Vec<u8>> {
+        match topic {
+            TRANSACTIONS_TOPIC => Some(transactions::recovered_command()),
+            GROUPS_TOPIC if self.metadata.level().has(Feature::ConsumerProtocol) => {
+                Some(groups::recovered_command(self.now_ms))
+            }
+            _ => None,
+        }
     }
 
     /// An entry of the first term of the new cluster.

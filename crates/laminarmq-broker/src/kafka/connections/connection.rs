@@ -89,6 +89,8 @@ pub(super) async fn serve(
         gone,
         request_pending: is_pending,
         meter: Arc::default(),
+        fetch_session: Arc::default(),
+        leader_patience: Arc::default(),
         activity,
     };
     let writer = tokio::spawn(writer::run(

@@ -94,15 +94,8 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
         let Queued { work, request } = queued;
         let may_wait = work.waits_for_records();
         let added = match work {
-            Work::SingleProduce(mut started) => {
-                if !started.is_ready() {
-                    wait(&mut out, started.ready(&mut timer)).await?;
-                }
-                match started.finish(&context) {
-                    Ok(Some(finished)) => finished.put_for(&context, &peer, out.joined()),
-                    Ok(None) => Ok(()),
-                    Err(reason) => Err(reason),
-                }
+            Work::SingleProduce(started) => {
+                finish_single(started, &mut out, &context, &peer, &mut timer).await?
             }
             Work::Other(started) => {
                 let finishing = pin!(handlers::finish(&context, &peer, *started, &mut timer));
@@ -139,6 +132,29 @@ pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
         peer.activity.end();
     }
     out.close().await
+}
+
+/// Adds the response to a produce request with one batch. The inner error is the reason to close the connection.
+#[inline]
+async fn finish_single<W: AsyncWrite + Unpin>(
+    mut started: produce_single::Started,
+    out: &mut Outgoing<W>,
+    context: &NodeContext,
+    peer: &Peer,
+    timer: &mut Timer,
+) -> Result<Result<(), String>, WriteError> {
+    if !started.is_ready() {
+        wait(out, started.ready(timer)).await?;
+    }
+    Ok(match started.finish(context) {
+        Ok(Some(finished)) if finished.needs_leader_hint() => {
+            let hinted = wait(out, Box::pin(finished.with_leader_hint(context, peer))).await?;
+            hinted.map(|pieces| out.joined().extend(pieces.concat()))
+        }
+        Ok(Some(finished)) => finished.put_for(context, peer, out.joined()),
+        Ok(None) => Ok(()),
+        Err(reason) => Err(reason),
+    })
 }
 
 /// Waits for a future. If it is not ready, the buffered responses are written first.

@@ -10,10 +10,13 @@ use laminarmq_kafka::api::api_versions_answer;
 use laminarmq_kafka::frame::encode_response_as;
 use laminarmq_kafka::messages::ApiVersionsRequest;
 use laminarmq_kafka::messages::api_versions::{FinalizedFeatureKey, SupportedFeatureKey};
-use laminarmq_kafka::{EncodeError, RequestHeader};
+use laminarmq_kafka::{ApiKey, EncodeError, RequestHeader};
 
-/// Clients use the transaction protocol of KIP-890 if this feature has level 2.
-const TRANSACTION_VERSION: &str = "transaction.version";
+/// Kafka's features with their levels: the transaction protocol of KIP-890, and the consumer protocol of KIP-848.
+const KAFKA_FEATURES: [(Feature, &str, i16); 2] = [
+    (Feature::Transactions, "transaction.version", 2),
+    (Feature::ConsumerProtocol, "group.version", 1),
+];
 
 /// The response has a version of its own, so it is encoded here.
 pub(super) struct Versions(FeatureLevel);
@@ -53,18 +56,30 @@ pub(crate) fn answer(
         min_version_level: number(FeatureLevel::FIRST),
         max_version_level: number(finalized),
     }];
-    if finalized.has(Feature::Transactions) {
-        let name = || TRANSACTION_VERSION.to_owned();
-        response.supported_features.push(SupportedFeatureKey {
-            name: name(),
-            min_version: 1,
-            max_version: 2,
-        });
-        response.finalized_features.push(FinalizedFeatureKey {
-            name: name(),
-            min_version_level: 2,
-            max_version_level: 2,
-        });
+    for (feature, name, level) in KAFKA_FEATURES {
+        if finalized.has(feature) {
+            response.supported_features.push(SupportedFeatureKey {
+                name: name.to_owned(),
+                min_version: 1,
+                max_version: level,
+            });
+            response.finalized_features.push(FinalizedFeatureKey {
+                name: name.to_owned(),
+                min_version_level: level,
+                max_version_level: level,
+            });
+        }
+    }
+    if !finalized.has(Feature::ConsumerProtocol) {
+        // Clients that can choose a group protocol look for these APIs.
+        let of_consumers = [
+            ApiKey::ConsumerGroupHeartbeat,
+            ApiKey::ConsumerGroupDescribe,
+        ]
+        .map(ApiKey::number);
+        response
+            .api_keys
+            .retain(|it| !of_consumers.contains(&it.api_key));
     }
     // Levels are never lowered, so the level is also its epoch.
     response.finalized_features_epoch = finalized.0.into();

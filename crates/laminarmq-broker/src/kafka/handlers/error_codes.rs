@@ -48,6 +48,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
 pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
     match error {
         ProduceError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ProduceError::UnknownTopicId => ErrorCode::UNKNOWN_TOPIC_ID,
         ProduceError::Denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         ProduceError::RequiredAcks(_) | ProduceError::TransactionAcks => {
             ErrorCode::INVALID_REQUIRED_ACKS
@@ -203,13 +204,20 @@ pub(super) fn group_code(error: &GroupError) -> ErrorCode {
         GroupError::InconsistentProtocol => ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
         GroupError::SessionTimeout => ErrorCode::INVALID_SESSION_TIMEOUT,
         GroupError::MemberIdRequired => ErrorCode::MEMBER_ID_REQUIRED,
-        GroupError::Full => ErrorCode::GROUP_MAX_SIZE_REACHED,
+        GroupError::Full | GroupError::Limit(_) => ErrorCode::GROUP_MAX_SIZE_REACHED,
         GroupError::NoRoomForOffsets => ErrorCode::INVALID_COMMIT_OFFSET_SIZE,
         // The group leader treats this error as fatal and reports it to the user.
         GroupError::AssignmentTooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
-        GroupError::Invalid => ErrorCode::INVALID_REQUEST,
+        GroupError::Invalid | GroupError::InvalidHeartbeat(_) => ErrorCode::INVALID_REQUEST,
+        GroupError::Disabled => ErrorCode::UNSUPPORTED_VERSION,
+        GroupError::Pattern(_) => ErrorCode::INVALID_REGULAR_EXPRESSION,
+        GroupError::FencedEpoch => ErrorCode::FENCED_MEMBER_EPOCH,
+        GroupError::StaleEpoch => ErrorCode::STALE_MEMBER_EPOCH,
+        GroupError::UnreleasedInstance => ErrorCode::UNRELEASED_INSTANCE_ID,
         GroupError::NotEmpty => ErrorCode::NON_EMPTY_GROUP,
-        GroupError::NotFound => ErrorCode::GROUP_ID_NOT_FOUND,
+        GroupError::NotFound | GroupError::Classic | GroupError::NotMigratable(_) => {
+            ErrorCode::GROUP_ID_NOT_FOUND
+        }
         GroupError::Subscribed => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
         GroupError::Transaction(error) => {
             participant_code(*error, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)

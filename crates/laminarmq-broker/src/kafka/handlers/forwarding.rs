@@ -102,6 +102,8 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
         request_pending: never,
         activity: Arc::default(),
         meter: Arc::default(),
+        fetch_session: Arc::default(),
+        leader_patience: Arc::default(),
     };
     match run(node, &peer, &header, request, frame_length).await {
         Response::Ready(Ok(Answer {

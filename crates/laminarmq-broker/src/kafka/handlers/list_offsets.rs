@@ -9,9 +9,9 @@ use crate::services::security::access::{Topic, op};
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::list_offsets::{
-    EARLIEST_LOCAL_TIMESTAMP, EARLIEST_TIMESTAMP, LATEST_TIERED_TIMESTAMP, LATEST_TIMESTAMP,
-    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
-    ListOffsetsTopicResponse, MAX_TIMESTAMP,
+    EARLIEST_LOCAL_TIMESTAMP, EARLIEST_PENDING_UPLOAD_TIMESTAMP, EARLIEST_TIMESTAMP,
+    LATEST_TIERED_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartitionResponse, ListOffsetsRequest,
+    ListOffsetsResponse, ListOffsetsTopic, ListOffsetsTopicResponse, MAX_TIMESTAMP,
 };
 use laminarmq_replica::{FoundOffset, Isolation, OffsetQuery};
 
@@ -21,6 +21,8 @@ const MAX_TIMESTAMP_FROM: i16 = 7;
 const EARLIEST_LOCAL_FROM: i16 = 8;
 /// First version with [`LATEST_TIERED_TIMESTAMP`].
 const LATEST_TIERED_FROM: i16 = 9;
+/// First version with [`EARLIEST_PENDING_UPLOAD_TIMESTAMP`].
+const PENDING_UPLOAD_FROM: i16 = 11;
 /// First version that returns the leader epoch.
 const EPOCH_FROM: i16 = 4;
 /// First version whose clients know `OFFSET_NOT_AVAILABLE`.
@@ -111,6 +113,7 @@ fn query(
         // There is no remote storage: all records are local.
         EARLIEST_LOCAL_TIMESTAMP if version >= EARLIEST_LOCAL_FROM => OffsetQuery::Earliest,
         LATEST_TIERED_TIMESTAMP if version >= LATEST_TIERED_FROM => return Ok(None),
+        EARLIEST_PENDING_UPLOAD_TIMESTAMP if version >= PENDING_UPLOAD_FROM => return Ok(None),
         time if time >= 0 => OffsetQuery::AtOrAfter(time),
         // Negative timestamps stand for special offsets. Later versions define more of them.
         _ => return Err(ErrorCode::UNSUPPORTED_VERSION),

@@ -15,6 +15,7 @@ mod find_coordinator;
 pub(crate) mod forwarding;
 mod groups;
 mod init_producer_id;
+mod leader_hints;
 mod list_offsets;
 mod metadata;
 mod operations;
@@ -22,7 +23,7 @@ mod peer;
 mod produce;
 mod produce_legacy;
 pub(crate) mod produce_single;
-mod read_replica;
+
 mod replicas;
 mod response;
 mod security;
@@ -38,7 +39,7 @@ use laminarmq_kafka::api::supported_range;
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
 pub(crate) use peer::Peer;
 pub(crate) use response::{Answer, Frame};
-use response::{Response, count_errors, encode, unwritable};
+use response::{Response, encode, unwritable};
 use std::pin::Pin;
 use table::Turn;
 use timeouts::{change_wait_of, wait_of};
@@ -78,7 +79,7 @@ pub(crate) enum Started {
 impl Started {
     /// Whether this is a fetch that may wait for new records.
     pub(crate) fn waits_for_records(&self) -> bool {
-        matches!(self, Self::Deferred(_, AnyRequest::Fetch(request), _) if !request.topics.is_empty())
+        matches!(self, Self::Deferred(_, AnyRequest::Fetch(request), _) if !request.topics.is_empty() || request.session_epoch > 0)
     }
 }
 
@@ -122,6 +123,14 @@ pub(crate) async fn finish(
             let Some(mut response) = produce::finish(&node.metrics, started, timer).await? else {
                 return Ok(None);
             };
+            if header.api_version >= leader_hints::PRODUCE_FROM {
+                leader_hints::add_to_produce(
+                    RequestContext::new(node, &peer.caller),
+                    peer,
+                    &mut response,
+                )
+                .await;
+            }
             response.throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
             encode(node, &header, &response).map(Answer::from)
         }

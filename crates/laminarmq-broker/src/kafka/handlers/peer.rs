@@ -1,7 +1,9 @@
 //! What handlers know about a connection.
 
+use super::fetch::SessionSlot;
 use crate::net::Activity;
 use crate::services::Caller;
+use crate::services::redirection::Patience;
 use crate::services::security::throttles::Meter;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -17,4 +19,6 @@ pub(crate) struct Peer {
     /// Tracks whether the connection is idle.
     pub(crate) activity: Arc<Activity>,
     pub(crate) meter: Arc<Meter>,
+    pub(crate) fetch_session: Arc<SessionSlot>,
+    pub(crate) leader_patience: Arc<Patience>,
 }

@@ -16,10 +16,10 @@ use crate::base::routing::Handover;
 use crate::limits::PRODUCE_WAIT_MAX;
 use crate::metrics::{Amount, Metrics};
 use crate::net::Timer;
-use crate::services::RequestContext;
 use crate::services::partitions::{Appending, PartitionService, ProduceError, Wait};
 use crate::services::security::access::{Permit, Topic, op};
 use crate::services::transactions::Transactional;
+use crate::services::{RequestContext, TopicRef};
 use bytes::Bytes;
 use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::Image;
@@ -44,7 +44,7 @@ pub(crate) struct Started {
 
 #[derive(Debug)]
 struct StartedTopic {
-    name: String,
+    topic: TopicRef,
     partitions: Vec<StartedPartition>,
 }
 
@@ -79,11 +79,13 @@ pub(super) async fn start(
     let mut handover = Handover::default();
     for TopicProduceData {
         name,
+        topic_id,
         partition_data,
     } in request.topic_data
     {
         let mut partitions = Vec::with_capacity(partition_data.len());
-        let permit = context.permit_in(&image, op::Write, Topic(&*name)).ok();
+        let topic = TopicRef::new(name, topic_id);
+        let permit = permit_to_write(context, &image, topic.name_in(&image));
         for data in partition_data {
             let wait = match &transactional {
                 None => Wait::of(request.acks),
@@ -107,7 +109,7 @@ pub(super) async fn start(
                 .await,
             );
         }
-        topics.push(StartedTopic { name, partitions });
+        topics.push(StartedTopic { topic, partitions });
     }
     handover.send(&context.node.router).await;
     Started {
@@ -115,6 +117,25 @@ pub(super) async fn start(
         wait: wait_max(request.acks, request.timeout_ms),
         topics,
     }
+}
+
+pub(super) type MayWrite<'a> = Result<Permit<op::Write, Topic<&'a str>>, NoPermit>;
+
+#[derive(Clone, Copy)]
+pub(super) enum NoPermit {
+    Denied,
+    UnknownId,
+}
+
+/// Without a name, the request has an unknown topic id.
+#[inline]
+pub(super) fn permit_to_write<'a>(
+    context: RequestContext<'_>,
+    image: &Image,
+    name: Option<&'a str>,
+) -> MayWrite<'a> {
+    let permit = context.permit_in(image, op::Write, Topic(name.ok_or(NoPermit::UnknownId)?));
+    permit.map_err(|_| NoPermit::Denied)
 }
 
 /// `None`: the caller lacks the right.
@@ -141,7 +162,7 @@ impl StartedPartition {
     pub(super) async fn start(
         context: RequestContext<'_>,
         image: &Image,
-        permit: Option<Permit<op::Write, Topic<&str>>>,
+        permit: MayWrite<'_>,
         data: PartitionProduceData,
         wait: Result<Wait<'_>, ProduceError>,
         frame_length: usize,
@@ -153,12 +174,13 @@ impl StartedPartition {
             detach(data.records.unwrap_or_default(), frame_length),
         );
         let appending = match (wait, permit) {
-            (Ok(wait), Some(permit)) => {
+            (Ok(wait), Ok(permit)) => {
                 service
                     .produce(permit, index, records, wait, handover)
                     .await
             }
-            (Ok(_), None) => Err(ProduceError::Denied),
+            (Ok(_), Err(NoPermit::Denied)) => Err(ProduceError::Denied),
+            (Ok(_), Err(NoPermit::UnknownId)) => Err(ProduceError::UnknownTopicId),
             (Err(error), _) => Err(error),
         };
         match appending {
@@ -234,9 +256,13 @@ pub(super) async fn finish(
     }
     let responses = topics
         .into_iter()
-        .map(|topic| TopicProduceResponse {
-            partition_responses: topic.partitions.iter().map(|p| p.answer(next())).collect(),
-            name: topic.name,
+        .map(|StartedTopic { topic, partitions }| {
+            let (name, topic_id) = topic.into_fields();
+            TopicProduceResponse {
+                partition_responses: partitions.iter().map(|p| p.answer(next())).collect(),
+                name,
+                topic_id,
+            }
         })
         .collect();
     Ok(Some(ProduceResponse {

@@ -26,6 +26,7 @@ pub(super) fn answer(header: &RequestHeader, body: &Reader) -> Option<Vec<Bytes>
     for TopicProduceData {
         name,
         partition_data,
+        ..
     } in &request.topic_data
     {
         w.i16(i16::try_from(name.len()).ok()?);

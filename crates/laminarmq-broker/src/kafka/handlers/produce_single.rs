@@ -1,12 +1,13 @@
 //! Fast path for Produce requests with a single batch, the most common case: like [`super::produce`],
 //! without the nested lists of topics and partitions.
 
-use super::produce::{StartedPartition, failed_silently, wait_max};
-use super::{Peer, encode, unwritable};
+use super::produce::{StartedPartition, failed_silently, permit_to_write, wait_max};
+use super::{Peer, encode, leader_hints, unwritable};
 use crate::net::Timer;
 use crate::services::partitions::Wait;
-use crate::services::security::access::{Topic, op};
+
 use crate::services::{NodeContext, RequestContext};
+use bytes::Bytes;
 use laminarmq_kafka::ApiKey;
 use laminarmq_kafka::messages::ProduceResponse;
 use laminarmq_kafka::messages::produce::{
@@ -48,7 +49,11 @@ pub(crate) async fn start(
         records: Some(records),
     };
     let wait = Wait::of(acks);
-    let permit = context.permit_in(&image, op::Write, Topic(to.topic())).ok();
+    let name = match to.topic_id() {
+        Some(id) => image.topic_by_id(id).map(|it| &*it.topic.name),
+        None => Some(to.topic()),
+    };
+    let permit = permit_to_write(context, &image, name);
     let partition =
         StartedPartition::start(context, &image, permit, data, wait, frame_length, None).await;
     Started {
@@ -93,8 +98,8 @@ impl Finished {
         peer: &Peer,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
-        let Self { to, response } = self;
         let throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
+        let Self { to, response } = &self;
         if response.error_code.is_none() && throttle_time_ms == 0 {
             to.put_appended(
                 out,
@@ -104,18 +109,43 @@ impl Finished {
             );
             return Ok(());
         }
-        let response = ProduceResponse {
-            responses: vec![TopicProduceResponse {
-                name: to.topic().to_owned(),
-                partition_responses: vec![response],
-            }],
-            throttle_time_ms,
-            ..ProduceResponse::default()
-        };
-        let pieces = encode(node, &to.header(), &response).map_err(|error| unwritable(&error))?;
+        let pieces = encode(node, &to.header(), &self.into_response(throttle_time_ms))
+            .map_err(|error| unwritable(&error))?;
         for piece in &pieces {
             out.extend_from_slice(piece);
         }
         Ok(())
+    }
+
+    /// Whether the response must come from [`Self::with_leader_hint`].
+    pub(crate) fn needs_leader_hint(&self) -> bool {
+        leader_hints::needs_hint(self.response.error_code)
+            && self.to.header().api_version >= leader_hints::PRODUCE_FROM
+    }
+
+    /// Returns the response. An error closes the connection.
+    pub(crate) async fn with_leader_hint(
+        self,
+        node: &NodeContext,
+        peer: &Peer,
+    ) -> Result<Vec<Bytes>, String> {
+        let header = self.to.header();
+        let mut response = self.into_response(peer.meter.throttle_time_ms(node, ApiKey::Produce));
+        leader_hints::add_to_produce(RequestContext::new(node, &peer.caller), peer, &mut response)
+            .await;
+        encode(node, &header, &response).map_err(|error| unwritable(&error))
+    }
+
+    fn into_response(self, throttle_time_ms: i32) -> ProduceResponse {
+        let topic = TopicProduceResponse {
+            name: self.to.topic().to_owned(),
+            topic_id: self.to.topic_id().unwrap_or_default(),
+            partition_responses: vec![self.response],
+        };
+        ProduceResponse {
+            responses: vec![topic],
+            throttle_time_ms,
+            ..ProduceResponse::default()
+        }
     }
 }

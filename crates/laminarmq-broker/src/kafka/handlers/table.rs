@@ -9,8 +9,9 @@ use super::admin::{
     describe_log_dirs, list_config_resources, offset_for_leader_epoch, update_features,
 };
 use super::groups::{
-    delete_groups, describe_groups, heartbeat, join_group, leave_group, list_groups, offset_commit,
-    offset_delete, offset_fetch, sync_group, txn_offset_commit,
+    consumer_group_describe, consumer_group_heartbeat, delete_groups, describe_groups, heartbeat,
+    join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch, sync_group,
+    txn_offset_commit,
 };
 use super::replicas::{
     alter_log_dirs, elect_leaders, producers, quorum, reassignments, topic_partitions,
@@ -66,7 +67,7 @@ requests! {
 
     // Records
     Produce(it), Request => produce::start(context, it, version, frame_length).await;
-    Fetch(it), Response => fetch::handle(context, peer, it).await;
+    Fetch(it), Response => fetch::handle(context, peer, it, version).await;
     ListOffsets(it), Response => list_offsets::handle(context, it, version).await;
     OffsetForLeaderEpoch(it), Response => offset_for_leader_epoch::handle(context, it).await;
     DeleteRecords(it), Response => delete_records::handle(context, it).await;
@@ -104,6 +105,8 @@ requests! {
     Heartbeat(it), Response => heartbeat::handle(context, it).await;
     LeaveGroup(it), Response => leave_group::handle(context, it, version).await;
     OffsetCommit(it), Response => offset_commit::handle(context, it).await;
+    ConsumerGroupHeartbeat(it), Response => consumer_group_heartbeat::handle(context, it).await;
+    ConsumerGroupDescribe(it), Response => consumer_group_describe::handle(context, it).await;
     OffsetFetch(it), Response => offset_fetch::handle(context, it, version).await;
     OffsetDelete(it), Response => offset_delete::handle(context, it).await;
     DescribeGroups(it), Response => describe_groups::handle(context, it, version).await;

@@ -1,5 +1,6 @@
 //! Consumer groups and their offsets. Requests about a group succeed only on its [`coordinator`].
 
+mod consumers;
 mod offsets;
 
 use super::RequestContext;
@@ -7,6 +8,7 @@ use super::internal_topics;
 use super::metadata::leader;
 use super::monitoring::EndOffsets;
 use super::security::access::{Cluster, Group, Permit, op};
+pub(crate) use consumers::{HeartbeatError, describe_consumers, heartbeat};
 use laminarmq_core::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
     partition_for,

@@ -53,17 +53,17 @@ pub(crate) struct PartitionCommit {
 /// Returns once the valid offsets are synced to disk on a quorum. Those of a transaction take effect when it commits.
 pub(crate) async fn commit_offsets(
     context: RequestContext<'_>,
+    image: &Image,
     permit: Permit<op::Read, Group<String>>,
     commit: OffsetCommit,
     transaction: Option<Join>,
 ) -> ByPartition {
-    let image = context.node.image();
     let (mut offsets, mut results) = (Vec::new(), ByPartition::new());
     for (topic, partitions) in commit.topics {
         let permit = permit_to_read(context, &topic);
         let accept = |it: PartitionCommit| {
             let number = it.partition;
-            let checked = permit.clone().and_then(|permit| check(&image, permit, it));
+            let checked = permit.clone().and_then(|permit| check(image, permit, it));
             (number, checked.map(|it| offsets.push(it)))
         };
         let partitions = partitions.into_iter().map(accept).collect();

@@ -10,6 +10,8 @@ use laminarmq_kafka::batch::BatchError;
 pub(crate) enum ProduceError {
     #[error("there is no such topic or partition")]
     UnknownPartition,
+    #[error("there is no topic with this id")]
+    UnknownTopicId,
     #[error("the user lacks the right Write on the topic; see `laminarmq acl explain`")]
     Denied,
     #[error("invalid acks={0}: must be -1, 0 or 1")]

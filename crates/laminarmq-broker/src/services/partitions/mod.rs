@@ -7,6 +7,7 @@ mod compression;
 mod empty_batches;
 mod error;
 mod fetch;
+mod fetch_set;
 mod keys;
 mod lookup;
 mod plan;
@@ -17,7 +18,8 @@ mod timestamps;
 mod trim;
 
 pub(crate) use error::{ProduceError, TrimError};
-pub(crate) use fetch::Bounds;
+pub(crate) use fetch::Fetch;
+pub(crate) use fetch_set::FetchSet;
 pub(crate) use plan::Target;
 pub(crate) use produce::{Appending, Wait};
 pub(crate) use read::Batches;

@@ -67,6 +67,7 @@ impl Trio {
             topics: vec![OffsetCommitRequestTopic {
                 name: topic.to_owned(),
                 partitions: (0..partitions).map(partition).collect(),
+                ..OffsetCommitRequestTopic::default()
             }],
             ..OffsetCommitRequest::default()
         };

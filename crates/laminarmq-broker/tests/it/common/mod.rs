@@ -164,6 +164,31 @@ impl Client {
         );
     }
 
+    pub(crate) async fn topic_id(&mut self, topic: &str) -> laminarmq_kafka::Uuid {
+        let request = laminarmq_kafka::messages::MetadataRequest {
+            topics: None,
+            ..Default::default()
+        };
+        let topics = self.ask(13, &request).await.topics;
+        topics
+            .iter()
+            .find(|it| it.name.as_deref() == Some(topic))
+            .unwrap()
+            .topic_id
+    }
+
+    pub(crate) async fn delete(&mut self, topic: &str) {
+        let request = laminarmq_kafka::messages::DeleteTopicsRequest {
+            topic_names: vec![topic.to_owned()],
+            timeout_ms: 30_000,
+            ..Default::default()
+        };
+        assert_eq!(
+            self.ask(5, &request).await.responses[0].error_code,
+            ErrorCode::NONE
+        );
+    }
+
     /// Sets or deletes a dynamic config of a node, or with an empty `node` of all nodes.
     pub(crate) async fn set_broker_config(
         &mut self,
@@ -270,6 +295,7 @@ pub(crate) fn produce_request(topic: &str, batches: &[(i32, Bytes)], acks: i16) 
         topic_data: vec![TopicProduceData {
             name: topic.to_owned(),
             partition_data: batches.iter().map(partition).collect(),
+            ..TopicProduceData::default()
         }],
         ..ProduceRequest::default()
     }
@@ -288,6 +314,7 @@ pub(crate) fn fetch_request(topic: &str, wanted: &[(i32, i64)]) -> FetchRequest 
         topics: vec![FetchTopic {
             topic: topic.to_owned(),
             partitions: wanted.iter().map(partition).collect(),
+            ..FetchTopic::default()
         }],
         ..FetchRequest::default()
     }
@@ -334,6 +361,15 @@ pub(crate) fn batch_of(codec: Compression, time: i64, values: &[&str]) -> Bytes 
             .unwrap();
     }
     builder.build()
+}
+
+/// 0 after an error.
+pub(crate) fn record_count(data: &PartitionData) -> usize {
+    if data.error_code == ErrorCode::NONE {
+        records(data).len()
+    } else {
+        0
+    }
 }
 
 /// Returns the offsets and values of all records in a response.

@@ -196,6 +196,7 @@ pub(crate) async fn commit(nodes: &Nodes, group: &str, topic: &str, offset: i64)
                 committed_offset: offset,
                 ..OffsetCommitRequestPartition::default()
             }],
+            ..OffsetCommitRequestTopic::default()
         }],
         ..OffsetCommitRequest::default()
     };

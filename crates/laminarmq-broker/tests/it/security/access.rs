@@ -4,6 +4,7 @@ mod control;
 mod records;
 mod requests;
 mod table;
+mod topic_ids;
 mod visibility;
 
 use super::common::Secured;

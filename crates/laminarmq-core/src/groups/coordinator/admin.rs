@@ -1,12 +1,14 @@
 //! DescribeGroups, ListGroups, DeleteGroups, and the overview for metrics and tools.
 
 use super::Coordinator;
+use crate::groups::consumer_description::describe_as_classic;
 use crate::groups::group::{Group, Phase};
-use crate::groups::record::GroupRecord;
 use crate::groups::request::{
-    Answer, Description, GroupError, GroupOverview, GroupStateName, GroupSummary, MemberDescription,
+    Answer, Description, GroupError, GroupOverview, GroupStateName, GroupSummary, GroupType,
+    MemberDescription,
 };
 use crate::groups::state::Stored;
+use crate::groups::subscription::CONSUMER;
 use crate::groups::{Now, Output, Outputs};
 use crate::shard::PartitionStatus;
 use std::sync::Arc;
@@ -24,6 +26,12 @@ impl<R> Coordinator<R> {
             return;
         }
         let name: Arc<str> = name.into();
+        if self.has_consumer_protocol(&name) {
+            return self.run_consumer_step(&name, now, out, |step| {
+                let description = describe_as_classic(step.group, step.catalog);
+                step.answer(reply, Answer::Describe(Ok(description)));
+            });
+        }
         self.run_light_step(&name, now, out, |step| {
             let description = describe(step.group);
             step.answer(reply, Answer::Describe(Ok(description)));
@@ -48,11 +56,16 @@ impl<R> Coordinator<R> {
             return None;
         }
         let resting = self.state.groups();
-        let resting = resting.filter(|(name, _)| !self.groups.contains_key(*name));
+        let resting = resting.filter(|(name, _)| !self.is_in_use(name));
         let resting = resting.map(|(name, stored)| GroupSummary {
             group: name.to_owned(),
             state: GroupStateName::Empty,
-            protocol_type: protocol_type(stored.record.as_ref()),
+            group_type: if stored.consumers.is_some() {
+                GroupType::Consumer
+            } else {
+                GroupType::Classic
+            },
+            protocol_type: protocol_type(stored),
         });
         // A group that has only pending member ids does not exist yet.
         let working = self.groups.iter();
@@ -61,10 +74,17 @@ impl<R> Coordinator<R> {
         });
         let working = working.map(|(name, group)| GroupSummary {
             group: name.to_string(),
+            group_type: GroupType::Classic,
             state: group.state_name(),
             protocol_type: group.protocol_type.clone(),
         });
-        Some(resting.chain(working).collect())
+        let consumers = self.consumers.iter().map(|(name, group)| GroupSummary {
+            group: name.to_string(),
+            group_type: GroupType::Consumer,
+            state: group.state_name(),
+            protocol_type: CONSUMER.to_owned(),
+        });
+        Some(resting.chain(working).chain(consumers).collect())
     }
 
     /// Returns all groups with their members and offsets; `None` while they are being loaded.
@@ -74,7 +94,11 @@ impl<R> Coordinator<R> {
             let stored = self.state.group(&summary.group);
             let offsets = stored.into_iter().flat_map(|stored| &stored.offsets);
             GroupOverview {
-                description: group.map_or_else(|| resting(summary.protocol_type), describe),
+                description: match (group, self.consumers.get(summary.group.as_str())) {
+                    (Some(group), _) => describe(group),
+                    (_, Some(group)) => describe_as_classic(group, &*self.catalog),
+                    _ => resting(summary.protocol_type),
+                },
                 offsets: offsets.map(|(key, offset)| (*key, offset.offset)).collect(),
                 group: summary.group,
             }
@@ -84,6 +108,13 @@ impl<R> Coordinator<R> {
 
     pub(super) fn delete(&mut self, name: &str, reply: R, out: &mut Outputs<R>) {
         let result = match (self.groups.get(name), self.state.group(name)) {
+            _ if self
+                .consumers
+                .get(name)
+                .is_some_and(|it| !it.members().is_empty()) =>
+            {
+                Err(GroupError::NotEmpty)
+            }
             (Some(group), _) if group.phase != Phase::Empty => Err(GroupError::NotEmpty),
             (_, None) => Err(GroupError::NotFound),
             (_, Some(Stored { .. })) => Ok(()),
@@ -98,8 +129,12 @@ impl<R> Coordinator<R> {
     }
 }
 
-fn protocol_type(record: Option<&GroupRecord>) -> String {
-    record.map_or(String::new(), |record| record.protocol_type.clone())
+fn protocol_type(stored: &Stored) -> String {
+    match (&stored.record, &stored.consumers) {
+        (Some(record), _) => record.protocol_type.clone(),
+        (_, Some(_)) => CONSUMER.to_owned(),
+        _ => String::new(),
+    }
 }
 
 /// Describes a group without members.

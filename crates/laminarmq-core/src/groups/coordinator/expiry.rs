@@ -19,7 +19,7 @@ impl<R> Coordinator<R> {
         let retention = retention.unwrap_or(i64::MAX);
         let mut expired = Vec::new();
         for (name, stored) in self.state.groups() {
-            if busy.contains(name) || self.groups.contains_key(name) {
+            if busy.contains(name) || self.is_in_use(name) {
                 continue;
             }
             let old = old_offsets(stored, now, retention);
@@ -67,10 +67,7 @@ impl<R> Coordinator<R> {
 /// Returns the expired offsets of a group without members. The retention time starts at the commit, or
 /// when the group became empty if that is later.
 fn old_offsets(stored: &Stored, now: Now, retention_ms: i64) -> Vec<OffsetKey> {
-    let empty_since = stored
-        .record
-        .as_ref()
-        .map_or(i64::MIN, |record| record.since_ms);
+    let empty_since = stored.since_ms().unwrap_or(i64::MIN);
     let is_old = |offset: &CommittedOffset| {
         let since = offset.committed_ms.max(empty_since);
         now.expiry_ms.saturating_sub(since) >= offset.retention_ms.unwrap_or(retention_ms)

@@ -38,7 +38,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
     /// Restarts the session timers of all members.
     fn load(&mut self, now: Now, out: &mut Outputs<R>) {
         assert!(
-            self.groups.is_empty(),
+            self.groups.is_empty() && self.consumers.is_empty(),
             "no group is loaded before activation"
         );
         self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
@@ -49,6 +49,14 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
         let names: Vec<Arc<str>> = with_members.map(|(name, _)| name.into()).collect();
         for name in &names {
             self.run_step(name, now, out, |step| step.wake());
+        }
+        let with_consumers = self.state.groups().filter(|(_, it)| {
+            it.consumers
+                .as_ref()
+                .is_some_and(|it| !it.members().is_empty())
+        });
+        for name in Vec::from_iter(with_consumers.map(|(name, _)| Arc::from(name))) {
+            self.run_consumer_step(&name, now, out, |step| step.wake());
         }
     }
 
@@ -66,6 +74,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
             }
         }
         self.refuse_registrations(out);
+        self.consumers.clear();
         self.member_bytes = 0;
         self.timers.clear();
         self.leaving_topics.clear();
@@ -77,10 +86,12 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
 
     /// Responses of the group no longer wait for this proposal.
     fn on_committed(&mut self, name: &str, token: ProposalToken, _: Now) {
-        let Some(group) = self.groups.get_mut(name) else {
+        let classic = self.groups.get_mut(name).map(|it| &mut it.barrier);
+        let Some(barrier) = classic.or(self.consumers.get_mut(name).map(|it| &mut it.barrier))
+        else {
             return;
         };
-        group.barrier.take_if(|barrier| *barrier == token);
+        barrier.take_if(|barrier| *barrier == token);
         self.forget_if_at_rest(name);
     }
 }

@@ -1,6 +1,7 @@
 //! The coordinator of the groups of one partition: validates requests, and runs the steps of their groups.
 
 mod admin;
+mod consumers;
 mod expiry;
 mod life_cycle;
 mod offsets;
@@ -12,6 +13,8 @@ pub use space::GroupMemory;
 
 use self::participation::Participation;
 use self::space::Rejections;
+use super::catalog::Catalog;
+use super::consumer_group::ConsumerGroup;
 use super::group::Group;
 use super::request::{Answer, GroupError, Join, MemberRef, Request, Sync};
 use super::state::State;
@@ -25,6 +28,7 @@ use crate::limits::{
     GROUP_EXPIRY_INTERVAL, GROUP_ID_BYTES_MAX, GROUP_NAME_BYTES_MAX, GROUP_PROTOCOLS_MAX,
     GROUPS_PER_PARTITION_MAX,
 };
+use crate::metadata::Image;
 use laminarmq_kafka::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,7 +43,15 @@ pub struct Coordinator<R> {
     /// Groups that have more state than their stored record: members, pending member ids or uncommitted
     /// changes.
     groups: BTreeMap<Arc<str>, Group<R>>,
-    /// Total size of the members in `groups`.
+    /// The same for groups with the consumer protocol.
+    consumers: BTreeMap<Arc<str>, ConsumerGroup>,
+    catalog: Arc<dyn Catalog>,
+    /// Number of catalogs so far.
+    catalog_version: u64,
+    level: FeatureLevel,
+    /// The topics with offsets that the catalog did not have at the last sweep.
+    unknown_topics: BTreeSet<Uuid>,
+    /// Total size of the members in `groups` and `consumers`.
     member_bytes: u64,
     timers: Timers,
     host: GroupHost<R>,
@@ -60,6 +72,11 @@ impl<R> Coordinator<R> {
             progress: Progress::default(),
             state: State::default(),
             groups: BTreeMap::new(),
+            consumers: BTreeMap::new(),
+            catalog: Arc::new(Image::default()),
+            catalog_version: 0,
+            level: FeatureLevel::FIRST,
+            unknown_topics: BTreeSet::new(),
             member_bytes: 0,
             timers: Timers::default(),
             leaving_topics: BTreeSet::new(),
@@ -92,9 +109,22 @@ impl<R> Coordinator<R> {
 
     /// Sets the finalized feature level, which determines what may be written.
     pub fn set_level(&mut self, level: FeatureLevel) {
+        self.level = level;
         if level.has(Feature::InterleavedCheckpoints) {
             self.host.set_checkpoint_mode(CheckpointMode::Interleaved);
         }
+    }
+
+    /// Replaces the topics and group configs, and removes the offsets of the topics that were deleted. A topic that was missing before
+    /// may be newer than the metadata of this node; see [`Self::sweep_topics`].
+    pub fn set_catalog(&mut self, catalog: Arc<dyn Catalog>, out: &mut Outputs<R>) {
+        let before = std::mem::replace(&mut self.catalog, catalog);
+        let catalog = Arc::clone(&self.catalog);
+        self.catalog_version += 1;
+        self.retain_topics(
+            |id| catalog.name_of(id).is_some() || before.name_of(id).is_none(),
+            out,
+        );
     }
 
     pub fn is_following(&self) -> bool {
@@ -133,6 +163,18 @@ impl<R> Coordinator<R> {
             return;
         }
         match request {
+            Request::Join(_)
+            | Request::Sync(_)
+            | Request::Heartbeat { .. }
+            | Request::Leave { .. }
+                if self.has_consumer_protocol(group) =>
+            {
+                self.handle_classic_member(group, request, reply, now, out);
+            }
+            Request::ConsumerHeartbeat(beat) => {
+                self.consumer_heartbeat(group, *beat, reply, now, out);
+            }
+            Request::DescribeConsumers => self.describe_consumers(group, reply, now, out),
             Request::Join(join) => {
                 self.run_step(&group.into(), now, out, |step| step.join(join, reply));
             }
@@ -186,11 +228,17 @@ impl<R> Coordinator<R> {
             Phase::Following => return Err(GroupError::NotCoordinator),
             Phase::Recovering => return Err(GroupError::Loading),
         }
-        let known = self.groups.contains_key(group) || self.state.group(group).is_some();
-        let groups = self.groups.len().max(self.state.len());
+        let known = self.is_known(group);
+        let groups = (self.groups.len() + self.consumers.len()).max(self.state.len());
         match request {
             Request::Join(join) => {
                 self.check_join(join)?;
+                if !known && groups >= GROUPS_PER_PARTITION_MAX {
+                    return Err(GroupError::Full);
+                }
+            }
+            Request::ConsumerHeartbeat(beat) => {
+                self.check_heartbeat(beat)?;
                 if !known && groups >= GROUPS_PER_PARTITION_MAX {
                     return Err(GroupError::Full);
                 }
@@ -284,6 +332,9 @@ impl<R> Coordinator<R> {
     }
 
     fn forget_if_at_rest(&mut self, name: &str) {
+        if self.consumers.get(name).is_some_and(ConsumerGroup::is_idle) {
+            self.remove_consumers(name);
+        }
         if self.groups.get(name).is_some_and(Group::is_idle)
             && let Some(group) = self.groups.remove(name)
         {
@@ -297,7 +348,11 @@ impl<R> Coordinator<R> {
             return;
         }
         while let Some((name, timer)) = self.timers.pop(now.mono) {
-            self.run_step(&name, now, out, |step| step.expire(timer));
+            if self.consumers.contains_key(&name) {
+                self.run_consumer_step(&name, now, out, |step| step.expire(timer));
+            } else {
+                self.run_step(&name, now, out, |step| step.expire(timer));
+            }
         }
         if self.expiry_due <= now.mono {
             self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);

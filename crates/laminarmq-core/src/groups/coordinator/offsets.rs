@@ -9,6 +9,7 @@ use crate::groups::{Now, Output, Outputs};
 use crate::host::{LifeCycle, ProposalToken};
 use crate::limits::GROUP_OFFSETS_BYTES;
 use laminarmq_kafka::Uuid;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The name of a topic, by which members subscribe, and some of its partitions.
@@ -83,6 +84,10 @@ impl<R> Coordinator<R> {
             return Err(GroupError::IllegalGeneration);
         }
         let mut result = Ok(());
+        if self.has_consumer_protocol(group) {
+            self.run_consumer_step(&name, now, out, |step| result = step.commit_allowed(commit));
+            return result;
+        }
         self.run_light_step(&name, now, out, |step| {
             result = step.commit_allowed(commit.generation, &commit.member);
             if result.is_ok() {
@@ -93,7 +98,12 @@ impl<R> Coordinator<R> {
     }
 
     pub(super) fn is_known(&self, group: &str) -> bool {
-        self.groups.contains_key(group) || self.state.group(group).is_some()
+        self.is_in_use(group) || self.state.group(group).is_some()
+    }
+
+    /// Whether the group has more state than its stored record.
+    pub(super) fn is_in_use(&self, group: &str) -> bool {
+        self.groups.contains_key(group) || self.consumers.contains_key(group)
     }
 
     /// Returns committed offsets. Uncommitted ones are not acknowledged yet.
@@ -135,7 +145,11 @@ impl<R> Coordinator<R> {
             out.push(Output::Reply { reply, answer });
             return;
         }
+        let consumers = self.consumers.get(group);
         let check = |(name, _): &OfTopic| match members {
+            _ if consumers.is_some_and(|it| it.subscribed().contains_key(name)) => {
+                Err(GroupError::Subscribed)
+            }
             Some(members) if members.is_subscribed(name) => Err(GroupError::Subscribed),
             _ => Ok(()),
         };
@@ -152,8 +166,20 @@ impl<R> Coordinator<R> {
         }
     }
 
+    /// Removes the offsets of topics that the catalog has lacked since the last call. They were deleted while another node was the
+    /// coordinator. The calls must be further apart than the metadata of a node can be behind.
+    pub fn sweep_topics(&mut self, out: &mut Outputs<R>) {
+        let unknown: BTreeSet<_> = self
+            .state
+            .topics()
+            .filter(|id| self.catalog.name_of(*id).is_none())
+            .collect();
+        let before = std::mem::replace(&mut self.unknown_topics, unknown.clone());
+        self.retain_topics(|id| !(unknown.contains(&id) && before.contains(&id)), out);
+    }
+
     /// Removes the offsets of topics that no longer exist.
-    pub fn retain_topics(&mut self, exists: impl Fn(Uuid) -> bool, out: &mut Outputs<R>) {
+    pub(super) fn retain_topics(&mut self, exists: impl Fn(Uuid) -> bool, out: &mut Outputs<R>) {
         if !self.is_active() {
             return;
         }

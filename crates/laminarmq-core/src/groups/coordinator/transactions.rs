@@ -104,6 +104,8 @@ impl<R> Coordinator<R> {
             match self.may_commit(group, &commit, now, out) {
                 // A member of the new generation, whose producer would take this error for a fatal one.
                 Err(GroupError::Rebalancing) => {}
+                // Producers know only the errors of the classic protocol.
+                Err(GroupError::StaleEpoch) => return Err(GroupError::IllegalGeneration),
                 result => result?,
             }
         }

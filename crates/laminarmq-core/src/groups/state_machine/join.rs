@@ -2,6 +2,7 @@
 
 use super::GroupStep;
 use crate::groups::group::{JoinWait, Member, Phase, pending_size, protocols_size};
+use crate::groups::member_names::{new_member_id, shorten};
 use crate::groups::request::{Answer, GroupError, Join, JoinRefused, Joined};
 use crate::groups::subscription::{self, CONSUMER};
 use crate::groups::timers::Timer;
@@ -136,6 +137,20 @@ impl<R> GroupStep<'_, R> {
         self.rebalance("a member joined");
     }
 
+    /// Whether a member, which is no longer in the group, would have joined again to pass on partitions.
+    fn owes_rebalance(&self, member: &Member<R>) -> bool {
+        let chosen = member
+            .protocols
+            .iter()
+            .find(|(name, _)| Some(name) == self.group.protocol.as_ref());
+        let assignments = std::iter::once(member)
+            .chain(self.group.members.values())
+            .map(|it| &it.assignment[..]);
+        self.group.is_of_consumers()
+            && chosen
+                .is_some_and(|(_, metadata)| subscription::owned_unassigned(metadata, assignments))
+    }
+
     /// Handles a static member that rejoins without its member id. It gets a new id, and a client that
     /// still uses the old one is fenced.
     fn replace(&mut self, before: &str, join: Join, reply: R) {
@@ -160,7 +175,8 @@ impl<R> GroupStep<'_, R> {
                 self.answer(waiting, refusal);
             }
         }
-        let changed = !is_same_subscription(&member.protocols, &join);
+        let changed =
+            !is_same_subscription(&member.protocols, &join) || self.owes_rebalance(&member);
         let (order, assignment) = (member.order, member.assignment);
         let may_skip_assignment = join.may_skip_assignment;
         let instance = join.member.instance.clone().expect("found by its instance");
@@ -250,19 +266,10 @@ impl<R> GroupStep<'_, R> {
 
     /// Generates a unique member id. Its prefix identifies the client in log messages.
     fn new_id(&mut self, join: &Join) -> String {
-        let prefix = match &join.member.instance {
-            Some(instance) => shorten(instance),
-            None => shorten(&join.client_id),
-        };
-        let bytes = (self.random)();
-        let mut id = format!("{prefix}-");
-        for (place, byte) in bytes.iter().enumerate() {
-            if matches!(place, 4 | 6 | 8 | 10) {
-                id.push('-');
-            }
-            id.push_str(&format!("{byte:02x}"));
-        }
-        id
+        new_member_id(
+            join.member.instance.as_ref().unwrap_or(&join.client_id),
+            self.random,
+        )
     }
 }
 
@@ -304,15 +311,6 @@ fn member_size(join: &Join) -> u64 {
 
 fn millis(millis: i32) -> Duration {
     Duration::from_millis(u64::try_from(millis).unwrap_or(0))
-}
-
-/// Truncates a client name to the maximum length, at a character boundary.
-fn shorten(name: &str) -> &str {
-    let mut end = name.len().min(GROUP_CLIENT_ID_BYTES_MAX);
-    while !name.is_char_boundary(end) {
-        end -= 1;
-    }
-    &name[..end]
 }
 
 /// Whether a rejoining member has the same subscription as before. For consumers only the topics are

@@ -12,6 +12,7 @@
 //! are delayed until it is committed. So no member receives a generation or an assignment that a crash
 //! could undo.
 
+pub(super) mod consumer;
 mod join;
 mod members;
 mod rebalance;
@@ -72,6 +73,7 @@ impl<R> GroupStep<'_, R> {
             Timer::Sync => self.sync_deadline(),
             Timer::Session(id) => self.expire_session(&id),
             Timer::Pending(id) => self.expire_pending_member(&id),
+            Timer::Revocation(_) => {}
         }
     }
 

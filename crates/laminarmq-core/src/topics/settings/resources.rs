@@ -19,23 +19,43 @@ pub enum Resource {
     Group(String),
 }
 
-const NO_EFFECT: &str = "Has no effect: as in Kafka, it does not apply to groups with the classic protocol, the only one here.";
+const NO_EFFECT: &str = "Has no effect: share groups and streams groups are not supported.";
 
 const fn count<const MIN: i32>(name: &'static str, default: &'static str) -> Setting {
+    number::<MIN>(name, default, NO_EFFECT)
+}
+
+const fn number<const MIN: i32>(
+    name: &'static str,
+    default: &'static str,
+    documentation: &'static str,
+) -> Setting {
     stored(
         name,
         "",
         ValueType::Int,
         default,
         |value| int(value, MIN, i32::MAX).map(drop),
-        NO_EFFECT,
+        documentation,
     )
 }
 
 static GROUP_CONFIGS: [Setting; 17] = [
-    count::<0>("consumer.assignment.interval.ms", "1000"),
-    count::<1>("consumer.heartbeat.interval.ms", "5000"),
-    count::<1>("consumer.session.timeout.ms", "45000"),
+    number::<0>(
+        "consumer.assignment.interval.ms",
+        "1000",
+        "Consumer protocol: minimum time between two target assignments. Unless it is set, it grows with the group up to this value.",
+    ),
+    number::<1>(
+        "consumer.heartbeat.interval.ms",
+        "5000",
+        "Consumer protocol: time between heartbeats. Unless it is set, it grows with the group from 1000 up to this value.",
+    ),
+    number::<1>(
+        "consumer.session.timeout.ms",
+        "45000",
+        "Consumer protocol: time without a heartbeat after which a member is removed, within the limits of the node for session timeouts.",
+    ),
     count::<0>("share.assignment.interval.ms", "1000"),
     count::<1>("share.delivery.count.limit", "5"),
     count::<1>("share.heartbeat.interval.ms", "5000"),

@@ -11,24 +11,20 @@ pub(crate) const FIELDS: &[&str] = &[
     "AddPartitionsToTxnRequest.transactions",
     "AddPartitionsToTxnResponse.error_code",
     "AddPartitionsToTxnResponse.results_by_transaction",
-    "OffsetCommitRequestTopic.topic_id",
-    "OffsetCommitResponseTopic.topic_id",
-    "OffsetFetchRequestTopics.topic_id",
-    "OffsetFetchResponseTopics.topic_id",
-    "FetchPartition.high_watermark",
-    "FetchPartition.replica_directory_id",
-    "FetchRequest.replica_state",
-    "FetchResponse.node_endpoints",
-    "FetchTopic.topic_id",
-    "FetchableTopicResponse.topic_id",
-    "ForgottenTopic.topic_id",
     "InitProducerIdRequest.enable_2_pc",
     "InitProducerIdRequest.keep_prepared_txn",
     "InitProducerIdResponse.ongoing_txn_producer_epoch",
     "InitProducerIdResponse.ongoing_txn_producer_id",
-    "MetadataResponse.error_code",
-    "TopicProduceData.topic_id",
-    "TopicProduceResponse.topic_id",
+];
+
+/// Fields of this codec from versions that the other implementation does not have.
+pub(crate) const OWN_FIELDS: [&str; 6] = [
+    "OffsetCommitRequestTopic.topic_id",
+    "OffsetCommitResponseTopic.topic_id",
+    "OffsetFetchRequestTopics.topic_id",
+    "OffsetFetchResponseTopics.topic_id",
+    "WritableTxnMarker.transaction_version",
+    "DescribeLogDirsResult.is_cordoned",
 ];
 
 /// Tagged fields that no version has: an empty one, and one whose number and size take two bytes.
@@ -68,6 +64,7 @@ pub(crate) fn request(request: RequestKind, version: i16) -> Bytes {
         ListTransactions ListConfigResources DescribeTopicPartitions
         SaslAuthenticate AlterClientQuotas AlterUserScramCredentials
         AddPartitionsToTxn AddOffsetsToTxn EndTxn WriteTxnMarkers TxnOffsetCommit
+        ConsumerGroupHeartbeat ConsumerGroupDescribe
     )
 }
 
@@ -87,5 +84,6 @@ pub(crate) fn response(response: ResponseKind, version: i16) -> Bytes {
         ListTransactions ListConfigResources DescribeTopicPartitions
         SaslAuthenticate AlterClientQuotas AlterUserScramCredentials
         AddPartitionsToTxn AddOffsetsToTxn EndTxn WriteTxnMarkers TxnOffsetCommit
+        ConsumerGroupHeartbeat ConsumerGroupDescribe
     )
 }

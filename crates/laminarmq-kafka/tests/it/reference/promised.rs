@@ -4,11 +4,11 @@
 use laminarmq_kafka::ApiKey::{self, *};
 
 /// Every API, with its first and its last version.
-pub(crate) const PROMISED: [(ApiKey, i16, i16); 56] = [
-    (Produce, 3, 12),
-    (Fetch, 4, 12),
+pub(crate) const PROMISED: [(ApiKey, i16, i16); 58] = [
+    (Produce, 3, 13),
+    (Fetch, 4, 18),
     (ListOffsets, 1, 10),
-    (Metadata, 0, 12),
+    (Metadata, 0, 13),
     (OffsetCommit, 2, 9),
     (OffsetFetch, 1, 9),
     (FindCoordinator, 0, 6),
@@ -31,7 +31,7 @@ pub(crate) const PROMISED: [(ApiKey, i16, i16); 56] = [
     (DeleteGroups, 0, 2),
     (IncrementalAlterConfigs, 0, 1),
     (OffsetDelete, 0, 0),
-    (UpdateFeatures, 0, 1),
+    (UpdateFeatures, 0, 2),
     (DescribeCluster, 0, 2),
     (SaslHandshake, 0, 1),
     (DescribeAcls, 1, 3),
@@ -61,10 +61,30 @@ pub(crate) const PROMISED: [(ApiKey, i16, i16); 56] = [
     (EndTxn, 0, 5),
     (WriteTxnMarkers, 1, 1),
     (TxnOffsetCommit, 0, 5),
+    (ConsumerGroupHeartbeat, 0, 1),
+    (ConsumerGroupDescribe, 0, 1),
 ];
 
 /// Total number of versions.
-pub(crate) const VERSIONS: usize = 232;
+pub(crate) const VERSIONS: usize = 245;
+
+/// APIs with one more version, which the other implementation does not have. The tests `newer_versions_*` check it.
+pub(crate) const NEWER: [ApiKey; 5] = [
+    ListOffsets,
+    OffsetCommit,
+    OffsetFetch,
+    WriteTxnMarkers,
+    DescribeLogDirs,
+];
+
+/// The last version that both implementations have.
+pub(crate) fn last_version(key: ApiKey) -> i16 {
+    PROMISED
+        .iter()
+        .find(|it| it.0 == key)
+        .expect("it is promised")
+        .2
+}
 
 /// Each API in each version.
 pub(crate) fn every_version() -> impl Iterator<Item = (ApiKey, i16)> {

@@ -79,7 +79,10 @@ impl Tree {
     pub(crate) fn assert_in(&self, theirs: &Self, later: &[&str], context: &str) {
         match (self, theirs) {
             (Self::Struct(name, ours), Self::Struct(_, theirs)) => {
-                for (field, value) in ours {
+                let is_shared = |(field, _): &&(String, Self)| {
+                    !super::later::OWN_FIELDS.contains(&format!("{name}.{field}").as_str())
+                };
+                for (field, value) in ours.iter().filter(is_shared) {
                     let Some((_, their_value)) = theirs.iter().find(|(f, _)| f == field) else {
                         panic!("{name}.{field} is unknown to them: {context}");
                     };

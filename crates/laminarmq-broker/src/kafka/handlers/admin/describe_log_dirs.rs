@@ -66,6 +66,7 @@ pub(in crate::kafka) async fn handle(
         topics: topics.collect(),
         total_bytes,
         usable_bytes,
+        is_cordoned: false,
     };
     DescribeLogDirsResponse {
         results: vec![result],

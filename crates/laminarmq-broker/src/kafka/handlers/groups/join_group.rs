@@ -1,6 +1,6 @@
 //! JoinGroup: responds once all members have joined.
 
-use super::{ask_patiently, group_code, member, mismatch, permit};
+use super::{ask_patiently, client_host, group_code, member, mismatch, permit};
 use crate::kafka::handlers::Peer;
 use crate::services::RequestContext;
 use crate::services::security::access::op;
@@ -45,10 +45,7 @@ pub(in crate::kafka) async fn handle(
     let join = Join {
         member: member(request.member_id, request.group_instance_id),
         client_id: context.client_id.to_owned(),
-        client_host: context
-            .caller
-            .address()
-            .map_or_else(String::new, |it| format!("/{}", it.ip())),
+        client_host: client_host(context),
         session_timeout_ms: request.session_timeout_ms,
         rebalance_timeout_ms: request.rebalance_timeout_ms,
         protocol_type: request.protocol_type,

@@ -5,9 +5,6 @@ use crate::services::{RequestContext, groups};
 use laminarmq_core::groups::GroupSummary;
 use laminarmq_kafka::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 
-/// The only supported group type, by its name in the protocol.
-const CLASSIC: &str = "classic";
-
 pub(in crate::kafka) async fn handle(
     context: RequestContext<'_>,
     request: &ListGroupsRequest,
@@ -27,13 +24,13 @@ pub(in crate::kafka) async fn handle(
     };
     let wanted = |group: &GroupSummary| {
         passes(&request.states_filter, group.state.as_str())
-            && passes(&request.types_filter, CLASSIC)
+            && passes(&request.types_filter, group.group_type.as_str())
     };
     let listed = |group: GroupSummary| ListedGroup {
         group_id: group.group,
         protocol_type: group.protocol_type,
         group_state: group.state.as_str().to_owned(),
-        group_type: CLASSIC.to_owned(),
+        group_type: group.group_type.as_str().to_owned(),
     };
     ListGroupsResponse {
         groups: groups.into_iter().filter(wanted).map(listed).collect(),

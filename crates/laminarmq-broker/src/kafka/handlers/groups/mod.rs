@@ -1,5 +1,7 @@
 //! Consumer groups and their offsets, one file per API.
 
+pub(super) mod consumer_group_describe;
+pub(super) mod consumer_group_heartbeat;
 pub(super) mod delete_groups;
 pub(super) mod describe_groups;
 pub(super) mod heartbeat;
@@ -18,8 +20,8 @@ use crate::services::RequestContext;
 use crate::services::groups::{self, OffsetError, mismatch};
 use crate::services::security::access::{Group, Permit, op};
 use laminarmq_core::access::Op;
-use laminarmq_core::groups::{Answer, GroupError, MemberRef, Request};
-use laminarmq_kafka::ErrorCode;
+use laminarmq_core::groups::{Answer, GroupError, MemberRef, Partitions, Request};
+use laminarmq_kafka::{ErrorCode, Uuid};
 
 /// Sends a request that depends on other members and may take long. Ends early if the client disconnects or
 /// the broker shuts down.
@@ -54,6 +56,23 @@ fn code<T>(result: &Result<T, GroupError>) -> ErrorCode {
 
 fn offset_result(result: &Result<(), OffsetError>) -> ErrorCode {
     result.as_ref().err().map_or(ErrorCode::NONE, offset_code)
+}
+
+/// The address of the client, in Kafka's form.
+fn client_host(context: RequestContext<'_>) -> String {
+    context
+        .caller
+        .address()
+        .map_or_else(String::new, |it| format!("/{}", it.ip()))
+}
+
+/// Partition numbers by topic.
+fn by_topic(partitions: &Partitions) -> Vec<(Uuid, Vec<i32>)> {
+    let keys = Vec::from_iter(partitions);
+    let topics = keys.chunk_by(|a, b| a.topic == b.topic);
+    topics
+        .map(|keys| (keys[0].topic, keys.iter().map(|it| it.partition).collect()))
+        .collect()
 }
 
 fn member(id: String, instance: Option<String>) -> MemberRef {

@@ -3,13 +3,13 @@
 //! clients rely on it.
 
 use super::{group_code, permit};
-use crate::services::RequestContext;
 use crate::services::groups::{FetchedOffsets, Partitions, Stability, fetch_offsets};
 use crate::services::security::access::op;
+use crate::services::{RequestContext, TopicRef};
 use laminarmq_core::groups::CommittedOffset;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse, OffsetFetchResponseGroup,
     OffsetFetchResponsePartition, OffsetFetchResponsePartitions, OffsetFetchResponseTopic,
     OffsetFetchResponseTopics,
 };
@@ -42,13 +42,7 @@ pub(in crate::kafka) async fn handle(
     }
     let mut groups = Vec::with_capacity(request.groups.len());
     for group in request.groups {
-        let wanted = group.topics.map(|topics| {
-            let topics = topics.into_iter();
-            topics
-                .map(|topic| (topic.name, topic.partition_indexes))
-                .collect()
-        });
-        groups.push(of_several(context, group.group_id, wanted, stability).await);
+        groups.push(of_several(context, group, stability).await);
     }
     OffsetFetchResponse {
         groups,
@@ -127,31 +121,63 @@ async fn one(
 
 async fn of_several(
     context: RequestContext<'_>,
-    group: String,
-    wanted: Wanted,
+    group: OffsetFetchRequestGroup,
     stability: Stability,
 ) -> OffsetFetchResponseGroup {
-    let (error_code, found) = match fetch(context, group.clone(), wanted, stability).await {
-        Ok(found) => (ErrorCode::NONE, found),
-        Err(code) => (code, Vec::new()),
-    };
-    let topic = |(name, partitions): Listed| {
-        let partition = |(partition_index, found, error_code): (i32, CommittedOffset, _)| {
-            OffsetFetchResponsePartitions {
-                partition_index,
-                committed_offset: found.offset,
-                committed_leader_epoch: found.leader_epoch,
-                metadata: Some(found.metadata.unwrap_or_default()),
-                error_code,
+    let (image, mut unknown) = (context.node.image(), Vec::new());
+    let wanted = group.topics.map(|topics| {
+        let named = topics.into_iter().filter_map(|it| {
+            match TopicRef::new(it.name, it.topic_id).name_in(&image) {
+                Some(name) => Some((name.to_owned(), it.partition_indexes)),
+                None => {
+                    unknown.push((it.topic_id, it.partition_indexes));
+                    None
+                }
             }
-        };
-        let partitions = partitions.into_iter().map(partition).collect();
-        OffsetFetchResponseTopics { name, partitions }
+        });
+        named.collect()
+    });
+    let group_id = group.group_id;
+    let found = match fetch(context, group_id.clone(), wanted, stability).await {
+        Ok(found) => found,
+        Err(error_code) => {
+            return OffsetFetchResponseGroup {
+                group_id,
+                topics: Vec::new(),
+                error_code,
+            };
+        }
     };
+    let partition = |(partition_index, found, error_code): (i32, CommittedOffset, _)| {
+        OffsetFetchResponsePartitions {
+            partition_index,
+            committed_offset: found.offset,
+            committed_leader_epoch: found.leader_epoch,
+            metadata: Some(found.metadata.unwrap_or_default()),
+            error_code,
+        }
+    };
+    let found = found
+        .into_iter()
+        .map(|(name, partitions)| OffsetFetchResponseTopics {
+            topic_id: image.topic(&name).map(|it| it.topic.id).unwrap_or_default(),
+            name,
+            partitions: partitions.into_iter().map(partition).collect(),
+        });
+    let unknown = unknown
+        .into_iter()
+        .map(|(topic_id, numbers)| OffsetFetchResponseTopics {
+            name: String::new(),
+            topic_id,
+            partitions: numbers
+                .into_iter()
+                .map(|it| partition((it, NEVER_COMMITTED, ErrorCode::UNKNOWN_TOPIC_ID)))
+                .collect(),
+        });
     OffsetFetchResponseGroup {
-        group_id: group,
-        topics: found.into_iter().map(topic).collect(),
-        error_code,
+        group_id,
+        topics: found.chain(unknown).collect(),
+        error_code: ErrorCode::NONE,
     }
 }
 

@@ -60,7 +60,7 @@ pub(in crate::kafka) async fn handle(
             .collect(),
         retention_ms: None,
     };
-    let results = commit_offsets(context, permit, commit, Some(join))
+    let results = commit_offsets(context, &context.node.image(), permit, commit, Some(join))
         .await
         .into_iter();
     response(results.map(|(name, all)| {

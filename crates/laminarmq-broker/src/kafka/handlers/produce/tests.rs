@@ -13,7 +13,7 @@ fn started(wait: Duration, results: Vec<Pending>) -> Started {
     };
     let partitions = (0..).zip(results).map(partition).collect();
     let topics = vec![StartedTopic {
-        name: "t".to_owned(),
+        topic: TopicRef::Name("t".to_owned()),
         partitions,
     }];
     Started {

@@ -1,8 +1,8 @@
 //! The requests of administrators: DescribeTransactions, ListTransactions, and WriteTxnMarkers for aborts.
 
 use crate::kafka::handlers::error_codes::{Fencing, denied, shard_error_code, transaction_code};
-use crate::limits::TRANSACTION_PATTERN_BYTES_MAX;
 use crate::services::RequestContext;
+use crate::services::patterns::{Alphabet, whole_name};
 use crate::services::security::access::{Cluster, Topic, TransactionalId, op};
 use crate::services::transactions::admin;
 use laminarmq_core::participant::{Participant, Producer};
@@ -17,7 +17,7 @@ use laminarmq_kafka::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
     ListTransactionsResponse, WriteTxnMarkersRequest, WriteTxnMarkersResponse, list_transactions,
 };
-use regex::{Regex, RegexBuilder};
+
 use std::collections::BTreeSet;
 
 /// The states of transactions, by their names in the protocol.
@@ -124,7 +124,9 @@ fn filter(
 ) -> Result<impl Fn(&Description) -> bool + Send + 'static, ErrorCode> {
     let pattern = request.transactional_id_pattern.filter(|it| !it.is_empty());
     let pattern = pattern
-        .map(|it| whole_text(&it).ok_or(ErrorCode::INVALID_REGULAR_EXPRESSION))
+        .map(|it| {
+            whole_name(&it, Alphabet::Unicode).map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)
+        })
         .transpose()?;
     let states = BTreeSet::from_iter(request.state_filters);
     let producers = BTreeSet::from_iter(request.producer_id_filters);
@@ -138,21 +140,8 @@ fn filter(
                     .is_some_and(|at| now_ms.saturating_sub(at) > duration_ms))
             && pattern
                 .as_ref()
-                .is_none_or(|pattern| pattern.is_match(&it.transactional_id))
+                .is_none_or(|pattern| pattern.is_match(it.transactional_id.as_bytes()))
     })
-}
-
-/// Compiles a pattern that must match a whole id. `None`: it is invalid or too large.
-fn whole_text(pattern: &str) -> Option<Regex> {
-    let compile = |text: &str| {
-        RegexBuilder::new(text)
-            .size_limit(TRANSACTION_PATTERN_BYTES_MAX)
-            .build()
-            .ok()
-    };
-    // It must be valid by itself, or it could close the group around it.
-    (pattern.len() <= TRANSACTION_PATTERN_BYTES_MAX).then(|| compile(pattern))??;
-    compile(&format!("^(?:{pattern})$"))
 }
 
 pub(in crate::kafka) async fn write_markers(

@@ -35,6 +35,7 @@ impl Trio {
                     committed_offset: offset,
                     ..OffsetCommitRequestPartition::default()
                 }],
+                ..OffsetCommitRequestTopic::default()
             }],
             ..OffsetCommitRequest::default()
         };

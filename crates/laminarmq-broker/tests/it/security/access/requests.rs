@@ -6,14 +6,23 @@ use crate::common::{Client, fetch_request};
 use bytes::Bytes;
 use laminarmq_core::metadata::{Operation, ResourceType};
 use laminarmq_kafka::messages::*;
-use laminarmq_kafka::{ApiKey, ErrorCode, supported_apis};
+use laminarmq_kafka::{ApiKey, ApiRange, ErrorCode, supported_apis};
 
 fn versions() -> impl Iterator<Item = (ApiKey, i16)> {
     supported_apis().iter().flat_map(|it| {
-        let last = (it.max > it.min_served).then_some(it.max);
+        let last = Some(last_with_names(it)).filter(|last| *last > it.min_served);
         let ends = [it.min_served].into_iter().chain(last);
         ends.map(|version| (it.api, version))
     })
+}
+
+/// The module `topic_ids` has the later versions.
+fn last_with_names(range: &ApiRange) -> i16 {
+    match range.api {
+        ApiKey::Produce | ApiKey::Fetch => 12,
+        ApiKey::OffsetCommit | ApiKey::OffsetFetch => 9,
+        _ => range.max,
+    }
 }
 
 fn is_sasl(api: ApiKey) -> bool {

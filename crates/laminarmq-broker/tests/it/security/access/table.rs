@@ -2,6 +2,7 @@
 
 use super::{Right, commit_request, metadata_request, new};
 use crate::common::{batch, create_request, fetch_request, offsets_request, produce_request};
+use crate::consumer_groups::joining;
 use bytes::Bytes;
 use laminarmq_core::metadata::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
@@ -140,6 +141,8 @@ table! {
     OffsetDelete: delete_offset(name) => [(Delete, Group), (Read, Topic)];
     DescribeGroups: new!(DescribeGroupsRequest { groups: [name.to_owned()] }) => [(Describe, Group)];
     ListGroups: ListGroupsRequest::default() => [(Describe, Group)] else Without::Hidden;
+    ConsumerGroupHeartbeat: ConsumerGroupHeartbeatRequest { member_epoch: 1, ..joining(name, &[name], None) } => [(Read, Group), (Describe, Topic)];
+    ConsumerGroupDescribe: new!(ConsumerGroupDescribeRequest { group_ids: [name.to_owned()] }) => [(Describe, Group)];
     DeleteGroups: new!(DeleteGroupsRequest { groups_names: [name.to_owned()] }) => [(Delete, Group)];
 
     AddPartitionsToTxn: new!(AddPartitionsToTxnRequest {

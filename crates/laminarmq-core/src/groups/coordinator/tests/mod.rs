@@ -2,9 +2,11 @@
 
 mod checkpoints;
 mod commits;
+mod consumers;
 mod interleaving;
 mod joining;
 mod lifetimes;
+mod migrating;
 mod random;
 mod space;
 mod statics;

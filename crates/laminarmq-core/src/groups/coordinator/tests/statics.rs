@@ -1,6 +1,9 @@
 //! Static members: those with a `group.instance.id`.
 
+use super::consumers::partitions;
 use super::*;
+use crate::groups::subscription::encode_assignment;
+use crate::groups::test_catalog::TestCatalog;
 
 fn join_as(instance: &str) -> Join {
     Join {
@@ -285,4 +288,35 @@ fn static_members_leave_by_instance_id() {
     );
     assert_eq!(bench.leave("g", &[named(&a, "a")]), [Ok(())]);
     assert_eq!(bench.state("g"), GroupStateName::Empty);
+}
+
+#[test]
+fn a_static_member_that_restarts_before_it_has_passed_on_a_partition_starts_the_rebalance() {
+    for (kept, rebalances) in [(&[0, 1][..], 0), (&[0], 1)] {
+        let encode =
+            |numbers| encode_assignment(partitions(numbers).iter(), &TestCatalog::of(&[("t", 4)]));
+        let (mut bench, mut join) = (Bench::new(), join_as("a"));
+        let owned = encode(&[0, 1]);
+        join.protocols[0].1 = [&of_topics(&["t"], b""), &owned[2..owned.len() - 4]]
+            .concat()
+            .into();
+        let reply = bench.join("g", join);
+        bench.pass(2 * DELAY);
+        let Joined {
+            generation,
+            member_id,
+            ..
+        } = bench.joined(reply);
+        bench.ask(
+            "g",
+            Request::Sync(Sync {
+                generation,
+                member: member(&member_id),
+                assignments: vec![(member_id, encode(kept))],
+                ..Sync::default()
+            }),
+        );
+        let reply = bench.join("g", join_as("a"));
+        assert_eq!(bench.joined(reply).generation, generation + rebalances);
+    }
 }
