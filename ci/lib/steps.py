@@ -37,6 +37,8 @@ fuzz/run --same 60000
 # The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
 LONG_TESTS = "LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::"
 
+GROUP_STRESS = "KAFKA_CLASSPATH=$(ci/ecosystem/run --classpath) ci/test --workspace --test it -- --ignored --test-threads 1 group_stress::"
+
 FROM_BAB95BA = """
 old=$(ci/drills/build-release bab95ba)
 OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade journal
@@ -60,6 +62,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario disks --seed {first_seed} --seeds {seeds // 2}
 {run} --scenario journal --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario transactions --seed {first_seed} --seeds {seeds // 2} --require-all
+{run} --scenario groups --seed {first_seed} --seeds {seeds // 4} --require-all
 {run} --scale {nodes}
 """
 
@@ -100,6 +103,7 @@ LONG = [
     computes("release-bab95ba", "ci/drills/build-release bab95ba"),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
     waits("exactly-once", "ci/ecosystem/run exactly-once", "tools", "ecosystem", weight=2),
+    waits("group-stress", GROUP_STRESS, "tools", "ecosystem", weight=2),
     waits("security-long", "ci/security/run flood rotation adoption kafka applications", "tools", "ecosystem", weight=2),
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
     waits("disk-drill-long", DISK_DRILL + "all", "tools", "test-programs"),

@@ -1,4 +1,5 @@
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -14,6 +15,7 @@ import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.RemoveMembersFromConsumerGroupOptions;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.common.GroupState;
 import org.apache.kafka.common.GroupType;
 import org.apache.kafka.common.TopicPartition;
@@ -58,6 +60,7 @@ final class GroupCalls {
             admin.removeMembersFromConsumerGroup("busy", new RemoveMembersFromConsumerGroupOptions()).all().get());
         call("deleteConsumerGroups", () -> admin.deleteConsumerGroups(List.of("idle")).all().get());
         call("deleteConsumerGroups unknown", () -> admin.deleteConsumerGroups(List.of("missing")).all().get());
+        consumerProtocol();
         otherTypes();
     }
 
@@ -102,6 +105,64 @@ final class GroupCalls {
             new RemoveMembersFromConsumerGroupOptions(List.of(new MemberToRemove("one")))).all().get());
         call("removeMembersFromConsumerGroup of an unknown group", () -> admin.removeMembersFromConsumerGroup("missing",
             new RemoveMembersFromConsumerGroupOptions(List.of(new MemberToRemove("one")))).all().get());
+    }
+
+    private Consumer<String, String> member(Map<String, String> more) {
+        Map<String, String> settings = new HashMap<>(Map.of("group.id", "modern", "group.protocol", "consumer"));
+        settings.putAll(more);
+        return clients.consumer(settings);
+    }
+
+    private static List<String> assignment(Consumer<String, String> consumer) {
+        long deadline = System.nanoTime() + Duration.ofSeconds(30).toNanos();
+        while (consumer.assignment().isEmpty() && System.nanoTime() < deadline) {
+            consumer.poll(Duration.ofMillis(100));
+        }
+        return consumer.assignment().stream().map(String::valueOf).sorted().toList();
+    }
+
+    private void joins(String name, Map<String, String> settings, String pattern) {
+        call("consumer protocol: " + name, () -> {
+            try (Consumer<String, String> consumer = member(settings)) {
+                consumer.subscribe(new SubscriptionPattern(pattern));
+                return assignment(consumer);
+            }
+        });
+    }
+
+    /** Member ids are random, and the epochs depend on when a broker resolves patterns. */
+    private List<?> description() throws Exception {
+        var group = admin.describeConsumerGroups(List.of("modern")).all().get().get("modern");
+        var members = group.members().stream().map(it -> List.of(it.groupInstanceId(), it.upgraded(),
+            it.assignment().topicPartitions().size(), it.targetAssignment().map(target -> target.topicPartitions().size())));
+        return List.of(group.type(), group.groupState(), group.partitionAssignor(), members.map(String::valueOf).toList());
+    }
+
+    private void consumerProtocol() {
+        joins("a pattern", Map.of(), "gro.ped");
+        joins("an invalid pattern", Map.of(), "gro(");
+        joins("an unknown assignor", Map.of("group.remote.assignor", "sticky"), "grouped");
+        try (Consumer<String, String> consumer = member(Map.of("group.instance.id", "one", "group.remote.assignor", "range"))) {
+            consumer.subscribe(List.of("grouped"));
+            call("consumer protocol: a static member", () -> assignment(consumer));
+            joins("a second member with its instance id", Map.of("group.instance.id", "one"), "grouped");
+            call("consumer protocol: commitSync", () -> {
+                consumer.commitSync(OFFSETS);
+                return admin.listConsumerGroupOffsets("modern").all().get();
+            });
+            call("consumer protocol: describeConsumerGroups", this::description);
+            call("consumer protocol: describeClassicGroups", () -> admin.describeClassicGroups(List.of("modern")).all().get().size());
+            call("consumer protocol: listGroups", () ->
+                admin.listGroups(new ListGroupsOptions().withTypes(Set.of(GroupType.CONSUMER))).all().get());
+            call("consumer protocol: deleteConsumerGroups with members", () -> admin.deleteConsumerGroups(List.of("modern")).all().get());
+            call("consumer protocol: alterConsumerGroupOffsets", () -> admin.alterConsumerGroupOffsets("modern", OFFSETS).all().get());
+            call("consumer protocol: deleteConsumerGroupOffsets", () ->
+                admin.deleteConsumerGroupOffsets("modern", Set.of(PARTITION)).all().get());
+        }
+        call("consumer protocol: removeMembersFromConsumerGroup", () -> admin.removeMembersFromConsumerGroup("modern",
+            new RemoveMembersFromConsumerGroupOptions(List.of(new MemberToRemove("one")))).all().get());
+        call("consumer protocol: describeConsumerGroups without members", () -> description().subList(0, 2));
+        call("consumer protocol: deleteConsumerGroups", () -> admin.deleteConsumerGroups(List.of("modern")).all().get());
     }
 
     private void otherTypes() {

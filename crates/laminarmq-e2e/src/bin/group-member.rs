@@ -3,6 +3,8 @@
 //!
 //!     group-member ADDRESS TOPIC GROUP STRATEGY JOURNAL
 //!
+//! The strategy is a list of classic assignors, or `consumer` for the consumer protocol.
+//!
 //! It writes the offset of a record to its journal before it commits an offset after it, and leaves the group
 //! at the end of its standard input. `laminarmq_e2e::group_journal` describes the journal.
 
@@ -72,15 +74,20 @@ fn run(arguments: &[String]) -> Result<(), Box<dyn std::error::Error>> {
     let context = Context {
         journal: Arc::clone(&journal),
     };
-    let consumer: BaseConsumer<Context> = ClientConfig::new()
+    let mut config = ClientConfig::new();
+    match strategy.as_str() {
+        "consumer" => config.set("group.protocol", strategy),
+        classic => config
+            .set("partition.assignment.strategy", classic)
+            .set("session.timeout.ms", "6000")
+            .set("heartbeat.interval.ms", "500"),
+    };
+    let consumer: BaseConsumer<Context> = config
         .set("bootstrap.servers", addr)
         .set("group.id", group)
-        .set("partition.assignment.strategy", strategy)
         .set("enable.auto.commit", "false")
         .set("enable.auto.offset.store", "false")
         .set("auto.offset.reset", "earliest")
-        .set("session.timeout.ms", "6000")
-        .set("heartbeat.interval.ms", "500")
         .set("reconnect.backoff.max.ms", "500")
         .set("fetch.wait.max.ms", "100")
         .create_with_context(context)?;

@@ -15,13 +15,18 @@ use laminarmq_e2e::librdkafka::{self, Partitions, Rec};
 use laminarmq_e2e::{is_long, seed};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_groups::DescribedGroup;
+use laminarmq_kafka::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use laminarmq_kafka::messages::offset_fetch::OffsetFetchRequestGroup;
-use laminarmq_kafka::messages::{DescribeGroupsRequest, OffsetFetchRequest};
+use laminarmq_kafka::messages::{
+    DescribeGroupsRequest, IncrementalAlterConfigsRequest, OffsetFetchRequest,
+};
 use laminarmq_testkit::{
     BrokerProcess, Client, Deadline, Stopwatch, TestDir, eventually, pause, run,
 };
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+
+use self::Kind::{Java, Rust};
 
 const TOPIC: &str = "shared";
 const GROUP: &str = "stress";
@@ -36,22 +41,117 @@ const SETTLE_SECONDS: u64 = 120;
 
 #[test]
 fn eager_members_read_everything() {
-    stress("range,roundrobin");
+    stress(&[Rust("range,roundrobin")]);
 }
 
 #[test]
+#[ignore = "ci/all runs it"]
 fn cooperative_members_read_everything() {
-    stress("cooperative-sticky");
+    stress(&[Rust("cooperative-sticky")]);
 }
 
-fn stress(strategy: &str) {
+#[test]
+fn members_of_both_protocols_read_everything() {
+    stress(&[
+        Rust("consumer"),
+        Rust("consumer"),
+        Rust("cooperative-sticky"),
+    ]);
+}
+
+#[test]
+#[ignore = "ci/all runs it"]
+fn members_of_the_consumer_protocol_read_everything() {
+    stress(&[Rust("consumer")]);
+}
+
+#[test]
+#[ignore = "needs Java and KAFKA_CLASSPATH; ci/all runs it"]
+fn java_members_of_the_consumer_protocol_read_everything() {
+    stress(&[Java("consumer")]);
+}
+
+#[test]
+#[ignore = "needs Java and KAFKA_CLASSPATH; ci/all runs it"]
+fn java_and_librdkafka_members_of_both_protocols_read_everything() {
+    stress(&[
+        Java("consumer"),
+        Java("range"),
+        Rust("consumer"),
+        Rust("range"),
+    ]);
+}
+
+/// The client of a member, with its classic assignors or `consumer`.
+#[derive(Debug, Clone, Copy)]
+enum Kind {
+    Rust(&'static str),
+    Java(&'static str),
+}
+
+impl Kind {
+    fn command(self, addr: SocketAddr) -> Command {
+        let (mut command, strategy) = match self {
+            Rust(strategy) => (Command::new(env!("CARGO_BIN_EXE_group-member")), strategy),
+            Java(strategy) => {
+                let mut java = Command::new("java");
+                java.args([
+                    "-Xmx128m",
+                    "-XX:+UseSerialGC",
+                    "-XX:TieredStopAtLevel=1",
+                    "-cp",
+                ])
+                .arg(
+                    std::env::var("KAFKA_CLASSPATH")
+                        .expect("the output of `ci/ecosystem/run --classpath`"),
+                )
+                .arg(concat!(
+                    env!("CARGO_MANIFEST_DIR"),
+                    "/tests/it/GroupMember.java"
+                ));
+                (java, strategy)
+            }
+        };
+        command.args([&addr.to_string(), TOPIC, GROUP, strategy]);
+        command
+    }
+}
+
+/// Members of the consumer protocol cannot choose their session timeout.
+fn shorten_sessions(addr: SocketAddr) {
+    let config = AlterableConfig {
+        name: "consumer.session.timeout.ms".to_owned(),
+        value: Some("6000".to_owned()),
+        ..Default::default()
+    };
+    let group = AlterConfigsResource {
+        resource_type: 32,
+        resource_name: GROUP.to_owned(),
+        configs: vec![config],
+    };
+    let response = connect(addr).call(
+        1,
+        &IncrementalAlterConfigsRequest {
+            resources: vec![group],
+            ..Default::default()
+        },
+    );
+    assert_eq!(
+        response.expect("a response").responses[0].error_code,
+        ErrorCode::NONE
+    );
+}
+
+/// New members are of these kinds in turn.
+fn stress(kinds: &'static [Kind]) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed());
     let dir = TestDir::new("group-stress");
     let mut broker = BrokerProcess::start(&dir.join("data"));
     let addr = broker.addr();
     connect(addr).create_topic(TOPIC, PARTITIONS, &[("flush", "os")]);
+    shorten_sessions(addr);
     let watch = Watch::start(addr);
-    let mut group = Members::new(addr, strategy, &dir);
+    let mut group = Members::new(addr, kinds, &dir);
     let mut sent = 0;
 
     let chaos = if is_long() { CHAOS_LONG } else { CHAOS };
@@ -76,6 +176,9 @@ fn stress(strategy: &str) {
         group.thaw(clock.elapsed());
         pause(Duration::from_millis(rng.random_range(100..1_000)));
     }
+    // Every run loses its coordinator at least once.
+    broker.kill9();
+    broker.restart();
     group.thaw(Duration::MAX);
     if group.running.is_empty() {
         group.join();
@@ -87,14 +190,7 @@ fn stress(strategy: &str) {
     // No more changes: the assignment becomes complete and disjoint, and all records are read.
     let settle = Deadline::seconds(SETTLE_SECONDS);
     eventually("a complete and disjoint assignment", settle, || {
-        let group = describe(addr)?;
-        let mut assigned: Vec<i32> = Vec::new();
-        for member in &group.members {
-            assigned.extend(partitions_of(&member.member_assignment)?);
-        }
-        assigned.sort_unstable();
-        let complete = assigned == (0..PARTITIONS).collect::<Vec<_>>();
-        (group.group_state == "Stable" && group.members.len() == members && complete).then_some(())
+        is_settled(addr, members)
     });
     let settle = Deadline::seconds(SETTLE_SECONDS);
     eventually("the end offsets are committed", settle, || {
@@ -108,7 +204,7 @@ fn stress(strategy: &str) {
     let ends = vec![sent; usize::try_from(PARTITIONS).expect("64")];
     let readings = judge_readings(&events, &ends).unwrap_or_else(|broken| panic!("{broken}"));
     println!(
-        "{strategy}: {changes:?}; {} members over time, {members} at the end; {sent} records in each \
+        "{kinds:?}: {changes:?}; {} members over time, {members} at the end; {sent} records in each \
          of {PARTITIONS} partitions, {readings} readings",
         journals.len()
     );
@@ -117,6 +213,18 @@ fn stress(strategy: &str) {
         happened("join") && happened("kill") && happened("freeze"),
         "{changes:?}"
     );
+}
+
+/// `Some` if the group is stable with that many members, and each partition has one owner.
+fn is_settled(addr: SocketAddr, members: usize) -> Option<()> {
+    let group = describe(addr)?;
+    let mut assigned: Vec<i32> = Vec::new();
+    for member in &group.members {
+        assigned.extend(partitions_of(&member.member_assignment)?);
+    }
+    assigned.sort_unstable();
+    let complete = assigned == (0..PARTITIONS).collect::<Vec<_>>();
+    (group.group_state == "Stable" && group.members.len() == members && complete).then_some(())
 }
 
 fn connect(addr: SocketAddr) -> Client {
@@ -240,7 +348,7 @@ impl Watch {
 /// The member processes, and the journals of all members so far.
 struct Members {
     addr: SocketAddr,
-    strategy: String,
+    kinds: &'static [Kind],
     dir: PathBuf,
     running: Vec<Member>,
     journals: Vec<PathBuf>,
@@ -256,10 +364,10 @@ struct Member {
 }
 
 impl Members {
-    fn new(addr: SocketAddr, strategy: &str, dir: &TestDir) -> Self {
+    fn new(addr: SocketAddr, kinds: &'static [Kind], dir: &TestDir) -> Self {
         Self {
             addr,
-            strategy: strategy.to_owned(),
+            kinds,
             dir: dir.join("members"),
             running: Vec::new(),
             journals: Vec::new(),
@@ -272,8 +380,8 @@ impl Members {
         }
         std::fs::create_dir_all(&self.dir).expect("a directory");
         let journal = self.dir.join(self.journals.len().to_string());
-        let mut process = Command::new(env!("CARGO_BIN_EXE_group-member"))
-            .args([&self.addr.to_string(), TOPIC, GROUP, &self.strategy])
+        let mut process = self.kinds[self.journals.len() % self.kinds.len()]
+            .command(self.addr)
             .arg(&journal)
             .stdin(Stdio::piped())
             .spawn()

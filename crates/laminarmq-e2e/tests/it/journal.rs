@@ -46,6 +46,7 @@ fn send(node: SocketAddr, topic: &str, key: &str, large: i32, acks: i16) -> Reco
     let topic_data = vec![TopicProduceData {
         name: topic.to_owned(),
         partition_data: (0..PARTITIONS).map(data).collect(),
+        ..TopicProduceData::default()
     }];
     let request = ProduceRequest {
         acks,

@@ -183,6 +183,7 @@ fn read_while(addr: SocketAddr, topic: &str, is_writing: impl Fn() -> bool) {
         topics: vec![FetchTopic {
             topic: topic.to_owned(),
             partitions: (0..WRITERS).map(partition).collect(),
+            ..FetchTopic::default()
         }],
         ..FetchRequest::default()
     };

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 use laminarmq_kafka::AnyRequest;
+use laminarmq_kafka::Uuid;
+use laminarmq_kafka::messages::consumer_group_heartbeat::TopicPartitions;
 use laminarmq_kafka::messages::find_coordinator::{KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION};
 use laminarmq_kafka::messages::join_group::JoinGroupRequestProtocol;
 use laminarmq_kafka::messages::leave_group::MemberIdentity;
@@ -15,6 +17,7 @@ use laminarmq_kafka::messages::offset_fetch::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 use laminarmq_kafka::messages::sync_group::SyncGroupRequestAssignment;
+use laminarmq_kafka::messages::{ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest};
 use laminarmq_kafka::messages::{
     DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, HeartbeatRequest,
     JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest,
@@ -64,6 +67,7 @@ pub(super) fn offset_commit(version: i16, topic: &str) -> Vec<AnyRequest> {
     let topics = |name: &str| OffsetCommitRequestTopic {
         name: name.to_owned(),
         partitions: vec![partition(0, Some("read so far")), partition(1, None)],
+        ..OffsetCommitRequestTopic::default()
     };
     let simple = OffsetCommitRequest {
         group_id: GROUP.to_owned(),
@@ -95,6 +99,7 @@ pub(super) fn offset_fetch(version: i16, topic: &str) -> Vec<AnyRequest> {
                 let topics = names.map(|name| OffsetFetchRequestTopics {
                     name: name.to_owned(),
                     partition_indexes: vec![0, 1, 7],
+                    ..OffsetFetchRequestTopics::default()
                 });
                 topics.to_vec()
             }),
@@ -272,6 +277,40 @@ pub(super) fn list_groups(version: i16) -> Vec<AnyRequest> {
         });
     }
     requests.into_iter().map(Into::into).collect()
+}
+
+/// Of a member that is not in the group, so that nothing joins.
+pub(super) fn consumer_group_heartbeat(version: i16, topic: &str) -> Vec<AnyRequest> {
+    let plain = ConsumerGroupHeartbeatRequest {
+        group_id: ABSENT.to_owned(),
+        member_id: ABSENT.to_owned(),
+        member_epoch: 1,
+        ..Default::default()
+    };
+    let full = ConsumerGroupHeartbeatRequest {
+        instance_id: Some("instance".to_owned()),
+        rack_id: Some("rack".to_owned()),
+        rebalance_timeout_ms: 1000,
+        subscribed_topic_names: Some(vec![topic.to_owned()]),
+        subscribed_topic_regex: (version >= 1).then(|| "a.*(b|c)".to_owned()),
+        server_assignor: Some("range".to_owned()),
+        topic_partitions: Some(vec![TopicPartitions {
+            topic_id: Uuid([1; 16]),
+            partitions: vec![0, 1],
+        }]),
+        ..plain.clone()
+    };
+    vec![plain.into(), full.into()]
+}
+
+pub(super) fn consumer_group_describe() -> Vec<AnyRequest> {
+    vec![
+        ConsumerGroupDescribeRequest {
+            group_ids: vec![ABSENT.to_owned()],
+            include_authorized_operations: true,
+        }
+        .into(),
+    ]
 }
 
 pub(super) fn delete_groups() -> Vec<AnyRequest> {

@@ -52,6 +52,8 @@ pub fn valid_requests(api: ApiKey, version: i16, topic: &str) -> Vec<Bytes> {
         ApiKey::DescribeGroups => groups::describe_groups(version),
         ApiKey::ListGroups => groups::list_groups(version),
         ApiKey::DeleteGroups => groups::delete_groups(),
+        ApiKey::ConsumerGroupHeartbeat => groups::consumer_group_heartbeat(version, topic),
+        ApiKey::ConsumerGroupDescribe => groups::consumer_group_describe(),
         ApiKey::OffsetDelete => groups::offset_delete(topic),
         ApiKey::SaslHandshake => security::sasl_handshake(),
         ApiKey::SaslAuthenticate => security::sasl_authenticate(),

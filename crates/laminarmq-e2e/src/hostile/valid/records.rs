@@ -50,6 +50,7 @@ pub(super) fn produce(version: i16, topic: &str) -> Vec<AnyRequest> {
         let data = |name: &&str| TopicProduceData {
             name: (*name).to_owned(),
             partition_data: partition_data.clone(),
+            ..TopicProduceData::default()
         };
         AnyRequest::from(ProduceRequest {
             acks,
@@ -94,6 +95,7 @@ pub(super) fn fetch(version: i16, topic: &str) -> Vec<AnyRequest> {
         let topics = topics.iter().map(|&topic| FetchTopic {
             topic: topic.to_owned(),
             partitions: vec![partition(0), partition(1)],
+            ..FetchTopic::default()
         });
         FetchRequest {
             max_wait_ms: 1,
@@ -116,6 +118,7 @@ pub(super) fn fetch(version: i16, topic: &str) -> Vec<AnyRequest> {
         let forgotten = ForgottenTopic {
             topic: topic.to_owned(),
             partitions: vec![0, 1],
+            ..ForgottenTopic::default()
         };
         requests.push(FetchRequest {
             forgotten_topics_data: vec![forgotten],

@@ -57,6 +57,7 @@ pub(super) fn write_markers(topic: &str) -> Vec<AnyRequest> {
             partition_indexes: vec![0, 1],
         }],
         coordinator_epoch: 1,
+        ..WritableTxnMarker::default()
     };
     let markers = [(false, topic), (false, ABSENT), (true, topic)]
         .map(marker)
