@@ -138,6 +138,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(apis, 56);
+        assert_eq!(apis, 58);
     }
 }
