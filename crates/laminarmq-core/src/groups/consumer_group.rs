@@ -41,7 +41,7 @@ pub(super) struct ConsumerGroup {
 }
 
 /// The members whose patterns may match a topic that another member has found. Without a wait for them, the first member would get
-/// all its partitions, only to give up most of them.
+/// all its partitions, only to release most of them.
 #[derive(Debug, Default)]
 pub(super) struct AwaitedPatterns {
     pub(super) members: BTreeSet<Arc<str>>,
@@ -54,7 +54,7 @@ impl AwaitedPatterns {
     }
 }
 
-/// Hashes of the last ids that new classic members were told to join with. Any other unknown id is that of a removed member, which
+/// Hashes of the last ids that new classic members have received to join with. Any other unknown id is that of a removed member, which
 /// must learn that it has lost its partitions.
 #[derive(Debug, Default)]
 pub(super) struct OfferedIds(VecDeque<u64>);

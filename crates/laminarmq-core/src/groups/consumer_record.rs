@@ -8,10 +8,10 @@ use super::decode_error::CommandError;
 use super::record::OffsetKey;
 use bytes::Bytes;
 use laminarmq_replica::wire::Decode;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub type Partitions = BTreeSet<OffsetKey>;
+pub use super::record::Partitions;
 
 /// Partitions, each with the epoch that its member had when it got it.
 pub(super) type Grants = BTreeMap<OffsetKey, i32>;
@@ -87,7 +87,7 @@ pub(super) struct Current {
     /// Whether other members still have partitions of its target.
     pub(super) is_waiting: bool,
     pub(super) assigned: Grants,
-    /// Partitions that it must give up, until it confirms that it has.
+    /// Partitions that it must release, until it confirms that it has.
     pub(super) revoking: Grants,
 }
 

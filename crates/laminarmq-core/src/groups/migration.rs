@@ -1,5 +1,5 @@
 //! Converts a running group between the classic protocol and the consumer protocol. Generations and epochs are one counter, so no
-//! member has to give up its partitions for that.
+//! member has to release its partitions for that.
 
 use super::catalog::Catalog;
 use super::consumer_group::ConsumerGroup;

@@ -5,6 +5,9 @@ use super::decode_error::CommandError;
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::wire::Decode;
+use std::collections::BTreeSet;
+
+pub type Partitions = BTreeSet<OffsetKey>;
 
 /// The type of groups with Kafka's classic protocol. New group types get their own numbers.
 const TYPE_CLASSIC: u8 = 1;

@@ -142,7 +142,7 @@ pub enum GroupError {
     InvalidHeartbeat(&'static str),
     #[error("invalid regular expression: {0}")]
     Pattern(String),
-    #[error("the epoch of the member is out of date; give up all partitions and join again")]
+    #[error("the epoch of the member is out of date; release all partitions and join again")]
     FencedEpoch,
     #[error("this is not the current epoch of the member; retry after the next heartbeat")]
     StaleEpoch,

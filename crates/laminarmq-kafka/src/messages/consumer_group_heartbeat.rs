@@ -16,7 +16,7 @@ schema! {
         instance_id: Option<String>, in 0.., nullable 0..;
         /// Its rack.
         rack_id: Option<String>, in 0.., nullable 0..;
-        /// Time in milliseconds within which it gives up revoked partitions; -1 if it has not changed.
+        /// Time in milliseconds within which it releases revoked partitions; -1 if it has not changed.
         rebalance_timeout_ms: i32 = -1, in 0..;
         /// The topics that it is subscribed to.
         subscribed_topic_names: Option<Vec<String>>, in 0.., nullable 0..;

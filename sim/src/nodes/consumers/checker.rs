@@ -1,4 +1,4 @@
-//! Checks a group by what its members were told, without the state of its coordinator.
+//! Checks a group by what its members have received, without the state of its coordinator.
 
 use laminarmq_core::groups::{Answer, Catalog, OffsetKey, Partitions, Request};
 use std::collections::BTreeMap;

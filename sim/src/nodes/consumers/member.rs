@@ -20,7 +20,7 @@ const RESPONSE_MILLIS: u64 = 2_000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
     Consumer,
-    /// Classic; it gives up all partitions before it joins.
+    /// Classic; it releases all partitions before it joins.
     Eager,
     /// Classic; it keeps them.
     Cooperative,
@@ -38,7 +38,7 @@ pub(super) struct Member {
     pub(super) checked: Uuid,
     /// Its epoch or generation; 0 while it is not in the group.
     pub(super) epoch: i32,
-    /// What it reads. It gives up partitions some time after they were revoked.
+    /// What it reads. It releases partitions some time after they were revoked.
     pub(super) owned: Partitions,
     assignment: Partitions,
     pub(super) stage: Stage,

@@ -4,9 +4,12 @@
 //! versions of this program. The time grows with the number of subscriptions and partitions, times their logarithm.
 
 mod range;
+mod subscribers;
 mod uniform;
 
-use super::catalog::{Catalog, TopicShape};
+pub(super) use self::subscribers::{SubscribedTopic, Subscriber};
+
+use super::catalog::Catalog;
 use super::consumer_record::Partitions;
 
 /// The numbers are those in the log.
@@ -17,19 +20,6 @@ pub enum Assignor {
     Uniform = 1,
     /// Gives each member a range of each topic, the same one of topics with equal subscribers and partition counts.
     Range = 2,
-}
-
-pub(super) struct Subscriber<'a> {
-    pub(super) instance: Option<&'a str>,
-    pub(super) rack: Option<&'a str>,
-    /// Its target so far.
-    pub(super) before: &'a Partitions,
-}
-
-pub(super) struct SubscribedTopic {
-    pub(super) shape: TopicShape,
-    /// Indexes of members, in ascending order. Not empty.
-    pub(super) subscribers: Vec<usize>,
 }
 
 impl Assignor {

@@ -1,4 +1,5 @@
 use super::*;
+use crate::groups::catalog::TopicShape;
 use crate::groups::test_catalog::TestCatalog;
 use laminarmq_kafka::Uuid;
 

@@ -60,10 +60,10 @@ impl<R> ConsumerStep<'_, R> {
     /// Sends a response once the current state of the group is committed.
     pub(in crate::groups) fn answer(&mut self, reply: R, answer: Answer) {
         self.save();
-        match self.group.barrier {
-            Some(token) => self.host.hold(token, reply, answer),
-            None => self.out.push(Output::Reply { reply, answer }),
+        if let Some(token) = self.group.barrier {
+            return self.host.hold(token, reply, answer);
         }
+        self.out.push(Output::Reply { reply, answer });
     }
 
     /// Starts the timers of a group that was loaded or converted.
@@ -135,7 +135,7 @@ impl<R> ConsumerStep<'_, R> {
         self.set(Timer::Session(id.to_owned()), timeout);
     }
 
-    /// Keeps the deadline running exactly while the member has partitions to give up.
+    /// Keeps the deadline running exactly while the member has partitions to release.
     fn watch_revocation(&mut self, id: &str) {
         if self.member(id).current.revoking.is_empty() {
             self.timers
