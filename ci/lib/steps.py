@@ -37,7 +37,9 @@ fuzz/run --same 60000
 # The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
 LONG_TESTS = "LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::"
 
-GROUP_STRESS = "KAFKA_CLASSPATH=$(ci/ecosystem/run --classpath) ci/test --workspace --test it -- --ignored --test-threads 1 group_stress::"
+GROUP_STRESS = """
+KAFKA_CLASSPATH=$(ci/ecosystem/run --classpath) ci/test --workspace --test it -- --ignored --test-threads 1 group_stress::
+"""
 
 FROM_BAB95BA = """
 old=$(ci/drills/build-release bab95ba)
