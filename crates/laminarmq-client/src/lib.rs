@@ -50,7 +50,7 @@ mod group;
 mod leaders;
 mod nodes;
 mod offsets;
-mod partitioner;
+
 mod producer;
 mod reassignments;
 mod records;
@@ -78,8 +78,8 @@ pub use group::{
     AnnotatedOffsets, Committer, Coordinator, DescribedGroup, DescribedMember, Heartbeats,
     ListedGroup, Member, TopicOffsets,
 };
+pub use laminarmq_kafka::partitioner::by_key as partition_of_key;
 pub use nodes::{Cluster, Node};
-pub use partitioner::by_key as partition_of_key;
 pub use producer::{
     Acks, Identity, Producer, ProducerOptions, Refused, Sequences, Stopped, Summary, copied,
     identity, written_by,

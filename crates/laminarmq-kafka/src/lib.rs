@@ -22,6 +22,7 @@ pub mod frame;
 pub mod generate;
 pub mod header;
 pub mod messages;
+pub mod partitioner;
 pub mod primitives;
 pub mod schema;
 pub mod single_produce;

@@ -5,8 +5,8 @@ use laminarmq_kafka::batch::{
     BatchError, BatchLimits, Batches, Compression, Record, Records, batches,
 };
 
-use super::isolation::Aborted;
 use crate::ClientError;
+use laminarmq_kafka::batch::AbortFilter;
 
 /// Limit of the decompressed size of a batch: higher than any broker accepts, and low enough for
 /// the memory.
@@ -20,7 +20,7 @@ const LIMITS: BatchLimits = BatchLimits {
 pub struct Delivery {
     pub partition: i32,
     pub(super) data: Bytes,
-    pub(super) aborted: Aborted,
+    pub(super) aborted: AbortFilter,
     pub(super) from: i64,
     /// Exclusive; `None`: all.
     pub(super) to: Option<i64>,
@@ -85,7 +85,7 @@ pub(super) fn next_offset(data: &Bytes) -> Result<Option<i64>, BatchError> {
 
 struct Wanted {
     batches: Batches,
-    aborted: Aborted,
+    aborted: AbortFilter,
     /// The remaining records of the current batch.
     records: Option<Records>,
     from: i64,
@@ -182,7 +182,7 @@ mod tests {
         let delivery = Delivery {
             partition: 0,
             data: Bytes::from(data.concat()),
-            aborted: Aborted::default(),
+            aborted: AbortFilter::default(),
             from,
             to,
             next: 0,
@@ -233,7 +233,7 @@ mod tests {
             let delivery = Delivery {
                 partition: 0,
                 data: Bytes::from(data.concat()),
-                aborted: Aborted::default(),
+                aborted: AbortFilter::default(),
                 from,
                 to: Some(next),
                 next,

@@ -15,11 +15,11 @@ use tokio::task::JoinSet;
 
 use super::Assignment;
 use super::delivery::{Delivery, next_offset};
-use super::isolation::Aborted;
 use super::trouble::Trouble;
 use crate::Right;
 use crate::clock;
 use crate::{Client, ClientError};
+use laminarmq_kafka::batch::AbortFilter;
 
 /// Maximum time that a broker waits for new records before it responds without any.
 const WAIT: Duration = Duration::from_millis(500);
@@ -286,7 +286,7 @@ impl Fetcher {
         let delivery = Delivery {
             partition,
             data,
-            aborted: Aborted::new(reported.aborted_transactions.unwrap_or_default()),
+            aborted: AbortFilter::new(reported.aborted_transactions.unwrap_or_default()),
             from: slot.position,
             to: slot.to,
             next: slot.to.map_or(next, |to| next.min(to)),

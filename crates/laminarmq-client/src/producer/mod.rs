@@ -22,9 +22,9 @@ use tokio::task::JoinSet;
 use self::partition_queue::{PartitionQueue, QueueReport, Target};
 pub use self::refused::Refused;
 pub use self::resume::written_by;
-use super::partitioner;
 use super::{Client, ClientError, Topic};
 use crate::Right;
+use laminarmq_kafka::partitioner;
 
 /// Maximum size of a record, in bytes: the highest limit that a broker can be configured to.
 const RECORD_BYTES_MAX: usize = 64 << 20;

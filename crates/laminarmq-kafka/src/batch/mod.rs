@@ -16,6 +16,7 @@
 //! retain_records(bytes, predicate) -> bytes                                       log compaction
 //! ```
 
+mod aborts;
 mod builder;
 mod compression;
 mod error;
@@ -27,6 +28,7 @@ mod record;
 mod records;
 mod validate;
 
+pub use aborts::AbortFilter;
 pub use builder::{BatchBuilder, NewRecord, ProducerStamp, PushError};
 pub use compression::{Compression, UnknownCompression};
 pub use error::{BatchError, CompressedFault, RecordFault};

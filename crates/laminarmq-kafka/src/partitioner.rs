@@ -1,10 +1,7 @@
-//! Selects the partition of a record.
-//!
-//! Records with a key use the murmur2 hash of the key, as the Java client does, so that both clients
-//! select the same partition. Records without a key are sent to one partition for a while, then to the
-//! next, so that batches fill up (sticky partitioning).
+//! Selects the partition of a record with a key as the Java client does: by the murmur2 hash of the key.
 
-/// The partition of `key`, out of `count`.
+/// The partition of `key`, out of `count`, which must not be 0.
+#[must_use]
 pub fn by_key(key: &[u8], count: usize) -> usize {
     let positive = murmur2(key) & 0x7fff_ffff;
     let positive = usize::try_from(positive).expect("31 bits fit");
