@@ -51,7 +51,8 @@ pub use cluster::BootstrapError;
 pub use cluster::control;
 pub use config::{AclMode, Certificates, OAuthConfig, SecurityConfig, SecurityProtocol};
 pub use config::{
-    BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort, Member,
+    BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort,
+    HttpApiConfig, Member,
 };
 pub use config::{JoinConfig, ListenerConfig, PlacementConfig};
 pub use disk::data_dir::DataDirError;

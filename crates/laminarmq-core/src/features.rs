@@ -62,6 +62,8 @@ pub enum Feature {
     Transactions,
     /// Groups with the consumer protocol.
     ConsumerProtocol,
+    /// Requests of the HTTP API between nodes.
+    Relay,
 }
 
 impl Feature {
@@ -87,6 +89,7 @@ impl Feature {
                 FeatureLevel(9)
             }
             Self::ConsumerProtocol => FeatureLevel(10),
+            Self::Relay => FeatureLevel(11),
         }
     }
 }
@@ -95,7 +98,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(10);
+    pub const SUPPORTED: Self = Self(11);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

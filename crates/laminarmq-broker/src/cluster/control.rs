@@ -9,6 +9,7 @@
 pub mod authorities;
 pub mod explain;
 pub mod tokens;
+pub mod usage;
 
 use crate::config::HostPort;
 use crate::limits::{
@@ -96,6 +97,7 @@ pub enum Request {
     Token(tokens::TokenRequest),
     Authority(authorities::AuthorityRequest),
     Explain(explain::ExplainRequest),
+    Usage(usage::UsageRequest),
 }
 
 /// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.

@@ -5,7 +5,7 @@
 //!           response  the response with its length; empty if the receiver does not serve the request
 //! client    ADDRESS                            from a node without logins
 //!           ADDRESS off|log|enforce PRINCIPAL  from a node with logins (level 7; earlier versions do not serve it)
-//! PRINCIPAL "anonymous", "user:" NAME or "operator:" NODE
+//! PRINCIPAL "anonymous", "user:" NAME, "operator:" NODE, or from level 11 "broker"
 //! ```
 
 use super::peer::AnswerFuture;
@@ -47,7 +47,8 @@ impl Login {
             Principal::Anonymous => format!("{enforcement} anonymous"),
             Principal::User(name) => format!("{enforcement} user:{name}"),
             Principal::Operator(node) => format!("{enforcement} operator:{node}"),
-            Principal::Candidate | Principal::Node(_) | Principal::Broker => return None,
+            Principal::Broker => format!("{enforcement} broker"),
+            Principal::Candidate | Principal::Node(_) => return None,
         })
     }
 
@@ -56,6 +57,7 @@ impl Login {
         let (enforcement, _) = *ENFORCEMENTS.iter().find(|it| it.1 == enforcement)?;
         let principal = match principal.split_once(':') {
             None if principal == "anonymous" => Principal::Anonymous,
+            None if principal == "broker" => Principal::Broker,
             Some(("user", name)) => Principal::User(name.into()),
             Some(("operator", node)) => Principal::Operator(NodeId::new(node.parse().ok()?)?),
             _ => return None,
@@ -170,9 +172,9 @@ mod tests {
     }
 
     #[test]
-    fn only_clients_are_forwarded() {
+    fn other_principals_and_modes_are_invalid() {
         for text in [
-            "off broker",
+            "off candidate",
             "off node:1",
             "off operator:0",
             "all anonymous",

@@ -39,6 +39,7 @@ pub(super) struct PeerInbox {
     pub(super) rooms: Arc<Rooms>,
     pub(super) slow_disks: Arc<SlowDisks>,
     pub(super) forwarded: Arc<ForwardedHandler>,
+    pub(super) relayed: Arc<ForwardedHandler>,
     pub(super) transaction_requests: Arc<LeaderRequestHandler>,
     pub(super) client_addresses: Arc<ClientAddresses>,
     pub(super) budget: ReceiveBudget,
@@ -191,8 +192,13 @@ impl Inbox for PeerInbox {
                     .on_report(from, &bytes, self.liveness.ticks());
                 Box::pin(async { Bytes::new() })
             }
-            Some(Rpc::Forward) => {
-                let answer = self.forwarded.respond(bytes);
+            Some(rpc @ (Rpc::Forward | Rpc::Relay)) => {
+                let handler = if rpc == Rpc::Relay {
+                    &self.relayed
+                } else {
+                    &self.forwarded
+                };
+                let answer = handler.respond(bytes);
                 answer.unwrap_or_else(|| Box::pin(async { Bytes::new() }))
             }
             Some(rpc @ (Rpc::AskCoordinator | Rpc::Mark)) => {

@@ -34,6 +34,7 @@ mod port_requests;
 mod quorum;
 mod receive_budget;
 mod rejection;
+mod relay;
 mod reports;
 mod room;
 mod rpc;
@@ -63,6 +64,7 @@ pub(crate) use nodes::Contacts;
 use nodes::KnownNodes;
 pub(crate) use quorum::{Quorum, QuorumMember};
 pub(crate) use rejection::{check_membership, run as watch_rejections};
+pub(crate) use relay::RelayError;
 pub(crate) use reports::client_addresses::report as report_client_addresses;
 pub(crate) use reports::full_disk::report as report_full_disk;
 pub(crate) use reports::isr::report as report_in_sync_replicas;
@@ -102,6 +104,8 @@ pub(crate) struct Cluster {
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) slow_disks: Arc<SlowDisks>,
     pub(crate) forwarded: Arc<ForwardedHandler>,
+    /// Serves the requests of the HTTP API of other nodes.
+    pub(crate) relayed: Arc<ForwardedHandler>,
     pub(crate) transaction_requests: Arc<LeaderRequestHandler>,
     /// The addresses of the nodes for Kafka clients, by listener.
     pub(crate) client_addresses: Arc<ClientAddresses>,

@@ -20,7 +20,7 @@
 //! Quorum       empty                           response  u32 term, u64 commit, voters, learners; empty unless the receiver leads
 //!                                                        voters, learners: u32 count, count x { i32 node, u64 last index }
 //! SlowDisk     u8: 0 the sender's disk works, 1 it hangs, 2 it has hung recently    response  empty
-//! Forward      see `forwarded`
+//! Forward, Relay   see `forwarded`
 //! AskCoordinator, Mark   see `laminarmq_core::participant`
 //! ```
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
@@ -85,6 +85,8 @@ pub(crate) enum Rpc {
     AskCoordinator = 19,
     /// Ends a transaction in a partition that the receiver leads.
     Mark = 20,
+    /// Passes on a request that the HTTP API makes for its client.
+    Relay = 21,
 }
 
 impl Rpc {
@@ -110,6 +112,7 @@ impl Rpc {
             Self::Forward,
             Self::AskCoordinator,
             Self::Mark,
+            Self::Relay,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }

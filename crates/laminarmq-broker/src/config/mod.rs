@@ -2,6 +2,7 @@
 
 mod address;
 mod groups;
+mod http_api;
 mod listeners;
 mod membership;
 mod memory;
@@ -9,6 +10,7 @@ mod security;
 
 pub use address::{HostPort, Member};
 pub use groups::GroupConfig;
+pub use http_api::HttpApiConfig;
 pub use listeners::ListenerConfig;
 pub use membership::{ClusterConfig, JoinConfig, PlacementConfig};
 pub(crate) use memory::Memory;
@@ -100,6 +102,8 @@ pub struct BrokerConfig {
     /// The address for metrics and health checks over HTTP. `None` disables HTTP. Port 0 selects a free
     /// port; see [`crate::Running::http_addrs`].
     pub http: Option<HostPort>,
+    /// The HTTP API and the console, on that address.
+    pub http_api: HttpApiConfig,
     /// The data directory. Created if missing.
     pub data_dir: PathBuf,
     /// Whether a metadata request for a missing topic creates the topic, if the client allows it.
@@ -163,6 +167,7 @@ impl Default for BrokerConfig {
                 host: "127.0.0.1".to_owned(),
                 port: 8080,
             }),
+            http_api: HttpApiConfig::default(),
             data_dir: PathBuf::from("./laminarmq-data"),
             auto_create_topics: true,
             default_partitions: 1,
@@ -215,6 +220,13 @@ pub enum ConfigError {
 }
 
 impl BrokerConfig {
+    /// `knows_api`: the data directory was created by a version that has the API.
+    pub(crate) fn has_http_api(&self, knows_api: bool) -> bool {
+        self.http
+            .as_ref()
+            .is_some_and(|it| self.http_api.is_on(it, self.has_logins(), knows_api))
+    }
+
     pub(crate) fn topic_defaults(&self) -> TopicDefaults {
         TopicDefaults {
             flush: match self.default_flush {

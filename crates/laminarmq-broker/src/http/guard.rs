@@ -3,18 +3,21 @@
 //! - Each request is checked by itself, so a deleted user or ACL takes effect at the next one.
 //! - If the port has TLS, plain HTTP reaches only what needs no login, and its credentials are not looked at.
 
+use super::api::Problem;
 use super::authorization::Authorization;
 use super::health::Health;
+use super::peer::{Peer, Transport};
 use crate::config::BrokerConfig;
 use crate::limits::HTTP_LOGIN_WAIT_MAX;
 use crate::services::security::access::{Cluster, op};
 use crate::services::security::logins::{self, LoginError};
 use crate::services::{Caller, NodeContext, Origin, RequestContext};
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{AppendHeaders, IntoResponse, Response};
 use laminarmq_core::access::Principal;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use tokio::time::timeout;
 
 /// Who may use a route of a secured broker.
@@ -26,23 +29,6 @@ pub(super) enum Access {
     Login,
     /// Users who may describe the cluster; with `open_metrics`, everybody.
     Metrics,
-}
-
-/// How a client has connected.
-#[derive(Debug)]
-pub(super) enum Transport {
-    Plain,
-    /// With the user of its certificate, if it has one.
-    Tls(Option<String>),
-}
-
-/// A connection.
-#[derive(Debug)]
-pub(super) struct Peer {
-    pub(super) remote: SocketAddr,
-    pub(super) transport: Transport,
-    /// Set by its first permitted request that needed a login.
-    pub(super) is_trusted: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
@@ -103,34 +89,186 @@ impl Guard {
         if access == Access::Probe || (access == Access::Metrics && self.open_metrics) {
             return Ok(());
         }
-        if self.has_tls && matches!(peer.transport, Transport::Plain) {
-            return Err(Rejection::NeedsTls);
-        }
-        let claim = match (self.logins, &peer.transport) {
-            (Logins::None, _) => return Ok(()),
-            (Logins::Certificates, Transport::Tls(Some(user))) => Some(Claim::Certificate(user)),
-            (Logins::Certificates, _) => None,
-            (Logins::Passwords | Logins::PasswordsAndTokens, _) => Claim::of(headers),
-        };
-        let claim = claim.ok_or(Rejection::NeedsLogin)?;
         // Until the start is complete, `admin` may have a password that a client has set before there were logins.
         let node = node.filter(|_| health.has_started());
-        let node = node.ok_or(Rejection::Starting)?;
-        let remote = peer.remote;
-        let principal = match timeout(HTTP_LOGIN_WAIT_MAX, claim.verify(node, remote)).await {
-            Ok(Ok(principal)) => principal,
-            Err(_) | Ok(Err(LoginError::Busy)) => return Err(Rejection::Busy),
-            Ok(Err(error)) => return Err(Rejection::Failed(error.to_string())),
+        let Some(principal) = self.identify(peer, headers, node).await? else {
+            return Ok(());
         };
-        if access == Access::Metrics {
-            let origin = Origin::Http { remote };
-            let caller = Caller { principal, origin };
+        if let Some(node) = node.filter(|_| access == Access::Metrics) {
+            let caller = Caller {
+                principal,
+                origin: Origin::Http {
+                    remote: peer.remote,
+                },
+            };
             let context = RequestContext::new(node, &caller).with_request("GET /metrics");
             let permit = context.permit(op::Describe, Cluster);
             permit.map_err(|denied| Rejection::Denied(denied.to_string()))?;
         }
-        peer.is_trusted.store(true, Ordering::Relaxed);
+        peer.standing.is_trusted.store(true, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// For a request to the API.
+    pub(super) async fn log_in(
+        self,
+        peer: Arc<Peer>,
+        headers: &HeaderMap,
+        node: &NodeContext,
+    ) -> Result<Login, Rejection> {
+        let principal = self
+            .identify(&peer, headers, Some(node))
+            .await?
+            .unwrap_or(Principal::Anonymous);
+        // Copied, so that a stream does not keep the buffer of its request.
+        let proof = headers
+            .get(header::AUTHORIZATION)
+            .and_then(|it| HeaderValue::from_bytes(it.as_bytes()).ok());
+        peer.standing.is_trusted.store(true, Ordering::Relaxed);
+        peer.activity.begin();
+        Ok(Login {
+            guard: self,
+            peer,
+            proof,
+            principal,
+        })
+    }
+
+    /// `None`: the broker has no logins.
+    async fn identify(
+        self,
+        peer: &Peer,
+        headers: &HeaderMap,
+        node: Option<&NodeContext>,
+    ) -> Result<Option<Principal>, Rejection> {
+        if self.has_tls && matches!(peer.transport, Transport::Plain) {
+            return Err(Rejection::NeedsTls);
+        }
+        let claim = match (self.logins, &peer.transport) {
+            (Logins::None, _) => return Ok(None),
+            (Logins::Certificates, Transport::Tls(Some(user))) => Some(Claim::Certificate(user)),
+            (Logins::Certificates, _) => None,
+            (Logins::Passwords | Logins::PasswordsAndTokens, _) => Claim::of(headers),
+        };
+        let (claim, node) = (
+            claim.ok_or(Rejection::NeedsLogin)?,
+            node.ok_or(Rejection::Starting)?,
+        );
+        match timeout(
+            HTTP_LOGIN_WAIT_MAX,
+            Box::pin(claim.verify(node, peer.remote)),
+        )
+        .await
+        {
+            Ok(Ok(principal)) => Ok(Some(principal)),
+            Err(_) | Ok(Err(LoginError::Busy)) => Err(Rejection::Busy),
+            Ok(Err(error)) => Err(Rejection::Failed(error.to_string())),
+        }
+    }
+}
+
+/// The verified identity of one request to the API. Its connection counts as busy until this is dropped.
+pub(super) struct Login {
+    guard: Guard,
+    peer: Arc<Peer>,
+    proof: Option<HeaderValue>,
+    principal: Principal,
+}
+
+impl Login {
+    pub(super) fn caller(&self) -> Caller {
+        Caller {
+            principal: self.principal.clone(),
+            origin: Origin::Http {
+                remote: self.peer.remote,
+            },
+        }
+    }
+
+    /// Fails if the user was deleted, its password has changed or its token has expired.
+    pub(super) async fn renew(&self, node: &NodeContext) -> Result<(), Problem> {
+        let headers =
+            HeaderMap::from_iter(self.proof.clone().map(|it| (header::AUTHORIZATION, it)));
+        self.guard
+            .identify(&self.peer, &headers, Some(node))
+            .await
+            .map(drop)
+            .map_err(|it| it.problem(self.guard.logins))
+    }
+}
+
+impl Drop for Login {
+    fn drop(&mut self) {
+        self.peer.activity.end();
+    }
+}
+
+impl Rejection {
+    /// Returns the status, the reason, and the values of `WWW-Authenticate`.
+    pub(super) fn explain(&self, logins: Logins) -> (StatusCode, String, &'static [&'static str]) {
+        const BASIC: &str = "Basic realm=\"laminarmq\", charset=\"UTF-8\"";
+        const BEARER: &str = "Bearer realm=\"laminarmq\"";
+        let (login, challenges): (_, &[_]) = match logins {
+            Logins::None | Logins::Certificates => ("log in with a client certificate", &[]),
+            Logins::Passwords => ("log in with a user and a password", &[BASIC]),
+            Logins::PasswordsAndTokens => (
+                "log in with a user and a password, or with a token",
+                &[BASIC, BEARER],
+            ),
+        };
+        let (status, why) = match self {
+            Self::NeedsTls if logins == Logins::None => (StatusCode::BAD_REQUEST, "use https://"),
+            // Without a challenge, to which a client would respond with its password.
+            Self::NeedsTls => {
+                return (
+                    StatusCode::UNAUTHORIZED,
+                    format!("use https://, and {login}"),
+                    &[],
+                );
+            }
+            Self::NeedsLogin => (StatusCode::UNAUTHORIZED, login),
+            Self::Failed(why) => (StatusCode::UNAUTHORIZED, why.as_str()),
+            Self::Denied(why) => (StatusCode::FORBIDDEN, why.as_str()),
+            Self::Starting => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "the broker is starting, and cannot verify logins yet; try again",
+            ),
+            Self::Busy => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "too many logins; try again",
+            ),
+        };
+        (
+            status,
+            why.to_owned(),
+            if status == StatusCode::UNAUTHORIZED {
+                challenges
+            } else {
+                &[]
+            },
+        )
+    }
+
+    fn problem(&self, logins: Logins) -> Problem {
+        let (status, why, _) = self.explain(logins);
+        Problem::new(status, "login_failed", why)
+    }
+
+    pub(super) fn into_problem(self, logins: Logins) -> Response {
+        self.with_challenges(logins, self.problem(logins))
+    }
+
+    pub(super) fn with_challenges(&self, logins: Logins, body: impl IntoResponse) -> Response {
+        (
+            AppendHeaders(
+                self.explain(logins)
+                    .2
+                    .iter()
+                    .map(|it| (header::WWW_AUTHENTICATE, *it)),
+            ),
+            body,
+        )
+            .into_response()
     }
 }
 

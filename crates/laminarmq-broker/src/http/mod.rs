@@ -1,8 +1,9 @@
-//! HTTP port with metrics and health checks.
+//! HTTP port with the console, the API, metrics and health checks.
 //!
 //! | path | response |
 //! |---|---|
-//! | `/` | links to the pages below |
+//! | `/` | the console; without the API, links to the pages below |
+//! | `/v1/`, `/openapi.json`, `/console/` | the [API](api), its description, and the files of the console |
 //! | `/livez` | 200 while the process is healthy; 503 and the reason after a fatal error |
 //! | `/readyz` | 200 while the broker accepts clients; 503 and the reason during startup and shutdown and after a fatal error |
 //! | `/readyz?caught-up` | the same, and 503 until the node has caught up with its cluster once |
@@ -12,17 +13,25 @@
 //! - It does not depend on resources that clients wait for: neither mailboxes nor the connection limit.
 //! - Connections, request headers, concurrent pages and the lifetime of a connection are limited, see
 //!   [`crate::limits`]. Further connections wait in the listen backlog.
-//! - On a secured broker they replace others instead, so that strangers cannot keep the probes out. With TLS the port speaks HTTPS,
+//! - A connection that uses the API leaves that limit, and counts as one of the clients.
+//! - On a secured broker, and with the API, they replace others instead, so that strangers cannot keep the probes out. With TLS the port speaks HTTPS,
 //!   and plain HTTP for the probes. With logins only the probes answer without one.
 
+mod api;
 mod authorization;
+mod console;
+mod front;
 mod guard;
 mod health;
+mod origins;
 mod page;
+mod peer;
 mod routes;
 mod server;
 mod serving;
+mod stall;
 
+pub(crate) use api::Api;
 #[cfg(feature = "test-util")]
 pub(crate) use authorization::Authorization;
 pub(crate) use health::{Health, Phase};

@@ -1,8 +1,11 @@
 //! Routes and handlers of the HTTP port.
 
-use super::guard::{Access, Guard, Logins, Peer, Rejection};
+use super::Api;
+use super::guard::{Access, Guard, Logins, Rejection};
 use super::health::{Health, NotReady};
+use super::origins::Origins;
 use super::page::Page;
+use super::peer::Peer;
 use super::serving::Serving;
 use crate::config::BrokerConfig;
 use crate::limits::{PAGE_WAIT_MAX, PAGES_MAX};
@@ -25,6 +28,9 @@ pub(crate) struct AppState {
     pub(super) health: Health,
     pub(super) guard: Guard,
     pub(super) tls: Arc<ServerTls>,
+    pub(super) origins: Origins,
+    /// Whether the API is on unless the data directory is too old.
+    pub(super) may_have_api: bool,
     metrics: Arc<Metrics>,
     /// Set once the broker has started.
     serving: OnceLock<Serving>,
@@ -42,11 +48,25 @@ impl AppState {
         Self {
             health,
             guard: Guard::new(config),
+            origins: Origins::new(config),
+            may_have_api: config.has_http_api(true),
             tls,
             metrics,
             serving: OnceLock::new(),
             places: Arc::new(Semaphore::new(PAGES_MAX)),
         }
+    }
+
+    pub(super) fn api(&self) -> Option<&Api> {
+        self.serving.get()?.api.as_ref()
+    }
+
+    pub(crate) fn has_api(&self) -> bool {
+        self.api().is_some()
+    }
+
+    pub(super) fn awaits_api(&self) -> bool {
+        self.may_have_api && self.serving.get().is_none()
     }
 
     /// Adds the broker's state to the metrics, once it has started.
@@ -122,48 +142,8 @@ async fn admit(
 }
 
 fn reject(rejection: &Rejection, logins: Logins) -> Response {
-    const BASIC: &str = "Basic realm=\"laminarmq\", charset=\"UTF-8\"";
-    const BEARER: &str = "Bearer realm=\"laminarmq\"";
-    let (login, challenges): (_, &[_]) = match logins {
-        Logins::None | Logins::Certificates => ("log in with a client certificate", &[]),
-        Logins::Passwords => ("log in with a user and a password", &[BASIC]),
-        Logins::PasswordsAndTokens => (
-            "log in with a user and a password, or with a token",
-            &[BASIC, BEARER],
-        ),
-    };
-    let (status, why) = match rejection {
-        Rejection::NeedsTls if logins == Logins::None => (StatusCode::BAD_REQUEST, "use https://"),
-        // Without a challenge, to which a client would respond with its password.
-        Rejection::NeedsTls => {
-            return text(
-                StatusCode::UNAUTHORIZED,
-                format!("use https://, and {login}\n"),
-            );
-        }
-        Rejection::NeedsLogin => (StatusCode::UNAUTHORIZED, login),
-        Rejection::Failed(why) => (StatusCode::UNAUTHORIZED, why.as_str()),
-        Rejection::Denied(why) => (StatusCode::FORBIDDEN, why.as_str()),
-        Rejection::Starting => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "the broker is starting, and cannot verify logins yet; try again",
-        ),
-        Rejection::Busy => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "too many logins; try again",
-        ),
-    };
-    let mut response = text(status, format!("{why}\n"));
-    for challenge in challenges
-        .iter()
-        .filter(|_| status == StatusCode::UNAUTHORIZED)
-    {
-        let value = HeaderValue::from_static(challenge);
-        response
-            .headers_mut()
-            .append(header::WWW_AUTHENTICATE, value);
-    }
-    response
+    let (status, why, _) = rejection.explain(logins);
+    rejection.with_challenges(logins, text(status, format!("{why}\n")))
 }
 
 fn text(status: StatusCode, text: impl Into<Body>) -> Response {
@@ -193,7 +173,8 @@ async fn index() -> Response {
                 <li><a href=\"/livez\">/livez</a>: is the process healthy?</li>\n\
                 <li><a href=\"/readyz\">/readyz</a>: does the broker accept clients?</li>\n\
                 <li><a href=\"/readyz?caught-up\">/readyz?caught-up</a>: has it also caught up since its start?</li>\n\
-                </ul>\n";
+                </ul>\n\
+        <p>The console and the HTTP API are off. <code>--http-api true</code> turns them on.</p>\n";
     typed(StatusCode::OK, "text/html; charset=utf-8", page)
 }
 

@@ -1,7 +1,11 @@
 //! Accepts and serves HTTP connections, with limits for each.
 
-use super::guard::{Logins, Peer, Transport};
+use super::front;
+use super::guard::Logins;
+use super::peer::{Peer, Standing, Transport};
 use super::routes::{AppState, router};
+use super::stall::Watched;
+use crate::base::env::pause;
 use crate::base::supervisor::Supervisor;
 use crate::limits::{
     HTTP_BUFFER_BYTES, HTTP_CONNECTION_LIFE_MAX, HTTP_FINISH_MAX, HTTP_HANDSHAKE_WAIT_MAX,
@@ -10,6 +14,7 @@ use crate::limits::{
 use crate::net::tls::ClientAuth;
 use crate::net::{ListenError, Port, Sockets};
 use axum::Router;
+use axum::body::Body;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -20,14 +25,19 @@ use std::future::pending;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Length of the listen backlog.
-const BACKLOG: u32 = 64;
+const BACKLOG: u32 = 1024;
+/// The time that a new connection has to reach the API before another one may replace it.
+const GRACE: Duration = Duration::from_secs(1);
+/// The same if strangers may connect. A full backlog then delays a probe by less than two seconds.
+const GRACE_IF_SECURED: Duration = Duration::from_millis(100);
 
 /// Pause after a failed accept, usually because the system has no more file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -68,53 +78,51 @@ impl HttpServer {
     }
 }
 
-/// A connection, as the accepting task knows it.
+/// A connection that has a slot, as the accepting task knows it.
 struct Open {
     task: AbortHandle,
     address: IpAddr,
-    is_trusted: Arc<AtomicBool>,
+    standing: Arc<Standing>,
+    since: Instant,
 }
 
 async fn accept(sockets: Sockets, state: Arc<AppState>, connections_max: usize) {
-    let router = router(Arc::clone(&state));
+    let (router, slots) = (
+        router(Arc::clone(&state)),
+        Arc::new(Semaphore::new(connections_max)),
+    );
     let mut connections = JoinSet::new();
     // Oldest first.
     let mut open: Vec<Open> = Vec::new();
     loop {
         while connections.try_join_next().is_some() {}
-        open.retain(|it| !it.task.is_finished());
-        if connections.len() >= connections_max {
-            if let Some(victim) = victim(&open).filter(|_| state.guard.is_secured()) {
-                victim.task.abort();
-            }
-            // Further connections wait in the listen backlog.
-            connections.join_next().await;
-            continue;
-        }
+        // Further connections wait in the listen backlog.
+        let slot = free_slot(&slots, &mut open, &state).await;
         match sockets.accept().await {
             Ok((socket, remote)) => {
-                let (state, router) = (Arc::clone(&state), router.clone());
-                let is_trusted = Arc::<AtomicBool>::default();
-                let trusted = Arc::clone(&is_trusted);
+                let (state, router, standing) = (
+                    Arc::clone(&state),
+                    router.clone(),
+                    Arc::<Standing>::default(),
+                );
+                let its_standing = Arc::clone(&standing);
                 let task = connections.spawn(async move {
-                    if let Some((stream, transport)) = begin(socket, remote, &state).await {
+                    if let Some((stream, transport)) = Box::pin(begin(socket, remote, &state)).await
+                    {
                         serve(
                             stream,
-                            Peer {
-                                remote,
-                                transport,
-                                is_trusted: trusted,
-                            },
+                            Peer::new(remote, transport, its_standing, slot),
+                            state,
                             router,
                         )
                         .await;
                     }
                 });
-                let address = remote.ip();
                 open.push(Open {
                     task,
-                    address,
-                    is_trusted,
+                    address: remote.ip(),
+                    standing,
+                    since: Instant::now(),
                 });
             }
             Err(error) => {
@@ -125,13 +133,41 @@ async fn accept(sockets: Sockets, state: Arc<AppState>, connections_max: usize) 
     }
 }
 
+/// Waits for a slot. Where clients may come in crowds, it closes a connection for that.
+async fn free_slot(
+    slots: &Arc<Semaphore>,
+    open: &mut Vec<Open>,
+    state: &AppState,
+) -> OwnedSemaphorePermit {
+    let grace = match (state.guard.is_secured(), state.has_api()) {
+        (false, false) => None,
+        (true, false) => Some(Duration::ZERO),
+        (true, true) => Some(GRACE_IF_SECURED),
+        (false, true) => Some(GRACE),
+    };
+    let mut waiting = pin!(Arc::clone(slots).acquire_owned());
+    loop {
+        open.retain(|it| !it.task.is_finished() && !it.standing.is_client.load(Ordering::Relaxed));
+        let Some((victim, grace)) = victim(open).zip(grace) else {
+            return waiting.await.expect("the semaphore is never closed");
+        };
+        if let Ok(slot) = timeout_at(victim.since + grace, &mut waiting).await {
+            return slot.expect("the semaphore is never closed");
+        }
+        victim.task.abort();
+        if let Ok(slot) = timeout(ACCEPT_RETRY, &mut waiting).await {
+            return slot.expect("the semaphore is never closed");
+        }
+    }
+}
+
 /// The oldest connection of the address that has the most, among those without a login if there are any. Never the newest.
 fn victim(open: &[Open]) -> Option<&Open> {
     let (_, older) = open.split_last()?;
     older.iter().min_by_key(|it| {
         let of_address = open.iter().filter(|other| other.address == it.address);
         (
-            it.is_trusted.load(Ordering::Relaxed),
+            it.standing.is_trusted.load(Ordering::Relaxed),
             Reverse(of_address.count()),
         )
     })
@@ -143,6 +179,8 @@ async fn begin(
     remote: SocketAddr,
     state: &AppState,
 ) -> Option<(Stream, Transport)> {
+    // Handshakes and events are written in parts.
+    let _ = socket.set_nodelay(true);
     if !state.guard.has_tls {
         return Some((Stream::Plain(socket), Transport::Plain));
     }
@@ -157,8 +195,7 @@ async fn begin(
         if first != [TLS_HANDSHAKE] {
             return Some((Stream::Plain(socket), Transport::Plain));
         }
-        // The handshake is written in parts.
-        let _ = socket.set_nodelay(true);
+
         let accepted = state.tls.accept(socket, auth).await;
         let accepted = accepted.inspect_err(
             |error| tracing::debug!(%remote, %error, "a handshake on the HTTP port has failed"),
@@ -170,27 +207,40 @@ async fn begin(
     timeout(HTTP_HANDSHAKE_WAIT_MAX, handshake).await.ok()?
 }
 
-async fn serve(stream: Stream, peer: Peer, router: Router) {
+async fn serve(stream: Stream, peer: Peer, state: Arc<AppState>, router: Router) {
     let (peer, router) = (Arc::new(peer), TowerToHyperService::new(router));
-    let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
-        request.extensions_mut().insert(Arc::clone(&peer));
-        router.call(request)
+    let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
+        let (state, peer, router) = (Arc::clone(&state), Arc::clone(&peer), router.clone());
+        // Boxed, so that a connection does not keep the state of its largest request.
+        Box::pin(async move {
+            match front::serve(&state, Arc::clone(&peer), request.map(Body::new)).await {
+                Ok(response) => Ok(response),
+                Err(mut request) => {
+                    request.extensions_mut().insert(peer);
+                    router.call(request).await
+                }
+            }
+        })
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HTTP_IDLE_MAX)
         .max_headers(HTTP_HEADERS_MAX)
         .max_buf_size(HTTP_BUFFER_BYTES)
-        .serve_connection(TokioIo::new(stream), service);
+        .serve_connection(TokioIo::new(Watched::new(stream)), service);
     let mut connection = pin!(connection);
+    let must_end = async {
+        tokio::select! {
+            () = peer.activity.must_leave() => {}
+            () = pause(HTTP_CONNECTION_LIFE_MAX) => if peer.is_client() { peer.activity.must_leave().await; },
+        }
+    };
     // An invalid request closes its own connection and affects no other.
-    if timeout(HTTP_CONNECTION_LIFE_MAX, connection.as_mut())
-        .await
-        .is_ok()
-    {
-        return;
+    tokio::select! {
+        biased;
+        _ = connection.as_mut() => return,
+        () = must_end => connection.as_mut().graceful_shutdown(),
     }
-    connection.as_mut().graceful_shutdown();
     let _ = timeout(HTTP_FINISH_MAX, connection).await;
 }
 
@@ -295,7 +345,11 @@ mod tests {
             let one = |(host, is_trusted): &(u8, bool)| Open {
                 task: tasks.spawn(async {}),
                 address: [10, 0, 0, *host].into(),
-                is_trusted: Arc::new(AtomicBool::new(*is_trusted)),
+                standing: Arc::new(Standing {
+                    is_trusted: (*is_trusted).into(),
+                    ..Standing::default()
+                }),
+                since: Instant::now(),
             };
             let open: Vec<_> = connections.iter().map(one).collect();
             let victim = victim(&open).unwrap();

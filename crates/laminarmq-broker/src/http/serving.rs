@@ -4,14 +4,15 @@
 //! are those that the shards published last ([`PartitionWatch`](crate::base::routing::PartitionWatch)); the other values are
 //! existing counts.
 
+use super::Api;
 use crate::base::budget::Descriptors;
-use crate::disk::space::{Space, SpaceNumbers};
+use crate::disk::space::SpaceNumbers;
 use crate::engine::flusher::Flusher;
 use crate::limits::GROUP_METRICS_WAIT_MAX;
 use crate::metrics::exposition::{Exposition, Kind, Labels};
 use crate::metrics::{Reporter, groups, partitions, peers};
 use crate::services::metadata;
-use crate::services::monitoring::{Behind, Monitoring};
+use crate::services::monitoring::Behind;
 use crate::services::{self, NodeContext, RequestContext};
 use laminarmq::OpenFiles;
 use laminarmq_core::cluster::DiskState;
@@ -23,12 +24,12 @@ use tokio::time::timeout;
 #[derive(Debug)]
 pub(crate) struct Serving {
     pub(crate) context: Arc<NodeContext>,
-    pub(crate) monitoring: Arc<Monitoring>,
+    /// `None` if the API is off.
+    pub(crate) api: Option<Api>,
     pub(crate) flusher: Flusher,
     /// Open files of all partitions.
     pub(crate) files: OpenFiles,
     pub(crate) descriptors: Descriptors,
-    pub(crate) space: Arc<Space>,
 }
 
 impl Serving {
@@ -38,12 +39,12 @@ impl Serving {
 
     /// Whether the node has caught up with its cluster since its start.
     pub(super) fn caught_up(&self) -> Result<(), Behind> {
-        self.monitoring.catch_up.get(self.internal())
+        self.context.monitoring.catch_up.get(self.internal())
     }
 
     /// Returns the groups that this node coordinates, or `None` if the coordinators do not respond before the timeout.
     pub(crate) async fn groups(&self) -> Option<Vec<GroupLag>> {
-        let lag = services::groups::lag(self.internal(), &self.monitoring.end_offsets);
+        let lag = services::groups::lag(self.internal(), &self.context.monitoring.end_offsets);
         timeout(GROUP_METRICS_WAIT_MAX, lag).await.ok()?.ok()
     }
 
@@ -163,7 +164,7 @@ impl Serving {
             measure,
             reserve,
             is_open,
-        } = self.space.numbers();
+        } = self.context.space.numbers();
         let mut gauge = |name, help, value: u64| {
             out.family(name, Kind::Gauge, help)
                 .sample(&Labels::NONE, value);

@@ -4,3 +4,4 @@ pub(crate) mod connections;
 mod handlers;
 
 pub(crate) use handlers::forwarding::responder as forwarded_responder;
+pub(crate) use handlers::relay;

@@ -3,6 +3,7 @@
 //! Limits that can be configured are fields of [`Limits`]; the constants here are their defaults and
 //! maximums. Everything that a client or another node can make grow has a limit here.
 
+pub(crate) mod api;
 mod batches;
 mod cluster;
 mod disks;

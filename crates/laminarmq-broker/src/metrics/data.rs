@@ -71,6 +71,15 @@ impl DataMetrics {
         self.produced.add(amount);
     }
 
+    /// What was produced and what was fetched since the start.
+    pub(crate) fn totals(&self) -> [Amount; 2] {
+        [&self.produced, &self.fetched].map(|it| Amount {
+            bytes: it.bytes.get(),
+            batches: it.batches.get(),
+            records: it.records.get(),
+        })
+    }
+
     /// Counts the batches of one partition in a fetch response.
     pub(crate) fn fetched(&self, pieces: &[Sendable]) {
         self.fetched.add(amount_of(pieces));

@@ -1,5 +1,6 @@
 //! What a service knows about its node, and about the request that it serves.
 
+use super::monitoring::Monitoring;
 use super::security::Security;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
@@ -7,6 +8,7 @@ use crate::base::routing::{Router, ShardInput};
 use crate::cluster::Cluster;
 use crate::config::BrokerConfig;
 use crate::config::Memory;
+use crate::disk::space::Space;
 use crate::disk::timekeeping::Timekeeper;
 use crate::engine::controller::{ControllerHandle, ProducerIds};
 use crate::engine::groups::GroupsHandle;
@@ -55,6 +57,8 @@ pub(crate) struct NodeContext {
     pub(crate) stopping: watch::Receiver<bool>,
     pub(crate) failure: FailStop,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) monitoring: Arc<Monitoring>,
+    pub(crate) space: Arc<Space>,
 }
 
 impl NodeContext {

@@ -8,6 +8,7 @@ pub(crate) mod configs;
 mod connections;
 mod context;
 mod disk;
+mod forwarded;
 pub(crate) mod groups;
 mod internal_topics;
 pub(crate) mod leaders;

@@ -6,11 +6,12 @@ use crate::base::supervisor::Supervisor;
 use crate::cluster::{self, Cluster, ClusterHandle};
 use crate::disk::data_dir::DataDir;
 use crate::engine::errands::Errand;
+use crate::http::Api;
 use crate::kafka::connections::Listener;
-use crate::kafka::forwarded_responder;
+use crate::kafka::{forwarded_responder, relay};
 use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::Sockets;
-use crate::services::monitoring::Monitoring;
+
 use crate::services::transactions::delivery;
 use crate::services::{NodeContext, RequestContext, node_port};
 use crate::tasks::{
@@ -103,19 +104,31 @@ pub(super) fn start_periodic(
 }
 
 /// Starts to collect what the metrics and the probes need from the other nodes.
-pub(super) fn start_monitoring(tasks: &mut Supervisor, node: &Arc<NodeContext>) -> Arc<Monitoring> {
-    let monitoring = Arc::<Monitoring>::default();
+pub(super) fn start_monitoring(tasks: &mut Supervisor, node: &Arc<NodeContext>) {
     if let (Some(cluster), Some(_)) = (node.cluster.clone(), &node.config.http) {
-        let (it, node) = (Arc::clone(&monitoring), Arc::clone(node));
+        let node = Arc::clone(node);
         tasks.spawn("monitoring", async move {
-            let context = RequestContext::internal(&node);
+            let (context, it) = (RequestContext::internal(&node), &node.monitoring);
             tokio::join!(
                 it.catch_up.follow(context, &cluster),
                 it.end_offsets.follow(context, &cluster)
             );
         });
     }
-    monitoring
+}
+
+/// Starts to record the history for the console, and connects the HTTP API to the handlers of requests.
+pub(super) fn start_api(tasks: &mut Supervisor, node: &Arc<NodeContext>) -> Api {
+    let it = Arc::clone(node);
+    tasks.spawn("history", async move {
+        it.monitoring
+            .history
+            .record(RequestContext::internal(&it))
+            .await;
+    });
+    Api::new(Arc::clone(node), |node, caller, frame| {
+        Box::pin(relay::serve(node, caller, frame))
+    })
 }
 
 /// Starts the balancer, and serves control requests and forwarded requests on the port for nodes.
@@ -139,8 +152,11 @@ pub(super) async fn start_membership(
     tasks.spawn("balancer", balancer::run(Arc::clone(node), cluster, space));
 }
 
-/// Starts to accept Kafka clients.
+/// Starts to accept Kafka clients, and the requests of the HTTP API of other nodes.
 pub(super) fn start_listener(tasks: &mut Supervisor, node: &Arc<NodeContext>, sockets: Sockets) {
+    if let Some(cluster) = &node.cluster {
+        cluster.relayed.set(relay::responder(node));
+    }
     tasks.spawn("idle connections", Arc::clone(&node.admission).watch());
     let listener = Listener::new(sockets, Arc::clone(node));
     tasks.spawn_graceful("Kafka port", listener.run(DRAIN_WAIT_MAX));

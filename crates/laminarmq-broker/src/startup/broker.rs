@@ -231,13 +231,16 @@ impl Start {
         let sockets = Sockets::open(kafka, LISTEN_BACKLOG)
             .map_err(|ListenError { address, source }| StartError::Listen { address, source })?;
         let node = self.context(dir, engine, image, cluster, listeners, tasks)?;
+        background::start_monitoring(tasks, &node);
         self.http.serve(Serving {
             context: Arc::clone(&node),
-            monitoring: background::start_monitoring(tasks, &node),
+            api: self
+                .config
+                .has_http_api(dir.knows_http_api())
+                .then(|| background::start_api(tasks, &node)),
             flusher: engine.flusher(),
             files: engine.files(),
             descriptors: self.descriptors,
-            space: Arc::clone(dir.space()),
         });
         background::start_transactions(tasks, &node, engine.take_errands());
         background::start_periodic(tasks, &node, dir).map_err(StartError::Thread)?;
@@ -311,6 +314,8 @@ impl Start {
             stopping: tasks.stopping(),
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
+            monitoring: Arc::default(),
+            space: Arc::clone(dir.space()),
         }))
     }
 
@@ -341,6 +346,7 @@ impl Start {
                 node.image.clone(),
             ),
             kafka_addrs,
+            has_http_api: self.http.has_api(),
             health: self.health,
             http,
             dir,

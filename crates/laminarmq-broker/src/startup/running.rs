@@ -22,6 +22,7 @@ pub struct Running {
     pub(super) log_levels: LogLevels,
     pub(super) health: Health,
     pub(super) http: Option<HttpServer>,
+    pub(super) has_http_api: bool,
     pub(super) dir: Arc<DataDir>,
     pub(super) failure: FailStop,
     pub(super) workers: Workers,
@@ -81,6 +82,12 @@ impl Running {
     #[must_use]
     pub fn http_addrs(&self) -> &[SocketAddr] {
         self.http.as_ref().map_or(&[], HttpServer::addresses)
+    }
+
+    /// Whether the HTTP port serves the API and the console.
+    #[must_use]
+    pub fn has_http_api(&self) -> bool {
+        self.has_http_api
     }
 
     /// The cluster id. For a single-node broker: 22 random characters.

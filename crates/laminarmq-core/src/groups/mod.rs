@@ -64,6 +64,7 @@ pub use request::{
     GroupSummary, GroupType, Join, JoinRefused, Joined, MemberDescription, MemberRef, NewOffset,
     Request, Sync,
 };
+pub use subscription::assigned_partitions;
 pub use timing::GroupTiming;
 
 pub use config::CoordinatorConfig;

@@ -126,6 +126,15 @@ pub(super) fn decode_assignment(assignment: &[u8], catalog: &dyn Catalog) -> Opt
         .then(|| by_id(named, catalog))
 }
 
+/// The partition numbers of an assignment, by topic. An invalid assignment has none.
+pub fn assigned_partitions(assignment: &[u8]) -> Vec<(&str, Vec<i32>)> {
+    let mut input = Input(assignment);
+    input
+        .version()
+        .and_then(|_| input.partitions())
+        .unwrap_or_default()
+}
+
 /// Encodes version 0, which all clients read.
 fn encode<T>(elements: &[T], put: impl Fn(&mut Vec<u8>, &T)) -> Bytes {
     let mut out = vec![0, 0];

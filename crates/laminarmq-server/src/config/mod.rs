@@ -13,6 +13,7 @@ pub(crate) mod layers;
 mod listeners;
 pub(crate) mod log_filter;
 mod memory;
+mod origins;
 pub(crate) mod quantity;
 pub(crate) mod reference;
 mod secret_path;

@@ -16,7 +16,10 @@ const HEADER: &str = "\
 ";
 
 /// Values for the settings that have no default, or one that depends on the machine.
-const EXAMPLES: [(&str, &str); 27] = [
+const EXAMPLES: [(&str, &str); 30] = [
+    ("http-api", "true"),
+    ("http-hosts", "broker.example.com"),
+    ("http-origins", "https://shop.example.com"),
     ("advertise", "broker.example.com:9092"),
     ("join", "10.0.0.1:9094"),
     ("cluster", "1@10.0.0.1:9094,2@10.0.0.2:9094,3@10.0.0.3:9094"),

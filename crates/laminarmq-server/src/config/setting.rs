@@ -12,7 +12,7 @@ use super::listeners::Named;
 use super::log_filter::LogFilter;
 use super::security::{self, Protocols};
 use super::settings::ServeSettings;
-use super::{address, cluster, listeners, quantity, secret_path, typed};
+use super::{address, cluster, listeners, origins, quantity, secret_path, typed};
 
 /// One setting. Its name is used for the flag (`--name`), the environment variable (`LAMINARMQ_NAME`)
 /// and the key in the file.
@@ -48,6 +48,8 @@ pub(crate) enum Kind {
     Protocols(fn(&mut ServeSettings, Protocols)),
     /// Host names and IP addresses.
     Hosts(fn(&mut ServeSettings, BTreeSet<String>)),
+    /// Origins of web pages.
+    Origins(fn(&mut ServeSettings, BTreeSet<String>)),
     Users(fn(&mut ServeSettings, BTreeSet<String>)),
     Switch(fn(&mut ServeSettings, bool)),
     Count {
@@ -139,6 +141,7 @@ impl Setting {
                 typed::items(text).map(str::to_lowercase).collect(),
             ),
             Kind::Users(set) => set(settings, security::parse_users(text)?),
+            Kind::Origins(set) => set(settings, origins::parse(text)?),
             Kind::Switch(set) => {
                 let on = typed::switch(text);
                 let on = on.ok_or_else(|| format!("`{text}` is neither `true` nor `false`"))?;
@@ -245,6 +248,7 @@ impl Setting {
                 | Kind::Nodes(_)
                 | Kind::Brokers(_)
                 | Kind::Hosts(_)
+                | Kind::Origins(_)
                 | Kind::Protocols(_)
                 | Kind::Users(_)
         )
@@ -261,6 +265,7 @@ impl Setting {
             Kind::Location(_) => "URL|FILE",
             Kind::Protocols(_) => "[NAME=]PROTOCOL,...",
             Kind::Hosts(_) => "HOST,...",
+            Kind::Origins(_) => "URL,...",
             Kind::Users(_) => "USER;...",
             Kind::Switch(_) => "true|false",
             Kind::Count { .. } => "N",
@@ -297,6 +302,7 @@ impl Setting {
             | Kind::Location(_)
             | Kind::Text { .. }
             | Kind::Hosts(_)
+            | Kind::Origins(_)
             | Kind::Protocols(_)
             | Kind::Users(_)
             | Kind::Filter(_)

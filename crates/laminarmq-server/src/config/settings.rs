@@ -76,12 +76,33 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "http",
-        help: "Address and port to listen on for HTTP (metrics and health), or `off`",
+        help: "Address and port to listen on for HTTP (console, API, metrics and health), or `off`",
         kind: Kind::AddressOrOff(|s, address| s.broker.http = address),
         get: |s| {
             let address = s.broker.http.as_ref();
             Some(address.map_or_else(|| String::from(OFF), HostPort::to_string))
         },
+    },
+    Setting {
+        name: "http-api",
+        help: "Serve the API and the console on the HTTP port; by default only with logins, or on loopback for a data directory \
+               that a version with the API has created",
+        kind: Kind::Switch(|s, on| s.broker.http_api.enabled = Some(on)),
+        get: |s| s.broker.http_api.enabled.map(|it| it.to_string()),
+    },
+    Setting {
+        name: "http-hosts",
+        help: "Without logins, further host names under which the API and the console answer",
+        kind: Kind::Hosts(|s, hosts| {
+            s.broker.http_api.hosts = hosts.iter().map(|it| it.to_lowercase()).collect();
+        }),
+        get: |s| joined(&s.broker.http_api.hosts),
+    },
+    Setting {
+        name: "http-origins",
+        help: "Origins of other sites whose pages may use the API",
+        kind: Kind::Origins(|s, origins| s.broker.http_api.origins = origins),
+        get: |s| joined(&s.broker.http_api.origins),
     },
     Setting {
         name: "data-dir",
@@ -557,6 +578,10 @@ fn period_or_none(period: Option<std::time::Duration>) -> String {
     period.map_or_else(|| NONE.to_owned(), quantity::exact_duration)
 }
 
+fn joined(items: &std::collections::BTreeSet<String>) -> Option<String> {
+    (!items.is_empty()).then(|| Vec::from_iter(items.iter().map(String::as_str)).join(","))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -589,13 +614,14 @@ mod tests {
                 Kind::File(_) | Kind::SecretFile(_) | Kind::Location(_) => String::from("a.pem"),
                 Kind::Protocols(_) => String::from("ssl,a=sasl_ssl"),
                 Kind::Users(_) => String::from("User:CN=a,O=b;User:c"),
-                Kind::Switch(_) => (setting.json(&before) == false).to_string(),
+                Kind::Switch(_) => (setting.json(&before) != true).to_string(),
                 Kind::Count { max, .. } => (max - 1).to_string(),
                 Kind::Bytes { .. } => String::from("3GiB"),
                 Kind::Period(_) | Kind::Delay(_) | Kind::PeriodOrNone(_) => String::from("7s"),
                 Kind::Filter(_) => String::from("warn,laminarmq=debug"),
                 Kind::Nodes(_) => String::from("1@a:1,2@[::1]:2"),
                 Kind::Brokers(_) => String::from("a:1,[::1]:2"),
+                Kind::Origins(_) => String::from("https://other.example.com"),
                 Kind::ClusterId(_) | Kind::Name(_) | Kind::Hosts(_) | Kind::Text { .. } => {
                     String::from("a-name_1")
                 }

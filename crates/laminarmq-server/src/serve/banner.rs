@@ -22,6 +22,7 @@ struct Facts<'a> {
     /// The advertised addresses.
     advertised: Vec<String>,
     http: Option<SocketAddr>,
+    has_console: bool,
     data_dir: String,
     cluster: &'a str,
     node: i32,
@@ -41,6 +42,7 @@ pub(super) fn print(settings: &ServeSettings, broker: &Running) {
         addresses: broker.kafka_addrs(),
         advertised: advertised(&settings.broker),
         http: broker.http_addr(),
+        has_console: broker.has_http_api(),
         data_dir: data_dir.display().to_string(),
         cluster: broker.cluster_id(),
         node: broker.node_id(),
@@ -86,6 +88,9 @@ impl Facts<'_> {
             .map(|it| it.next_steps(&command))
             .unwrap_or_default();
         let http = match self.http {
+            Some(http) if self.has_console => {
+                format!("{scheme}://{http}/ (console, API, metrics, livez, readyz)")
+            }
             Some(http) => format!("{scheme}://{http}/ (metrics, livez, readyz)"),
             None => String::from("off"),
         };
@@ -197,6 +202,7 @@ mod tests {
         Facts {
             addresses: Vec::leak(vec![address]),
             advertised: vec![String::from("internal://b:1")],
+            has_console: false,
             http: Some(SocketAddr::from(([127, 0, 0, 1], 8080))),
             data_dir: String::from("/data"),
             cluster: "c",

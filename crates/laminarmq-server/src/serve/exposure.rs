@@ -90,7 +90,10 @@ fn about_http(config: &BrokerConfig, broker: &Running) {
     let Some(address) = open(broker.http_addrs()) else {
         return;
     };
-    if !config.has_logins() {
+    if !config.has_logins() && broker.has_http_api() {
+        warn!(%address, "the HTTP API is open to the network WITHOUT AUTHENTICATION: anyone who can connect can read, write and delete \
+             everything; --secure requires a login");
+    } else if !config.has_logins() {
         warn!(
             %address,
             "the HTTP port is open to the network: anyone who can connect can read the names of topics and groups; \

@@ -61,6 +61,7 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         rooms: Arc::new(Rooms::new([two].into_iter())),
         slow_disks: Arc::default(),
         forwarded: Arc::default(),
+        relayed: Arc::default(),
         transaction_requests: Arc::default(),
         client_addresses: Arc::new(ClientAddresses::new(two, BTreeMap::new())),
         budget: ReceiveBudget::new(100_000),

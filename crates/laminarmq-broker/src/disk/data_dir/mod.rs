@@ -192,6 +192,7 @@ impl DataDir {
         } else {
             partition::create(&topics, &name, &replica)?;
         }
+        files::write_whole(root, names::HTTP_API, &[])?;
         let meta = Meta::new(env, owner);
         meta.write(root)?;
         tracing::info!(path = %root.display(), cluster_id = %meta.cluster_id, "created a new data directory");
@@ -200,6 +201,11 @@ impl DataDir {
 
     pub(crate) fn root(&self) -> &Path {
         &self.root
+    }
+
+    /// Whether the directory was created by a version that has the HTTP API.
+    pub(crate) fn knows_http_api(&self) -> bool {
+        self.root.join(names::HTTP_API).exists()
     }
 
     /// Whether the directory was created when it was opened, so that no earlier version has used it.

@@ -3,11 +3,12 @@
 use laminarmq_replica::journal::JOURNAL_FILES;
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 14] = [
+pub(super) const OWN: [&str; 15] = [
     "LOCK",
     "boot.json",
     "clock.json",
     "epoch.json",
+    HTTP_API,
     JOURNAL_FILES[0],
     JOURNAL_FILES[1],
     "meta.json",
@@ -20,6 +21,8 @@ pub(super) const OWN: [&str; 14] = [
     TOPICS,
 ];
 
+/// An empty file in each directory that a version with the HTTP API has created.
+pub(super) const HTTP_API: &str = "http-api";
 pub(super) const META_COPY: &str = "meta.copy.json";
 pub(super) const RAFT_STATE: &str = "raft-state";
 /// The latest `raft-state` that was corrupt.

@@ -10,11 +10,9 @@ use crate::cluster::Forwarded;
 use crate::cluster::peer::AnswerFuture;
 use crate::services::{Caller, NodeContext, Origin, Principal, RequestContext};
 use bytes::Bytes;
-use laminarmq_core::access::Enforcement;
 use laminarmq_kafka::{AnyRequest, Reader, RequestHeader};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use tokio::sync::watch;
 
 /// Kafka's resource type of topics. The configs of a broker are changed on that broker.
 const TOPIC: i8 = 2;
@@ -47,17 +45,7 @@ pub(crate) async fn forward(
 ) -> Option<Answer> {
     let cluster = context.node.cluster.as_ref();
     let cluster = cluster.filter(|it| is_forwarded(request) && it.slow_disks.is_own_hung())?;
-    let authorizer = &context.node.security.authorizer;
-    let principal = &context.caller.principal;
-    let mut request = Forwarded {
-        listener: context.listener().name.clone(),
-        client: context.caller.address()?,
-        login: None,
-        frame,
-    };
-    if authorizer.enforcement() != Enforcement::Off {
-        request.set_login(principal.clone(), authorizer.enforcement_for(principal));
-    }
+    let request = context.to_forward(frame)?;
     Some(vec![cluster.forward(&request).await?].into())
 }
 
@@ -76,12 +64,9 @@ pub(crate) fn responder(
 }
 
 async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
-    let authorizer = &node.security.authorizer;
-    let principal = match forwarded.login {
-        Some(it) if it.enforcement == authorizer.enforcement_for(&it.principal) => it.principal,
-        Some(_) => return None,
-        None => Principal::Anonymous,
-    };
+    let principal = node
+        .principal_of(&forwarded)
+        .filter(|it| *it != Principal::Broker)?;
     let (frame_length, mut reader) = (forwarded.frame.len(), Reader::new(forwarded.frame));
     let header = RequestHeader::decode(&mut reader).ok()?;
     let HeaderCheck::Served = check_header(&header, &reader) else {
@@ -95,16 +80,7 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
         remote: forwarded.client,
         local: SocketAddr::from((Ipv4Addr::UNSPECIFIED, listener.port)),
     };
-    let (_open, never) = watch::channel(false);
-    let peer = Peer {
-        caller: Caller { principal, origin },
-        gone: never.clone(),
-        request_pending: never,
-        activity: Arc::default(),
-        meter: Arc::default(),
-        fetch_session: Arc::default(),
-        leader_patience: Arc::default(),
-    };
+    let (peer, _open) = Peer::for_one_request(Caller { principal, origin });
     match run(node, &peer, &header, request, frame_length).await {
         Response::Ready(Ok(Answer {
             frame: Frame::Memory(pieces),

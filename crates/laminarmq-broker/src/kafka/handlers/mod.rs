@@ -24,6 +24,7 @@ mod produce;
 mod produce_legacy;
 pub(crate) mod produce_single;
 
+pub(crate) mod relay;
 mod replicas;
 mod response;
 mod security;

@@ -22,3 +22,22 @@ pub(crate) struct Peer {
     pub(crate) fetch_session: Arc<SessionSlot>,
     pub(crate) leader_patience: Arc<Patience>,
 }
+
+impl Peer {
+    /// A client without a connection. It counts as gone once the sender is dropped.
+    pub(super) fn for_one_request(caller: Caller) -> (Self, watch::Sender<bool>) {
+        let (open, never) = watch::channel(false);
+        (
+            Self {
+                caller,
+                gone: never.clone(),
+                request_pending: never,
+                activity: Arc::default(),
+                meter: Arc::default(),
+                fetch_session: Arc::default(),
+                leader_patience: Arc::default(),
+            },
+            open,
+        )
+    }
+}

@@ -1,6 +1,7 @@
 //! The table of [control requests](crate::cluster::control): the right that each needs, and its service.
 
 use crate::cluster::control::{self, ControlError, Request};
+use crate::services::monitoring::usage;
 use crate::services::security::access::{Cluster, Denied, Permit, Topic, op};
 use crate::services::security::audit::Outcome;
 use crate::services::security::{authorities, explain, tokens};
@@ -39,6 +40,7 @@ fn name(request: &Request) -> &'static str {
         Request::Token(_) => "Token",
         Request::Authority(_) => "Authority",
         Request::Explain(_) => "ExplainAcl",
+        Request::Usage(_) => "DescribeUsage",
     }
 }
 
@@ -140,5 +142,6 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
         Request::Token(request) => tokens::handle(context, request).await?,
         Request::Authority(request) => authorities::handle(context, request).await?,
         Request::Explain(request) => json!(explain::handle(context, request)?),
+        Request::Usage(request) => usage::handle(context, request).await?,
     })
 }

@@ -7,6 +7,7 @@
 //! - The result is final. Otherwise the loss of one node could make all the others fail their probes.
 
 use super::in_sync::is_in_sync;
+use super::state::{Behind, CatchUp};
 use crate::base::env::pause;
 use crate::cluster::{Cluster, end_offset};
 use crate::limits::{CATCH_UP_CHECK_INTERVAL, CATCH_UP_ELECTION_CHECKS};
@@ -19,18 +20,6 @@ use laminarmq_core::shard::PartitionStatus;
 use laminarmq_replica::{GroupId, Offset, Term};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-
-/// What a node still waits for.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Behind {
-    #[error("catching up with the cluster metadata, which needs a majority of the nodes")]
-    Metadata,
-    #[error("catching up with {count} of its partitions, such as {example}")]
-    Partitions { count: usize, example: String },
-}
-
-#[derive(Debug)]
-pub(crate) struct CatchUp(Mutex<Result<(), Behind>>);
 
 impl Default for CatchUp {
     fn default() -> Self {

@@ -4,6 +4,7 @@
 //! Their last response stays valid while a partition has no leader, because nothing is appended then.
 
 use super::in_sync::is_in_sync;
+use super::state::EndOffsets;
 use crate::base::env::pause;
 use crate::cluster::{Cluster, end_offset};
 use crate::limits::END_OFFSETS_INTERVAL;
@@ -11,13 +12,7 @@ use crate::services::RequestContext;
 use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_replica::{GroupId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard};
-
-#[derive(Debug, Default)]
-pub(crate) struct EndOffsets {
-    /// What the leaders have reported; only of existing partitions.
-    reported: Mutex<BTreeMap<GroupId, Offset>>,
-}
+use std::sync::MutexGuard;
 
 impl EndOffsets {
     /// The end offset of a partition, if it is known. Waits for nothing.

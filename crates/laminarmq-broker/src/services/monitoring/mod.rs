@@ -2,14 +2,9 @@
 
 mod catch_up;
 mod end_offsets;
+mod history;
 mod in_sync;
+mod state;
+pub(crate) mod usage;
 
-pub(crate) use catch_up::{Behind, CatchUp};
-pub(crate) use end_offsets::EndOffsets;
-
-/// The state that the background tasks keep.
-#[derive(Debug, Default)]
-pub(crate) struct Monitoring {
-    pub(crate) end_offsets: EndOffsets,
-    pub(crate) catch_up: CatchUp,
-}
+pub(crate) use state::{Behind, EndOffsets, Monitoring};

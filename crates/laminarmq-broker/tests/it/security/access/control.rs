@@ -5,9 +5,10 @@ use crate::common::Client;
 use laminarmq_broker::control::authorities::AuthorityRequest;
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason};
 use laminarmq_broker::control::tokens::{PublicKey, TokenRequest, TokenVerifier};
+use laminarmq_broker::control::usage::UsageRequest;
 use laminarmq_broker::control::{ControlError, NodeId, NodeState, Request, Subject};
 use laminarmq_core::metadata::Operation::{Alter, ClusterAction, Delete, Describe, Read, Write};
-use laminarmq_core::metadata::ResourceType::{Cluster, Topic};
+use laminarmq_core::metadata::ResourceType::{Cluster, Group, Topic};
 use laminarmq_core::metadata::{Operation, Permission};
 use serde_json::Value;
 
@@ -27,6 +28,7 @@ fn needs(request: &Request) -> Needs {
         | Request::Progress(_)
         | Request::Disk
         | Request::Connections { .. }
+        | Request::Usage(UsageRequest::Node | UsageRequest::History)
         | Request::Token(TokenRequest::List | TokenRequest::Adoption)
         | Request::Explain(ExplainRequest::Decision(Question {
             principal: Some(_), ..
@@ -40,7 +42,10 @@ fn needs(request: &Request) -> Needs {
             (Alter, Cluster)
         }
         Request::Discard { .. } => (Delete, Topic),
-        Request::Authority(AuthorityRequest::List)
+        Request::Usage(UsageRequest::Partitions(_)) => (Describe, Topic),
+        Request::Usage(UsageRequest::GroupHistory(_)) => (Describe, Group),
+        Request::Usage(UsageRequest::Topics { .. } | UsageRequest::Groups { .. })
+        | Request::Authority(AuthorityRequest::List)
         | Request::Explain(ExplainRequest::Decision(Question {
             principal: None, ..
         })) => return Needs::Login,
@@ -85,6 +90,20 @@ fn requests() -> Vec<Request> {
             fingerprint: 0,
         },
         Request::Connections { before: None },
+        Request::Usage(UsageRequest::Node),
+        Request::Usage(UsageRequest::History),
+        Request::Usage(UsageRequest::Topics {
+            first: String::new(),
+            last: "~".to_owned(),
+            search: String::new(),
+        }),
+        Request::Usage(UsageRequest::Partitions(SECRET.to_owned())),
+        Request::Usage(UsageRequest::Groups {
+            after: None,
+            search: String::new(),
+            limit: 9,
+        }),
+        Request::Usage(UsageRequest::GroupHistory(SECRET.to_owned())),
         Request::Token(TokenRequest::Add {
             verifier,
             lifetime_ms: 60_000,

@@ -1,0 +1,97 @@
+//! One request to the API, and who has sent it.
+
+use super::Problem;
+use super::shared::Shared;
+use crate::http::guard::Login;
+use crate::services::security::access::{Topic, op};
+use crate::services::{Caller, NodeContext, Origin, Principal, RequestContext};
+use laminarmq_core::access::Op;
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_kafka::ErrorCode;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+/// Quotas and the audit log know the API by this name.
+pub(super) const CLIENT_ID: &str = "laminarmq-http";
+
+pub(super) struct Call {
+    pub(super) shared: Arc<Shared>,
+    pub(super) caller: Caller,
+    /// The id of the operation.
+    pub(super) name: &'static str,
+    /// `None` for the broker.
+    pub(super) login: Option<Login>,
+}
+
+impl Call {
+    pub(super) fn new(shared: Arc<Shared>, login: Login) -> Self {
+        Self {
+            shared,
+            caller: login.caller(),
+            name: "",
+            login: Some(login),
+        }
+    }
+
+    /// For work that several clients share. Each of them must have been authorized.
+    pub(super) fn of_broker(shared: Arc<Shared>) -> Self {
+        let origin = Origin::Http {
+            remote: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
+        };
+        Self {
+            shared,
+            caller: Caller {
+                principal: Principal::Broker,
+                origin,
+            },
+            name: "",
+            login: None,
+        }
+    }
+
+    pub(super) fn node(&self) -> &NodeContext {
+        &self.shared.node
+    }
+
+    pub(super) fn context(&self) -> RequestContext<'_> {
+        RequestContext::new(self.node(), &self.caller)
+            .with_client_id(Some(CLIENT_ID))
+            .with_request(self.name)
+    }
+
+    /// Checks the right first, so that the error does not say whether the topic exists.
+    pub(super) fn topic_for(
+        &self,
+        operation: impl Op,
+        name: &str,
+    ) -> Result<Arc<TopicImage>, Problem> {
+        let image = self.node().image();
+        self.context().permit_in(&image, operation, Topic(name))?;
+        image.topic(name).cloned().ok_or_else(|| {
+            Problem::kafka(
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                Some("there is no such topic".to_owned()),
+            )
+        })
+    }
+
+    pub(super) fn topic(&self, name: &str) -> Result<Arc<TopicImage>, Problem> {
+        self.topic_for(op::Describe, name)
+    }
+}
+
+/// The numbers of all partitions, or of the one that is named.
+pub(super) fn partitions(topic: &TopicImage, only: Option<i32>) -> Result<Vec<i32>, Problem> {
+    let count = topic.topic.partitions.len();
+    match only {
+        None => Ok((0..).take(count).collect()),
+        Some(number) if topic.topic.partition(number).is_some() => Ok(vec![number]),
+        Some(number) => Err(Problem::kafka(
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            Some(format!(
+                "there is no partition {number}; the topic has 0 to {}",
+                count - 1
+            )),
+        )),
+    }
+}

@@ -1,0 +1,277 @@
+//! Sends requests to this node or another on behalf of the caller, and repeats them while leaders and coordinators change.
+
+use super::call::CLIENT_ID;
+use super::problem::Retry;
+use super::{Call, Problem};
+use crate::base::env::pause;
+use crate::cluster::RelayError;
+use crate::cluster::control::{self, ControlError};
+use crate::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX, RESPONSE_WAIT_MAX, RETRY_PAUSE};
+use crate::services::metadata;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_kafka::messages::FindCoordinatorRequest;
+use laminarmq_kafka::{ErrorCode, Request, decode_response, encode_request};
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The length before a frame.
+const PREFIX: usize = size_of::<u32>();
+
+pub(super) type ByPartition<T> = BTreeMap<i32, Result<T, Problem>>;
+
+/// A request about partitions of one topic, which only their leaders serve.
+pub(super) trait LeaderQuery: Sync {
+    type Request: Request<Response: Send> + Send + Sync;
+    type Result: Send;
+    const VERSION: i16;
+
+    /// The last kind of error after which it is sent again.
+    fn retries(&self) -> Retry {
+        Retry::IfIdempotent
+    }
+
+    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> Self::Request;
+
+    fn results(response: <Self::Request as Request>::Response) -> ByPartition<Self::Result>;
+}
+
+/// The only element of a response about one thing.
+pub(super) fn only<T>(items: Vec<T>) -> Result<T, Problem> {
+    items
+        .into_iter()
+        .next()
+        .ok_or_else(|| RelayError::Unconfirmed.into())
+}
+
+/// The results if all partitions have one, or else the first error.
+pub(super) fn all<T>(results: ByPartition<T>) -> Result<BTreeMap<i32, T>, Problem> {
+    results
+        .into_iter()
+        .map(|(partition, it)| {
+            Ok((
+                partition,
+                it.map_err(|it| it.about(format_args!("partition {partition}")))?,
+            ))
+        })
+        .collect()
+}
+
+pub(super) fn timeout_ms() -> i32 {
+    i32::try_from(LEADER_WAIT_MAX.as_millis()).expect("some seconds")
+}
+
+impl Call {
+    /// Takes and returns a frame with its length.
+    async fn exchange(&self, node: i32, frame: Bytes) -> Result<Bytes, RelayError> {
+        let (own, frame) = (self.node(), frame.slice(PREFIX..));
+        let response = match (&own.cluster, NodeId::new(node)) {
+            _ if node == own.node_id => timeout(
+                RESPONSE_WAIT_MAX,
+                (self.shared.serve)(own, self.caller.clone(), frame),
+            )
+            .await
+            .map_err(|_| RelayError::Unconfirmed)?,
+            (Some(cluster), Some(node)) => {
+                cluster
+                    .relay(
+                        node,
+                        &self
+                            .context()
+                            .to_forward(frame)
+                            .ok_or(RelayError::NotServed)?,
+                        RESPONSE_WAIT_MAX,
+                    )
+                    .await
+            }
+            _ => Err(RelayError::NotServed),
+        }?;
+        Ok(response.slice(PREFIX.min(response.len())..))
+    }
+
+    pub(super) async fn ask_node<R: Request + Sync>(
+        &self,
+        node: i32,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Problem> {
+        let frame = encode_request(version, 0, Some(CLIENT_ID), request)
+            .map_err(|it| Problem::invalid(it.to_string()))?;
+        let response = self.exchange(node, frame.concat().into()).await?;
+        Ok(decode_response::<R>(response, version)
+            .map_err(|_| RelayError::Unconfirmed)?
+            .1)
+    }
+
+    /// For a request that any node serves.
+    pub(super) async fn ask<R: Request + Sync>(
+        &self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Problem> {
+        self.ask_node(self.node().node_id, version, request).await
+    }
+
+    pub(super) async fn control<T: DeserializeOwned>(
+        &self,
+        node: i32,
+        request: &control::Request,
+    ) -> Result<T, Problem> {
+        let response = self.exchange(node, request.encode()).await?;
+        let response: Result<T, ControlError> =
+            serde_json::from_slice(&response).map_err(|_| RelayError::Unconfirmed)?;
+        Ok(response?)
+    }
+
+    /// Runs a query for all nodes at once. It does not wait long for any of them.
+    pub(super) async fn on_all_nodes<T, F: Future<Output = Result<T, Problem>>>(
+        &self,
+        query: impl Fn(i32) -> F,
+    ) -> BTreeMap<i32, Result<T, Problem>> {
+        let nodes = Vec::from_iter(
+            metadata::brokers(self.context())
+                .into_iter()
+                .map(|it| it.id),
+        );
+        let results = join_all(Vec::from_iter(
+            nodes
+                .iter()
+                .map(|node| timeout(NODE_WAIT_MAX, query(*node))),
+        ))
+        .await;
+        nodes
+            .into_iter()
+            .zip(results)
+            .map(|(node, it)| {
+                (
+                    node,
+                    it.unwrap_or_else(|_| Err(RelayError::NotServed.into())),
+                )
+            })
+            .collect()
+    }
+
+    pub(super) async fn control_all<T: DeserializeOwned>(
+        &self,
+        request: control::Request,
+    ) -> BTreeMap<i32, Result<T, Problem>> {
+        self.on_all_nodes(|node| self.control(node, &request)).await
+    }
+
+    pub(super) fn leader(&self, topic: &TopicImage, partition: i32) -> Option<i32> {
+        Some(metadata::leader(self.context(), topic.topic.partition(partition)?.group)?.0)
+    }
+
+    /// Waits for leaders for a limited time.
+    pub(super) async fn ask_leaders<Q: LeaderQuery>(
+        &self,
+        topic: &TopicImage,
+        partitions: Vec<i32>,
+        query: &Q,
+    ) -> ByPartition<Q::Result> {
+        let (deadline, mut results, mut pending) =
+            (self.deadline(), ByPartition::new(), partitions);
+        loop {
+            for (partition, result) in self.ask_leaders_once(topic, &pending, query).await {
+                // A later rejection does not say that an earlier attempt has had no effect.
+                let was_unconfirmed = matches!(results.get(&partition), Some(Err(it)) if it.retry == Retry::IfIdempotent);
+                if !(was_unconfirmed && result.as_ref().is_err_and(|it| it.retry == Retry::Always))
+                {
+                    results.insert(partition, result);
+                }
+            }
+            pending.retain(|it| {
+                results[it]
+                    .as_ref()
+                    .is_err_and(|it| it.retry <= query.retries())
+            });
+            if pending.is_empty()
+                || self.node().image().topic_by_id(topic.topic.id).is_none()
+                || !self.may_retry(deadline).await
+            {
+                return results;
+            }
+        }
+    }
+
+    /// Returns a result for each partition.
+    pub(super) async fn ask_leaders_once<Q: LeaderQuery>(
+        &self,
+        topic: &TopicImage,
+        partitions: &[i32],
+        query: &Q,
+    ) -> ByPartition<Q::Result> {
+        let mut by_leader = BTreeMap::<_, Vec<_>>::new();
+        partitions.iter().for_each(|it| {
+            by_leader
+                .entry(self.leader(topic, *it))
+                .or_default()
+                .push(*it);
+        });
+        let asking = by_leader
+            .into_iter()
+            .map(|(leader, partitions)| async move {
+                let response = match leader {
+                    Some(node) => {
+                        self.ask_node(node, Q::VERSION, &query.request(topic, &partitions))
+                            .await
+                    }
+                    None => Err(Problem::kafka(ErrorCode::LEADER_NOT_AVAILABLE, None)),
+                };
+                let mut results = response.map(Q::results);
+                let mut take = |partition| {
+                    results
+                        .as_mut()
+                        .map_err(|it| it.clone())?
+                        .remove(&partition)
+                        .ok_or(RelayError::Unconfirmed)?
+                };
+                Vec::from_iter(partitions.into_iter().map(|it| (it, take(it))))
+            });
+        join_all(Vec::from_iter(asking))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Runs an idempotent query with the node that coordinates a group.
+    pub(super) async fn at_coordinator<T, F: Future<Output = Result<T, Problem>>>(
+        &self,
+        group: &str,
+        query: impl Fn(i32) -> F,
+    ) -> Result<T, Problem> {
+        let (deadline, request) = (
+            self.deadline(),
+            FindCoordinatorRequest {
+                key: group.to_owned(),
+                ..Default::default()
+            },
+        );
+        loop {
+            let found = self.ask(3, &request).await?;
+            let result = match Problem::check(found.error_code, found.error_message) {
+                Ok(()) => query(found.node_id).await,
+                Err(problem) => Err(problem),
+            };
+            if !result.as_ref().is_err_and(|it| it.retry != Retry::Never)
+                || !self.may_retry(deadline).await
+            {
+                return result;
+            }
+        }
+    }
+
+    fn deadline(&self) -> Duration {
+        self.node().env.monotonic() + LEADER_WAIT_MAX
+    }
+
+    async fn may_retry(&self, deadline: Duration) -> bool {
+        pause(RETRY_PAUSE).await;
+        self.node().env.monotonic() < deadline && !*self.node().stopping.borrow()
+    }
+}

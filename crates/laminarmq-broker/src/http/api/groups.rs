@@ -1,0 +1,244 @@
+//! Lists, describes and deletes groups.
+
+use super::gateway::only;
+use super::offsets::Committed;
+use super::operation::Json;
+use super::topics::Listing;
+use super::{Call, Problem};
+use crate::cluster::control::Request;
+use crate::cluster::control::usage::{GroupUsage, LagHistory, UsageRequest};
+use laminarmq_core::groups::assigned_partitions;
+use laminarmq_kafka::messages::describe_groups::DescribedGroup;
+use laminarmq_kafka::messages::{DeleteGroupsRequest, DescribeGroupsRequest};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfGroup {
+    pub(super) group: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct GroupPage {
+    groups: Vec<GroupSummary>,
+    next: Option<String>,
+    /// The nodes that have not responded. Their groups may be missing.
+    silent_nodes: Vec<i32>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct GroupSummary {
+    name: String,
+    state: String,
+    members: usize,
+    /// In the partitions with a committed offset. Null if it is unknown.
+    lag: Option<u64>,
+}
+
+pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<GroupPage>, Problem> {
+    let limit = listing.limit();
+    if listing.search.len() + listing.after.as_ref().map_or(0, String::len) > 600 {
+        return Err(Problem::invalid(
+            "search and after must have at most 600 bytes together",
+        ));
+    }
+    let reports = call
+        .control_all::<Vec<GroupUsage>>(Request::Usage(UsageRequest::Groups {
+            after: listing.after,
+            search: listing.search,
+            limit: limit + 1,
+        }))
+        .await;
+    let silent_nodes = reports
+        .iter()
+        .filter(|it| it.1.is_err())
+        .map(|it| *it.0)
+        .collect();
+    let all = BTreeMap::from_iter(
+        reports
+            .into_values()
+            .flatten()
+            .flatten()
+            .map(|it| (it.name.clone(), it)),
+    );
+    let next = all
+        .keys()
+        .nth(limit - 1)
+        .filter(|_| all.len() > limit)
+        .cloned();
+    let groups = all.into_values().take(limit).map(|it| GroupSummary {
+        name: it.name,
+        state: it.state,
+        members: it.members,
+        lag: it.lag,
+    });
+    Ok(Json(GroupPage {
+        groups: groups.collect(),
+        next,
+        silent_nodes,
+    }))
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Group {
+    name: String,
+    state: String,
+    /// The assignor.
+    protocol: String,
+    coordinator: i32,
+    members: Vec<Member>,
+    /// Those with a committed offset or a member.
+    partitions: Vec<GroupPartition>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Member {
+    id: String,
+    instance: Option<String>,
+    client_id: String,
+    host: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct GroupPartition {
+    topic: String,
+    partition: i32,
+    member: Option<String>,
+    committed: Option<i64>,
+    end_offset: Option<i64>,
+    /// Null without a committed offset, as in the metrics.
+    lag: Option<i64>,
+}
+
+pub(super) async fn describe(
+    call: Call,
+    OfGroup { group: name }: OfGroup,
+    (): (),
+) -> Result<Json<Group>, Problem> {
+    let request = DescribeGroupsRequest {
+        groups: vec![name.clone()],
+        ..Default::default()
+    };
+    let (coordinator, group) = call
+        .at_coordinator(&name, |node| {
+            let asking = call.ask_node(node, 6, &request);
+            async move {
+                let mut group = only(asking.await?.groups)?;
+                Problem::check(group.error_code, group.error_message.take()).map(|()| (node, group))
+            }
+        })
+        .await?;
+    let partitions = partitions_of(&call, &group, &call.committed(&name).await?).await;
+    let members = group.members.into_iter().map(|it| Member {
+        id: it.member_id,
+        instance: it.group_instance_id,
+        client_id: it.client_id,
+        host: it.client_host.trim_start_matches('/').to_owned(),
+    });
+    Ok(Json(Group {
+        name,
+        state: group.group_state,
+        protocol: group.protocol_data,
+        coordinator,
+        members: members.collect(),
+        partitions,
+    }))
+}
+
+/// Leaves out the topics that are deleted, or that the caller may not describe.
+async fn partitions_of(
+    call: &Call,
+    group: &DescribedGroup,
+    committed: &Committed,
+) -> Vec<GroupPartition> {
+    let mut owners = BTreeMap::from_iter(committed.iter().map(|(topic, offsets)| {
+        (
+            topic.as_str(),
+            BTreeMap::from_iter(offsets.keys().map(|it| (*it, None))),
+        )
+    }));
+    for member in group
+        .members
+        .iter()
+        .filter(|_| group.protocol_type == "consumer")
+    {
+        for (topic, numbers) in assigned_partitions(&member.member_assignment) {
+            owners
+                .entry(topic)
+                .or_default()
+                .extend(numbers.into_iter().map(|it| (it, Some(&member.member_id))));
+        }
+    }
+    let mut rows = Vec::new();
+    for (name, mut owners) in owners {
+        let Ok(topic) = call.topic(name) else {
+            continue;
+        };
+        owners.retain(|number, _| topic.topic.partition(*number).is_some());
+        let bounds = call
+            .known_bounds(&topic, &Vec::from_iter(owners.keys().copied()))
+            .await;
+        rows.extend(owners.into_iter().map(|(partition, member)| {
+            let (committed, bounds) = (
+                committed
+                    .get(name)
+                    .and_then(|it| it.get(&partition))
+                    .copied(),
+                bounds.get(&partition),
+            );
+            let lag = bounds
+                .zip(committed)
+                .map(|(&(_, end), committed)| end.saturating_sub(committed).max(0));
+            GroupPartition {
+                topic: name.to_owned(),
+                partition,
+                member: member.cloned(),
+                committed,
+                end_offset: bounds.map(|it| it.1),
+                lag,
+            }
+        }));
+    }
+    rows
+}
+
+pub(super) async fn delete(call: Call, OfGroup { group }: OfGroup, (): ()) -> Result<(), Problem> {
+    let request = DeleteGroupsRequest {
+        groups_names: vec![group.clone()],
+    };
+    call.at_coordinator(&group, |node| {
+        let asking = call.ask_node(node, 2, &request);
+        async { Problem::check(only(asking.await?.results)?.error_code, None) }
+    })
+    .await
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct GroupHistory {
+    samples: Vec<LagSample>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LagSample {
+    time: i64,
+    lag: u64,
+}
+
+pub(super) async fn history(
+    call: Call,
+    OfGroup { group }: OfGroup,
+    (): (),
+) -> Result<Json<GroupHistory>, Problem> {
+    let request = Request::Usage(UsageRequest::GroupHistory(group.clone()));
+    let lags: LagHistory = call
+        .at_coordinator(&group, |node| call.control(node, &request))
+        .await?;
+    Ok(Json(GroupHistory {
+        samples: lags
+            .into_iter()
+            .map(|(time, lag)| LagSample { time, lag })
+            .collect(),
+    }))
+}

@@ -1,0 +1,191 @@
+//! Fetches batches of one partition, and takes the records that a consumer would get from them.
+
+use super::record::{Filter, detach, size};
+use crate::base::supervisor::blocking;
+use crate::http::api::gateway::{ByPartition, LeaderQuery, all, only};
+use crate::http::api::isolation::Isolation;
+use crate::http::api::{Call, Problem};
+use crate::limits::LOOKUP_INFLATION_BYTES_MAX;
+use crate::limits::api::{FETCH_BYTES, PAGE_BYTES};
+use axum::http::StatusCode;
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, Record, batches};
+use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
+use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Accepts every batch that was valid at its append.
+const LIMITS: BatchLimits = BatchLimits {
+    batch_bytes_max: usize::MAX,
+    decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,
+};
+
+#[derive(Clone)]
+pub(super) struct Source {
+    pub(super) topic: Arc<TopicImage>,
+    pub(super) isolation: Isolation,
+}
+
+pub(super) struct Wanted {
+    offsets: Range<i64>,
+    filter: Filter,
+    pub(super) limit: usize,
+    /// For a first record.
+    pub(super) wait: Duration,
+}
+
+impl Wanted {
+    pub(super) fn range(offsets: Range<i64>, filter: &Filter) -> Self {
+        Self {
+            offsets,
+            filter: filter.clone(),
+            limit: usize::MAX,
+            wait: Duration::ZERO,
+        }
+    }
+}
+
+/// The wanted records up to `next`. They end early after [`PAGE_BYTES`].
+#[derive(Default)]
+pub(super) struct Chunk {
+    pub(super) records: Vec<Record>,
+    pub(super) next: i64,
+    /// Whether the log or the range ends at `next`.
+    pub(super) is_last: bool,
+    /// The size of all records that were looked at.
+    pub(super) scanned_bytes: usize,
+}
+
+struct Fetch {
+    offset: i64,
+    wait: Duration,
+    isolation: Isolation,
+}
+
+impl LeaderQuery for Fetch {
+    type Request = FetchRequest;
+    type Result = PartitionData;
+    const VERSION: i16 = 13;
+
+    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> FetchRequest {
+        let max_bytes = i32::try_from(FETCH_BYTES).expect("less than a MiB");
+        let partitions = partitions.iter().map(|it| FetchPartition {
+            partition: *it,
+            fetch_offset: self.offset,
+            partition_max_bytes: max_bytes,
+            ..Default::default()
+        });
+        FetchRequest {
+            max_wait_ms: i32::try_from(self.wait.as_millis()).expect("some seconds"),
+            min_bytes: 1,
+            max_bytes,
+            isolation_level: self.isolation as i8,
+            topics: vec![FetchTopic {
+                topic_id: topic.topic.id,
+                partitions: partitions.collect(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }
+    }
+
+    fn results(response: FetchResponse) -> ByPartition<PartitionData> {
+        let partitions = response.responses.into_iter().flat_map(|it| it.partitions);
+        partitions
+            .map(|it| {
+                (
+                    it.partition_index,
+                    Problem::check(it.error_code, None).map(|()| it),
+                )
+            })
+            .collect()
+    }
+}
+
+impl Source {
+    pub(super) async fn read(
+        &self,
+        call: &Call,
+        partition: i32,
+        wanted: Wanted,
+    ) -> Result<Chunk, Problem> {
+        let fetch = Fetch {
+            offset: wanted.offsets.start,
+            wait: wanted.wait,
+            isolation: self.isolation,
+        };
+        let data = only(
+            all(call.ask_leaders(&self.topic, vec![partition], &fetch).await)?
+                .into_values()
+                .collect(),
+        )?;
+        let end = match self.isolation {
+            Isolation::ReadCommitted => data.last_stable_offset,
+            Isolation::ReadUncommitted => data.high_watermark,
+        };
+        let is_compressed = batches(data.records.clone().into_bytes())
+            .flatten()
+            .any(|it| it.header().attributes.codec() != Ok(Compression::None));
+        let decoded = match is_compressed {
+            false => Some(decode(data, end, &wanted)),
+            true => {
+                // The thread holds the permit, because it goes on if the client disconnects.
+                let job = Arc::clone(&call.node().batch_jobs).acquire_owned().await;
+                blocking(move || {
+                    let _job = job;
+                    decode(data, end, &wanted)
+                })
+                .await
+            }
+        };
+        decoded.ok_or_else(|| Problem::unavailable("the node is stopping"))?.map_err(|error| {
+let detail = format!("partition {partition}: cannot read the batch at offset {}: {error}; see /v1/cluster", fetch.offset);
+Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "corrupt_message", detail)
+})
+    }
+}
+
+fn decode(data: PartitionData, end: i64, wanted: &Wanted) -> Result<Chunk, BatchError> {
+    let (mut aborts, Range { start, end: until }) = (
+        AbortFilter::new(data.aborted_transactions.unwrap_or_default()),
+        wanted.offsets.clone(),
+    );
+    let (mut chunk, mut bytes) = (
+        Chunk {
+            next: start,
+            ..Chunk::default()
+        },
+        0,
+    );
+    'batches: for batch in batches(data.records.into_bytes()) {
+        let batch = batch?;
+        chunk.scanned_bytes += batch.bytes().len();
+        let records = if aborts.admits(&batch)? {
+            Some(batch.verify().and_then(|()| batch.records(&LIMITS))?)
+        } else {
+            None
+        };
+        for record in records.into_iter().flatten() {
+            let record = record?;
+            chunk.scanned_bytes += size(&record);
+            if record.offset >= until || chunk.records.len() >= wanted.limit || bytes >= PAGE_BYTES
+            {
+                chunk.next = chunk.next.max(record.offset);
+                break 'batches;
+            }
+            if record.offset >= start && wanted.filter.admits(&record) {
+                bytes += size(&record);
+                chunk.records.push(detach(&record));
+            }
+        }
+        chunk.next = chunk.next.max(batch.header().next_offset());
+        // A few compressed batches can have a lot of records.
+        if chunk.scanned_bytes >= 4 * PAGE_BYTES && chunk.next > start {
+            break;
+        }
+    }
+    chunk.is_last = chunk.next >= end.min(until) || chunk.next == start;
+    Ok(chunk)
+}

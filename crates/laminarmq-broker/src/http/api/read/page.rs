@@ -1,0 +1,119 @@
+//! The records of one response, or of one write to a stream.
+
+use super::cursor::Cursor;
+use super::record::RecordView;
+use crate::http::api::budget::Share;
+use crate::http::api::{Call, Problem};
+use crate::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES, SCAN_BYTES};
+use bytes::Bytes;
+use schemars::JsonSchema;
+use std::io::Write as _;
+
+/// The form of [`Format::Json`].
+#[derive(JsonSchema)]
+#[schemars(description = "The records of each partition are in their order.")]
+#[expect(dead_code, reason = "the records are encoded one by one")]
+pub(in crate::http::api) struct RecordPage {
+    records: Vec<RecordView<'static>>,
+    /// Continues after these records, and after all that the filter has left out.
+    cursor: String,
+    /// Whether there were no further records. A page may be short or empty without that, because its scan is bounded.
+    end: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    Json,
+    Events,
+}
+
+pub(super) struct Page {
+    format: Format,
+    bytes: Vec<u8>,
+    count: usize,
+    limit: usize,
+    pub(super) scanned_bytes: usize,
+    share: Option<Share>,
+}
+
+impl Page {
+    pub(super) fn new(format: Format, limit: usize) -> Self {
+        let bytes = match format {
+            Format::Json => br#"{"records":["#.to_vec(),
+            Format::Events => Vec::new(),
+        };
+        Self {
+            format,
+            bytes,
+            count: 0,
+            limit,
+            scanned_bytes: 0,
+            share: None,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// The number of records that may still be added.
+    pub(super) fn space(&self) -> usize {
+        // A stream holds its page for as long as its client is slow.
+        let bytes_max = match self.format {
+            Format::Json => PAGE_BYTES,
+            Format::Events => PAGE_BYTES / 16,
+        };
+        if self.bytes.len() >= bytes_max {
+            0
+        } else {
+            self.limit - self.count
+        }
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.space() == 0 || self.scanned_bytes >= SCAN_BYTES
+    }
+
+    /// Must precede a fetch.
+    pub(super) async fn reserve(&mut self, call: &Call) -> Result<(), Problem> {
+        if self.share.is_none() {
+            self.share = Some(call.shared.responses.take(READ_MEMORY_BYTES).await?);
+        }
+        Ok(())
+    }
+
+    /// Must precede a wait for records.
+    pub(super) fn release(&mut self) {
+        self.share = None;
+    }
+
+    /// The cursor is behind the record.
+    pub(super) fn push(&mut self, record: &[u8], cursor: &Cursor) {
+        match self.format {
+            Format::Json => self.bytes.extend((self.count > 0).then_some(b',')),
+            Format::Events => _ = write!(self.bytes, "id: {cursor}\ndata: "),
+        }
+        self.bytes.extend_from_slice(record);
+        if self.format == Format::Events {
+            self.bytes.extend_from_slice(b"\n\n");
+        }
+        self.count += 1;
+    }
+
+    pub(super) async fn finish(
+        mut self,
+        call: &Call,
+        cursor: &Cursor,
+        is_at_end: bool,
+    ) -> Result<Bytes, Problem> {
+        match self.format {
+            Format::Json => {
+                _ = writeln!(self.bytes, r#"],"cursor":"{cursor}","end":{is_at_end}}}"#);
+            }
+            // An event without data only tells the client where to resume.
+            Format::Events if self.is_empty() => _ = write!(self.bytes, "id: {cursor}\n\n"),
+            Format::Events => {}
+        }
+        call.shared.responses.hold(self.bytes, self.share).await
+    }
+}

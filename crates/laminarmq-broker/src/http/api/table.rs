@@ -1,0 +1,61 @@
+//! All operations of the API.
+
+use super::operation::Operation;
+use super::{
+    acls, append, configs, groups, health, moves, nodes, offsets, read, topics, transactions, users,
+};
+use axum::http::Method;
+
+macro_rules! table {
+    ($($method:ident $path:literal $id:ident $summary:literal => $handler:path;)+) => {
+        vec![$(Operation::new((Method::$method, $path), stringify!($id), $summary, $handler)),+]
+    };
+}
+
+pub(super) fn operations() -> Vec<Operation> {
+    table! {
+        POST "/v1/topics/{topic}/records" append "Append records to a topic" => append::handle;
+        GET "/v1/topics/{topic}/records" read "Read the records of a topic" => read::records;
+        POST "/v1/topics/{topic}/partitions/{partition}/records" appendToPartition "Append records to a partition" => append::handle;
+        GET "/v1/topics/{topic}/partitions/{partition}/records" readPartition "Read the records of a partition" => read::records;
+        GET "/v1/topics/{topic}/partitions/{partition}/records/{offset}" getRecord "Read one record" => read::record;
+        GET "/v1/topics/{topic}/partitions/{partition}/records/{offset}/value" getValue "Read the bytes of one value" => read::value;
+
+        GET "/v1/topics" listTopics "List topics with their sizes and rates" => topics::list;
+        POST "/v1/topics" createTopic "Create a topic" => topics::create;
+        GET "/v1/topics/{topic}" getTopic "Describe a topic and its partitions" => topics::describe;
+        PATCH "/v1/topics/{topic}" changeTopic "Add partitions, or change the number of replicas" => topics::change;
+        DELETE "/v1/topics/{topic}" deleteTopic "Delete a topic with all its records" => topics::delete;
+        POST "/v1/topics/{topic}/trim" trimTopic "Delete the records before a position" => topics::trim;
+        GET "/v1/topics/{topic}/configs" getConfigs "List the configs of a topic" => configs::describe;
+        PATCH "/v1/topics/{topic}/configs" changeConfigs "Set configs of a topic; null restores the default" => configs::change;
+
+        GET "/v1/groups" listGroups "List groups with their lag" => groups::list;
+        GET "/v1/groups/{group}" getGroup "Describe a group, its members and its lag" => groups::describe;
+        DELETE "/v1/groups/{group}" deleteGroup "Delete a group without members" => groups::delete;
+        GET "/v1/groups/{group}/history" getGroupHistory "Get the lag of a group in the last hour" => groups::history;
+        GET "/v1/groups/{group}/offsets" getOffsets "List the committed offsets of a group" => offsets::list;
+        POST "/v1/groups/{group}/offsets" commitOffsets "Commit offsets of a group without members" => offsets::commit;
+        POST "/v1/groups/{group}/reset" resetOffsets "Move a group without members to a position" => offsets::reset;
+        GET "/v1/transactions" listTransactions "List open transactions" => transactions::list;
+
+        GET "/v1/cluster" getCluster "Check the health of the cluster" => health::check;
+        GET "/v1/cluster/history" getHistory "Get the throughput and the lag of the last hour" => nodes::history;
+        GET "/v1/nodes" listNodes "List the nodes with their disks and versions" => nodes::list;
+        PATCH "/v1/nodes/{node}" changeNode "Drain or remove a node, or stop that" => nodes::change;
+        GET "/v1/nodes/{node}/clients" listClients "List the Kafka clients that are connected to a node" => nodes::clients;
+        GET "/v1/moves" listMoves "List the partitions that are moving" => moves::list;
+        PUT "/v1/topics/{topic}/partitions/{partition}/move" startMove "Move a partition to other nodes" => moves::start;
+        DELETE "/v1/topics/{topic}/partitions/{partition}/move" cancelMove "Cancel a move" => moves::cancel;
+        POST "/v1/cluster/rebalance" rebalance "Spread the partitions evenly over the nodes" => moves::rebalance;
+
+        GET "/v1/session" getSession "Say who the caller is" => users::session;
+        GET "/v1/users" listUsers "List the users that have a password" => users::list;
+        PUT "/v1/users/{user}" setUser "Create a user, or change its password" => users::set;
+        DELETE "/v1/users/{user}" deleteUser "Delete a user" => users::delete;
+        GET "/v1/acls" listAcls "List the ACLs" => acls::list;
+        POST "/v1/acls" createAcl "Create an ACL" => acls::create;
+        DELETE "/v1/acls" deleteAcl "Delete an ACL" => acls::delete;
+        GET "/v1/acls/explanation" explain "Name the rule that decides a request" => acls::explain;
+    }
+}

@@ -1,0 +1,424 @@
+//! Lists, describes, creates, changes, trims and deletes topics.
+
+use super::call::partitions;
+use super::configs::Configs;
+use super::gateway::{ByPartition, LeaderQuery, all, only, timeout_ms};
+use super::isolation::Isolation;
+use super::operation::{Created, Json, NoParameters};
+use super::positions::Position;
+use super::{Call, Problem};
+use crate::cluster::control::usage::{LogUsage, UsageRequest};
+use crate::cluster::control::{PartitionMove, Request};
+use crate::services::metadata::describe_partitions;
+use crate::services::monitoring::usage::matches;
+use crate::services::security::access::{self, op};
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::topics::is_internal;
+use laminarmq_kafka::messages::create_partitions::CreatePartitionsTopic;
+use laminarmq_kafka::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
+use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
+use laminarmq_kafka::messages::{
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteRecordsResponse,
+    DeleteTopicsRequest,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::num::{NonZeroU16, NonZeroU32};
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfTopic {
+    pub(super) topic: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Listing {
+    /// Only names with this text, in either case.
+    #[serde(default)]
+    pub(super) search: String,
+    /// The field `next` of the previous page.
+    pub(super) after: Option<String>,
+    /// By default 100, and never more than 1000.
+    limit: Option<NonZeroU32>,
+}
+
+impl Listing {
+    pub(super) fn limit(&self) -> usize {
+        self.limit.map_or(100, |it| it.get().min(1000) as usize)
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct TopicPage {
+    /// In the order of their names, without the internal ones.
+    topics: Vec<TopicSummary>,
+    /// The number of topics on all pages.
+    total: usize,
+    next: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct TopicSummary {
+    name: String,
+    partitions: usize,
+    replication_factor: usize,
+    #[serde(flatten)]
+    size: Size,
+}
+
+/// Each is null if a leader has not responded.
+#[derive(Serialize, JsonSchema)]
+struct Size {
+    /// The offsets from the start to the end. Compacted records and the markers of transactions count too.
+    records: Option<u64>,
+    /// Of one replica.
+    bytes: Option<u64>,
+    records_per_second: Option<f64>,
+}
+
+impl Size {
+    fn of(usage: Option<&LogUsage>, partitions: usize) -> Self {
+        let usage = usage.filter(|it| it.partitions == partitions);
+        Self {
+            records: usage.map(|it| it.records),
+            bytes: usage.map(|it| it.bytes),
+            records_per_second: usage.map(|it| it.records_per_second),
+        }
+    }
+}
+
+fn summary(topic: &TopicImage, usage: Option<&LogUsage>) -> TopicSummary {
+    let (name, partitions) = (topic.topic.name.clone(), &topic.topic.partitions);
+    TopicSummary {
+        name,
+        partitions: partitions.len(),
+        replication_factor: partitions[0].replication(),
+        size: Size::of(usage, partitions.len()),
+    }
+}
+
+pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<TopicPage>, Problem> {
+    let image = call.node().image();
+    let is_listed = |name: &str| {
+        !is_internal(name)
+            && matches(name, &listing.search)
+            && call
+                .context()
+                .may_in(&image, op::Describe, access::Topic(name))
+                .is_some()
+    };
+    let mut topics = Vec::from_iter(image.topics().filter(|it| is_listed(&it.topic.name)));
+    topics.sort_unstable_by(|a, b| a.topic.name.cmp(&b.topic.name));
+    let rest =
+        &topics[topics.partition_point(|it| Some(&it.topic.name) <= listing.after.as_ref())..];
+    let (page, mut usage) = (
+        &rest[..rest.len().min(listing.limit())],
+        BTreeMap::<String, LogUsage>::new(),
+    );
+    let [first, last] = [page.first(), page.last()].map(|it| it.map(|it| it.topic.name.clone()));
+    if let (Some(first), Some(last)) = (first, last.clone()) {
+        let reports = call
+            .control_all::<BTreeMap<String, LogUsage>>(Request::Usage(UsageRequest::Topics {
+                first,
+                last,
+                search: listing.search.clone(),
+            }))
+            .await;
+        reports
+            .into_values()
+            .flatten()
+            .flatten()
+            .for_each(|(name, it)| *usage.entry(name).or_default() += it);
+    }
+    let summaries = page
+        .iter()
+        .map(|it| summary(it, usage.get(&it.topic.name)))
+        .collect();
+    Ok(Json(TopicPage {
+        topics: summaries,
+        total: topics.len(),
+        next: last.filter(|_| page.len() < rest.len()),
+    }))
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Topic {
+    id: String,
+    #[serde(flatten)]
+    summary: TopicSummary,
+    partition_states: Vec<Partition>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Partition {
+    partition: i32,
+    leader: Option<i32>,
+    replicas: Vec<i32>,
+    in_sync: Vec<i32>,
+    start_offset: Option<i64>,
+    /// The offset of the next record.
+    end_offset: Option<i64>,
+    #[serde(flatten)]
+    size: Size,
+}
+
+pub(super) async fn describe(
+    call: Call,
+    OfTopic { topic: name }: OfTopic,
+    (): (),
+) -> Result<Json<Topic>, Problem> {
+    let topic = call.topic(&name)?;
+    let numbers = partitions(&topic, None)?;
+    let reports =
+        call.control_all::<BTreeMap<i32, LogUsage>>(Request::Usage(UsageRequest::Partitions(name)));
+    let (bounds, reports) = tokio::join!(call.known_bounds(&topic, &numbers), reports);
+    let (usage, mut sum) = (
+        BTreeMap::from_iter(reports.into_values().flatten().flatten()),
+        LogUsage::default(),
+    );
+    usage.values().for_each(|it| sum += *it);
+    let permit = call
+        .context()
+        .permit(op::Describe, access::Topic(&*topic))?;
+    let states = (0..)
+        .zip(describe_partitions(
+            call.context(),
+            permit,
+            0..numbers.len(),
+        ))
+        .map(|(partition, it)| Partition {
+            partition,
+            leader: it.leader.ok().map(|it| it.0),
+            replicas: it.replicas,
+            in_sync: it.in_sync,
+            start_offset: bounds.get(&partition).map(|it| it.0),
+            end_offset: bounds.get(&partition).map(|it| it.1),
+            size: Size::of(usage.get(&partition), 1),
+        });
+    Ok(Json(Topic {
+        id: topic.topic.id.to_string(),
+        summary: summary(&topic, Some(&sum)),
+        partition_states: states.collect(),
+    }))
+}
+
+/// What is left out has the default of the broker.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewTopic {
+    name: String,
+    partitions: Option<NonZeroU16>,
+    replication_factor: Option<NonZeroU16>,
+    #[serde(default)]
+    configs: Configs,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct CreatedTopic {
+    name: String,
+    id: String,
+}
+
+pub(super) async fn create(
+    call: Call,
+    _: NoParameters,
+    Json(new): Json<NewTopic>,
+) -> Result<Created<CreatedTopic>, Problem> {
+    let topic = CreatableTopic {
+        name: new.name,
+        num_partitions: new.partitions.map_or(-1, |it| it.get().into()),
+        replication_factor: new
+            .replication_factor
+            .map_or(-1, |it| it.get().try_into().unwrap_or(i16::MAX)),
+        assignments: Vec::new(),
+        configs: new
+            .configs
+            .texts()
+            .filter(|it| it.1.is_some())
+            .map(|(name, value)| CreatableTopicConfig { name, value })
+            .collect(),
+    };
+    let result = only(
+        call.ask(
+            7,
+            &CreateTopicsRequest {
+                topics: vec![topic],
+                timeout_ms: timeout_ms(),
+                validate_only: false,
+            },
+        )
+        .await?
+        .topics,
+    )?;
+    Problem::check(result.error_code, result.error_message)?;
+    Ok(Created(CreatedTopic {
+        name: result.name,
+        id: result.topic_id.to_string(),
+    }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TopicChange {
+    /// The new total. Keys then go to other partitions.
+    partitions: Option<NonZeroU16>,
+    /// Starts moves.
+    replication_factor: Option<NonZeroU16>,
+}
+
+pub(super) async fn change(
+    call: Call,
+    OfTopic { topic }: OfTopic,
+    Json(change): Json<TopicChange>,
+) -> Result<(), Problem> {
+    let count = call.topic(&topic)?.topic.partitions.len();
+    if let Some(wanted) = change
+        .partitions
+        .filter(|it| usize::from(it.get()) != count)
+    {
+        let topics = vec![CreatePartitionsTopic {
+            name: topic.clone(),
+            count: wanted.get().into(),
+            assignments: None,
+        }];
+        let result = only(
+            call.ask(
+                3,
+                &CreatePartitionsRequest {
+                    topics,
+                    timeout_ms: timeout_ms(),
+                    validate_only: false,
+                },
+            )
+            .await?
+            .results,
+        )?;
+        Problem::check(result.error_code, result.error_message)?;
+    }
+    if let Some(replicas) = change.replication_factor {
+        call.control::<Vec<PartitionMove>>(
+            call.node().node_id,
+            &Request::AlterReplication {
+                topic,
+                replicas: replicas.get(),
+                dry_run: false,
+            },
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+pub(super) async fn delete(call: Call, OfTopic { topic }: OfTopic, (): ()) -> Result<(), Problem> {
+    let request = DeleteTopicsRequest {
+        topic_names: vec![topic],
+        timeout_ms: timeout_ms(),
+        ..Default::default()
+    };
+    let result = only(call.ask(5, &request).await?.responses)?;
+    Problem::check(result.error_code, result.error_message)
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Trim {
+    /// The first record that stays.
+    before: Position,
+    /// Without it, all.
+    partition: Option<i32>,
+    /// Only says what would be deleted.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Trimmed {
+    partitions: Vec<OffsetChange>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct OffsetChange {
+    pub(super) partition: i32,
+    pub(super) from: Option<i64>,
+    pub(super) to: i64,
+}
+
+pub(super) async fn trim(
+    call: Call,
+    OfTopic { topic }: OfTopic,
+    Json(trim): Json<Trim>,
+) -> Result<Json<Trimmed>, Problem> {
+    let topic = call.topic(&topic)?;
+    let numbers = partitions(&topic, trim.partition)?;
+    let starts = call
+        .resolve(
+            &topic,
+            &numbers,
+            Position::Start,
+            Isolation::ReadUncommitted,
+        )
+        .await?;
+    let mut targets = call
+        .resolve(&topic, &numbers, trim.before, Isolation::ReadUncommitted)
+        .await?;
+    if !trim.dry_run {
+        targets = all(call
+            .ask_leaders(&topic, numbers, &DeleteBefore(targets))
+            .await)?;
+    }
+    Ok(Json(Trimmed {
+        partitions: targets
+            .into_iter()
+            .map(|(partition, to)| OffsetChange {
+                partition,
+                from: Some(starts[&partition]),
+                to,
+            })
+            .collect(),
+    }))
+}
+
+struct DeleteBefore(BTreeMap<i32, i64>);
+
+impl LeaderQuery for DeleteBefore {
+    type Request = DeleteRecordsRequest;
+    type Result = i64;
+    const VERSION: i16 = 2;
+
+    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> DeleteRecordsRequest {
+        let partitions = partitions
+            .iter()
+            .map(|it| DeleteRecordsPartition {
+                partition_index: *it,
+                offset: self.0[it],
+            })
+            .collect();
+        DeleteRecordsRequest {
+            topics: vec![DeleteRecordsTopic {
+                name: topic.topic.name.clone(),
+                partitions,
+            }],
+            timeout_ms: timeout_ms(),
+        }
+    }
+
+    fn results(response: DeleteRecordsResponse) -> ByPartition<i64> {
+        let explain = |code| {
+            (code == laminarmq_kafka::ErrorCode::POLICY_VIOLATION).then(|| {
+                "the topic has cleanup.policy=compact; add `delete` to it first".to_owned()
+            })
+        };
+        let partitions = response.topics.into_iter().flat_map(|it| it.partitions);
+        partitions
+            .map(|it| {
+                (
+                    it.partition_index,
+                    Problem::check(it.error_code, explain(it.error_code))
+                        .map(|()| it.low_watermark),
+                )
+            })
+            .collect()
+    }
+}

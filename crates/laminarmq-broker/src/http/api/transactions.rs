@@ -1,0 +1,91 @@
+//! Lists the open transactions.
+
+use super::operation::{Json, NoParameters};
+use super::{Call, Problem};
+use laminarmq_kafka::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+const OPEN: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
+const PER_NODE_MAX: usize = 1000;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Transactions {
+    /// The oldest first, and at most 1000 of each node.
+    pub(super) transactions: Vec<Transaction>,
+    silent_nodes: Vec<i32>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Transaction {
+    pub(super) transactional_id: String,
+    state: String,
+    pub(super) started: i64,
+    pub(super) timeout_ms: i32,
+    topics: Vec<String>,
+}
+
+pub(super) async fn list(
+    call: Call,
+    _: NoParameters,
+    (): (),
+) -> Result<Json<Transactions>, Problem> {
+    Ok(Json(open(&call, -1).await))
+}
+
+/// Those that are older than this; -1 for all.
+pub(super) async fn open(call: &Call, age_ms: i64) -> Transactions {
+    let reports = call.on_all_nodes(|node| of_node(call, node, age_ms)).await;
+    let silent_nodes = reports
+        .iter()
+        .filter(|it| it.1.is_err())
+        .map(|it| *it.0)
+        .collect();
+    let mut transactions = Vec::from_iter(reports.into_values().flatten().flatten());
+    transactions.sort_by_key(|it| it.started);
+    Transactions {
+        transactions,
+        silent_nodes,
+    }
+}
+
+async fn of_node(
+    call: &Call,
+    node: i32,
+    duration_filter: i64,
+) -> Result<Vec<Transaction>, Problem> {
+    let listed = call
+        .ask_node(
+            node,
+            1,
+            &ListTransactionsRequest {
+                state_filters: OPEN.map(str::to_owned).into(),
+                duration_filter,
+                ..Default::default()
+            },
+        )
+        .await?;
+    Problem::check(listed.error_code, None)?;
+    let transactional_ids = listed
+        .transaction_states
+        .into_iter()
+        .take(PER_NODE_MAX)
+        .map(|it| it.transactional_id)
+        .collect();
+    let described = call
+        .ask_node(node, 0, &DescribeTransactionsRequest { transactional_ids })
+        .await?
+        .transaction_states;
+    let open = described
+        .into_iter()
+        .filter(|it| OPEN.contains(&it.transaction_state.as_str()));
+    Ok(open
+        .map(|it| Transaction {
+            transactional_id: it.transactional_id,
+            state: it.transaction_state,
+            started: it.transaction_start_time_ms,
+            timeout_ms: it.transaction_timeout_ms,
+            topics: it.topics.into_iter().map(|it| it.topic).collect(),
+        })
+        .collect())
+}

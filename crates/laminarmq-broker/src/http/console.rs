@@ -1,0 +1,63 @@
+//! The files of the console. They contain no data, so they need no login.
+
+use super::guard::Logins;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
+                      form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+
+macro_rules! files {
+    ($($name:literal),+) => {
+        &[$(($name, include_str!(concat!("../../console/", $name)))),+]
+    };
+}
+
+const FILES: &[(&str, &str)] = files![
+    "index.html",
+    "icon.svg",
+    "style.css",
+    "access.js",
+    "api.js",
+    "chart.js",
+    "dom.js",
+    "format.js",
+    "groups.js",
+    "login.js",
+    "main.js",
+    "overview.js",
+    "position.js",
+    "record.js",
+    "records.js",
+    "topic.js",
+    "topics.js"
+];
+
+pub(super) fn file(path: &str, logins: Logins) -> Option<Response> {
+    let name = if path == "/" {
+        "index.html"
+    } else {
+        path.strip_prefix("/console/")?
+    };
+    let content = match (name, logins) {
+        ("logins.json", Logins::None | Logins::Certificates) => "[]",
+        ("logins.json", Logins::Passwords) => r#"["password"]"#,
+        ("logins.json", Logins::PasswordsAndTokens) => r#"["password","token"]"#,
+        _ => FILES.iter().find(|it| it.0 == name)?.1,
+    };
+    let media_type = match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("json") => "application/json",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    };
+    let headers = [
+        (header::CONTENT_TYPE, media_type),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "no-referrer"),
+    ];
+    Some((headers, content).into_response())
+}

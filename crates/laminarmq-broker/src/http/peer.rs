@@ -1,0 +1,66 @@
+//! A connection to the HTTP port, and its share of the limits.
+
+use crate::net::{Activity, Admission, Place};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit};
+
+/// How a client has connected.
+#[derive(Debug)]
+pub(super) enum Transport {
+    Plain,
+    /// With the user of its certificate, if it has one.
+    Tls(Option<String>),
+}
+
+/// What the task that accepts connections knows about one.
+#[derive(Debug, Default)]
+pub(super) struct Standing {
+    /// Set by its first permitted request that needed a login.
+    pub(super) is_trusted: AtomicBool,
+    /// Set once it counts as one of the clients.
+    pub(super) is_client: AtomicBool,
+}
+
+#[derive(Debug)]
+pub(super) struct Peer {
+    pub(super) remote: SocketAddr,
+    pub(super) transport: Transport,
+    pub(super) standing: Arc<Standing>,
+    pub(super) activity: Arc<Activity>,
+    /// One of the port's own connections, until it has a place among the clients.
+    slot: Mutex<Option<OwnedSemaphorePermit>>,
+    place: OnceCell<Place>,
+}
+
+impl Peer {
+    pub(super) fn new(
+        remote: SocketAddr,
+        transport: Transport,
+        standing: Arc<Standing>,
+        slot: OwnedSemaphorePermit,
+    ) -> Self {
+        Self {
+            remote,
+            transport,
+            standing,
+            activity: Arc::default(),
+            slot: Mutex::new(Some(slot)),
+            place: OnceCell::new(),
+        }
+    }
+
+    /// Waits for a place among the clients, and leaves its slot to the probes.
+    pub(super) async fn become_client(&self, admission: &Arc<Admission>) {
+        self.place
+            .get_or_init(|| admission.enter_with(Arc::clone(&self.activity)))
+            .await;
+        self.standing.is_client.store(true, Ordering::Relaxed);
+        self.slot.lock().expect("no holder panics").take();
+    }
+
+    pub(super) fn is_client(&self) -> bool {
+        self.place.initialized()
+    }
+}

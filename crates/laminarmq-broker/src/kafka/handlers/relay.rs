@@ -1,0 +1,119 @@
+//! Serves single requests without a connection: those that the HTTP API of this node or of another makes for its clients.
+
+use super::{Answer, Frame, HeaderCheck, Peer, check_header, finish, forwarding, start};
+use crate::base::supervisor::blocking;
+use crate::cluster::peer::AnswerFuture;
+use crate::cluster::{Forwarded, RelayError, control};
+use crate::net::Timer;
+use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
+use bytes::Bytes;
+use laminarmq_kafka::{AnyRequest, Reader, RequestHeader};
+use laminarmq_replica::Sendable;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Takes a request without its length, and returns the response with it.
+pub(crate) async fn serve(
+    node: &NodeContext,
+    caller: Caller,
+    frame: Bytes,
+) -> Result<Bytes, RelayError> {
+    if *node.stopping.borrow() {
+        return Err(RelayError::NotServed);
+    }
+    if frame.starts_with(control::MAGIC) {
+        return Ok(membership::respond(RequestContext::new(node, &caller), &frame).await);
+    }
+    let invalid = |error: laminarmq_kafka::DecodeError| RelayError::Invalid(error.to_string());
+    let (length, mut reader) = (frame.len(), Reader::new(frame.clone()));
+    let header = RequestHeader::decode(&mut reader).map_err(invalid)?;
+    let HeaderCheck::Served = check_header(&header, &reader) else {
+        return Err(RelayError::Outdated);
+    };
+    let request = AnyRequest::decode(&header, &mut reader).map_err(invalid)?;
+    let (peer, _open) = Peer::for_one_request(caller);
+    let context =
+        RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
+    node.metrics.requests.received(header.api_key);
+    peer.meter
+        .admit(context, header.api_key, length)
+        .await
+        .map_err(RelayError::Throttled)?;
+    let started = match forwarding::forward(context, &request, frame).await {
+        Some(answer) => answer.into(),
+        None => start(node, &peer, header, request, length).await,
+    };
+    let answer = finish(node, &peer, started, &mut Timer::default()).await;
+    peer.meter.pause(node).await;
+    join(answer.ok().flatten().ok_or(RelayError::Unconfirmed)?)
+        .await
+        .ok_or(RelayError::Unconfirmed)
+}
+
+/// A response, which keeps its share of the memory for fetches.
+struct Joined {
+    bytes: Vec<u8>,
+    _share: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Joined {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+async fn join(Answer { frame, share }: Answer) -> Option<Bytes> {
+    let bytes = match frame {
+        Frame::Memory(pieces) => pieces.concat(),
+        Frame::Mixed(pieces) => blocking(move || read(&pieces)).await??,
+    };
+    Some(Bytes::from_owner(Joined {
+        bytes,
+        _share: share,
+    }))
+}
+
+fn read(pieces: &[Sendable]) -> Option<Vec<u8>> {
+    let mut bytes =
+        Vec::with_capacity(usize::try_from(pieces.iter().map(Sendable::len).sum::<u64>()).ok()?);
+    for piece in pieces {
+        match piece {
+            Sendable::Memory(piece) => bytes.extend_from_slice(piece),
+            Sendable::File(slice) => {
+                let start = bytes.len();
+                bytes.resize(start + usize::try_from(slice.len()).ok()?, 0);
+                slice
+                    .file()
+                    .read_exact_at(&mut bytes[start..], slice.position())
+                    .ok()?;
+            }
+        }
+    }
+    Some(bytes)
+}
+
+/// Returns the handler of the requests of other nodes. It returns `None` once the node has stopped.
+pub(crate) fn responder(
+    node: &Arc<NodeContext>,
+) -> impl Fn(Forwarded) -> Option<AnswerFuture> + Send + Sync + use<> {
+    // The context owns the connections, which own the handler.
+    let node = Arc::downgrade(node);
+    move |request| {
+        let node = node.upgrade()?;
+        let caller = Caller {
+            principal: node.principal_of(&request)?,
+            origin: Origin::Http {
+                remote: request.client,
+            },
+        };
+        Some(Box::pin(async move {
+            match serve(&node, caller, request.frame).await {
+                Ok(response) => response,
+                // An empty response would say that the request has had no effect. This one is invalid.
+                Err(RelayError::Unconfirmed) => Bytes::from_static(&[0]),
+                Err(_) => Bytes::new(),
+            }
+        }))
+    }
+}

@@ -1,0 +1,57 @@
+//! Limits of the HTTP API. `docs/http.md` states those that clients notice.
+
+use super::{PEER_CALL_BYTES_MAX, PEER_FORWARDS_MAX};
+use std::time::Duration;
+
+/// Maximum size of the body of an append, in bytes. Its batches fit into a call between nodes.
+pub(crate) const APPEND_BYTES_MAX: usize = 3 << 20;
+pub(crate) const APPEND_RECORDS_MAX: usize = 10_000;
+const _: () = assert!(APPEND_BYTES_MAX + 100 * APPEND_RECORDS_MAX < PEER_CALL_BYTES_MAX);
+/// Maximum size of any other body, in bytes.
+pub(crate) const JSON_BYTES_MAX: usize = 256 << 10;
+/// Maximum time for a whole body, and between two of its parts.
+pub(crate) const BODY_WAIT_MAX: Duration = Duration::from_secs(30);
+pub(crate) const BODY_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// A connection is closed if its client accepts no byte for this long.
+pub(crate) const SEND_STALL_MAX: Duration = Duration::from_secs(30);
+
+/// Maximum time that a request waits for a leader or a coordinator, and for one of their responses.
+pub(crate) const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
+pub(crate) const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(15);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Maximum time for the part of a node in an overview.
+pub(crate) const NODE_WAIT_MAX: Duration = Duration::from_secs(3);
+/// Maximum time that a request waits for memory or for a place among the connections.
+pub(crate) const SPACE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Maximum number of concurrent requests that are not about records.
+pub(crate) const ADMINISTRATION_MAX: usize = 16;
+
+/// A page of records ends once it has this many bytes, or has looked at this many.
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
+pub(crate) const SCAN_BYTES: usize = 32 << 20;
+pub(crate) const PAGE_RECORDS_MAX: usize = 10_000;
+/// The records that one fetch asks for, in bytes.
+pub(crate) const FETCH_BYTES: usize = 512 << 10;
+/// Memory that a read reserves before it fetches: for the batches, their records and the page.
+pub(crate) const READ_MEMORY_BYTES: usize = 3 * PAGE_BYTES;
+/// Responses up to this size are part of the memory of their connection.
+pub(crate) const SMALL_RESPONSE_BYTES: usize = 4 << 10;
+/// Maximum number of partitions of one read. Its cursor must fit into the head of a request.
+pub(crate) const READ_PARTITIONS_MAX: usize = 512;
+pub(crate) const POLL_WAIT_MAX: Duration = Duration::from_secs(60);
+/// Interval at which an idle stream is written to, and its login is verified again.
+pub(crate) const STREAM_HEARTBEAT: Duration = Duration::from_secs(15);
+
+/// Maximum number of partitions with live readers on one node.
+pub(crate) const TAILS_MAX: usize = 4096;
+/// A tail keeps its newest records up to this size, in bytes, and at most as long as one of its fetches waits.
+pub(crate) const TAIL_BYTES: usize = 64 << 10;
+pub(crate) const TAIL_WAIT: Duration = Duration::from_secs(2);
+/// Maximum number of fetches that wait on other nodes, so that calls are left for appends and transactions. Further tails poll.
+pub(crate) const REMOTE_WAITS_MAX: usize = PEER_FORWARDS_MAX / 2;
+pub(crate) const TAIL_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(crate) const HISTORY_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const HISTORY_SAMPLES: usize = 360;
+/// Maximum number of groups of one node whose lag is recorded.
+pub(crate) const HISTORY_GROUPS_MAX: usize = 500;
