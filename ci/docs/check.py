@@ -182,7 +182,7 @@ def run(command, broker, directory):
         follows = not {"-e", "--exit"} & set(words)
     if "cluster demo" in command or "--watch" in words:
         follows = True
-    command = command.replace("127.0.0.1:9092", broker.kafka).replace("127.0.0.1:8080", broker.http)
+    command = command.replace("127.0.0.1:9092", broker.kafka).replace("127.0.0.1:8080", broker.http).replace("localhost:8080", broker.http)
     env = environment(broker, directory)
     with tempfile.TemporaryFile("w+") as output:
         process = subprocess.Popen(["bash", "-o", "pipefail", "-c", command], cwd=directory, env=env, stdin=subprocess.DEVNULL,

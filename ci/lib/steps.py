@@ -90,6 +90,7 @@ SHORT = [
     waits("clients", "ci/clients/run", "tools"),
     waits("security", "ci/security/run clients", "tools", "clients"),
     waits("tasks", "ci/tasks/run", "tools"),
+    waits("http", "ci/http/run", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
     waits("examples", 'RUST_EXAMPLES_DIR="$CARGO_TARGET_DIR/debug/examples" ci/docs/examples.py', "tools", "test-programs"),
     waits("test", "ci/test", "tools", "test-programs", weight=2),
@@ -110,6 +111,7 @@ LONG = [
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
     waits("disk-drill-long", DISK_DRILL + "all", "tools", "test-programs"),
     waits("packages", "packaging/check", "tools"),
+    waits("http-long", "ci/http/run --long", "tools", "http", weight=2),
     # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
     waits(
         "bench-scripts",

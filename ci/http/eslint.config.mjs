@@ -1,0 +1,15 @@
+import js from "@eslint/js";
+import globals from "globals";
+
+const PARSES_HTML = "/^(innerHTML|outerHTML|insertAdjacentHTML|write)$/";
+
+export default [
+  js.configs.recommended,
+  {
+    languageOptions: { globals: globals.browser },
+    rules: {
+      eqeqeq: "error",
+      "no-restricted-syntax": ["error", { selector: `MemberExpression[property.name=${PARSES_HTML}]`, message: "Build elements with h()." }],
+    },
+  },
+];

@@ -1,0 +1,196 @@
+"""Real brokers, and a plain HTTP client for them."""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import socket
+import subprocess
+import time
+from pathlib import Path
+from urllib.parse import urlencode
+
+ROOT = Path(__file__).resolve().parents[3]
+BINARY = os.path.abspath(os.environ["LAMINARMQ_BIN"])
+ADMIN = ("admin", "the password of admin")
+LINES = {"Content-Type": "application/jsonl"}
+
+
+def eventually(what, probe, seconds=60):
+    deadline = time.monotonic() + seconds
+    while True:
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            if result := probe():
+                return result
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.05)
+
+
+def reserved_port():
+    """The socket keeps others from getting the port while its broker is down. It never listens."""
+    holder = socket.socket()
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    return holder
+
+
+class Node:
+    def __init__(self, directory, flags):
+        self.directory, self.flags, self.holders = directory, list(flags), [reserved_port() for _ in range(3)]
+        self.kafka, self.http, self.peer = (f"127.0.0.1:{it.getsockname()[1]}" for it in self.holders)
+        self.url, self.login, self.process = f"http://{self.http}", None, None
+        directory.mkdir(parents=True)
+
+    def start(self, *flags):
+        command = [
+            BINARY,
+            "serve",
+            "--data-dir",
+            self.directory / "data",
+            "--listen",
+            self.kafka,
+            "--http",
+            self.http,
+            *self.flags,
+            *flags,
+        ]
+        with open(self.directory / "log", "ab") as log:
+            self.process = subprocess.Popen(
+                command, stdout=log, stderr=log, env={**os.environ, "XDG_STATE_HOME": str(self.directory)}
+            )
+        return self
+
+    def ready(self):
+        def probe():
+            assert self.process.poll() is None, (self.directory / "log").read_text()
+            return self.send("GET", "/readyz").status == 200
+
+        eventually("the start of a node", probe)
+        return self
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def open(self, method, path, body=None, headers=(), login=..., **query):
+        login, headers = self.login if login is ... else login, dict(headers)
+        if login:
+            headers["Authorization"] = "Basic " + base64.b64encode(":".join(login).encode()).decode()
+        connection = http.client.HTTPConnection(self.http, timeout=60)
+        body = json.dumps(body).encode() if isinstance(body, dict) else body
+        connection.request(method, path + "?" + urlencode(query) if query else path, body, {"Connection": "close", **headers})
+        return connection.getresponse()
+
+    def send(self, method, path, body=None, headers=(), login=..., **query):
+        with self.open(method, path, body, headers, login, **query) as response:
+            response.body = response.read()
+        response.data = json.loads(response.body) if "json" in response.getheader("Content-Type", "") else None
+        return response
+
+    def call(self, method, path, body=None, headers=(), **query):
+        response = self.send(method, f"/v1/{path}", body, headers, **query)
+        assert response.status < 300, response.body
+        return response.data
+
+    def get(self, path, **query):
+        return self.call("GET", path, **query)
+
+    def failure(self, method, path, body=None, headers=(), **query):
+        response = self.send(method, f"/v1/{path}", body, headers, **query)
+        assert response.getheader("Content-Type") == "application/problem+json", response.body
+        return response.status, response.data["code"]
+
+    def create(self, name, partitions=1, **more):
+        self.call("POST", "topics", {"name": name, "partitions": partitions, **more})
+        return f"topics/{name}/records"
+
+    def append(self, path, records, **query):
+        return self.call("POST", path, "\n".join(map(json.dumps, records)).encode(), LINES, **query)["records"]
+
+    def read(self, path, **query):
+        """The records of all pages."""
+        records = []
+        while True:
+            page = self.get(path, **query)
+            records += page["records"]
+            if page["end"]:
+                return records
+            query["cursor"] = page["cursor"]
+
+    def events(self, path, last_event="", **query):
+        """Connects at once. Yields each event as its fields."""
+        response = self.open("GET", f"/v1/{path}", headers={"Accept": "text/event-stream", "Last-Event-ID": last_event}, **query)
+        if response.status != 200:
+            raise http.client.HTTPException(response.read())
+
+        def parse():
+            with response:
+                event = {}
+                for line in response:
+                    if line == b"\n":
+                        yield event
+                        event = {}
+                    else:
+                        name, _, value = line.decode().rstrip("\n").partition(": ")
+                        event[name] = value
+
+        return parse()
+
+    def peak_memory(self):
+        status = Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(status.split("VmHWM:")[1].split()[0]) << 10
+
+
+@contextlib.contextmanager
+def cluster(directory, size=1, flags=(), logins=False):
+    if logins:
+        (directory / "password").write_text(ADMIN[1])
+        flags = [*flags, "--security", "sasl_plaintext", "--admin-password-file", directory / "password"]
+    nodes = [Node(directory / str(number), flags) for number in range(1, size + 1)]
+    try:
+        for number, node in enumerate(nodes, 1):
+            node.login = ADMIN if logins else None
+            if size > 1:
+                node.flags += [
+                    "--cluster",
+                    ",".join(f"{at}@{it.peer}" for at, it in enumerate(nodes, 1)),
+                    "--node-id",
+                    str(number),
+                ]
+            if size > 1 and logins:
+                (directory / "secret").write_text("the nodes of this test share this secret")
+                node.flags += ["--cluster-secret-file", directory / "secret"]
+            node.start()
+        for node in nodes:
+            node.ready()
+        healthy(nodes)
+        yield nodes
+        for node in nodes:
+            assert "panicked" not in (node.directory / "log").read_text()
+    finally:
+        for node in nodes:
+            node.kill()
+
+
+def healthy(nodes):
+    def is_healthy(node):
+        response = node.send("GET", "/v1/cluster")
+        return response.status == 200 and response.data["healthy"] and response.data["nodes"] == len(nodes)
+
+    eventually("a healthy cluster", lambda: all(map(is_healthy, nodes)))
+
+
+def known_to_all(nodes, topic):
+    for node in nodes:
+        eventually("the topic", lambda node=node: node.send("GET", f"/v1/topics/{topic}").status == 200)
+
+
+def next_records(events, count):
+    records = (json.loads(event["data"]) for event in events if "data" in event)
+    return [next(records) for _ in range(count)]
+
+
+def values(records):
+    return [record["value"] for record in records]
