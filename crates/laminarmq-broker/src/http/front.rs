@@ -39,11 +39,8 @@ pub(super) async fn serve(
     match console::file(path, state.guard.logins)
         .filter(|_| is_protected && matches!(*request.method(), Method::GET | Method::HEAD))
     {
-        Some(file) => Ok(state.origins.check_host(request.headers()).map_or_else(
-            |why| (StatusCode::FORBIDDEN, why).into_response(),
-            |()| file,
-        )),
-        None => Err(request),
+        Some(file) if state.origins.check_host(request.headers()).is_ok() => Ok(file),
+        _ => Err(request),
     }
 }
 

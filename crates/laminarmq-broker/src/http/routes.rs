@@ -174,7 +174,8 @@ async fn index() -> Response {
                 <li><a href=\"/readyz\">/readyz</a>: does the broker accept clients?</li>\n\
                 <li><a href=\"/readyz?caught-up\">/readyz?caught-up</a>: has it also caught up since its start?</li>\n\
                 </ul>\n\
-        <p>The console and the HTTP API are off. <code>--http-api true</code> turns them on.</p>\n";
+        <p>The console and the HTTP API are off at this address. <code>--http-api true</code> turns them on, and \
+                <code>--http-hosts</code> adds host names.</p>\n";
     typed(StatusCode::OK, "text/html; charset=utf-8", page)
 }
 

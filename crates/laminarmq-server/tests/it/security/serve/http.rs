@@ -65,7 +65,9 @@ async fn metrics_need_tls_a_login_and_the_right_to_describe_the_cluster() {
         (tls, "/metrics", "", 401),
         (tls, "/metrics", "admin:wrong", 401),
         (tls, "/metrics", "nobody:wrong", 401),
-        (tls, "/", "", 401),
+        // The page of the console has no data.
+        (tls, "/", "", 200),
+        (tls, "/v1/topics", "", 401),
         (tls, "/nothing", "", 401),
         (tls, "/nothing", user, 404),
         (tls, "/", user, 200),
