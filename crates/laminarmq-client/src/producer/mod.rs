@@ -24,6 +24,7 @@ pub use self::refused::Refused;
 pub use self::resume::written_by;
 use super::{Client, ClientError, Topic};
 use crate::Right;
+use crate::retry::Attempts;
 use laminarmq_kafka::partitioner;
 
 /// Maximum size of a record, in bytes: the highest limit that a broker can be configured to.
@@ -301,20 +302,23 @@ pub async fn identity(client: &Client) -> Result<Option<Identity>, ClientError> 
         transaction_timeout_ms: 60_000,
         ..InitProducerIdRequest::default()
     };
-    let response = match client.ask(&request).await {
-        Ok(response) => response,
-        Err(ClientError::Unsupported { .. }) => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    match response.error_code {
-        ErrorCode::NONE => Ok(Some(Identity {
-            id: response.producer_id,
-            epoch: response.producer_epoch,
-        })),
-        code => {
-            let error = ClientError::refused("cannot get a producer id", code, None);
-            Err(error.needing(Right::Produce { topic: "TOPIC" }, client.options()))
+    let mut attempts = Attempts::within(client.options().delivery_timeout);
+    loop {
+        let response = match client.ask(&request).await {
+            Ok(response) => response,
+            Err(ClientError::Unsupported { .. }) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        if response.error_code.is_none() {
+            return Ok(Some(Identity {
+                id: response.producer_id,
+                epoch: response.producer_epoch,
+            }));
         }
+        let error = ClientError::refused("cannot get a producer id", response.error_code, None);
+        attempts
+            .after(error.needing(Right::Produce { topic: "TOPIC" }, client.options()))
+            .await?;
     }
 }
 
