@@ -1,15 +1,19 @@
 //! Serves single requests without a connection: those that the HTTP API of this node or of another makes for its clients.
 
-use super::{Answer, Frame, HeaderCheck, Peer, check_header, finish, forwarding, start};
+use super::{
+    Answer, Frame, HeaderCheck, Peer, check_header, finish, forwarding, produce_single, start,
+};
 use crate::base::supervisor::blocking;
 use crate::cluster::peer::AnswerFuture;
 use crate::cluster::{Forwarded, RelayError, control};
 use crate::net::Timer;
 use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
 use bytes::Bytes;
-use laminarmq_kafka::{AnyRequest, Reader, RequestHeader};
+use laminarmq_kafka::single_produce::SingleProduce;
+use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
 use laminarmq_replica::Sendable;
 use std::os::unix::fs::FileExt;
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -22,6 +26,43 @@ pub(crate) async fn serve(
     if *node.stopping.borrow() {
         return Err(RelayError::NotServed);
     }
+    match SingleProduce::parse(&frame) {
+        Some(request) => append(node, caller, &frame, request).await,
+        // Boxed, because each append would otherwise copy the state of the largest handler.
+        None => Box::pin(serve_other(node, caller, frame)).await,
+    }
+}
+
+async fn append(
+    node: &NodeContext,
+    caller: Caller,
+    frame: &Bytes,
+    request: SingleProduce,
+) -> Result<Bytes, RelayError> {
+    let (peer, _open) = Peer::for_one_request(caller);
+    let context =
+        RequestContext::new(node, &peer.caller).with_client_id(SingleProduce::client_id(frame));
+    node.metrics.requests.received(ApiKey::Produce);
+    peer.meter
+        .admit(context, ApiKey::Produce, frame.len())
+        .await
+        .map_err(RelayError::Throttled)?;
+    let starting = pin!(produce_single::start(context, request, frame.len()));
+    let mut started = peer.meter.timed(context, ApiKey::Produce, starting).await;
+    started.ready(&mut Timer::default()).await;
+    let (finished, mut response) = (started.finish(node).ok().flatten(), Vec::new());
+    finished
+        .and_then(|it| it.put_for(node, &peer, &mut response).ok())
+        .ok_or(RelayError::Unconfirmed)?;
+    peer.meter.pause(node).await;
+    Ok(response.into())
+}
+
+async fn serve_other(
+    node: &NodeContext,
+    caller: Caller,
+    frame: Bytes,
+) -> Result<Bytes, RelayError> {
     if frame.starts_with(control::MAGIC) {
         return Ok(membership::respond(RequestContext::new(node, &caller), &frame).await);
     }
