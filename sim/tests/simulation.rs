@@ -357,7 +357,7 @@ fn transactions_are_atomic_isolated_and_end() {
 
 #[test]
 fn groups_have_single_owners_keep_their_offsets_and_become_stable() {
-    let counts = all_fine(Scenario::Groups, 6..11);
+    let counts = all_fine(Scenario::Groups, 3..11);
     assert_eq!(counts.missing_with_groups(), Vec::<&str>::new());
 }
 
