@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{Compression, NewRecord};
 use laminarmq_kafka::messages::InitProducerIdRequest;
 use tokio::task::JoinSet;

@@ -1,5 +1,6 @@
 use bytes::Bytes;
 use laminarmq_kafka::ApiKey;
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchHeader, BatchLimits, records};
 
 use super::super::fake_broker::{FakeBroker, Fault};
@@ -181,6 +182,17 @@ async fn a_refusal_that_may_pass_is_tried_again_in_order() {
     written(producer).await;
     assert_eq!(values(&broker.batches(TOPIC, 0)).concat(), numbers(0..100));
     assert_eq!(broker.count(ApiKey::Produce), 100usize.div_ceil(19) + 2);
+}
+
+#[tokio::test]
+async fn the_request_for_a_producer_id_is_repeated_after_a_timeout() {
+    let broker = FakeBroker::start(&[(TOPIC, 1)]).await;
+    broker.fault(
+        ApiKey::InitProducerId,
+        Fault::Refuse(ErrorCode::REQUEST_TIMED_OUT),
+    );
+    producer(&broker, options()).await;
+    assert_eq!(broker.count(ApiKey::InitProducerId), 2);
 }
 
 #[tokio::test]
