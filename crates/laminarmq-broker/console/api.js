@@ -41,8 +41,8 @@ export async function request(target, options) {
     setLogin(null);
     dispatchEvent(new Event("logout"));
   }
-  const { detail } = await response.json().catch(() => ({}));
-  throw new Problem(response.status, detail ?? `the request has failed with status ${response.status}`);
+  const { detail, message } = await response.json().catch(() => ({}));
+  throw new Problem(response.status, detail ?? message ?? `the request has failed with status ${response.status}`);
 }
 
 /** @param {string} target @param {AbortSignal} [signal] @returns {Promise<any>} */

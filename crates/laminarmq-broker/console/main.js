@@ -6,10 +6,11 @@ import { button, h, links, problem, update } from "./dom.js";
 import { group, groups } from "./groups.js";
 import { login } from "./login.js";
 import { overview } from "./overview.js";
+import { subject, subjects } from "./schemas.js";
 import { topic } from "./topic.js";
 import { topics } from "./topics.js";
 
-const PAGES = { Overview: "#/", Topics: "#/topics", Groups: "#/groups", Access: "#/access" };
+const PAGES = { Overview: "#/", Topics: "#/topics", Groups: "#/groups", Schemas: "#/schemas", Access: "#/access" };
 const [main, nav, identity] = ["main", "nav", "#session"].map((it) => /** @type {HTMLElement} */ (document.querySelector(it)));
 
 let leaving = new AbortController();
@@ -20,6 +21,7 @@ let session = null;
 function pageOf([section, name]) {
   if (section === "topics") return name ? topic : topics;
   if (section === "groups") return name ? group : groups;
+  if (section === "schemas") return name ? subject : subjects;
   return section === "access" ? access : overview;
 }
 

@@ -54,7 +54,7 @@ export function records({ query, signal }, topic) {
 /** @typedef {{topic: string, target: (query: Query) => string, body: HTMLElement, status: HTMLElement, signal: AbortSignal}} View */
 
 /** @param {string} topic @param {Values} values @returns {(query: Query) => string} */
-const target = (topic, { partition, key, text: contains }) => (query) => withQuery(path`topics/${topic}/records`, { partition, key, contains, ...query });
+const target = (topic, { partition, key, text: contains }) => (query) => withQuery(path`topics/${topic}/records`, { partition, key, contains, decode: "true", ...query });
 
 /** @param {Topic} topic @param {Values} values */
 function toolbar(topic, values) {

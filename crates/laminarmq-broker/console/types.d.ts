@@ -25,9 +25,11 @@ interface Topic extends TopicSummary { partition_states: Partition[] }
 interface Config { name: string; value: string | null; is_set: boolean; documentation: string }
 interface OffsetChange { partition: number; from: number | null; to: number }
 
-interface Valued { value?: string | null; value_base64?: string }
+interface Decoded { schema_id: number; format: string; json?: string; error?: string }
+interface Valued { value?: string | null; value_base64?: string; value_decoded?: Decoded }
 interface LogRecord extends Valued {
-  partition: number; offset: number; timestamp: number; key?: string | null; key_base64?: string; headers: (Valued & { key: string })[];
+  partition: number; offset: number; timestamp: number; key?: string | null; key_base64?: string; key_decoded?: Decoded;
+  headers: (Valued & { key: string })[];
 }
 interface RecordPage { records: LogRecord[]; cursor: string; end: boolean }
 
@@ -36,6 +38,10 @@ interface GroupPartition { topic: string; partition: number; member: string | nu
 interface Member { id: string; instance: string | null; client_id: string; host: string }
 interface Group { name: string; state: string; protocol: string; coordinator: number; members: Member[]; partitions: GroupPartition[] }
 interface Transaction { transactional_id: string; state: string; started: number; timeout_ms: number; topics: string[] }
+
+interface SchemaVersion {
+  subject: string; version: number; id: number; schemaType: string; schema: string; references?: { name: string; subject: string; version: number }[];
+}
 
 interface Acl { principal: string; permission: string; operation: string; resource_type: string; name: string; pattern: string; host: string }
 interface Explanation { principal: string; allowed: boolean; enforced: boolean; reason: string; acl: Acl | null }

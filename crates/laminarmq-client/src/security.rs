@@ -69,6 +69,11 @@ impl Security {
         self.login.as_ref()?.user()
     }
 
+    /// The password or the token of the login. It may block.
+    pub fn secret(&self) -> Option<Secret> {
+        Some(self.login.as_ref()?.secret_blocking())
+    }
+
     /// Whether only the intended broker can read the connection.
     pub(crate) fn is_verified(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.verifies_host)

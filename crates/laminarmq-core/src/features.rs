@@ -64,6 +64,8 @@ pub enum Feature {
     ConsumerProtocol,
     /// Requests of the HTTP API between nodes.
     Relay,
+    /// The topic of the schema registry, and the topic config `schema.validation`.
+    Schemas,
 }
 
 impl Feature {
@@ -90,6 +92,7 @@ impl Feature {
             }
             Self::ConsumerProtocol => FeatureLevel(10),
             Self::Relay => FeatureLevel(11),
+            Self::Schemas => FeatureLevel(12),
         }
     }
 }
@@ -98,7 +101,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(11);
+    pub const SUPPORTED: Self = Self(12);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

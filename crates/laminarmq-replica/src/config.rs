@@ -88,6 +88,8 @@ pub struct ReplicaConfig {
     pub state_machine: bool,
     /// Whether consumers see the log of that state machine as empty.
     pub hides_commands: bool,
+    /// Whether the learners of a sole voter are permanent copies, which count as in sync.
+    pub has_copies: bool,
     /// The leader rolls the write segment at this size in bytes. At least [`SEGMENT_BYTES_MIN`];
     /// default 1 GiB.
     pub segment_bytes: u64,
@@ -187,6 +189,7 @@ impl ReplicaConfig {
             journal_name: None,
             state_machine: false,
             hides_commands: false,
+            has_copies: false,
             segment_bytes: 1 << 30,
             entry_bytes_max: (1 << 20) + 12,
             uncommitted_bytes_max: 32 << 20,

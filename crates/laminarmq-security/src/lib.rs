@@ -6,6 +6,7 @@
     reason = "an internal crate: comments only where the name does not say it"
 )]
 
+pub mod http;
 pub mod node;
 pub mod oauth;
 pub mod sasl;

@@ -21,7 +21,8 @@ use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
 const REQUESTS: u64 = 20;
 const FETCHES: u64 = 16;
 const SESSIONS: u64 = 1;
-const TAILS: u64 = 6;
+const TAILS: u64 = 3;
+const SCHEMAS: u64 = 3;
 const SEARCHES: u64 = 7;
 const COMPACTION: u64 = 4;
 const GROUPS: u64 = 8;
@@ -37,6 +38,7 @@ const _: () = assert!(
         + FETCHES
         + SESSIONS
         + TAILS
+        + SCHEMAS
         + SEARCHES
         + COMPACTION
         + GROUPS
@@ -79,6 +81,8 @@ pub(crate) struct Memory {
     pub(crate) peer_queue_bytes: usize,
     /// Maximum number of connections that have not finished their TLS handshake or their login.
     pub(crate) pending_logins: usize,
+    /// The stored and the parsed schemas.
+    pub(crate) schema_bytes: usize,
 }
 
 impl Memory {
@@ -123,6 +127,7 @@ impl Memory {
             searches: count(share(SEARCHES), SEARCH_MEMORY_BYTES).clamp(1, SEARCHES_MAX),
             compaction_bytes: share(COMPACTION).min(COMPACTION_BYTES_MAX),
             producer_bytes: share(PRODUCERS),
+            schema_bytes: count(share(SCHEMAS), 1),
             peer_queue_bytes: peer_queue.clamp(PEER_QUEUE_BYTES_MIN, PEER_QUEUE_BYTES),
             pending_logins,
         }
@@ -152,6 +157,7 @@ mod tests {
                 + u64::from(limits.bytes_in_flight)
                 + u64::from(limits.fetch_bytes_in_flight)
                 + limits.tail_cache_bytes
+                + shares.schema_bytes as u64
                 + shares.searches as u64 * SEARCH_MEMORY_BYTES
                 + shares.compaction_bytes
                 + shares.producer_bytes

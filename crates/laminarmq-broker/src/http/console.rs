@@ -20,6 +20,7 @@ const FILES: &[(&str, &str)] = files![
     "access.js",
     "api.js",
     "chart.js",
+    "diff.js",
     "dom.js",
     "format.js",
     "groups.js",
@@ -29,6 +30,7 @@ const FILES: &[(&str, &str)] = files![
     "position.js",
     "record.js",
     "records.js",
+    "schemas.js",
     "topic.js",
     "topics.js"
 ];

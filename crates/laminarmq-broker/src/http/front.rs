@@ -1,6 +1,6 @@
-//! Admits requests to the API and the console: by their host, their origin and their login.
+//! Admits requests to the API, the schema registry and the console: by their host, their origin and their login.
 
-use super::api::{Api, Problem};
+use super::api::{Api, Problem, registry};
 use super::console;
 use super::guard::Rejection;
 use super::peer::{Peer, Transport};
@@ -14,25 +14,45 @@ use tokio::time::timeout;
 
 const DOCUMENT: &str = "/openapi.json";
 
-fn is_of_api(path: &str) -> bool {
-    path == DOCUMENT || path == "/v1" || path.starts_with("/v1/")
+/// Each has its own form of errors.
+#[derive(Clone, Copy)]
+enum Interface {
+    Api,
+    Registry,
 }
 
-/// Gives the request back if it is for neither.
+impl Interface {
+    fn of(request: &Request) -> Option<Self> {
+        let path = request.uri().path();
+        match path == DOCUMENT || path == "/v1" || path.starts_with("/v1/") {
+            true => Some(Self::Api),
+            false => registry::claims(request).then_some(Self::Registry),
+        }
+    }
+
+    fn reject(self, problem: Problem) -> Response {
+        match self {
+            Self::Api => problem.into_response(),
+            Self::Registry => registry::Failure::from(problem).into_response(),
+        }
+    }
+}
+
+/// Gives the request back if it is for none of them.
 pub(super) async fn serve(
     state: &AppState,
     peer: Arc<Peer>,
     request: Request,
 ) -> Result<Response, Request> {
-    let path = request.uri().path();
+    let (path, interface) = (request.uri().path(), Interface::of(&request));
     let Some(api) = state.api() else {
-        return match state.awaits_api() && is_of_api(path) {
-            true => Ok(Problem::unavailable("the broker is starting; try again").into_response()),
-            false => Err(request),
+        return match interface.filter(|_| state.awaits_api()) {
+            Some(it) => Ok(it.reject(Problem::unavailable("the broker is starting; try again"))),
+            None => Err(request),
         };
     };
-    if is_of_api(path) {
-        return Ok(with_origin(state, api, peer, request).await);
+    if let Some(interface) = interface {
+        return Ok(with_origin(state, (api, interface), peer, request).await);
     }
     // The page must not ask for a password that the API would reject, or that others could read.
     let is_protected = !state.guard.has_tls || matches!(peer.transport, Transport::Tls(_));
@@ -44,17 +64,27 @@ pub(super) async fn serve(
     }
 }
 
-async fn with_origin(state: &AppState, api: &Api, peer: Arc<Peer>, request: Request) -> Response {
+async fn with_origin(
+    state: &AppState,
+    (api, interface): (&Api, Interface),
+    peer: Arc<Peer>,
+    request: Request,
+) -> Response {
     let origin = state
         .origins
         .check_host(request.headers())
         .and_then(|()| state.origins.check_origin(request.headers()));
     let mut response = match &origin {
-        Err(why) => Problem::new(StatusCode::FORBIDDEN, "foreign_site", why).into_response(),
+        Err(why) => interface.reject(Problem::new(StatusCode::FORBIDDEN, "foreign_site", why)),
         Ok(Some(_)) if request.method() == Method::OPTIONS => preflight(),
-        Ok(_) => with_login(state, api, peer, request)
+        Ok(_) => with_login(state, (api, interface), peer, request)
             .await
-            .unwrap_or_else(|it| it.into_problem(state.guard.logins)),
+            .unwrap_or_else(|it| {
+                it.with_challenges(
+                    state.guard.logins,
+                    interface.reject(it.problem(state.guard.logins)),
+                )
+            }),
     };
     let headers = response.headers_mut();
     // A record that a browser opens must not run as a page with the origin of the console.
@@ -93,16 +123,15 @@ fn preflight() -> Response {
 
 async fn with_login(
     state: &AppState,
-    api: &Api,
+    (api, interface): (&Api, Interface),
     peer: Arc<Peer>,
     request: Request,
 ) -> Result<Response, Rejection> {
     if let Err(why) = state.health.ready() {
-        return Ok(Problem::unavailable(format!(
+        return Ok(interface.reject(Problem::unavailable(format!(
             "the broker is not ready ({}); try again",
             why.without_names()
-        ))
-        .into_response());
+        ))));
     }
     let login = state
         .guard
@@ -114,14 +143,17 @@ async fn with_login(
     {
         return Ok((
             [(header::CONNECTION, "close")],
-            Problem::unavailable(
+            interface.reject(Problem::unavailable(
                 "the node has its most connections; try again, or raise --max-connections",
-            ),
+            )),
         )
             .into_response());
     }
     if request.uri().path() == DOCUMENT && matches!(*request.method(), Method::GET | Method::HEAD) {
         return Ok(([(header::CONTENT_TYPE, "application/json")], api.document()).into_response());
     }
-    Ok(api.dispatch(login, request).await)
+    Ok(match interface {
+        Interface::Api => api.dispatch(login, request).await,
+        Interface::Registry => Box::pin(api.dispatch_to_registry(login, request)).await,
+    })
 }

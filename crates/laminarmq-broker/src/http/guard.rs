@@ -249,13 +249,9 @@ impl Rejection {
         )
     }
 
-    fn problem(&self, logins: Logins) -> Problem {
+    pub(super) fn problem(&self, logins: Logins) -> Problem {
         let (status, why, _) = self.explain(logins);
         Problem::new(status, "login_failed", why)
-    }
-
-    pub(super) fn into_problem(self, logins: Logins) -> Response {
-        self.with_challenges(logins, self.problem(logins))
     }
 
     pub(super) fn with_challenges(&self, logins: Logins, body: impl IntoResponse) -> Response {

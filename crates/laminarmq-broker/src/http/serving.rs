@@ -126,6 +126,25 @@ impl Serving {
             "Limit of fetch response bytes in flight; at the limit, fetches wait.",
             limits.fetch_bytes_in_flight.into(),
         );
+        let (catalog, registry) = (
+            &self.context.schemas.catalog,
+            self.context.schemas.catalog.read(),
+        );
+        gauge(
+            "laminarmq_schemas",
+            "Schemas in the registry.",
+            registry.schema_count() as u64,
+        );
+        gauge(
+            "laminarmq_schema_state_bytes",
+            "Memory of the schemas and subjects.",
+            registry.bytes() as u64,
+        );
+        gauge(
+            "laminarmq_schema_state_bytes_max",
+            "Memory of the schemas and subjects at which the node rejects new ones.",
+            catalog.bytes_max() as u64,
+        );
     }
 
     fn shards(&self, out: &mut Exposition) {

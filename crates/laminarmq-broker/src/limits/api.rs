@@ -55,3 +55,8 @@ pub(crate) const HISTORY_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const HISTORY_SAMPLES: usize = 360;
 /// Maximum number of groups of one node whose lag is recorded.
 pub(crate) const HISTORY_GROUPS_MAX: usize = 500;
+
+/// Maximum size of the body of a request to the schema registry, in bytes. Quoting makes a schema larger.
+pub(crate) const REGISTRY_BODY_BYTES_MAX: usize = 2 << 20;
+/// Maximum time that a read of records waits for the schemas that this node does not know.
+pub(crate) const DECODE_WAIT_MAX: Duration = Duration::from_secs(2);

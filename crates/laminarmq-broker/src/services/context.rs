@@ -1,11 +1,12 @@
 //! What a service knows about its node, and about the request that it serves.
 
 use super::monitoring::Monitoring;
+use super::schema_state::Schemas;
 use super::security::Security;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::routing::{Router, ShardInput};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, RelayError};
 use crate::config::BrokerConfig;
 use crate::config::Memory;
 use crate::disk::space::Space;
@@ -15,14 +16,20 @@ use crate::engine::groups::GroupsHandle;
 use crate::metrics::Metrics;
 use crate::net::Admission;
 use crate::net::listeners::{Listener, Listeners};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use laminarmq_core::access::Principal;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_replica::{GroupId, ReplicaDescription};
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot, watch};
+
+/// Serves a request of Kafka's protocol on this node.
+pub(crate) type Serve =
+    for<'a> fn(&'a NodeContext, Caller, Bytes) -> BoxFuture<'a, Result<Bytes, RelayError>>;
 
 /// State that all connections, services and tasks of a node share.
 #[derive(Debug)]
@@ -59,6 +66,8 @@ pub(crate) struct NodeContext {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) monitoring: Arc<Monitoring>,
     pub(crate) space: Arc<Space>,
+    pub(crate) schemas: Schemas,
+    pub(crate) serve: Serve,
 }
 
 impl NodeContext {
@@ -127,6 +136,14 @@ impl Caller {
     pub(crate) const BROKER: Self = Self {
         principal: Principal::Broker,
         origin: Origin::Internal,
+    };
+
+    /// The same with an address, which a request to another node needs.
+    pub(crate) const RELAYED_BROKER: Self = Self {
+        principal: Principal::Broker,
+        origin: Origin::Http {
+            remote: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0),
+        },
     };
 
     pub(crate) fn anonymous(origin: Origin) -> Self {

@@ -15,7 +15,7 @@ impl RequestContext<'_> {
             login: None,
             frame,
         };
-        if authorizer.enforcement() != Enforcement::Off {
+        if authorizer.enforcement() != Enforcement::Off || *principal == Principal::Broker {
             request.set_login(principal.clone(), authorizer.enforcement_for(principal));
         }
         Some(request)

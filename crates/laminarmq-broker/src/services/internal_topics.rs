@@ -1,11 +1,13 @@
-//! Creates the topics of coordinators when they are first needed.
+//! Creates the internal topics when they are first needed.
 
 use super::NodeContext;
 use crate::limits::GROUP_SEGMENT_BYTES;
 use laminarmq_core::metadata::{CreateError, NewTopic};
+use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_schema::limits::ENTRY_BYTES_MAX;
 
 /// Creates the topic if it does not exist. It always uses `flush=sync` and has no retention limits, regardless of the defaults of
-/// the broker: its coordinators truncate their logs.
+/// the broker: its users trim their logs.
 pub(super) async fn create(node: &NodeContext, name: &str, partitions: u32) -> Result<(), String> {
     if node.image().topic(name).is_some() {
         return Ok(());
@@ -21,6 +23,10 @@ pub(super) async fn create(node: &NodeContext, name: &str, partitions: u32) -> R
         partitions: Some(partitions.cast_signed()),
         settings: settings
             .into_iter()
+            .chain(
+                (name == SCHEMAS_TOPIC)
+                    .then(|| ("max.message.bytes", (2 * ENTRY_BYTES_MAX).to_string())),
+            )
             .map(|(name, value)| (name.to_owned(), Some(value)))
             .collect(),
         internal: true,

@@ -13,7 +13,7 @@ use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::Sockets;
 
 use crate::services::transactions::delivery;
-use crate::services::{NodeContext, RequestContext, node_port};
+use crate::services::{NodeContext, RequestContext, node_port, schemas};
 use crate::tasks::{
     balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
     retention, scrub, watchdog,
@@ -89,6 +89,7 @@ pub(super) fn start_periodic(
     node.router.disk.set_started();
     tasks.spawn_thread("compaction", compaction::run(it(), its_dir()))?;
     tasks.spawn("producer state", producers::run(it()));
+    tasks.spawn("schemas", schemas::follow(it()));
     tasks.spawn("retention", retention::run(it()));
     tasks.spawn("scrub", scrub::run(it()));
     tasks.spawn("preferred leaders", preferred_leaders::run(it()));
@@ -117,7 +118,7 @@ pub(super) fn start_monitoring(tasks: &mut Supervisor, node: &Arc<NodeContext>) 
     }
 }
 
-/// Starts to record the history for the console, and connects the HTTP API to the handlers of requests.
+/// Starts to record the history for the console, and returns the HTTP API.
 pub(super) fn start_api(tasks: &mut Supervisor, node: &Arc<NodeContext>) -> Api {
     let it = Arc::clone(node);
     tasks.spawn("history", async move {
@@ -126,9 +127,7 @@ pub(super) fn start_api(tasks: &mut Supervisor, node: &Arc<NodeContext>) -> Api 
             .record(RequestContext::internal(&it))
             .await;
     });
-    Api::new(Arc::clone(node), |node, caller, frame| {
-        Box::pin(relay::serve(node, caller, frame))
-    })
+    Api::new(Arc::clone(node))
 }
 
 /// Starts the balancer, and serves control requests and forwarded requests on the port for nodes.

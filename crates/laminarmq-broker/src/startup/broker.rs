@@ -17,11 +17,13 @@ use crate::config::{BrokerConfig, Memory};
 use crate::disk::data_dir::{DataDir, Owner};
 use crate::engine::controller::ProducerIds;
 use crate::http::{AppState, Health, HttpServer, Phase, Serving};
+use crate::kafka::relay;
 use crate::metrics::Metrics;
 use crate::net::listeners::Listeners;
 use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::NodeContext;
+use crate::services::Schemas;
 use crate::services::security::Security;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
@@ -315,6 +317,8 @@ impl Start {
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
             monitoring: Arc::default(),
+            schemas: Schemas::new(self.memory.schema_bytes),
+            serve: |node, caller, frame| Box::pin(relay::serve(node, caller, frame)),
             space: Arc::clone(dir.space()),
         }))
     }

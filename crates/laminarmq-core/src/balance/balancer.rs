@@ -7,7 +7,7 @@ use crate::features::FeatureLevel;
 use crate::ids::NodeId;
 use crate::limits::BALANCE_IDLE_INTERVAL;
 use crate::metadata::{Command, Image, NodeCommand, NodeState};
-use crate::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
+use crate::topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use laminarmq_replica::Membership;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -54,7 +54,7 @@ impl Balancer {
         let urgent = Urgent {
             registry_revision: image.registry().revision,
             level: image.level(),
-            internal_topics: [GROUPS_TOPIC, TRANSACTIONS_TOPIC]
+            internal_topics: [GROUPS_TOPIC, TRANSACTIONS_TOPIC, SCHEMAS_TOPIC]
                 .iter()
                 .filter_map(|it| image.topic(it))
                 .count(),

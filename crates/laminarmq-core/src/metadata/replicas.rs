@@ -7,7 +7,7 @@ use crate::limits::{
     BATCH_BYTES_MAX, COMMAND_BYTES_MAX, GROUP_COMMAND_BYTES_MAX, GROUP_UNCOMMITTED_BYTES_MAX,
     HEARTBEAT_TICKS, METADATA_CHECKPOINT_BYTES_MIN, QUIESCE_TICKS,
 };
-use crate::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, TopicSettings};
+use crate::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, TopicSettings, is_internal};
 use laminarmq::{Log, LogEnv, LogOptions, Recovery, poll_ready};
 use laminarmq_replica::{
     Flush, GroupId, GroupState, Jobs, LogIndex, Membership, MembershipAt, PRODUCERS_BYTES_MAX,
@@ -93,6 +93,7 @@ impl LocalReplicas {
                 .replicas
                 .first()
                 .is_some_and(|it| it.first == replica);
+        config.has_copies = is_internal(&topic.name);
         config.hides_commands = topic.name == TRANSACTIONS_TOPIC;
         if topic.name == GROUPS_TOPIC || config.hides_commands {
             // Its entries are commands.

@@ -13,6 +13,9 @@ pub const GROUPS_TOPIC: &str = "__consumer_offsets";
 /// The topic with the state of transactional ids.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
+/// The log of the schema registry. Unlike those above, it has record batches.
+pub const SCHEMAS_TOPIC: &str = "__laminarmq_schemas";
+
 /// Why a topic name is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
@@ -31,7 +34,12 @@ pub enum NameError {
 }
 
 /// Topics in which the broker stores its own records.
-const INTERNAL: [&str; 3] = [METADATA_TOPIC, GROUPS_TOPIC, TRANSACTIONS_TOPIC];
+const INTERNAL: [&str; 4] = [
+    METADATA_TOPIC,
+    GROUPS_TOPIC,
+    TRANSACTIONS_TOPIC,
+    SCHEMAS_TOPIC,
+];
 
 /// Whether the topic is internal: clients can describe it, but not change or delete it.
 pub fn is_internal(name: &str) -> bool {

@@ -428,6 +428,11 @@ impl<E: LogEnv> Replica<E> {
         self.config.state_machine
     }
 
+    /// See [`ReplicaConfig::has_copies`].
+    pub fn has_copies(&self) -> bool {
+        self.config.has_copies
+    }
+
     /// See [`ReplicaConfig::hides_commands`].
     pub fn hides_commands(&self) -> bool {
         self.config.hides_commands

@@ -1,15 +1,14 @@
 //! Reads the keys of a provider from a file or a URL.
 
 use super::KeySet;
-use crate::tls::{self, Pem};
+use crate::http::{agent, is_loopback};
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
-use std::net::IpAddr;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use ureq::http::Uri;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 const BYTES_MAX: u64 = 1 << 20;
 
@@ -81,26 +80,8 @@ impl fmt::Display for KeySource {
     }
 }
 
-fn is_loopback(uri: &Uri) -> bool {
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
-}
-
 fn download(uri: &Uri, ca: Option<&Path>) -> Result<Vec<u8>, String> {
-    let mut config = ureq::Agent::config_builder()
-        .timeout_global(Some(DOWNLOAD_WAIT_MAX))
-        .http_status_as_error(false)
-        .max_redirects(0);
-    if is_loopback(uri) {
-        config = config.proxy(None);
-    }
-    if uri.scheme_str() == Some("https") {
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(tls::provider())
-            .root_certs(roots(ca)?);
-        config = config.tls_config(tls.build());
-    }
-    let request = config.build().new_agent().get(uri);
+    let request = agent(uri, (ca, "--oauth-ca"), DOWNLOAD_WAIT_MAX)?.get(uri);
     let response = request.call().map_err(|it| it.to_string())?;
     match response.status() {
         status if status.is_success() => read(response.into_body().into_reader()),
@@ -109,18 +90,6 @@ fn download(uri: &Uri, ca: Option<&Path>) -> Result<Vec<u8>, String> {
         )),
         status => Err(format!("the provider responds with {status}")),
     }
-}
-
-fn roots(ca: Option<&Path>) -> Result<RootCerts, String> {
-    let all = match ca {
-        Some(path) => tls::authorities(&Pem::File(path.to_owned())).map_err(|it| it.to_string())?,
-        None => rustls_native_certs::load_native_certs().certs,
-    };
-    if all.is_empty() {
-        return Err("the system has no root certificates; install them, or set --oauth-ca".into());
-    }
-    let all = all.iter().map(|it| Certificate::from_der(it).to_owned());
-    Ok(RootCerts::new_with_certs(&all.collect::<Vec<_>>()))
 }
 
 fn read(source: impl Read) -> Result<Vec<u8>, String> {

@@ -33,6 +33,8 @@ mod profile;
 mod quota;
 mod rate;
 mod recover;
+mod registry;
+mod schema;
 mod spellings;
 mod time;
 mod token;
@@ -118,6 +120,9 @@ enum Command {
     /// Read records, and follow new ones until Ctrl-C
     #[command(after_help = consume::EXAMPLES)]
     Consume(consume::ConsumeArgs),
+    /// List, register, check, delete and copy the schemas of records
+    #[command(subcommand, alias = "schemas")]
+    Schema(Box<schema::SchemaCommand>),
     /// Create and delete users, and replace their passwords
     #[command(subcommand, alias = "users")]
     User(user::UserCommand),
@@ -174,6 +179,7 @@ impl Command {
             Self::Cluster(command) => command.json(),
             Self::Produce(args) => args.json.json,
             Self::Consume(args) => args.json.json,
+            Self::Schema(command) => command.json(),
             Self::User(command) => command.json(),
             Self::Acl(command) => command.json(),
             Self::Quota(args) => args.json(),
@@ -194,6 +200,7 @@ impl Command {
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),
+            Self::Schema(command) => schema::run(&command),
             Self::User(command) => on_client_runtime(user::run(command)),
             Self::Acl(command) => on_client_runtime(acl::run(*command)),
             Self::Quota(args) => on_client_runtime(quota::run(args)),

@@ -77,10 +77,10 @@ impl Budget {
         mut bytes: Vec<u8>,
         share: Option<Share>,
     ) -> Result<Bytes, Problem> {
-        bytes.shrink_to_fit();
         if bytes.len() <= SMALL_RESPONSE_BYTES {
             return Ok(bytes.into());
         }
+        bytes.shrink_to_fit();
         let mut share = match share {
             Some(share) => share,
             None => self.take(bytes.len()).await?,

@@ -4,11 +4,11 @@ use super::Problem;
 use super::shared::Shared;
 use crate::http::guard::Login;
 use crate::services::security::access::{Topic, op};
-use crate::services::{Caller, NodeContext, Origin, Principal, RequestContext};
+use crate::services::{Caller, NodeContext, RequestContext};
 use laminarmq_core::access::Op;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_kafka::ErrorCode;
-use std::net::{Ipv4Addr, SocketAddr};
+
 use std::sync::Arc;
 
 /// Quotas and the audit log know the API by this name.
@@ -35,15 +35,9 @@ impl Call {
 
     /// For work that several clients share. Each of them must have been authorized.
     pub(super) fn of_broker(shared: Arc<Shared>) -> Self {
-        let origin = Origin::Http {
-            remote: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-        };
         Self {
             shared,
-            caller: Caller {
-                principal: Principal::Broker,
-                origin,
-            },
+            caller: Caller::RELAYED_BROKER,
             name: "",
             login: None,
         }

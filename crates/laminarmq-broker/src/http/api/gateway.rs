@@ -1,26 +1,22 @@
 //! Sends requests to this node or another on behalf of the caller, and repeats them while leaders and coordinators change.
 
-use super::call::CLIENT_ID;
 use super::problem::Retry;
 use super::{Call, Problem};
 use crate::base::env::pause;
 use crate::cluster::RelayError;
 use crate::cluster::control::{self, ControlError};
-use crate::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX, RESPONSE_WAIT_MAX, RETRY_PAUSE};
+use crate::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX, RETRY_PAUSE};
 use crate::services::metadata;
-use bytes::Bytes;
+
 use futures_util::future::join_all;
-use laminarmq_core::ids::NodeId;
+
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_kafka::messages::FindCoordinatorRequest;
-use laminarmq_kafka::{ErrorCode, Request, decode_response, encode_request};
+use laminarmq_kafka::{ErrorCode, Request};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
-
-/// The length before a frame.
-const PREFIX: usize = size_of::<u32>();
 
 pub(super) type ByPartition<T> = BTreeMap<i32, Result<T, Problem>>;
 
@@ -66,45 +62,13 @@ pub(super) fn timeout_ms() -> i32 {
 }
 
 impl Call {
-    /// Takes and returns a frame with its length.
-    async fn exchange(&self, node: i32, frame: Bytes) -> Result<Bytes, RelayError> {
-        let (own, frame) = (self.node(), frame.slice(PREFIX..));
-        let response = match (&own.cluster, NodeId::new(node)) {
-            _ if node == own.node_id => timeout(
-                RESPONSE_WAIT_MAX,
-                (self.shared.serve)(own, self.caller.clone(), frame),
-            )
-            .await
-            .map_err(|_| RelayError::Unconfirmed)?,
-            (Some(cluster), Some(node)) => {
-                cluster
-                    .relay(
-                        node,
-                        &self
-                            .context()
-                            .to_forward(frame)
-                            .ok_or(RelayError::NotServed)?,
-                        RESPONSE_WAIT_MAX,
-                    )
-                    .await
-            }
-            _ => Err(RelayError::NotServed),
-        }?;
-        Ok(response.slice(PREFIX.min(response.len())..))
-    }
-
     pub(super) async fn ask_node<R: Request + Sync>(
         &self,
         node: i32,
         version: i16,
         request: &R,
     ) -> Result<R::Response, Problem> {
-        let frame = encode_request(version, 0, Some(CLIENT_ID), request)
-            .map_err(|it| Problem::invalid(it.to_string()))?;
-        let response = self.exchange(node, frame.concat().into()).await?;
-        Ok(decode_response::<R>(response, version)
-            .map_err(|_| RelayError::Unconfirmed)?
-            .1)
+        Ok(self.context().ask(node, version, request).await?)
     }
 
     /// For a request that any node serves.
@@ -121,7 +85,7 @@ impl Call {
         node: i32,
         request: &control::Request,
     ) -> Result<T, Problem> {
-        let response = self.exchange(node, request.encode()).await?;
+        let response = self.context().exchange(node, request.encode()).await?;
         let response: Result<T, ControlError> =
             serde_json::from_slice(&response).map_err(|_| RelayError::Unconfirmed)?;
         Ok(response?)
@@ -205,38 +169,54 @@ impl Call {
         partitions: &[i32],
         query: &Q,
     ) -> ByPartition<Q::Result> {
+        if let [only] = partitions {
+            return self
+                .ask_leader(topic, self.leader(topic, *only), partitions, query)
+                .await;
+        }
         let mut by_leader = BTreeMap::<_, Vec<_>>::new();
-        partitions.iter().for_each(|it| {
+        for partition in partitions {
             by_leader
-                .entry(self.leader(topic, *it))
+                .entry(self.leader(topic, *partition))
                 .or_default()
-                .push(*it);
-        });
+                .push(*partition);
+        }
         let asking = by_leader
-            .into_iter()
-            .map(|(leader, partitions)| async move {
-                let response = match leader {
-                    Some(node) => {
-                        self.ask_node(node, Q::VERSION, &query.request(topic, &partitions))
-                            .await
-                    }
-                    None => Err(Problem::kafka(ErrorCode::LEADER_NOT_AVAILABLE, None)),
-                };
-                let mut results = response.map(Q::results);
-                let mut take = |partition| {
-                    results
-                        .as_mut()
-                        .map_err(|it| it.clone())?
-                        .remove(&partition)
-                        .ok_or(RelayError::Unconfirmed)?
-                };
-                Vec::from_iter(partitions.into_iter().map(|it| (it, take(it))))
-            });
+            .iter()
+            .map(|(leader, partitions)| self.ask_leader(topic, *leader, partitions, query));
         join_all(Vec::from_iter(asking))
             .await
             .into_iter()
             .flatten()
             .collect()
+    }
+
+    async fn ask_leader<Q: LeaderQuery>(
+        &self,
+        topic: &TopicImage,
+        leader: Option<i32>,
+        partitions: &[i32],
+        query: &Q,
+    ) -> ByPartition<Q::Result> {
+        let response = match leader {
+            Some(node) => {
+                self.ask_node(node, Q::VERSION, &query.request(topic, partitions))
+                    .await
+            }
+            None => Err(Problem::kafka(ErrorCode::LEADER_NOT_AVAILABLE, None)),
+        };
+        let (mut results, missing) = match response {
+            Ok(response) => (Q::results(response), None),
+            Err(problem) => (ByPartition::new(), Some(problem)),
+        };
+        for partition in partitions {
+            results.entry(*partition).or_insert_with(|| {
+                Err(missing
+                    .clone()
+                    .unwrap_or_else(|| RelayError::Unconfirmed.into()))
+            });
+        }
+        results
     }
 
     /// Runs an idempotent query with the node that coordinates a group.

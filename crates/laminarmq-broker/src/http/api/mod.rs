@@ -19,6 +19,7 @@ mod operation;
 mod positions;
 mod problem;
 mod read;
+pub(super) mod registry;
 mod shared;
 mod table;
 mod topics;
@@ -29,7 +30,7 @@ pub(super) use problem::Problem;
 
 use self::call::Call;
 use self::operation::Operation;
-use self::shared::{Serve, Shared};
+use self::shared::Shared;
 use super::guard::Login;
 use crate::services::NodeContext;
 use axum::extract::Request;
@@ -51,9 +52,9 @@ impl std::fmt::Debug for Api {
 }
 
 impl Api {
-    pub(crate) fn new(node: Arc<NodeContext>, serve: Serve) -> Self {
+    pub(crate) fn new(node: Arc<NodeContext>) -> Self {
         Self {
-            shared: Arc::new(Shared::new(node, serve)),
+            shared: Arc::new(Shared::new(node)),
             operations: table::operations(),
             document: OnceLock::new(),
         }
@@ -72,6 +73,17 @@ impl Api {
                     .into()
             })
             .clone()
+    }
+
+    pub(super) async fn dispatch_to_registry(&self, login: Login, request: Request) -> Response {
+        registry::serve(
+            Call {
+                name: "SchemaRegistry",
+                ..Call::new(Arc::clone(&self.shared), login)
+            },
+            request,
+        )
+        .await
     }
 
     /// Runs the operation that a request names.

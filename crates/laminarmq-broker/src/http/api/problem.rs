@@ -113,6 +113,10 @@ impl Problem {
         self.status == status.as_u16()
     }
 
+    pub(super) fn status(&self) -> StatusCode {
+        StatusCode::from_u16(self.status).expect("it was one")
+    }
+
     pub(super) fn detail(&self) -> &str {
         &self.detail
     }
@@ -240,7 +244,7 @@ impl From<RelayError> for Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let status = StatusCode::from_u16(self.status).expect("it was one");
+        let status = self.status();
         let body = serde_json::to_vec(&self).expect("plain fields");
         let mut response = (
             status,

@@ -2,22 +2,17 @@
 
 use super::budget::Budget;
 use super::read::Tails;
-use crate::cluster::RelayError;
+
 use crate::limits::api::{ADMINISTRATION_MAX, REMOTE_WAITS_MAX};
-use crate::services::{Caller, NodeContext};
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use crate::services::NodeContext;
+
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use tokio::sync::Semaphore;
 
-/// Serves a request of Kafka's protocol on this node.
-pub(crate) type Serve =
-    for<'a> fn(&'a NodeContext, Caller, Bytes) -> BoxFuture<'a, Result<Bytes, RelayError>>;
-
 pub(super) struct Shared {
     pub(super) node: Arc<NodeContext>,
-    pub(super) serve: Serve,
+
     pub(super) requests: Budget,
     pub(super) responses: Budget,
     pub(super) administration: Semaphore,
@@ -28,12 +23,11 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(node: Arc<NodeContext>, serve: Serve) -> Self {
+    pub(super) fn new(node: Arc<NodeContext>) -> Self {
         Self {
             requests: Budget::half_of(&node.frame_bytes, node.config.limits.bytes_in_flight),
             responses: Budget::half_of(&node.fetch_bytes, node.config.limits.fetch_bytes_in_flight),
             node,
-            serve,
             administration: Semaphore::new(ADMINISTRATION_MAX),
             remote_waits: Semaphore::new(REMOTE_WAITS_MAX),
             tails: Tails::default(),

@@ -56,7 +56,11 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         ProduceError::TransactionDenied | ProduceError::TransactionsDisabled => {
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         }
-        ProduceError::NoRecords | ProduceError::Keys(_) => ErrorCode::INVALID_RECORD,
+        ProduceError::NoRecords | ProduceError::Keys(_) | ProduceError::SchemaIds(_) => {
+            ErrorCode::INVALID_RECORD
+        }
+        // Producers retry, and know that nothing was written.
+        ProduceError::Schemas(_) => ErrorCode::NOT_ENOUGH_REPLICAS,
         ProduceError::Batch(error) => error.error_code(),
         ProduceError::Timestamps(_) => ErrorCode::INVALID_TIMESTAMP,
         ProduceError::TimedOut => ErrorCode::REQUEST_TIMED_OUT,

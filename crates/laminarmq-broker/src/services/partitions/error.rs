@@ -1,7 +1,9 @@
 //! Errors of produce requests and trims.
 
 use super::keys::MissingKeys;
+use super::schema_ids::InvalidSchemaIds;
 use super::timestamps::InvalidTimestamps;
+use crate::services::schemas;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchError;
 
@@ -30,6 +32,10 @@ pub(crate) enum ProduceError {
     Keys(#[from] MissingKeys),
     #[error(transparent)]
     Timestamps(#[from] InvalidTimestamps),
+    #[error(transparent)]
+    SchemaIds(#[from] InvalidSchemaIds),
+    #[error(transparent)]
+    Schemas(#[from] schemas::Unavailable),
     #[error(
         "request timed out before the batch was acknowledged by the replicas; it may still be committed"
     )]

@@ -13,6 +13,7 @@ mod lookup;
 mod plan;
 mod produce;
 mod read;
+mod schema_ids;
 mod service;
 mod timestamps;
 mod trim;

@@ -3,7 +3,7 @@
 use super::compression::convert_and_append;
 use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
-use super::{PartitionService, ProduceError};
+use super::{PartitionService, ProduceError, schema_ids};
 use crate::base::routing::Handover;
 use crate::base::routing::append_input;
 use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
@@ -14,7 +14,7 @@ use crate::services::transactions::Transactional;
 use bytes::Bytes;
 use laminarmq_core::participant::{Join, Participant, Producer};
 use laminarmq_core::shard::{Ack, Append, Appended, ShardError};
-use laminarmq_core::topics::{TimestampType, TopicSettings};
+use laminarmq_core::topics::{SchemaValidation, TimestampType, TopicSettings};
 use laminarmq_kafka::batch::{
     BatchError, BatchHeader, BatchLimits, CheckedBatch, validate, validate_transactional,
 };
@@ -35,6 +35,16 @@ impl Wait<'_> {
             0 | 1 => Ok(Self::Leader),
             -1 => Ok(Self::Quorum),
             other => Err(ProduceError::RequiredAcks(other)),
+        }
+    }
+
+    #[inline]
+    fn ack(self, settings: &TopicSettings, replicas: usize) -> Ack {
+        match self {
+            Self::Leader => Ack::Leader,
+            Self::Quorum | Self::Transaction(_) => Ack::Quorum {
+                min_in_sync: settings.min_in_sync(replicas),
+            },
         }
     }
 }
@@ -81,7 +91,7 @@ impl PartitionService<'_> {
         partition: i32,
         records: Bytes,
         wait: Wait<'_>,
-        handover: Option<&mut Handover>,
+        mut handover: Option<&mut Handover>,
     ) -> Result<Appending, ProduceError> {
         let (context, topic) = (self.context, permit.name());
         if context.failure.is_set() {
@@ -101,6 +111,7 @@ impl PartitionService<'_> {
             .partition(partition)
             .ok_or(ProduceError::UnknownPartition)?;
         let (group, settings) = (partition.group, &topic.settings);
+        let sent = (settings.schema_validation != SchemaValidation::None).then(|| records.clone());
         let (batch, join) = match wait {
             Wait::Transaction(it) if is_transactional(&records) => {
                 check_in_transaction(context, settings, records, *it, participant)?
@@ -108,14 +119,15 @@ impl PartitionService<'_> {
             _ => (check(context, settings, records, validate)?, None),
         };
         let shard = self.shard_of(group)?;
+        if let Some(sent) = sent {
+            let (earlier, limits) = (handover.as_deref_mut(), limits(settings));
+            // Boxed, so that the future of other topics stays small.
+            let checking = schema_ids::check::<ProduceError>(context, topic, sent, limits, earlier);
+            Box::pin(checking).await?;
+        }
         let (reply, result) = oneshot::channel();
         let appending = Appending::of(&batch, result);
-        let ack = match wait {
-            Wait::Leader => Ack::Leader,
-            Wait::Quorum | Wait::Transaction(_) => Ack::Quorum {
-                min_in_sync: settings.min_in_sync(partition.replication()),
-            },
-        };
+        let ack = wait.ack(settings, partition.replication());
         let append = Append {
             group,
             batch,

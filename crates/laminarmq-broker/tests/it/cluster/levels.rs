@@ -11,7 +11,7 @@ use laminarmq_kafka::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use laminarmq_replica::EntryKind;
 
 const LEVEL: &str = "laminarmq.level";
-const HIGHEST: i16 = 11;
+const HIGHEST: i16 = 12;
 
 async fn finalized(client: &mut Client) -> i16 {
     let answer = client.ask(3, &ApiVersionsRequest::default()).await;

@@ -1,7 +1,6 @@
 //! Changes the members of a group towards its [`Target`], while this replica leads it.
 
 use super::{Outputs, Partition, next};
-use crate::ids::METADATA_GROUP;
 use crate::limits::MOVE_REPORT_TICKS;
 use crate::moves::{Goal, LeaderReport, MoveCommand, MoveStep, PartitionRevision, Target};
 use crate::shard::reconfiguration::{self, Follower, Step};
@@ -76,8 +75,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// The replicas that can be in sync without a vote: the copies of an internal topic with a sole voter.
     pub(super) fn non_voting(&self) -> impl Iterator<Item = &ReplicaId> {
         let members = self.replica.members();
-        let is_internal = self.replica.has_state_machine() && self.group != METADATA_GROUP;
-        let has_copies = is_internal && members.voters.len() == 1;
+        let has_copies = self.replica.has_copies() && members.voters.len() == 1;
         // A voter that is losing its vote counts already: the end of that change is no change of the ISR, and is not reported.
         let learners = members.learners.iter().chain(&members.learners_next);
         learners.filter(move |_| has_copies)

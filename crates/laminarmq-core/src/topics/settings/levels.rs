@@ -4,8 +4,9 @@
 //! never change.
 
 use super::SettingError;
+use super::table::SCHEMA_VALIDATION;
 use super::values::NO_LIMIT;
-use crate::features::Feature::{AllTopicConfigs, Compaction};
+use crate::features::Feature::{AllTopicConfigs, Compaction, Schemas};
 use crate::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
@@ -53,6 +54,10 @@ pub fn fit_to_level(
             !unknown_default(name).is_some_and(|it| it.eq_ignore_ascii_case(value))
         });
     }
+    if !level.has(Schemas) {
+        pairs
+            .retain(|name, value| name != SCHEMA_VALIDATION || !value.eq_ignore_ascii_case("none"));
+    }
     for (name, value) in pairs {
         if let Some(feature) = feature_of(name, value).filter(|it| !level.has(*it)) {
             return Err(SettingError::Level {
@@ -70,6 +75,7 @@ pub fn fit_to_level(
 fn feature_of(name: &str, value: &str) -> Option<Feature> {
     match ONLY_VALUES.iter().find(|(known, ..)| *known == name) {
         Some((_, only, feature)) => (!only.eq_ignore_ascii_case(value)).then_some(*feature),
+        None if name == SCHEMA_VALIDATION => Some(Schemas),
         None => unknown_default(name).map(|_| AllTopicConfigs),
     }
 }

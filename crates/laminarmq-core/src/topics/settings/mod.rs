@@ -25,7 +25,7 @@ pub use edit::{Edit, Operation, edit_dynamic, edit_pairs};
 pub use levels::fit_to_level;
 pub use resources::{Resource, describe_group, describe_loggers};
 pub use setting::ValueType;
-pub use types::{SettingError, TimestampType, TopicDefaults, TopicSettings};
+pub use types::{SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings};
 
 use describe::{Source, Synonym};
 use dynamic::{THREAD_CONFIGS, THROTTLE_CONFIGS};
@@ -89,6 +89,7 @@ impl TopicSettings {
             },
             cleanup: CleanupPolicy::default(),
             compaction: CompactionSettings::default(),
+            schema_validation: SchemaValidation::None,
         }
     }
 

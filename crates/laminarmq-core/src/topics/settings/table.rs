@@ -6,7 +6,7 @@ use super::setting::{Rule, Setting, ValueType, stored};
 use super::values::{
     NO_LIMIT, boolean, bound, bound_text, int, long, number, replicas, time_limit, time_limit_text,
 };
-use super::{CleanupPolicy, TimestampType};
+use super::{CleanupPolicy, SchemaValidation, TimestampType};
 use crate::limits;
 use laminarmq_replica::Flush;
 
@@ -18,6 +18,8 @@ pub(super) fn find(name: &str) -> Option<&'static Setting> {
 /// The only config whose default is fixed when a topic is created; see
 /// [`TopicDefaults`](super::TopicDefaults).
 pub(super) const RETENTION_MS: &str = "retention.ms";
+
+pub(super) const SCHEMA_VALIDATION: &str = "schema.validation";
 
 /// The configs with which Kafka's users ask for syncs.
 pub(super) const FLUSH_LIMITS: [&str; 2] = ["flush.messages", "flush.ms"];
@@ -365,6 +367,21 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
             get: |s| bound_text(s.retention.age_ms),
             set: |s, value| {
                 s.retention.age_ms = bound(value)?;
+                Ok(())
+            },
+        },
+    },
+    Setting {
+        name: SCHEMA_VALIDATION,
+        node_name: "",
+        value_type: ValueType::String,
+        documentation: "Rejects records that lack the id of a registered schema: \"value\" of the subject TOPIC-value, \"key\" of \
+                        TOPIC-key, \"both\" or \"none\". Null keys and values pass.",
+        rule: Rule::Field {
+            get: |s| s.schema_validation.as_str().to_owned(),
+            set: |s, value| {
+                let parsed = SchemaValidation::parse(value);
+                s.schema_validation = parsed.ok_or("\"none\", \"key\", \"value\" or \"both\"")?;
                 Ok(())
             },
         },

@@ -49,6 +49,7 @@ fn settings_override_the_defaults() {
             max_lag_ms: 6000,
             delete_retention_ms: 0,
         },
+        schema_validation: SchemaValidation::None,
     };
     assert_eq!(settings, Ok(want));
     let defaults = TopicDefaults {
@@ -408,7 +409,10 @@ fn defaults_are_accepted_and_unknown_configs_not_stored() {
             resolve(&[(name, &value)]),
             Ok(TopicSettings::of_defaults(defaults))
         );
-        assert_eq!(is_stored(name, &value, FeatureLevel(3)), Ok(true));
+        assert_eq!(
+            is_stored(name, &value, FeatureLevel(3)),
+            Ok(name != "schema.validation")
+        );
         // The first release had another default of this one.
         let is_known = KNOWN_TO_ALL.contains(&name) && name != "message.timestamp.after.max.ms";
         for level in [1, 2].map(FeatureLevel) {
@@ -416,6 +420,15 @@ fn defaults_are_accepted_and_unknown_configs_not_stored() {
             assert!(is_known || is_stored(name, "5", level).is_err(), "{name}");
         }
     }
+}
+
+#[test]
+fn schema_validation_is_stored_only_from_its_level_on() {
+    assert!(is_stored("schema.validation", "value", FeatureLevel(11)).is_err());
+    assert_eq!(
+        is_stored("schema.validation", "value", FeatureLevel(12)),
+        Ok(true)
+    );
 }
 
 #[test]

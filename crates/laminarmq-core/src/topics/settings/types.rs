@@ -17,6 +17,33 @@ pub enum TimestampType {
     LogAppend,
 }
 
+/// The parts of a record that must have the id of a registered schema: `schema.validation`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum SchemaValidation {
+    #[default]
+    None,
+    Key,
+    Value,
+    Both,
+}
+
+impl SchemaValidation {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        [Self::None, Self::Key, Self::Value, Self::Both]
+            .into_iter()
+            .find(|it| it.as_str().eq_ignore_ascii_case(text))
+    }
+
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::None => "none",
+            Self::Key => "key",
+            Self::Value => "value",
+            Self::Both => "both",
+        }
+    }
+}
+
 /// Defaults from the broker configuration, for topics without configs of their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TopicDefaults {
@@ -49,6 +76,7 @@ pub struct TopicSettings {
     pub retention: Retention,
     pub cleanup: CleanupPolicy,
     pub compaction: CompactionSettings,
+    pub schema_validation: SchemaValidation,
 }
 
 /// Why a config is rejected.

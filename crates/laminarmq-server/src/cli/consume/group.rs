@@ -337,7 +337,7 @@ impl Reader<'_> {
 
     /// Prints the requested records of `delivery`. Positions advance with the written output.
     async fn print(&mut self, delivery: &Delivery, turn: &mut Turn) -> Result<Printed, Failure> {
-        let mut records = delivery.records();
+        let mut records = self.renderer.decoding.records(delivery);
         loop {
             let filled = self.renderer.fill(delivery.partition, &mut records);
             if !self.renderer.buffer.is_empty() {

@@ -5,6 +5,7 @@
 use laminarmq_client::{Assignment, Client, Consumer};
 use laminarmq_kafka::batch::Record;
 
+use super::decoding::Decoding;
 use super::filter::Filter;
 use super::key_index::{KeyIndex, Scan};
 use super::render::Renderer;
@@ -20,6 +21,7 @@ pub(super) struct LastPerKey<'a> {
     pub(super) assignments: &'a [Assignment],
     /// The range ends with the topic, so that newer records may replace those that are compacted meanwhile.
     pub(super) is_present: bool,
+    pub(super) decoding: &'a Decoding,
 }
 
 impl LastPerKey<'_> {
@@ -84,7 +86,7 @@ impl LastPerKey<'_> {
         let mut consumer = Consumer::open(self.client, self.topic, assignments);
         while let Some(delivery) = consumer.next().await {
             let delivery = delivery?;
-            for record in delivery.records() {
+            for record in self.decoding.records(&delivery) {
                 visit(delivery.partition, &record?)?;
             }
         }

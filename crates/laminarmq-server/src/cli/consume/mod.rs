@@ -1,5 +1,6 @@
 //! `laminarmq consume`: reads records and prints them.
 
+mod decoding;
 pub(super) mod export;
 mod export_file;
 mod export_format;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use self::decoding::Decoding;
 use self::filter::{Filter, FilterArgs};
 use self::format::Format;
 use self::last_per_key::LastPerKey;
@@ -26,6 +28,7 @@ use self::render::Renderer;
 use self::stop::StopSignal;
 use super::gaps::Gaps;
 use super::isolation::{self, IsolationArgs};
+use super::registry::RegistryArgs;
 use super::{BrokerArgs, JsonArgs, names, offset_position, partitions};
 use crate::config::quantity;
 use crate::failure::Failure;
@@ -48,6 +51,7 @@ Examples:
   laminarmq consume orders --grep 'refund|return' -i  for text in values,
   laminarmq consume orders --header source=web        or for a header
   laminarmq consume prices --last-per-key --json      the present value of each key
+  laminarmq consume orders -o start --decode          Avro, Protobuf or JSON with a schema, as JSON
 
 A search reads from the start to the present end, unless -o is given; then -e stops it at the end.
 
@@ -115,6 +119,13 @@ pub(super) struct ConsumeArgs {
     /// Only the last record of each key, unless it is a tombstone or another flag of the search hides it
     #[arg(long, alias = "latest-per-key", help_heading = "Search")]
     last_per_key: bool,
+    /// Print keys and values that have a registered schema as JSON; searches look at that
+    #[arg(long, help_heading = "Schema registry")]
+    decode: bool,
+    #[command(flatten)]
+    registry: RegistryArgs,
+    #[arg(skip)]
+    decoding: Decoding,
 }
 
 impl ConsumeArgs {
@@ -137,9 +148,12 @@ impl ConsumeArgs {
     }
 }
 
-pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
+pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
     if args.num == Some(0) {
         return Ok(());
+    }
+    if args.decode {
+        args.decoding = Decoding::with(args.registry.connect(&args.brokers)?);
     }
     if let Some(group) = &args.group {
         return group::run(&args, group).await;
@@ -168,6 +182,7 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
                 client: &client,
                 topic: &topic.name,
                 assignments: &assignments,
+                decoding: &args.decoding,
                 is_present: args.offset().open_position().is_some(),
             };
             let printed = range.print(&filter, &mut renderer, &mut out).await;

@@ -66,7 +66,7 @@ impl Plan {
             let delivery = delivery?;
             let partition = delivery.partition;
             let time = times.entry(partition).or_insert(i64::MIN);
-            for record in delivery.records() {
+            for record in renderer.decoding.records(&delivery) {
                 let record = record?;
                 *time = record.timestamp.max(*time);
                 let position = (*time, partition, record.offset);

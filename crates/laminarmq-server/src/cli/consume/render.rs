@@ -3,6 +3,7 @@
 use laminarmq_kafka::batch::Record;
 
 use super::ConsumeArgs;
+use super::decoding::Decoding;
 use super::format::{Fields, Format, Printable};
 use super::json;
 use crate::failure::Failure;
@@ -27,6 +28,7 @@ pub(super) enum Filled {
 #[derive(Debug)]
 pub(super) struct Renderer<'a> {
     topic: &'a str,
+    pub(super) decoding: &'a Decoding,
     /// `None`: JSON.
     format: Option<Format>,
     fields: Fields,
@@ -50,6 +52,7 @@ impl<'a> Renderer<'a> {
         let null = args.null.as_deref().unwrap_or_default();
         Self {
             topic: &args.topic,
+            decoding: &args.decoding,
             format: format.map(|format| format.with_null(null)),
             fields: if terminal && !args.raw {
                 Fields::Escaped
@@ -91,7 +94,7 @@ impl<'a> Renderer<'a> {
         mut is_wanted: impl FnMut(&Record) -> bool,
         out: &mut Out,
     ) -> Result<bool, Failure> {
-        let records = delivery.records();
+        let records = self.decoding.records(delivery);
         let mut records = records.filter(|record| record.as_ref().map_or(true, &mut is_wanted));
         loop {
             let filled = self.fill(delivery.partition, &mut records);

@@ -16,6 +16,7 @@ mod json;
 mod outcome;
 mod reading;
 mod record;
+mod schemas;
 mod splitter;
 mod transcoder;
 mod warnings;
@@ -57,6 +58,7 @@ Examples:
   laminarmq produce orders -k .customer.id orders.ndjson     the key is a field of each line
   laminarmq produce orders --input csv -k .id orders.csv     rows become JSON objects
   laminarmq produce orders --input json-values all.json.gz   an array, or indented JSON
+  laminarmq produce orders --schema orders-value < lines     JSON becomes Avro or Protobuf
   laminarmq produce orders -k customer-7 --tombstone
   laminarmq consume orders -o start -e --json > orders.json
   laminarmq produce copy --input json orders.json            keeps partitions, times, keys, headers
@@ -175,6 +177,8 @@ pub(super) struct ProduceArgs {
     brokers: BrokerArgs,
     #[command(flatten)]
     pub(super) json: JsonArgs,
+    #[command(flatten)]
+    schemas: schemas::SchemaArgs,
 }
 
 /// Compression codecs, as named by `--compression`.
@@ -275,6 +279,9 @@ pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
     // Before anything is read: all records that were read are sent, also after Ctrl-C.
     let mut interrupt = Interrupt::listen()?;
     let mut reading = Reading::new(&args);
+    if let Some(encoders) = args.schemas.encoders(&args.brokers)? {
+        reading.encode_with(encoders).map_err(Failure::usage)?;
+    }
     args.from_line = reading.first_line;
     // Before the connection to the broker: a wrong file must not create a topic.
     let mut input = match &args.value {

@@ -8,6 +8,7 @@ use super::field_path::FieldPath;
 use super::guess::{Expected, has_extension};
 use super::input::{Chunk, InputOptions, Syntax, Text};
 use super::record::{Form, Key, Parsed, Parser};
+use super::schemas::Encoders;
 use super::splitter::{Line, RECORD_BYTES_MAX};
 use super::warnings::Warnings;
 use super::{Delimiter, ProduceArgs, envelope, json};
@@ -35,6 +36,8 @@ pub(super) struct Reading {
     typed_key: Option<String>,
     /// `None` before the first line.
     parser: Option<Parser>,
+    encoders: Option<Encoders>,
+    empty_is_null: bool,
 }
 
 impl Reading {
@@ -73,12 +76,25 @@ impl Reading {
             }),
             typed_key,
             parser: None,
+            encoders: None,
+            empty_is_null: args.null_empty || args.tombstone,
         }
+    }
+
+    pub(super) fn encode_with(&mut self, encoders: Encoders) -> Result<(), String> {
+        if let Some(mut key) = self.fixed_key.take().map(Into::into) {
+            encoders.encode_key(&mut key)?;
+            self.fixed_key = Some(key.into_owned());
+        }
+        self.skips_blank |= !self.empty_is_null;
+        self.encoders = Some(encoders);
+        Ok(())
     }
 
     /// Whether the content of a line can be invalid.
     pub(super) fn can_reject(&self) -> bool {
         self.options.is_structured()
+            || self.encoders.is_some()
             || self.conventions.require_key
             || matches!(self.key, Key::Field(_))
             || matches!(self.options.text, Text::In(_))
@@ -116,7 +132,14 @@ impl Reading {
             Some(parsed) if self.conventions.require_key && parsed.key.is_none() => Err(
                 ClientError::NoRecord(String::from("it has no delimiter between key and value")),
             ),
-            parsed => Ok(parsed),
+            mut parsed => {
+                if let Some((encoders, parsed)) = self.encoders.as_ref().zip(parsed.as_mut()) {
+                    encoders
+                        .encode(parsed, self.empty_is_null)
+                        .map_err(ClientError::NoRecord)?;
+                }
+                Ok(parsed)
+            }
         }
     }
 

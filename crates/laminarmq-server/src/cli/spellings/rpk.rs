@@ -42,6 +42,7 @@ pub(super) fn translate(mut words: Vec<OsString>) -> Result<Vec<OsString>, Failu
             let what = format_args!("`rpk {}` has no counterpart in laminarmq", word(0));
             return Err(Failure::usage(what).hint(match word(0) {
                 "profile" => "`laminarmq profile --help` shows how to name clusters",
+                "registry" => "`laminarmq schema --help` shows our commands",
                 "security" | "acl" => {
                     "`laminarmq user --help` and `laminarmq acl --help` show our commands"
                 }

@@ -1,15 +1,18 @@
 //! Fetches batches of one partition, and takes the records that a consumer would get from them.
 
-use super::record::{Filter, detach, size};
+use super::decoding::{Decoder, Parts};
+use super::record::{Filter, Found, detach, size};
 use crate::base::supervisor::blocking;
 use crate::http::api::gateway::{ByPartition, LeaderQuery, all, only};
 use crate::http::api::isolation::Isolation;
 use crate::http::api::{Call, Problem};
 use crate::limits::LOOKUP_INFLATION_BYTES_MAX;
-use crate::limits::api::{FETCH_BYTES, PAGE_BYTES};
+use crate::limits::api::{DECODE_WAIT_MAX, FETCH_BYTES, PAGE_BYTES};
+use crate::services::schemas::{catch_up, job};
 use axum::http::StatusCode;
 use laminarmq_core::metadata::TopicImage;
-use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, Record, batches};
+use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
 use std::ops::Range;
@@ -26,8 +29,10 @@ const LIMITS: BatchLimits = BatchLimits {
 pub(super) struct Source {
     pub(super) topic: Arc<TopicImage>,
     pub(super) isolation: Isolation,
+    pub(super) decodes: bool,
 }
 
+#[derive(Clone)]
 pub(super) struct Wanted {
     offsets: Range<i64>,
     filter: Filter,
@@ -50,7 +55,7 @@ impl Wanted {
 /// The wanted records up to `next`. They end early after [`PAGE_BYTES`].
 #[derive(Default)]
 pub(super) struct Chunk {
-    pub(super) records: Vec<Record>,
+    pub(super) records: Vec<Found>,
     pub(super) next: i64,
     /// Whether the log or the range ends at `next`.
     pub(super) is_last: bool,
@@ -129,13 +134,16 @@ impl Source {
             .flatten()
             .any(|it| it.header().attributes.codec() != Ok(Compression::None));
         let decoded = match is_compressed {
-            false => Some(decode(data, end, &wanted)),
+            _ if self.decodes && call.node().image().topic(SCHEMAS_TOPIC).is_some() => {
+                Some(Box::pin(with_schemas(call, data, end, wanted)).await?)
+            }
+            false => Some(decode(data, end, &wanted, None)),
             true => {
                 // The thread holds the permit, because it goes on if the client disconnects.
                 let job = Arc::clone(&call.node().batch_jobs).acquire_owned().await;
                 blocking(move || {
                     let _job = job;
-                    decode(data, end, &wanted)
+                    decode(data, end, &wanted, None)
                 })
                 .await
             }
@@ -147,7 +155,45 @@ Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "corrupt_message", detail)
     }
 }
 
-fn decode(data: PartitionData, end: i64, wanted: &Wanted) -> Result<Chunk, BatchError> {
+async fn with_schemas(
+    call: &Call,
+    data: PartitionData,
+    end: i64,
+    wanted: Wanted,
+) -> Result<Result<Chunk, BatchError>, Problem> {
+    let attempt = async || {
+        let (mut decoder, data, wanted) = (
+            Decoder::new(Arc::clone(&call.shared.node), call.caller.clone()),
+            data.clone(),
+            wanted.clone(),
+        );
+        job(call.node(), move |_| {
+            (
+                decode(data, end, &wanted, Some(&mut decoder)),
+                decoder.has_unknown_id,
+            )
+        })
+        .await
+        .map_err(|it| Problem::unavailable(it.to_string()))
+    };
+    let known = call.node().schemas.catalog.read().position();
+    let (chunk, has_unknown_id) = attempt().await?;
+    let has_learned = has_unknown_id
+        && catch_up(call.node(), DECODE_WAIT_MAX).await.is_ok()
+        && call.node().schemas.catalog.read().position() != known;
+    Ok(if has_learned {
+        attempt().await?.0
+    } else {
+        chunk
+    })
+}
+
+fn decode(
+    data: PartitionData,
+    end: i64,
+    wanted: &Wanted,
+    mut decoder: Option<&mut Decoder>,
+) -> Result<Chunk, BatchError> {
     let (mut aborts, Range { start, end: until }) = (
         AbortFilter::new(data.aborted_transactions.unwrap_or_default()),
         wanted.offsets.clone(),
@@ -168,16 +214,30 @@ fn decode(data: PartitionData, end: i64, wanted: &Wanted) -> Result<Chunk, Batch
             None
         };
         for record in records.into_iter().flatten() {
-            let record = record?;
+            let mut record = Found {
+                record: record?,
+                decoded: Parts::default(),
+            };
             chunk.scanned_bytes += size(&record);
-            if record.offset >= until || chunk.records.len() >= wanted.limit || bytes >= PAGE_BYTES
+            let has_decoded_enough =
+                decoder.is_some() && chunk.scanned_bytes >= 8 * PAGE_BYTES && record.offset > start;
+            if record.offset >= until
+                || chunk.records.len() >= wanted.limit
+                || bytes >= PAGE_BYTES
+                || has_decoded_enough
             {
                 chunk.next = chunk.next.max(record.offset);
                 break 'batches;
             }
+            if let Some(decoder) = decoder.as_mut().filter(|_| record.offset >= start) {
+                record.decoded = decoder.decode(&record.record, &mut chunk.scanned_bytes);
+            }
             if record.offset >= start && wanted.filter.admits(&record) {
                 bytes += size(&record);
-                chunk.records.push(detach(&record));
+                chunk.records.push(Found {
+                    record: detach(&record),
+                    ..record
+                });
             }
         }
         chunk.next = chunk.next.max(batch.header().next_offset());

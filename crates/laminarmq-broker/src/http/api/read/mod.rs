@@ -1,6 +1,7 @@
 //! Reads records: as a page, as a stream of events, or one by its offset.
 
 mod cursor;
+mod decoding;
 mod fetch;
 mod newest;
 mod page;
@@ -17,7 +18,7 @@ use self::cursor::Cursor;
 use self::fetch::{Source, Wanted};
 use self::page::{Format, Page, RecordPage};
 use self::reader::Reader;
-use self::record::{Filter, RecordView};
+use self::record::{Filter, Found, RecordView};
 use super::call::partitions;
 use super::isolation::Isolation;
 use super::operation::{Input, JSON, Output, Reply, encode, json_response};
@@ -29,7 +30,7 @@ use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use laminarmq_core::metadata::TopicImage;
-use laminarmq_kafka::batch::Record;
+
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -63,6 +64,8 @@ pub(super) struct Parameters {
     contains: Option<String>,
     /// Seconds to wait for a first record, up to 60.
     wait: Option<u32>,
+    /// Adds the content of keys and values that have a registered schema, as JSON. `key` and `contains` then search that too.
+    decode: Option<bool>,
     isolation: Option<Isolation>,
 }
 
@@ -172,6 +175,7 @@ pub(super) async fn records(
         Source {
             topic,
             isolation: parameters.isolation.unwrap_or_default(),
+            decodes: parameters.decode == Some(true),
         },
         cursor,
         filter,
@@ -264,15 +268,17 @@ pub(super) struct RecordParameters {
     partition: i32,
     offset: i64,
     isolation: Option<Isolation>,
+    decode: Option<bool>,
 }
 
-async fn find(call: &Call, at: RecordParameters) -> Result<Record, Problem> {
+async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
     let topic = call.topic_for(op::Read, &at.topic)?;
     partitions(&topic, Some(at.partition))?;
     let (source, _share) = (
         Source {
             topic,
             isolation: at.isolation.unwrap_or_default(),
+            decodes: at.decode == Some(true),
         },
         call.shared.responses.take(READ_MEMORY_BYTES).await?,
     );
@@ -313,7 +319,7 @@ pub(super) async fn value(
     at: RecordParameters,
     (): (),
 ) -> Result<Read<Vec<u8>>, Problem> {
-    Ok(match find(&call, at).await?.value {
+    Ok(match find(&call, at).await?.record.value {
         Some(value) => Read::new(BYTES, call.shared.responses.hold(value.into(), None).await?),
         None => Read(StatusCode::NO_CONTENT.into_response(), PhantomData),
     })

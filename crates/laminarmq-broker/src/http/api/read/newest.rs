@@ -4,12 +4,12 @@
 use super::fetch::Wanted;
 use super::page::Page;
 use super::reader::Reader;
-use super::record::{RecordView, size};
+use super::record::{Found, RecordView, size};
 use crate::http::api::Problem;
 use crate::http::api::operation::encode;
 use crate::http::api::positions::OffsetAt;
 use crate::limits::api::{PAGE_BYTES, SCAN_BYTES};
-use laminarmq_kafka::batch::Record;
+
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ struct Candidate {
     /// The timestamp, but never above that of a later record of its partition, so that the partition keeps its order.
     time: i64,
     at: usize,
-    record: Record,
+    record: Found,
 }
 
 /// Returns whether all partitions are at their start.
@@ -79,7 +79,7 @@ async fn window(
     at: usize,
     start: i64,
     limit: usize,
-) -> Result<(VecDeque<Record>, i64), Problem> {
+) -> Result<(VecDeque<Found>, i64), Problem> {
     let (until, lanes) = (reader.cursor.offsets[at], reader.cursor.offsets.len());
     // Markers of transactions take offsets too.
     let width = if reader.filter.is_set() {

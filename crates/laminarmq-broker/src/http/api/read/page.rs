@@ -89,6 +89,8 @@ impl Page {
 
     /// The cursor is behind the record.
     pub(super) fn push(&mut self, record: &[u8], cursor: &Cursor) {
+        // With a short cursor, an event then needs one allocation.
+        self.bytes.reserve(record.len() + 64);
         match self.format {
             Format::Json => self.bytes.extend((self.count > 0).then_some(b',')),
             Format::Events => _ = write!(self.bytes, "id: {cursor}\ndata: "),

@@ -1,6 +1,7 @@
 //! Reads partitions forwards. A reader fetches by itself until it is at the end of a partition, and then follows its [tail](super::tails).
 
 use super::cursor::{Cursor, topic_is_gone};
+use super::decoding::has_schema_id;
 use super::fetch::{Source, Wanted};
 use super::page::Page;
 use super::record::{Filter, RecordView};
@@ -115,6 +116,13 @@ impl Reader {
             Lane::AtEnd => return Some(true),
             Lane::Following(tail) => tail.since(self.cursor.offsets[at])?,
         };
+        if self.source.decodes
+            && recent
+                .after(self.cursor.offsets[at])
+                .any(|it| has_schema_id(&it.0))
+        {
+            return None;
+        }
         for (record, json) in recent
             .after(self.cursor.offsets[at])
             .filter(|(record, _)| self.filter.admits(record))
@@ -172,6 +180,9 @@ impl Reader {
         // The node has no space for further tails.
         if self.lanes.iter().any(|it| matches!(it, Lane::Behind)) {
             return pause(TAIL_POLL_INTERVAL).await;
+        }
+        if let [Lane::Following(only)] = &mut self.lanes[..] {
+            return only.changed().await;
         }
         let tails = self.lanes.iter_mut().filter_map(|it| match it {
             Lane::Following(tail) => Some(Box::pin(tail.changed())),

@@ -1,10 +1,10 @@
 //! The newest records of the partitions that have live readers.
 
+use super::record::Found;
 use crate::http::api::budget::Share;
 use crate::http::api::isolation::Isolation;
 use crate::limits::api::TAIL_BYTES;
 use laminarmq_kafka::Uuid;
-use laminarmq_kafka::batch::Record;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
@@ -23,7 +23,7 @@ impl Tails {
 /// The records of one fetch, each with its JSON.
 pub(super) struct Encoded {
     pub(super) from: i64,
-    pub(super) records: Vec<(Record, Vec<u8>)>,
+    pub(super) records: Vec<(Found, Vec<u8>)>,
     pub(super) bytes: usize,
     pub(super) _share: Share,
 }
@@ -66,7 +66,7 @@ impl Recent {
         self.fetches.first().map_or(self.next, |it| it.from)
     }
 
-    pub(super) fn after(&self, offset: i64) -> impl Iterator<Item = &(Record, Vec<u8>)> + use<'_> {
+    pub(super) fn after(&self, offset: i64) -> impl Iterator<Item = &(Found, Vec<u8>)> + use<'_> {
         let first = self
             .fetches
             .partition_point(|it| it.from <= offset)

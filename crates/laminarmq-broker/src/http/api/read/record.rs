@@ -1,5 +1,6 @@
 //! A record as JSON, and the filter for records.
 
+use super::decoding::{Decoded, Parts};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use bytes::Bytes;
@@ -26,6 +27,11 @@ pub(in crate::http::api) struct RecordView<'a> {
     #[serde(flatten)]
     value: Value<'a>,
     headers: Vec<RecordHeader<'a>>,
+    /// With `decode=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_decoded: Option<&'a Decoded>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_decoded: Option<&'a Decoded>,
 }
 
 /// `None`: the bytes are in the other field. `Some(None)`: they are null.
@@ -72,7 +78,7 @@ impl<'a> Value<'a> {
 }
 
 impl<'a> RecordView<'a> {
-    pub(super) fn of(partition: i32, record: &'a Record) -> Self {
+    pub(super) fn of(partition: i32, record: &'a Found) -> Self {
         let Value {
             value: key,
             value_base64: key_base64,
@@ -93,6 +99,8 @@ impl<'a> RecordView<'a> {
             key_base64,
             value: Value::of(record.value.as_deref()),
             headers,
+            key_decoded: record.decoded[0].as_deref(),
+            value_decoded: record.decoded[1].as_deref(),
         }
     }
 }
@@ -119,16 +127,42 @@ pub(in crate::http::api) fn either(
     }
 }
 
-fn parts(record: &Record) -> impl Iterator<Item = &Bytes> {
+pub(super) struct Found {
+    pub(super) record: Record,
+    pub(super) decoded: Parts,
+}
+
+impl Found {
+    fn json(&self, at: usize) -> Option<&[u8]> {
+        Some(self.decoded[at].as_ref()?.json.as_ref()?.as_bytes())
+    }
+}
+
+impl std::ops::Deref for Found {
+    type Target = Record;
+
+    fn deref(&self) -> &Record {
+        &self.record
+    }
+}
+
+fn parts(record: &Found) -> impl Iterator<Item = &[u8]> {
     let headers = record
         .headers
         .iter()
         .flat_map(|it| it.value.iter().chain([&it.key]));
-    record.key.iter().chain(&record.value).chain(headers)
+    record
+        .key
+        .iter()
+        .chain(&record.value)
+        .chain(headers)
+        .map(AsRef::as_ref)
+        .chain(record.json(0))
+        .chain(record.json(1))
 }
 
-pub(super) fn size(record: &Record) -> usize {
-    OVERHEAD_BYTES * (1 + record.headers.len()) + parts(record).map(Bytes::len).sum::<usize>()
+pub(super) fn size(record: &Found) -> usize {
+    OVERHEAD_BYTES * (1 + record.headers.len()) + parts(record).map(<[u8]>::len).sum::<usize>()
 }
 
 /// Returns a record that does not keep its batch in memory.
@@ -170,13 +204,19 @@ impl Filter {
         self.key.is_some() || self.text.is_some()
     }
 
-    pub(super) fn admits(&self, record: &Record) -> bool {
-        self.key
-            .as_deref()
-            .is_none_or(|key| record.key.as_deref() == Some(key))
-            && self
-                .text
-                .as_ref()
-                .is_none_or(|text| parts(record).any(|it| text.find(it).is_some()))
+    pub(super) fn admits(&self, record: &Found) -> bool {
+        // A decoded key that is a string also matches without its quotes.
+        let decoded = record.json(0);
+        self.key.as_deref().is_none_or(|key| {
+            [
+                record.key.as_deref(),
+                decoded,
+                decoded.and_then(|it| it.strip_prefix(b"\"")?.strip_suffix(b"\"")),
+            ]
+            .contains(&Some(key))
+        }) && self
+            .text
+            .as_ref()
+            .is_none_or(|text| parts(record).any(|it| text.find(it).is_some()))
     }
 }

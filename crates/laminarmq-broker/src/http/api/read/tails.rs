@@ -37,7 +37,11 @@ impl Subscription {
                 let sender = watch::Sender::new(Recent::at(offset));
                 tail = Some(Tail {
                     call: Call::of_broker(Arc::clone(shared)),
-                    source: source.clone(),
+                    // Readers differ in the schemas that they may use.
+                    source: Source {
+                        decodes: false,
+                        ..source.clone()
+                    },
                     key,
                     sender: sender.clone(),
                 });

@@ -1,0 +1,103 @@
+//! Decodes keys and values by the schemas that they name.
+
+use crate::services::schemas::may_read;
+use crate::services::{Caller, NodeContext, RequestContext};
+use laminarmq_kafka::batch::Record;
+use laminarmq_schema::limits::DECODED_BYTES_MAX;
+use laminarmq_schema::registry::Error;
+use laminarmq_schema::{Format, Part, Schema, SchemaId};
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::sync::Arc;
+
+/// A key or a value that has the id of a registered schema.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Decoded {
+    schema_id: u32,
+    /// `AVRO`, `PROTOBUF` or `JSON`.
+    #[schemars(with = "String")]
+    format: Format,
+    /// Its content, as the text of a JSON value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) json: Option<String>,
+    /// Why there is no `json`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+}
+
+/// Of the key and of the value.
+pub(super) type Parts = [Option<Box<Decoded>>; 2];
+
+pub(super) fn has_schema_id(record: &Record) -> bool {
+    [Part::Key, Part::Value]
+        .iter()
+        .any(|it| SchemaId::of(record, *it).is_some())
+}
+
+type Parsed = Result<Arc<Schema>, String>;
+
+/// It must run as a [job](crate::services::schemas::job).
+pub(super) struct Decoder {
+    node: Arc<NodeContext>,
+    caller: Caller,
+    /// The last schema of keys and that of values, which may be too large for the cache.
+    last: [Option<(u32, Parsed)>; 2],
+    pub(super) has_unknown_id: bool,
+}
+
+impl Decoder {
+    pub(super) fn new(node: Arc<NodeContext>, caller: Caller) -> Self {
+        Self {
+            node,
+            caller,
+            last: [None, None],
+            has_unknown_id: false,
+        }
+    }
+
+    /// Adds its work to `scanned_bytes`.
+    pub(super) fn decode(&mut self, record: &Record, scanned_bytes: &mut usize) -> Parts {
+        [Part::Key, Part::Value].map(|part| self.part(record, part, scanned_bytes).map(Box::new))
+    }
+
+    fn part(&mut self, record: &Record, part: Part, scanned_bytes: &mut usize) -> Option<Decoded> {
+        let (id, pieces) = SchemaId::of(record, part)?;
+        let catalog = &self.node.schemas.catalog;
+        let stored = catalog
+            .stored(id)
+            .inspect_err(|_| self.has_unknown_id = true)
+            .ok()?;
+        let last = &mut self.last[part as usize];
+        if last.as_ref().is_none_or(|it| it.0 != stored.id) {
+            let is_readable = may_read(
+                RequestContext::new(&self.node, &self.caller),
+                &catalog.read(),
+                stored.id,
+            );
+            let parsed = if is_readable {
+                catalog.parsed(&stored)
+            } else {
+                Err(Error::NotPermitted(
+                    "the user may not describe a subject of this schema",
+                ))
+            };
+            *scanned_bytes += parsed.as_ref().map_or(0, |it| it.1);
+            *last = Some((
+                stored.id,
+                parsed.map(|it| it.0).map_err(|it| it.to_string()),
+            ));
+        }
+        let json = last.as_ref()?.1.clone().and_then(|it| {
+            it.decode(pieces)
+                .map_err(|why| format!("it does not match its schema: {why}"))
+        });
+        // An attempt may have failed at the limit.
+        *scanned_bytes += json.as_ref().map_or(DECODED_BYTES_MAX / 64, String::len);
+        Some(Decoded {
+            schema_id: stored.id,
+            format: stored.definition.format,
+            error: json.as_ref().err().cloned(),
+            json: json.ok(),
+        })
+    }
+}

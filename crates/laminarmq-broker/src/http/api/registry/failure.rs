@@ -1,0 +1,124 @@
+//! The errors of the registry, with Confluent's codes. No other module maps one to its status.
+
+use crate::http::api::Problem;
+use crate::services::schemas::{ChangeError, Unavailable};
+use crate::services::security::access::Denied;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use laminarmq_schema::registry::Error;
+
+pub(super) const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+/// Messages repeat parts of the request, which may be long.
+const MESSAGE_CHARS_MAX: usize = 6000;
+
+#[derive(Debug)]
+pub(in crate::http) struct Failure {
+    status: StatusCode,
+    code: u32,
+    message: String,
+}
+
+impl Failure {
+    pub(super) fn new(status: StatusCode, code: u32, message: impl AsRef<str>) -> Self {
+        Self {
+            status,
+            code,
+            message: message.as_ref().chars().take(MESSAGE_CHARS_MAX).collect(),
+        }
+    }
+
+    pub(super) fn unknown_path() -> Self {
+        Self::new(
+            StatusCode::NOT_FOUND,
+            404,
+            "the schema registry has no such path, or not with this method",
+        )
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let code: u32 = match error {
+            Error::UnknownSubject(_) => 40401,
+            Error::UnknownVersion => 40402,
+            Error::UnknownSchema => 40403,
+            Error::SubjectDeleted => 40404,
+            Error::SubjectNotDeleted => 40405,
+            Error::VersionDeleted => 40406,
+            Error::VersionNotDeleted => 40407,
+            Error::NoCompatibility => 40408,
+            Error::NoMode => 40409,
+            Error::Incompatible(_) => {
+                return Self::new(StatusCode::CONFLICT, 409, error.to_string());
+            }
+            Error::InvalidSchema(_) => 42201,
+            Error::InvalidVersion => 42202,
+            Error::InvalidCompatibility => 42203,
+            Error::InvalidMode => 42204,
+            Error::NotPermitted(_) | Error::TooManyVersions | Error::Full => 42205,
+            Error::Referenced(_) => 42206,
+            Error::IdInUse(_) => 42207,
+            Error::InvalidSubject => 42208,
+        };
+        Self::new(
+            if code / 100 == 404 {
+                StatusCode::NOT_FOUND
+            } else {
+                StatusCode::UNPROCESSABLE_ENTITY
+            },
+            code,
+            error.to_string(),
+        )
+    }
+}
+
+impl From<Unavailable> for Failure {
+    fn from(error: Unavailable) -> Self {
+        let (status, code) = match error {
+            Unavailable::Level => (StatusCode::UNPROCESSABLE_ENTITY, 42205),
+            Unavailable::Log(_) => (StatusCode::SERVICE_UNAVAILABLE, 50004),
+            Unavailable::Job => (StatusCode::INTERNAL_SERVER_ERROR, 50001),
+        };
+        Self::new(status, code, error.to_string())
+    }
+}
+
+impl From<ChangeError> for Failure {
+    fn from(error: ChangeError) -> Self {
+        match error {
+            ChangeError::Rejected(error) => error.into(),
+            ChangeError::Unavailable(error) => error.into(),
+            ChangeError::Unconfirmed(_) => {
+                Self::new(StatusCode::GATEWAY_TIMEOUT, 50002, error.to_string())
+            }
+        }
+    }
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        Self::new(
+            problem.status(),
+            u32::from(problem.status().as_u16()) * 100 + 1,
+            problem.detail(),
+        )
+    }
+}
+
+impl From<Denied> for Failure {
+    fn from(denied: Denied) -> Self {
+        Problem::from(denied).into()
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        let body = serde_json::json!({ "error_code": self.code, "message": self.message });
+        (
+            self.status,
+            [(header::CONTENT_TYPE, MEDIA_TYPE)],
+            body.to_string(),
+        )
+            .into_response()
+    }
+}

@@ -1,0 +1,123 @@
+//! Schemas by their ids.
+
+use super::Failure;
+use super::query::Query;
+use super::view::{Reply, SchemaView, reply};
+use crate::http::api::Call;
+use crate::services::schemas::{may_read, resource};
+use crate::services::security::access::op;
+use laminarmq_schema::SchemaId;
+use laminarmq_schema::registry::{Deleted, Error};
+use serde_json::json;
+use std::collections::BTreeSet;
+
+/// As in Confluent's registry, a list of schemas has at most this many. It also ends after this many bytes.
+const LISTED_MAX: usize = 1000;
+const LISTED_BYTES_MAX: usize = 8 << 20;
+
+pub(super) async fn list(call: &Call, query: &Query) -> Reply {
+    let (deleted, mut bytes) = (query.deleted(), 0);
+    reply(
+        &call
+            .registry(|registry| {
+                let versions = registry
+                    .subjects(query.prefix(), deleted)
+                    .filter(|it| call.may_list(it))
+                    .flat_map(|subject| {
+                        let all = registry.versions(subject, deleted).unwrap_or_default();
+                        let older = if query.flag("latestOnly") {
+                            all.len().saturating_sub(1)
+                        } else {
+                            0
+                        };
+                        all.into_iter().skip(older).map(move |it| (subject, it))
+                    });
+                let views = query.page(versions).filter_map(|it| {
+                    Some(SchemaView::new(
+                        registry.schema(SchemaId::Number(it.1.id)).ok()?.clone(),
+                        Some(it),
+                    ))
+                });
+                Ok(Vec::from_iter(views.take(LISTED_MAX).take_while(|it| {
+                    let fits = bytes < LISTED_BYTES_MAX;
+                    bytes += it.definition.text.len();
+                    fits
+                })))
+            })
+            .await?,
+    )
+}
+
+pub(super) async fn get(
+    call: &Call,
+    (kind, text): (&str, &str),
+    rest: &[&str],
+    query: &Query,
+) -> Reply {
+    let id = match kind {
+        "ids" => text.parse().ok().map(SchemaId::Number),
+        _ => text.parse().ok().map(SchemaId::Guid),
+    };
+    let id = readable(call, id.ok_or(Error::UnknownSchema)?).await?;
+    let uses = async || {
+        call.registry(|it| {
+            Ok(Vec::from_iter(
+                it.uses(id, query.deleted())
+                    .filter(|it| call.may_list(it.0))
+                    .map(|it| (it.0.to_owned(), it.1)),
+            ))
+        })
+        .await
+    };
+    match rest {
+        [] => reply(&call.view(id, None, query).await?),
+        ["schema"] => Ok(call
+            .view(id, None, query)
+            .await?
+            .definition
+            .text
+            .clone()
+            .into_bytes()),
+        ["subjects"] => reply(&Vec::from_iter(query.page(
+            BTreeSet::from_iter(uses().await?.into_iter().map(|it| it.0)).into_iter(),
+        ))),
+        ["versions"] => reply(&Vec::from_iter(
+            query
+                .page(uses().await?.into_iter())
+                .map(|it| json!({ "subject": it.0, "version": it.1 })),
+        )),
+        _ => Err(Failure::unknown_path()),
+    }
+}
+
+/// An id never changes its schema, so one that this node knows needs no leader.
+async fn readable(call: &Call, id: SchemaId) -> Result<u32, Failure> {
+    let known = {
+        let registry = call.node().schemas.catalog.read();
+        registry
+            .schema(id)
+            .ok()
+            .map(|it| it.id)
+            .filter(|it| may_read(call.context(), &registry, *it))
+    };
+    if let Some(id) = known {
+        return Ok(id);
+    }
+    let (id, denied) = call
+        .registry(|registry| {
+            let id = registry.schema(id)?.id;
+            Ok((
+                id,
+                registry
+                    .uses(id, Deleted::Include)
+                    .next()
+                    .filter(|_| !may_read(call.context(), registry, id))
+                    .map(|it| it.0.to_owned()),
+            ))
+        })
+        .await?;
+    denied
+        .map(|it| call.context().permit(op::Describe, resource(&it)).map(drop))
+        .transpose()?;
+    Ok(id)
+}

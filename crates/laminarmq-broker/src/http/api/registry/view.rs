@@ -1,0 +1,82 @@
+//! The bodies of responses.
+
+use super::Failure;
+use super::query::Query;
+use crate::http::api::Call;
+use crate::http::api::operation::encode;
+use crate::limits::api::LEADER_WAIT_MAX;
+use crate::services::schemas::{catch_up, job, resource};
+use crate::services::security::access::op;
+use laminarmq_schema::registry::{Error, Registry, Stored, Version};
+use laminarmq_schema::{Definition, Fingerprint, Format, SchemaId};
+use serde::Serialize;
+use std::sync::Arc;
+
+pub(super) type Reply = Result<Vec<u8>, Failure>;
+
+pub(super) fn reply(value: &impl Serialize) -> Reply {
+    Ok(encode(value))
+}
+
+#[derive(Serialize)]
+pub(super) struct SchemaView {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subject: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<i32>,
+    id: u32,
+    guid: Fingerprint,
+    #[serde(flatten)]
+    pub(super) definition: Arc<Definition>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deleted: Option<bool>,
+}
+
+impl SchemaView {
+    pub(super) fn new(stored: Stored, place: Option<(&str, Version)>) -> Self {
+        Self {
+            subject: place.map(|it| it.0.to_owned()),
+            version: place.map(|it| it.1.number),
+            id: stored.id,
+            guid: stored.guid,
+            definition: stored.definition,
+            deleted: place.map(|it| it.1.is_deleted),
+        }
+    }
+}
+
+impl Call {
+    /// Queries a copy that has all acknowledged changes.
+    pub(super) async fn registry<T>(
+        &self,
+        query: impl FnOnce(&Registry) -> Result<T, Error>,
+    ) -> Result<T, Failure> {
+        catch_up(self.node(), LEADER_WAIT_MAX).await?;
+        Ok(query(&self.node().schemas.catalog.read())?)
+    }
+
+    pub(super) fn may_list(&self, subject: &str) -> bool {
+        self.context()
+            .may(op::Describe, resource(subject))
+            .is_some()
+    }
+
+    /// In the `format` of the query.
+    pub(super) async fn view(
+        &self,
+        id: u32,
+        place: Option<(&str, Version)>,
+        query: &Query,
+    ) -> Result<SchemaView, Failure> {
+        let mut stored = self.node().schemas.catalog.stored(SchemaId::Number(id))?;
+        if stored.definition.format == Format::Protobuf && query.text("format") == "serialized" {
+            let it = stored.clone();
+            let text = job(self.node(), move |catalog| {
+                catalog.parsed(&it).map(|it| it.0.serialized())
+            })
+            .await??;
+            Arc::make_mut(&mut stored.definition).text = text.unwrap_or_default();
+        }
+        Ok(SchemaView::new(stored, place))
+    }
+}

@@ -1,0 +1,111 @@
+//! Rejects batches for topics with `schema.validation` if a record lacks the id of a schema of the topic's subject.
+
+use crate::base::routing::Handover;
+use crate::limits::RECORD_ERRORS_MAX;
+use crate::limits::api::LEADER_WAIT_MAX;
+use crate::services::NodeContext;
+use crate::services::schemas::{Unavailable, catch_up};
+use bytes::Bytes;
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::topics::SchemaValidation;
+use laminarmq_kafka::batch::{BatchError, BatchLimits, records};
+use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
+use laminarmq_schema::registry::Catalog;
+use laminarmq_schema::{Part, SchemaId};
+
+/// The records for which a batch was rejected, by their indexes. It has at least one.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("record {} of the batch: {}; write with a serializer of the schema registry, or change schema.validation", .0[0].0, .0[0].1)]
+pub(crate) struct InvalidSchemaIds(Vec<(i32, String)>);
+
+impl InvalidSchemaIds {
+    /// The records in the format of the response.
+    pub(crate) fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
+        self.0
+            .iter()
+            .map(|(index, why)| BatchIndexAndErrorMessage {
+                batch_index: *index,
+                batch_index_error_message: Some(why.clone()),
+            })
+            .collect()
+    }
+}
+
+/// The batch is valid otherwise. Before it waits, it sends the earlier batches of the request.
+pub(super) async fn check<E>(
+    node: &NodeContext,
+    topic: &TopicImage,
+    batch: Bytes,
+    limits: BatchLimits,
+    earlier: Option<&mut Handover>,
+) -> Result<(), E>
+where
+    E: From<BatchError> + From<Unavailable> + From<InvalidSchemaIds>,
+{
+    let mut found = scan(&node.schemas.catalog, topic, &batch, &limits)?;
+    if found.has_unknown_id {
+        if let Some(earlier) = earlier {
+            earlier.send(&node.router).await;
+        }
+        // It may have been registered just now, at another node.
+        catch_up(node, LEADER_WAIT_MAX).await?;
+        found = scan(&node.schemas.catalog, topic, &batch, &limits)?;
+    }
+    if found.rejected.is_empty() {
+        Ok(())
+    } else {
+        Err(InvalidSchemaIds(found.rejected).into())
+    }
+}
+
+#[derive(Default)]
+struct Found {
+    rejected: Vec<(i32, String)>,
+    has_unknown_id: bool,
+}
+
+fn scan(
+    catalog: &Catalog,
+    topic: &TopicImage,
+    batch: &Bytes,
+    limits: &BatchLimits,
+) -> Result<Found, BatchError> {
+    let parts = match topic.settings.schema_validation {
+        SchemaValidation::None => &[][..],
+        SchemaValidation::Key => &[Part::Key],
+        SchemaValidation::Value => &[Part::Value],
+        SchemaValidation::Both => &[Part::Key, Part::Value],
+    };
+    // The last accepted id of each part. Most batches have only one.
+    let (mut found, mut accepted) = (Found::default(), [None; 2]);
+    for (index, record) in (0..).zip(records(batch, limits)?) {
+        let record = record?;
+        for (part, accepted) in parts.iter().zip(&mut accepted) {
+            let why = match SchemaId::of(&record, *part).map(|it| it.0) {
+                None if part.of(&record).is_none() => continue,
+                None => format!("its {} has no schema id", part.name()),
+                Some(id)
+                    if *accepted == Some(id)
+                        || catalog.read().has(&part.subject(&topic.topic.name), id) =>
+                {
+                    *accepted = Some(id);
+                    continue;
+                }
+                Some(id) => {
+                    found.has_unknown_id = true;
+                    format!(
+                        "the schema id {id} of its {} is not a version of the subject {}",
+                        part.name(),
+                        part.subject(&topic.topic.name)
+                    )
+                }
+            };
+            found.rejected.push((index, why));
+            break;
+        }
+        if found.rejected.len() == RECORD_ERRORS_MAX {
+            break;
+        }
+    }
+    Ok(found)
+}

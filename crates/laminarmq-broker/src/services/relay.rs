@@ -1,0 +1,52 @@
+//! Sends a request of Kafka's protocol to this node or another, on behalf of a caller.
+
+use super::RequestContext;
+use crate::cluster::RelayError;
+use crate::limits::api::RESPONSE_WAIT_MAX;
+use bytes::Bytes;
+use laminarmq_core::ids::NodeId;
+use laminarmq_kafka::{Request, decode_response, encode_request};
+use tokio::time::timeout;
+
+/// The length before a frame.
+const PREFIX: usize = size_of::<u32>();
+
+impl RequestContext<'_> {
+    /// Takes a frame with its length, and returns the response without.
+    pub(crate) async fn exchange(self, node: i32, frame: Bytes) -> Result<Bytes, RelayError> {
+        let (own, frame) = (self.node, frame.slice(PREFIX..));
+        let response = match (&own.cluster, NodeId::new(node)) {
+            _ if node == own.node_id => timeout(
+                RESPONSE_WAIT_MAX,
+                (own.serve)(own, self.caller.clone(), frame),
+            )
+            .await
+            .map_err(|_| RelayError::Unconfirmed)?,
+            // Boxed, so that a local request stays small.
+            (Some(cluster), Some(node)) => {
+                Box::pin(cluster.relay(
+                    node,
+                    &self.to_forward(frame).ok_or(RelayError::NotServed)?,
+                    RESPONSE_WAIT_MAX,
+                ))
+                .await
+            }
+            _ => Err(RelayError::NotServed),
+        }?;
+        Ok(response.slice(PREFIX.min(response.len())..))
+    }
+
+    pub(crate) async fn ask<R: Request + Sync>(
+        self,
+        node: i32,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, RelayError> {
+        let frame = encode_request(version, 0, Some(self.client_id), request)
+            .map_err(|it| RelayError::Invalid(it.to_string()))?;
+        let response = self.exchange(node, frame.concat().into()).await?;
+        Ok(decode_response::<R>(response, version)
+            .map_err(|_| RelayError::Unconfirmed)?
+            .1)
+    }
+}

@@ -1,0 +1,101 @@
+//! Plans a change on the copy of this node and appends it, until it takes effect or is rejected.
+
+use super::log;
+use super::reading::{Unavailable, catch_up, job};
+use crate::base::env::pause;
+use crate::limits::api::{LEADER_WAIT_MAX, RESPONSE_WAIT_MAX, RETRY_PAUSE};
+use crate::services::NodeContext;
+use crate::services::schema_state::Ticket;
+use laminarmq_kafka::ErrorCode;
+use laminarmq_schema::limits::ENTRY_BYTES_MAX;
+use laminarmq_schema::registry::{Applied, Catalog, Command, Entry, Error, Plan};
+use std::sync::Arc;
+use tokio::time::timeout;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ChangeError {
+    #[error(transparent)]
+    Rejected(#[from] Error),
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+    #[error(
+        "the change was not confirmed ({0}), and may still take effect; see `laminarmq cluster health`, and try again"
+    )]
+    Unconfirmed(ErrorCode),
+}
+
+type Planner = dyn Fn(&Catalog) -> Result<Plan, Error> + Send + Sync;
+
+/// `subject` is `None` for the settings of the registry.
+pub(crate) async fn change(
+    node: &NodeContext,
+    subject: Option<&str>,
+    plan: impl Fn(&Catalog) -> Result<Plan, Error> + Send + Sync + 'static,
+) -> Result<Applied, ChangeError> {
+    let mut attempts = Attempts {
+        node,
+        plan: Arc::new(plan),
+        ticket: node.schemas.ticket(node.env.next_u64()),
+        failed_append: None,
+    };
+    let result = timeout(RESPONSE_WAIT_MAX, async {
+        let _turn = node.schemas.turn(subject).await;
+        attempts.run().await
+    })
+    .await;
+    match (result, attempts.failed_append) {
+        (Ok(Ok(applied)), _) => Ok(applied),
+        (Ok(Err(error)), None) => Err(error),
+        (_, code) => Err(ChangeError::Unconfirmed(
+            code.unwrap_or(ErrorCode::REQUEST_TIMED_OUT),
+        )),
+    }
+}
+
+struct Attempts<'a> {
+    node: &'a NodeContext,
+    plan: Arc<Planner>,
+    /// All attempts have its token. Only one of them can take effect, because it makes the others stale.
+    ticket: Ticket<'a>,
+    /// Such an append may arrive later, even after the change was rejected.
+    failed_append: Option<ErrorCode>,
+}
+
+impl Attempts<'_> {
+    async fn run(&mut self) -> Result<Applied, ChangeError> {
+        catch_up(self.node, LEADER_WAIT_MAX).await?;
+        loop {
+            let plan = Arc::clone(&self.plan);
+            let planned = job(self.node, move |it| plan(it)).await?;
+            if let Some(applied) = self.ticket.outcome() {
+                return Ok(applied);
+            }
+            let entry = match planned? {
+                Plan::Done(applied) => return Ok(applied),
+                Plan::Append { seen, change } => Entry::Command(Command {
+                    token: self.ticket.token,
+                    seen,
+                    cluster: self.node.cluster_id.clone(),
+                    change,
+                })
+                .encode(),
+            };
+            if entry.len() > ENTRY_BYTES_MAX {
+                return Err(Error::InvalidSchema(format!(
+                    "it takes more than {ENTRY_BYTES_MAX} bytes as a JSON string"
+                ))
+                .into());
+            }
+            if let Err(code) = log::append(self.node, &[entry]).await {
+                self.failed_append = Some(code);
+                pause(RETRY_PAUSE).await;
+            }
+            catch_up(self.node, LEADER_WAIT_MAX)
+                .await
+                .map_err(|_| ChangeError::Unconfirmed(ErrorCode::REQUEST_TIMED_OUT))?;
+            if let Some(applied) = self.ticket.outcome() {
+                return Ok(applied);
+            }
+        }
+    }
+}

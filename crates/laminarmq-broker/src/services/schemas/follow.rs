@@ -1,0 +1,116 @@
+//! Keeps the copy of this node current. The leader of the log also writes its checkpoints.
+
+use super::log::{self, Bound};
+use crate::base::env::pause;
+use crate::limits::api::{FETCH_BYTES, LEADER_WAIT_MAX, RETRY_PAUSE};
+use crate::services::NodeContext;
+use bytes::Bytes;
+use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::batch::{BatchLimits, batches};
+use laminarmq_schema::limits::ENTRY_BYTES_MAX;
+use laminarmq_schema::registry::{Checkpoint, Fed, Follower};
+use std::error::Error;
+use std::sync::Arc;
+use tokio::sync::Notify;
+
+const LIMITS: BatchLimits = BatchLimits {
+    batch_bytes_max: 2 * ENTRY_BYTES_MAX,
+    decompressed_bytes_max: 2 * ENTRY_BYTES_MAX as u64,
+};
+
+pub(crate) async fn follow(node: Arc<NodeContext>) {
+    if node
+        .image
+        .clone()
+        .wait_for(|it| it.topic(SCHEMAS_TOPIC).is_some())
+        .await
+        .is_ok()
+    {
+        let is_due = Notify::new();
+        tokio::join!(apply_log(&node, &is_due), write_checkpoints(&node, &is_due));
+    }
+}
+
+async fn apply_log(node: &NodeContext, is_due: &Notify) {
+    let (schemas, mut follower) = (&node.schemas, Follower::default());
+    loop {
+        let began = (node.env.monotonic(), follower.position());
+        match log::fetch(node, follower.position()).await {
+            Ok((bytes, end)) => {
+                if let Err(error) = apply(node, &mut follower, bytes) {
+                    tracing::error!(offset = follower.position(), %error, "cannot read the log of the schema registry, so this node serves no later schemas; see `laminarmq cluster health`");
+                    pause(LEADER_WAIT_MAX).await;
+                }
+                // Only a node at the end of the log knows that there is no later checkpoint.
+                if follower.position() >= end
+                    && log::leader(node) == Some(node.node_id)
+                    && follower.is_checkpoint_due(&schemas.catalog.read())
+                {
+                    is_due.notify_waiters();
+                }
+            }
+            Err(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+                if let Ok(start) = log::offset(node, Bound::Start).await {
+                    follower.restart(&mut schemas.catalog.write(), start);
+                }
+            }
+            Err(_) => {}
+        }
+        schemas
+            .position
+            .send_replace(schemas.catalog.read().position());
+        if follower.position() == began.1 {
+            pause((began.0 + RETRY_PAUSE).saturating_sub(node.env.monotonic())).await;
+        }
+    }
+}
+
+fn apply(
+    node: &NodeContext,
+    follower: &mut Follower,
+    bytes: Bytes,
+) -> Result<(), Box<dyn Error + Send + Sync>> {
+    for batch in batches(bytes) {
+        let batch = batch?;
+        for record in batch.verify().and_then(|()| batch.records(&LIMITS))? {
+            let record = record?;
+            let fed = follower.feed(
+                &mut node.schemas.catalog.write(),
+                record.offset,
+                &record.value.unwrap_or_default(),
+            )?;
+            match fed {
+                Fed::Nothing => {}
+                Fed::Applied(token, applied) => node.schemas.deliver(token, applied),
+                Fed::Rewound => return Ok(()),
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn write_checkpoints(node: &NodeContext, is_due: &Notify) {
+    loop {
+        is_due.notified().await;
+        if let Err(code) = write_checkpoint(node).await {
+            tracing::warn!(%code, "cannot shorten the log of the schema registry; it is tried again later");
+        }
+        pause(LEADER_WAIT_MAX).await;
+    }
+}
+
+async fn write_checkpoint(node: &NodeContext) -> Result<(), ErrorCode> {
+    let Checkpoint { at, entries } =
+        Checkpoint::of(&node.schemas.catalog.read(), node.env.next_u64());
+    let (mut entries, mut batch, mut bytes) = (entries.into_iter().peekable(), Vec::new(), 0);
+    while let Some(entry) = entries.next().map(|it| it.encode()) {
+        bytes += entry.len();
+        batch.push(entry);
+        if bytes >= FETCH_BYTES || entries.peek().is_none() {
+            log::append(node, &std::mem::take(&mut batch)).await?;
+            bytes = 0;
+        }
+    }
+    log::trim(node, at).await
+}

@@ -1,0 +1,10 @@
+//! The schema registry: every node follows its log, and any node changes it (`docs/adr/0037-schema-registry.md`).
+
+mod change;
+mod follow;
+mod log;
+mod reading;
+
+pub(crate) use change::{ChangeError, change};
+pub(crate) use follow::follow;
+pub(crate) use reading::{Unavailable, catch_up, job, may_read, resource};

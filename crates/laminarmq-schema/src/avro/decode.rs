@@ -1,0 +1,156 @@
+//! Converts Avro's binary encoding to plain JSON: a union is its value, bytes are base64, and a decimal is a string of digits.
+
+use super::types::{Decimal, Field, Schema, Type};
+use crate::json_text::{Output, too_deep};
+use crate::limits::NESTING_MAX;
+use crate::wire::read_long;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+pub(crate) fn decode(schema: &Schema, input: &[u8]) -> Result<String, String> {
+    let mut decoder = Decoder {
+        schema,
+        input,
+        out: Output::default(),
+    };
+    decoder.value(schema.root, 0)?;
+    match decoder.input.len() {
+        0 => Ok(decoder.out.finish()),
+        rest => Err(format!("{rest} bytes follow its end")),
+    }
+}
+
+/// Each value adds to the output, whose limit so bounds the time too.
+struct Decoder<'a> {
+    schema: &'a Schema,
+    input: &'a [u8],
+    out: Output,
+}
+
+const INCOMPLETE: &str = "it ends too early";
+
+impl<'a> Decoder<'a> {
+    fn value(&mut self, of: usize, depth: usize) -> Result<(), String> {
+        if depth > NESTING_MAX {
+            return Err(too_deep());
+        }
+        match &self.schema.types[of] {
+            Type::Null => self.out.text("null"),
+            Type::Boolean => self
+                .array::<1>()
+                .and_then(|[it]| self.out.value(&(it != 0))),
+            Type::Int | Type::Long => read_long(&mut self.input).and_then(|it| self.out.value(&it)),
+            Type::Float => self
+                .array()
+                .map(f32::from_le_bytes)
+                .and_then(|it| self.float(it)),
+            Type::Double => self
+                .array()
+                .map(f64::from_le_bytes)
+                .and_then(|it| self.float(it)),
+            Type::String => self.string(),
+            Type::Bytes(decimal) => self.index().and_then(|size| self.bytes(size, *decimal)),
+            Type::Fixed(_, size, decimal) => self.bytes(*size, *decimal),
+            Type::Enum(_, symbols) => self
+                .one_of(&symbols.names)
+                .and_then(|it| self.out.value(it)),
+            Type::Union(branches) => self.one_of(branches).and_then(|it| self.value(*it, depth)),
+            Type::Record(_, fields) => self.record(fields, depth + 1),
+            Type::Array(of) => self.blocks(["[", "]"], |it| it.value(*of, depth + 1)),
+            Type::Map(of) => self.blocks(["{", "}"], |it| {
+                it.string()?;
+                it.out.text(":")?;
+                it.value(*of, depth + 1)
+            }),
+        }
+    }
+
+    fn take(&mut self, size: usize) -> Result<&'a [u8], String> {
+        Ok(self.input.split_off(..size).ok_or(INCOMPLETE)?)
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
+        Ok(self.take(N)?.try_into().expect("N bytes"))
+    }
+
+    fn index(&mut self) -> Result<usize, String> {
+        Ok(usize::try_from(read_long(&mut self.input)?)
+            .map_err(|_| "a length or an index is negative")?)
+    }
+
+    fn one_of<T>(&mut self, all: &'a [T]) -> Result<&'a T, String> {
+        Ok(all
+            .get(self.index()?)
+            .ok_or("the index of a union or an enum is out of range")?)
+    }
+
+    fn float<F: Copy + Into<f64> + serde::Serialize>(&mut self, number: F) -> Result<(), String> {
+        match number.into() {
+            it if it.is_finite() => self.out.value(&number),
+            f64::INFINITY => self.out.value("Infinity"),
+            f64::NEG_INFINITY => self.out.value("-Infinity"),
+            _ => self.out.value("NaN"),
+        }
+    }
+
+    fn string(&mut self) -> Result<(), String> {
+        let bytes = self.index().and_then(|size| self.take(size))?;
+        self.out.value(&String::from_utf8_lossy(bytes))
+    }
+
+    fn bytes(&mut self, size: usize, decimal: Decimal) -> Result<(), String> {
+        let bytes = self.take(size)?;
+        self.out.value(
+            &decimal
+                .and_then(|scale| digits(bytes, scale.into()))
+                .unwrap_or_else(|| STANDARD.encode(bytes)),
+        )
+    }
+
+    fn record(&mut self, fields: &[Field], depth: usize) -> Result<(), String> {
+        self.out.text("{")?;
+        for (at, field) in fields.iter().enumerate() {
+            self.out.text(if at > 0 { "," } else { "" })?;
+            self.out.value(&field.name)?;
+            self.out.text(":")?;
+            self.value(field.of, depth)?;
+        }
+        self.out.text("}")
+    }
+
+    fn blocks(
+        &mut self,
+        [open, close]: [&str; 2],
+        item: impl Fn(&mut Self) -> Result<(), String>,
+    ) -> Result<(), String> {
+        self.out.text(open)?;
+        let mut separator = "";
+        loop {
+            let count = read_long(&mut self.input)?;
+            if count == 0 {
+                return self.out.text(close);
+            }
+            if count < 0 {
+                // The size of the block in bytes.
+                read_long(&mut self.input)?;
+            }
+            for _ in 0..count.unsigned_abs() {
+                self.out.text(std::mem::replace(&mut separator, ","))?;
+                item(self)?;
+            }
+        }
+    }
+}
+
+/// `None`: it does not fit into 128 bits.
+fn digits(bytes: &[u8], scale: usize) -> Option<String> {
+    let sign = if *bytes.first()? < 0x80 { 0 } else { -1_i128 };
+    let number = bytes.iter().try_fold(sign, |number, byte| {
+        Some(number.checked_mul(256)? | i128::from(*byte))
+    })?;
+    let mut text = format!("{:0width$}", number.unsigned_abs(), width = scale + 1);
+    if scale > 0 {
+        text.insert(text.len() - scale, '.');
+    }
+    Some(if number < 0 { format!("-{text}") } else { text })
+}

@@ -1,0 +1,210 @@
+//! A schema and its imports, with the target of each `$ref`.
+
+use crate::json_text;
+use jsonschema::{Draft, ValidationError};
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
+use std::collections::{BTreeSet, HashMap};
+
+#[derive(Debug)]
+pub(crate) struct Schema {
+    /// The last is the schema itself.
+    pub(super) documents: Vec<Document>,
+}
+
+#[derive(Debug)]
+pub(super) struct Document {
+    /// That of its reference.
+    name: String,
+    pub(super) root: Value,
+    pub(super) draft: Draft,
+    /// The subschemas with an id or an anchor, as the steps to them.
+    named: HashMap<String, Path>,
+    /// The index of a document and a path in it, by the text of the `$ref`. Those to meta-schemas have none.
+    pub(super) targets: HashMap<String, (usize, Path)>,
+}
+
+/// A JSON pointer.
+type Path = String;
+
+const META_SCHEMAS: [&str; 2] = ["http://json-schema.org/", "https://json-schema.org/"];
+/// Bounds the memory of paths, which repeat the names of their ancestors.
+const PATH_BYTES_MAX: usize = 2048;
+
+impl Schema {
+    pub(crate) fn parse(text: &str, imports: &[(&str, &str)]) -> Result<Self, String> {
+        let mut schema = Self {
+            documents: Vec::new(),
+        };
+        for (name, text) in imports {
+            schema
+                .add(name, text)
+                .map_err(|why| format!("the reference {name:?}: {why}"))?;
+        }
+        schema.add("", text)?;
+        let own = schema.own();
+        let checked = match own.draft {
+            Draft::Draft4 => jsonschema::draft4::meta::validate(&own.root),
+            Draft::Draft6 => jsonschema::draft6::meta::validate(&own.root),
+            Draft::Draft201909 => jsonschema::draft201909::meta::validate(&own.root),
+            Draft::Draft202012 => jsonschema::draft202012::meta::validate(&own.root),
+            _ => jsonschema::draft7::meta::validate(&own.root),
+        };
+        checked.map_err(|it| describe(&it))?;
+        Ok(schema)
+    }
+
+    pub(super) fn own(&self) -> &Document {
+        self.documents.last().expect("it was added")
+    }
+
+    /// Its keys are sorted.
+    pub(crate) fn normal_form(&self) -> String {
+        self.own().root.to_string()
+    }
+
+    fn add(&mut self, name: &str, text: &str) -> Result<(), String> {
+        let (root, mut found) = (json_text::parse(text)?, Found::default());
+        found.visit(&root, &mut String::new())?;
+        let at = self.documents.len();
+        self.documents.push(Document {
+            name: name.to_owned(),
+            draft: draft(&root),
+            root,
+            named: found.named,
+            targets: HashMap::new(),
+        });
+        for text in found
+            .references
+            .into_iter()
+            .filter(|text| !META_SCHEMAS.iter().any(|it| text.starts_with(it)))
+        {
+            let target = self.target(&text).ok_or_else(|| format!("the $ref {text:?} is neither in the schema nor among its references; the registry opens no files or URLs"))?;
+            self.documents[at].targets.insert(text, target);
+        }
+        Ok(())
+    }
+
+    /// Resolves a `$ref` of the last document.
+    fn target(&self, text: &str) -> Option<(usize, Path)> {
+        let (base, fragment) = text.split_once('#').unwrap_or((text, ""));
+        let (at, start) = if base.is_empty() {
+            (self.documents.len() - 1, "")
+        } else {
+            self.resource(base)?
+        };
+        let (document, fragment) = (
+            &self.documents[at],
+            percent_decode_str(fragment).decode_utf8().ok()?,
+        );
+        let path = match fragment.is_empty() || fragment.starts_with('/') {
+            true => format!("{start}{fragment}"),
+            false => document.named.get(&format!("#{fragment}"))?.clone(),
+        };
+        document
+            .root
+            .pointer(&path)
+            .filter(|it| it.is_object() || it.is_boolean())
+            .map(|_| (at, path))
+    }
+
+    /// Finds a document by its name, or a schema by its id. One of the two URLs may be relative.
+    pub(super) fn resource(&self, url: &str) -> Option<(usize, &str)> {
+        let all = || self.documents.iter().enumerate().rev();
+        let exact = all().find_map(|(at, it)| {
+            if it.name == url {
+                Some((at, ""))
+            } else {
+                Some((at, it.named.get(url)?.as_str()))
+            }
+        });
+        let is_end = |long: &str, short: &str| {
+            !short.is_empty()
+                && long
+                    .strip_suffix(short.trim_start_matches(['.', '/']))
+                    .is_some_and(|it| it.is_empty() || it.ends_with('/'))
+        };
+        let is_alike = |name: &str| is_end(name, url) || is_end(url, name);
+        exact.or_else(|| {
+            all()
+                .find(|(_, it)| is_alike(&it.name) || it.root["$id"].as_str().is_some_and(is_alike))
+                .map(|it| (it.0, ""))
+        })
+    }
+}
+
+fn draft(root: &Value) -> Draft {
+    let drafts = [
+        ("draft-04", Draft::Draft4),
+        ("draft-06", Draft::Draft6),
+        ("2019-09", Draft::Draft201909),
+        ("2020-12", Draft::Draft202012),
+    ];
+    let named = root["$schema"].as_str().unwrap_or_default();
+    drafts
+        .into_iter()
+        .find(|it| named.contains(it.0))
+        .map_or(Draft::Draft7, |it| it.1)
+}
+
+pub(crate) fn describe(error: &ValidationError<'_>) -> String {
+    match error.instance_path().as_str() {
+        "" => error.masked().to_string(),
+        path => format!("{path}: {}", error.masked()),
+    }
+}
+
+#[derive(Default)]
+struct Found {
+    named: HashMap<String, Path>,
+    references: BTreeSet<String>,
+}
+
+impl Found {
+    fn visit(&mut self, schema: &Value, path: &mut Path) -> Result<(), String> {
+        for (keyword, value) in schema.as_object().into_iter().flatten() {
+            match (keyword.as_str(), value) {
+                ("$ref", Value::String(text)) => _ = self.references.insert(text.clone()),
+                ("$id" | "id", Value::String(id)) => {
+                    _ = self
+                        .named
+                        .insert(id.trim_end_matches('#').to_owned(), path.clone());
+                }
+                ("$anchor" | "$dynamicAnchor", Value::String(name)) => {
+                    _ = self.named.insert(format!("#{name}"), path.clone());
+                }
+                ("enum" | "const" | "default" | "examples", _) => {}
+                (
+                    "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies"
+                    | "dependentSchemas",
+                    Value::Object(members),
+                ) => {
+                    members
+                        .iter()
+                        .try_for_each(|(name, it)| self.descend(it, path, &[keyword, name]))?;
+                }
+                (_, Value::Array(items)) => items
+                    .iter()
+                    .enumerate()
+                    .try_for_each(|(at, it)| self.descend(it, path, &[keyword, &at.to_string()]))?,
+                _ => self.descend(value, path, &[keyword])?,
+            }
+        }
+        Ok(())
+    }
+
+    fn descend(&mut self, schema: &Value, path: &mut Path, steps: &[&str]) -> Result<(), String> {
+        let length = path.len();
+        steps
+            .iter()
+            .for_each(|it| path.extend(["/", &it.replace('~', "~0").replace('/', "~1")]));
+        if path.len() > PATH_BYTES_MAX {
+            return Err(format!(
+                "the path to one of its parts has more than {PATH_BYTES_MAX} bytes"
+            ));
+        }
+        self.visit(schema, path)?;
+        path.truncate(length);
+        Ok(())
+    }
+}

@@ -1,0 +1,13 @@
+//! JSON Schema, drafts 4 to 2020-12. Without `$schema`, a schema has draft 7.
+
+mod compatibility;
+mod documents;
+mod node;
+mod objects;
+mod records;
+mod scalars;
+mod writer;
+
+pub(crate) use compatibility::compare;
+pub(crate) use documents::{Schema, describe};
+pub(crate) use records::decode;

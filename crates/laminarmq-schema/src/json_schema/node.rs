@@ -1,0 +1,167 @@
+//! A subschema, with what is needed to follow its `$ref`.
+
+use super::documents::{Document, Schema};
+use crate::comparison::{Comparison, TooComplex};
+use jsonschema::Draft;
+use serde_json::Value;
+use std::collections::HashSet;
+
+#[derive(Clone, Copy)]
+pub(super) struct Node<'a> {
+    schema: &'a Schema,
+    document: &'a Document,
+    pub(super) value: &'a Value,
+}
+
+impl<'a> Node<'a> {
+    pub(super) fn root(schema: &'a Schema) -> Self {
+        Self {
+            schema,
+            document: schema.own(),
+            value: &schema.own().root,
+        }
+    }
+
+    pub(super) fn address(self) -> usize {
+        std::ptr::from_ref(self.value).addr()
+    }
+
+    fn with(self, value: &'a Value) -> Self {
+        Self { value, ..self }
+    }
+
+    pub(super) fn get(self, name: &str) -> Option<Self> {
+        Some(self.with(self.value.get(name)?))
+    }
+
+    pub(super) fn list(self, keyword: &str) -> Vec<Self> {
+        self.value[keyword]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|it| self.with(it))
+            .collect()
+    }
+
+    pub(super) fn members(self, keyword: &str) -> impl Iterator<Item = (&'a str, Self)> + use<'a> {
+        self.value[keyword]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(move |(name, it)| (name.as_str(), self.with(it)))
+    }
+
+    pub(super) fn required(self) -> impl Iterator<Item = &'a str> {
+        self.value["required"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+    }
+
+    pub(super) fn allows_all(self) -> bool {
+        self.value == true
+            || self
+                .value
+                .as_object()
+                .is_some_and(serde_json::Map::is_empty)
+    }
+
+    pub(super) fn target(self) -> Option<Self> {
+        let (at, path) = self.document.targets.get(self.value["$ref"].as_str()?)?;
+        let document = &self.schema.documents[*at];
+        Some(Self {
+            document,
+            value: document.root.pointer(path)?,
+            ..self
+        })
+    }
+
+    /// Before 2019, the keywords beside a `$ref` have no effect.
+    pub(super) fn is_only_reference(self) -> bool {
+        self.value["$ref"].is_string() && !self.is_modern()
+    }
+
+    pub(super) fn is_modern(self) -> bool {
+        matches!(self.document.draft, Draft::Draft201909 | Draft::Draft202012)
+    }
+
+    /// The keywords for the first items of an array, and for the others.
+    fn item_keywords(self) -> [&'static str; 2] {
+        match self.value["items"].is_array() {
+            true => ["items", "additionalItems"],
+            false if self.document.draft == Draft::Draft202012 => ["prefixItems", "items"],
+            false => ["", "items"],
+        }
+    }
+
+    pub(super) fn prefix_length(self) -> usize {
+        self.value[self.item_keywords()[0]]
+            .as_array()
+            .map_or(0, Vec::len)
+    }
+
+    pub(super) fn item(self, at: usize) -> Option<Self> {
+        let [first, others] = self.item_keywords();
+        self.value[first]
+            .get(at)
+            .map(|it| self.with(it))
+            .or_else(|| self.get(others))
+    }
+
+    /// The schema of the properties that it has neither a name nor a pattern for.
+    pub(super) fn additional(self) -> Option<Self> {
+        self.get("additionalProperties").or_else(|| {
+            self.get("unevaluatedProperties")
+                .filter(|_| self.is_modern() && !self.has_applicators())
+        })
+    }
+
+    pub(super) fn has_applicators(self) -> bool {
+        [
+            "$ref",
+            "$dynamicRef",
+            "$recursiveRef",
+            "allOf",
+            "anyOf",
+            "oneOf",
+            "if",
+            "dependentSchemas",
+        ]
+        .iter()
+        .any(|it| self.get(it).is_some())
+    }
+
+    /// Whether both are written alike, and so is all that they refer to.
+    pub(super) fn is_same(self, other: Self, it: &mut Comparison<'_>) -> Result<bool, TooComplex> {
+        let (mut pending, mut followed) = (vec![(self, other)], HashSet::new());
+        while let Some((own, other)) = pending.pop() {
+            let before = pending.len();
+            match (own.value, other.value) {
+                _ if own.document.draft != other.document.draft && own.value.is_object() => {
+                    return Ok(false);
+                }
+                (Value::Object(a), Value::Object(b)) if a.keys().eq(b.keys()) => pending.extend(
+                    a.values()
+                        .zip(b.values())
+                        .map(|(a, b)| (own.with(a), other.with(b))),
+                ),
+                (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
+                    pending.extend(a.iter().zip(b).map(|(a, b)| (own.with(a), other.with(b))));
+                }
+                (Value::Object(_) | Value::Array(_), _) => return Ok(false),
+                (a, b) if a != b => return Ok(false),
+                _ => {}
+            }
+            pending.extend(
+                own.target()
+                    .zip(other.target())
+                    .filter(|(a, b)| followed.insert((a.address(), b.address()))),
+            );
+            it.budget.charge(
+                1 + pending.len() - before + own.value.as_str().map_or(0, |it| it.len() / 64),
+            )?;
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,27 @@
+//! The registry as a replicated state machine (`docs/adr/0037-schema-registry.md`).
+//!
+//! - Each node applies the same log of commands. Applying one parses no schema, so all versions of the program get the same state.
+//! - Any node plans a change on its own state, and appends it with the offset that it has read up to. The command has no effect if
+//!   what it depends on has changed since; the node then plans again.
+//! - An id never names two schemas.
+
+mod cache;
+mod catalog;
+mod command;
+mod error;
+mod follower;
+mod ids;
+mod plans;
+mod registration;
+mod settings;
+mod state;
+#[cfg(test)]
+mod tests;
+
+pub use catalog::Catalog;
+pub use command::{Applied, Change, Command, Deletion, Entry, Plan};
+pub use error::Error;
+pub use follower::{Checkpoint, Fed, Follower};
+pub use registration::{Against, Registration};
+pub use settings::{Compatibility, Mode, Settings};
+pub use state::{Deleted, Registry, Stored, Version, Which};
