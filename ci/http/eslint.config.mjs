@@ -12,4 +12,5 @@ export default [
       "no-restricted-syntax": ["error", { selector: `MemberExpression[property.name=${PARSES_HTML}]`, message: "Build elements with h()." }],
     },
   },
+  { files: ["*.cjs"], languageOptions: { globals: globals.node } },
 ];

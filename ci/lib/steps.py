@@ -116,7 +116,7 @@ LONG = [
     waits(
         "bench-scripts",
         "bench/peers --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
-        " defaults-java-consume-r1",
+        " defaults-java-consume-r1; bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100",
     ),
     waits(
         "upgrade-090c0b5",

@@ -138,6 +138,13 @@ class Node:
 
         return parse()
 
+    def run(self, *words, input="", status=0):
+        """Runs the command line, for this node."""
+        variables = {**os.environ, "LAMINARMQ_BROKERS": self.kafka, "XDG_CONFIG_HOME": str(self.directory)}
+        result = subprocess.run([BINARY, *words], input=input, capture_output=True, encoding="utf-8", env=variables, timeout=120)
+        assert result.returncode == status, result
+        return result
+
     def peak_memory(self):
         status = Path(f"/proc/{self.process.pid}/status").read_text()
         return int(status.split("VmHWM:")[1].split()[0]) << 10
@@ -194,3 +201,13 @@ def next_records(events, count):
 
 def values(records):
     return [record["value"] for record in records]
+
+
+def kafka_settings(node):
+    login = {
+        "security.protocol": "sasl_plaintext",
+        "sasl.mechanism": "PLAIN",
+        "sasl.username": ADMIN[0],
+        "sasl.password": ADMIN[1],
+    }
+    return {"bootstrap.servers": node.kafka, **(login if node.login else {})}

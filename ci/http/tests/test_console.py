@@ -9,10 +9,11 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pytest
-from brokers import ADMIN, cluster, eventually, known_to_all
+from brokers import ADMIN, cluster, eventually, kafka_settings, known_to_all
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import expect, sync_playwright
+from registry import Registry, record
 
 pytestmark = pytest.mark.long
 TOOLS = Path(os.environ["HTTP_TESTS_DIR"])
@@ -72,16 +73,6 @@ def console_of(node, name):
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
         yield Console(browser.new_page(), node, name)
         browser.close()
-
-
-def kafka_settings(node):
-    login = {
-        "security.protocol": "sasl_plaintext",
-        "sasl.mechanism": "PLAIN",
-        "sasl.username": ADMIN[0],
-        "sasl.password": ADMIN[1],
-    }
-    return {"bootstrap.servers": node.kafka, "client.id": MARKUP, **(login if node.login else {})}
 
 
 def log_in(console):
@@ -180,7 +171,13 @@ def partitions_and_configs(console):
 
 def groups(console, node):
     consumer = Consumer(
-        {**kafka_settings(node), "group.id": MARKUP, "group.protocol": "consumer", "auto.offset.reset": "earliest"}
+        {
+            **kafka_settings(node),
+            "client.id": MARKUP,
+            "group.id": MARKUP,
+            "group.protocol": "consumer",
+            "auto.offset.reset": "earliest",
+        }
     )
     consumer.subscribe(["orders"])
     assert len(consumer.consume(20, 30)) == 20
@@ -208,6 +205,27 @@ def groups(console, node):
     console.check("reset")
     console.submit("Reset")
     assert {it["offset"] for it in node.get(f"groups/{quote(MARKUP, safe='')}/offsets")["offsets"]} == {0}
+
+
+def schemas(console, node):
+    console.press("Schemas", "link")
+    console.sees("There are no schemas yet")
+    registry, fields = Registry(node), [("id", "long"), ("city", "string", {"doc": MARKUP})]
+    schema_id = registry.register(MARKUP, record(*fields, name="Parcel"))
+    registry.register(MARKUP, record(("id", "double"), fields[1], ("weight", "int", {"default": 0}), name="Parcel"))
+    node.call("POST", "topics/orders/records", b"\0" + schema_id.to_bytes(4) + b"\x0e\x08Bonn")
+    console.sees(MARKUP)
+    console.check("subjects")
+    console.press(MARKUP, "link")
+    expect(console.page.locator("del")).to_have_text([re.compile('"type": "long"')])
+    expect(console.page.locator("ins").filter(has_text="weight")).to_have_count(1)
+    console.check("subject")
+    console.go("topics/orders?text=%22city%22:%22Bonn")
+    console.sees('{"id":7,"city":"Bonn"}')
+    console.press("Details")
+    console.check("decoded")
+    console.press(f"Schema {schema_id}", "link")
+    expect(console.page.get_by_label(re.compile("^Version"))).to_have_value("1")
 
 
 def access(console, logins):
@@ -244,6 +262,7 @@ def test_each_page_on_a_live_cluster(tmp_path, logins):
         hostile_records(console, nodes[0])
         partitions_and_configs(console)
         groups(console, nodes[0])
+        schemas(console, nodes[1])
         access(console, logins)
         console.go("")
         console.sees(re.compile("^Healthy$"))

@@ -1,0 +1,89 @@
+"""The registry keeps its schemas through restarts, checkpoints, kills and a recovery."""
+
+import contextlib
+import http.client
+import os
+import random
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from brokers import Node, cluster, eventually, healthy
+from registry import Registry, body, record
+
+LOG = "topics/__laminarmq_schemas"
+KILLS, CLIENTS, SUBJECTS = 10, 20, 5
+
+
+def partition(node):
+    return node.get(LOG)["partition_states"][0]
+
+
+def test_a_node_loads_a_trimmed_log_and_a_recovery_keeps_the_schemas(tmp_path):
+    with cluster(tmp_path, 2) as nodes:
+        registry = Registry(nodes[1])
+        registry.level("kept", "FULL")
+        registry.register("kept", record())
+        for number in range(12):
+            last = registry.register("passing", record(doc=f"{number:400000}"))
+            registry.remove("passing")
+        eventually("the trim", lambda: partition(nodes[0])["start_offset"])
+        registry.register("kept", record(doc="after the checkpoint"))
+        # With two nodes, the second has a copy without a vote.
+        eventually("the copy", lambda: len(partition(nodes[0])["in_sync"]) == 2)
+        healthy(nodes)
+        before = registry.everything()
+        nodes[1].kill()
+        assert Registry(nodes[1].start().ready()).everything() == before
+    recovered = Node(tmp_path / "recovered", [])
+    recovered.run("cluster", "recover", "--data-dir", recovered.directory / "data", nodes[1].directory / "data", "--yes")
+    try:
+        registry = Registry(recovered.start("--http-api", "true").ready())
+        assert (registry.everything(), registry.get("config/kept")) == (before, {"compatibilityLevel": "FULL"})
+        assert registry.register("new", "int") > last + 100_000
+    finally:
+        recovered.kill()
+
+
+def register(nodes, done, choices):
+    """All clients send the same schemas, in the same order. Returns their subjects, numbers, ids and versions."""
+    acknowledged = []
+    while not done.is_set():
+        subject, number = f"s{choices.randrange(SUBJECTS)}", len(acknowledged)
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            response = Registry(choices.choice(nodes)).send("POST", f"subjects/{subject}/versions", body(record(doc=str(number))))
+            assert response.status in (200, 503, 504), response.body
+            if response.status == 200:
+                acknowledged.append((subject, number, response.data["id"], response.data["version"]))
+        time.sleep(0.02)
+    return acknowledged
+
+
+@pytest.mark.long
+def test_concurrent_registrations_while_leaders_are_killed(tmp_path):
+    seed, done = int(os.environ.get("LAMINARMQ_SEED", 1)), threading.Event()
+    with cluster(tmp_path, 3) as nodes, ThreadPoolExecutor(CLIENTS) as pool:
+        Registry(nodes[0]).get("subjects")
+        clients = [pool.submit(register, nodes, done, random.Random(seed + it)) for it in range(CLIENTS)]
+        try:
+            for _ in range(KILLS):
+                eventually("the replicas", lambda: len(partition(nodes[0])["in_sync"]) == 3)
+                victim = nodes[eventually("a leader", lambda: partition(nodes[0])["leader"]) - 1]
+                other = next(it for it in nodes if it is not victim)
+                target = (partition(other)["end_offset"] or 0) + 60
+                victim.kill()
+                eventually("progress", lambda other=other, target=target: (partition(other)["end_offset"] or 0) > target)
+                victim.start().ready()
+        finally:
+            done.set()
+        acknowledged = {it for client in clients for it in client.result()}
+        pairs = {(number, schema_id) for _, number, schema_id, _ in acknowledged}
+        assert len(pairs) == len({it[0] for it in pairs}) == len({it[1] for it in pairs})
+        assert len({(subject, version) for subject, _, _, version in acknowledged}) == len(acknowledged)
+        assert len({(subject, number) for subject, number, _, _ in acknowledged}) == len(acknowledged)
+        for node in nodes:
+            for subject, number, schema_id, version in acknowledged:
+                stored = Registry(node).get(f"subjects/{subject}/versions/{version}")
+                assert stored["id"] == schema_id and f'"doc":"{number}"' in stored["schema"]
+        print(f"{KILLS} kills, {len(pairs)} schemas, {len(acknowledged)} versions")

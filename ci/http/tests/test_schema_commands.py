@@ -1,0 +1,124 @@
+"""`laminarmq schema`, `produce --schema` and `consume --decode`."""
+
+import base64
+import io
+import json
+from decimal import Decimal
+
+import fastavro
+import pytest
+from brokers import ADMIN, cluster
+from changes import closed, enum, fixed, message, of
+from registry import Registry, record, reference
+
+
+def command(node, *words, **options):
+    return node.run(*words, "--registry", node.url, **options)
+
+
+def test_register_check_list_get_and_delete(node, tmp_path):
+    old, new = tmp_path / "order.json", tmp_path / "new.avsc"
+    old.write_text(json.dumps(record(("ä", "int")), indent=2, ensure_ascii=False), "utf-16", newline="\r\n")
+    new.write_text(json.dumps(record(("b", "int"))), "utf-8-sig")
+    first = json.loads(command(node, "schema", "register", "cli/a b", old, "--json").stdout)
+    checked = command(node, "schema", "check", "cli/a b", new, status=1)
+    assert "b: the writer lacks this field" in checked.stdout and "incompatible" in checked.stderr
+    assert "MISSING_DEFAULT" in command(node, "schema", "register", "cli/a b", new, status=1).stderr
+    assert "version 2" in command(node, "schema", "register", "cli/a b", new, "--compatibility", "none").stdout
+    assert json.loads(command(node, "schema", "get", "--id", str(first["id"])).stdout) == record(("ä", "int"))
+    assert [it["version"] for it in json.loads(command(node, "schema", "list", "cli/a b", "--json").stdout)] == [1, 2]
+    assert "--yes" in command(node, "schema", "delete", "cli/a b", status=1).stderr
+    assert "cli/a b" in command(node, "schema", "list").stdout
+    command(node, "schema", "delete", "cli/a b", "--permanent", "--yes")
+    assert "no such schema" in command(node, "schema", "get", "--id", str(first["id"]), status=1).stderr
+    assert "not as a schema registry" in node.run("schema", "list", "--registry", f"{node.url}/v1", status=1).stderr
+    assert "secret" not in node.run("schema", "list", "--registry", "http://user:secret@localhost", status=2).stderr
+
+
+DECIMAL = {"type": "bytes", "logicalType": "decimal", "precision": 30, "scale": 2}
+ALL_TYPES = record(
+    ("id", "long"),
+    ("text", ["null", "string"]),
+    ("shares", {"type": "map", "values": {"type": "array", "items": "double"}}),
+    ("state", enum("XY")),
+    ("hash", fixed(2)),
+    ("price", DECIMAL),
+    ("flag", "boolean", {"default": True}),
+    ("next", ["null", "R"], {"default": None}),
+)
+
+
+def test_avro_records_are_those_of_another_library(node):
+    schema_id = Registry(node).register("all-value", ALL_TYPES)
+    value = {"id": -(2**63), "text": "ü", "shares": {"a": [1.5], "b": []}, "state": "Y", "hash": "AP8=", "price": "-1.28"}
+    lines = [value, {**value, "text": {"string": "ü"}, "price": "1234567890123456789012.80", "next": value}]
+    command(node, "produce", "all", "--schema", "all-value", input="\r\n\r\n".join(map(json.dumps, lines)))
+    raw = [base64.b64decode(it["value_base64"]) for it in node.read("topics/all/records")]
+    assert {it[:5] for it in raw} == {b"\0" + schema_id.to_bytes(4)}
+    first = {**value, "hash": b"\0\xff", "price": Decimal("-1.28"), "flag": True, "next": None}
+    second = {**first, "price": Decimal(lines[1]["price"]), "next": first}
+    assert [fastavro.schemaless_reader(io.BytesIO(it[5:]), ALL_TYPES) for it in raw] == [first, second]
+    printed = command(node, "consume", "all", "--decode", "--grep", '"price":"1234').stdout
+    assert json.loads(printed) == {**lines[1], "text": "ü", "flag": True, "next": {**value, "flag": True, "next": None}}
+    for wrong, cause in [({"price": 1.234}, "price: expected a decimal"), ({"next": {**value, "x": 1}}, "next: x: the schema")]:
+        failed = command(node, "produce", "all", "--schema", "all-value", input=json.dumps({**value, **wrong}), status=1)
+        assert cause in failed.stderr
+
+
+PLACE = {"PROTOBUF": 'syntax = "proto3"; message Place { string city = 1; }', "JSON": closed(city=of("string"))}
+ORDER = {
+    "PROTOBUF": message("", 'import "place"; message Order { int32 id = 1; Place to = 2; }'),
+    "JSON": closed(id=of("integer"), to={"$ref": "place"}),
+}
+
+
+@pytest.mark.parametrize("kind", ORDER)
+def test_json_is_encoded_and_decoded_with_references_and_keys(node, kind):
+    registry, value = Registry(node), {"id": 7, "to": {"city": "Köln"}}
+    registry.register(f"{kind}-place", PLACE[kind], kind)
+    registry.register(f"{kind}-value", ORDER[kind], kind, references=[reference("place", f"{kind}-place")])
+    registry.register(f"{kind}-key", "string")
+    node.create(kind, configs={"schema.validation": "both"})
+    flags = [
+        "produce",
+        kind,
+        "--schema",
+        f"{kind}-value",
+        "--schema-message",
+        "Order",
+        "--key-schema",
+        f"{kind}-key",
+        "-k",
+        ".to.city",
+    ]
+    command(node, *flags, input=json.dumps(value))
+    assert "does not match" in command(node, *flags, input=json.dumps({**value, "id": "x"}), status=1).stderr
+    assert "has no schema id" in node.run("produce", kind, input="plain", status=1).stderr
+    for how in (["-o", "start", "-e"], ["-g", kind, "-o", "start", "-e"], ["--last-per-key"], ["-o", "-1", "-n", "1"]):
+        key, text = command(node, "consume", kind, "--decode", "-f", "%k %s", *how).stdout.split(" ")
+        assert (json.loads(key), json.loads(text)) == ("Köln", value)
+
+
+def test_copy_keeps_ids_versions_references_deletions_and_levels(tmp_path):
+    for name in ("from", "to"):
+        (tmp_path / name).mkdir()
+    with cluster(tmp_path / "from", logins=True) as [old], cluster(tmp_path / "to") as [new]:
+        source, target = Registry(old), Registry(new)
+        source.register("gap", "int")
+        source.remove("gap")
+        source.level("z", "NONE")
+        for name in ("Old", "Gone", "Place"):
+            source.register("z", record(name=name))
+        source.register("a", record(("to", "Place")), references=[reference("Place", "z", 3)])
+        source.register("deleted", ORDER["PROTOBUF"].replace('import "place";', "message Place {}"), "PROTOBUF")
+        for path in ["z/versions/1", "z/versions/2", "z/versions/2?permanent=true", "deleted"]:
+            source.call("DELETE", f"subjects/{path}")
+        flags = ["schema", "copy", "--from", old.url]
+        assert "--from-user" in command(new, *flags, status=1).stderr
+        flags += ["--from-user", ADMIN[0], "--from-password-file", tmp_path / "from/password"]
+        for _ in range(2):
+            assert command(new, *flags).stdout == "copied 4 versions of 3 subjects\n"
+            assert target.everything() == source.everything()
+        assert [target.get("config/z"), target.get("mode")] == [{"compatibilityLevel": "NONE"}, {"mode": "READWRITE"}]
+        assert target.register("new", "long") == source.register("new", "string")
+        assert "cannot copy version 1 of `new`" in command(new, *flags, status=1).stderr
