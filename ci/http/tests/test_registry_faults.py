@@ -2,8 +2,10 @@
 
 import contextlib
 import http.client
+import json
 import os
 import random
+import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -44,6 +46,22 @@ def test_a_node_loads_a_trimmed_log_and_a_recovery_keeps_the_schemas(tmp_path):
         assert registry.register("new", "int") > last + 100_000
     finally:
         recovered.kill()
+
+
+def test_a_node_that_was_frozen_does_not_respond_with_an_older_version(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        Registry(nodes[0]).register("s", record())
+        for version, frozen in enumerate(nodes, 2):
+            eventually("the replicas", lambda: len(partition(nodes[0])["in_sync"]) == 3)
+            other, schema = Registry(nodes[(version - 1) % 3]), body(record(doc=str(version)))
+            with contextlib.closing(http.client.HTTPConnection(frozen.http, timeout=60)) as connection:
+                frozen.process.send_signal(signal.SIGSTOP)
+                eventually("the version", lambda it=other, new=schema: it.send("POST", "subjects/s/versions", new).status == 200)
+                # The node finds this request as soon as it continues.
+                connection.request("GET", "/subjects/s/versions/latest")
+                frozen.process.send_signal(signal.SIGCONT)
+                response = connection.getresponse()
+                assert response.status == 503 or json.load(response)["version"] == version
 
 
 def register(nodes, done, choices):

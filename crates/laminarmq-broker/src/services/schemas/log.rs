@@ -4,6 +4,8 @@ use crate::cluster::RelayError;
 use crate::limits::api::{FETCH_BYTES, LEADER_WAIT_MAX, TAIL_WAIT};
 use crate::services::{Caller, NodeContext, RequestContext, metadata};
 use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -23,9 +25,19 @@ pub(super) enum Bound {
     End = -1,
 }
 
+/// Makes ListOffsets accept any leader epoch.
+const ANY_EPOCH: i32 = -1;
+
+fn leader_and_epoch(node: &NodeContext) -> Result<(i32, i32), ErrorCode> {
+    node.image()
+        .partition(SCHEMAS_TOPIC, 0)
+        .and_then(|it| metadata::leader(RequestContext::internal(node), it.group))
+        .map(|(leader, term)| (leader, term.leader_epoch()))
+        .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)
+}
+
 pub(super) fn leader(node: &NodeContext) -> Option<i32> {
-    let group = node.image().partition(SCHEMAS_TOPIC, 0)?.group;
-    Some(metadata::leader(RequestContext::internal(node), group)?.0)
+    Some(leader_and_epoch(node).ok()?.0)
 }
 
 async fn ask<R: Request + Sync>(
@@ -33,14 +45,19 @@ async fn ask<R: Request + Sync>(
     version: i16,
     request: &R,
 ) -> Result<R::Response, ErrorCode> {
+    ask_node(node, leader_and_epoch(node)?.0, version, request).await
+}
+
+async fn ask_node<R: Request + Sync>(
+    node: &NodeContext,
+    to: i32,
+    version: i16,
+    request: &R,
+) -> Result<R::Response, ErrorCode> {
     let context = RequestContext::new(node, &Caller::RELAYED_BROKER)
         .with_client_id(Some("laminarmq-schemas"));
     context
-        .ask(
-            leader(node).ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?,
-            version,
-            request,
-        )
+        .ask(to, version, request)
         .await
         .map_err(|error| match error {
             RelayError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
@@ -59,7 +76,59 @@ fn millis(wait: Duration) -> i32 {
 }
 
 pub(super) async fn offset(node: &NodeContext, bound: Bound) -> Result<i64, ErrorCode> {
+    offset_at(node, leader_and_epoch(node)?.0, ANY_EPOCH, bound).await
+}
+
+/// Returns an end that includes all entries that were acknowledged before the call. A leader that was frozen or cut
+/// off does not know that it was replaced, so a majority must confirm that it has seen no later epoch.
+pub(super) async fn confirmed_end(node: &NodeContext) -> Result<i64, ErrorCode> {
+    let (leader, epoch) = leader_and_epoch(node)?;
+    let end = offset_at(node, leader, epoch, Bound::End).await?;
+    let image = node.image();
+    let partition = image
+        .partition(SCHEMAS_TOPIC, 0)
+        .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
+    let (source, target) = (partition.source_voters(), partition.target_voters());
+    confirm(node, source, leader, epoch).await?;
+    if target != source {
+        confirm(node, target, leader, epoch).await?;
+    }
+    Ok(end)
+}
+
+/// Succeeds as soon as a majority of `voters` has no epoch after `epoch`. The leader has already said so.
+async fn confirm(
+    node: &NodeContext,
+    voters: &[u32],
+    leader: i32,
+    epoch: i32,
+) -> Result<(), ErrorCode> {
+    let mut responses: FuturesUnordered<_> = voters
+        .iter()
+        .map(|it| it.cast_signed())
+        .filter(|it| *it != leader)
+        .map(|voter| offset_at(node, voter, epoch.saturating_add(1), Bound::End))
+        .collect();
+    let mut confirmed = voters.len() - responses.len();
+    while confirmed <= voters.len() / 2 {
+        // Only an open replica that has not reached the next epoch responds with this code.
+        let response = responses
+            .next()
+            .await
+            .ok_or(ErrorCode::NOT_ENOUGH_REPLICAS)?;
+        confirmed += usize::from(response == Err(ErrorCode::UNKNOWN_LEADER_EPOCH));
+    }
+    Ok(())
+}
+
+async fn offset_at(
+    node: &NodeContext,
+    to: i32,
+    current_leader_epoch: i32,
+    bound: Bound,
+) -> Result<i64, ErrorCode> {
     let partitions = vec![ListOffsetsPartition {
+        current_leader_epoch,
         timestamp: bound as i64,
         ..Default::default()
     }];
@@ -72,7 +141,7 @@ pub(super) async fn offset(node: &NodeContext, bound: Bound) -> Result<i64, Erro
         ..Default::default()
     };
     only(
-        ask(node, 7, &request)
+        ask_node(node, to, 7, &request)
             .await?
             .topics
             .into_iter()

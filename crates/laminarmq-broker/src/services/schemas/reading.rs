@@ -1,6 +1,6 @@
 //! What a request needs to read the registry: a current copy, a right, and a thread.
 
-use super::log::{self, Bound};
+use super::log;
 use crate::base::env::pause;
 use crate::limits::api::RETRY_PAUSE;
 use crate::services::security::access::{Topic, op};
@@ -47,7 +47,7 @@ pub(crate) async fn catch_up(node: &NodeContext, wait: Duration) -> Result<(), U
             {
                 pause(CREATE_PAUSE).await;
             }
-            match log::offset(node, Bound::End).await {
+            match log::confirmed_end(node).await {
                 Ok(end) => break end,
                 Err(code) => cause = code,
             }
