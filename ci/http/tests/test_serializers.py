@@ -109,6 +109,8 @@ def test_validation_rejects_the_batch_and_names_the_record(trio):
     for bad in [{"value": other}, {"value": key}, {"value": b"text"}, {"value": b""}, {"key": value}]:
         errors = produce(trio[0], "checked", [good[0], bad])
         assert errors[0] and errors[1].code() == KafkaError.INVALID_RECORD
+    errors = produce(trio[0], "checked", [good[0], {"value": other + bytes(1000)}], **{"compression.type": "zstd"})
+    assert errors[1].code() == KafkaError.INVALID_RECORD
     lines = [{"value_base64": base64.b64encode(it).decode()} for it in (value, other)]
     with pytest.raises(AssertionError, match="record 1 of the batch: the schema id .* subject checked-value"):
         trio[2].append(path, lines)

@@ -122,7 +122,7 @@ impl PartitionService<'_> {
         if let Some(sent) = sent {
             let (earlier, limits) = (handover.as_deref_mut(), limits(settings));
             // Boxed, so that the future of other topics stays small.
-            let checking = schema_ids::check::<ProduceError>(context, topic, sent, limits, earlier);
+            let checking = schema_ids::check(context, topic, sent, limits, earlier);
             Box::pin(checking).await?;
         }
         let (reply, result) = oneshot::channel();

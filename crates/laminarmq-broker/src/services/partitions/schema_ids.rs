@@ -1,17 +1,21 @@
 //! Rejects batches for topics with `schema.validation` if a record lacks the id of a schema of the topic's subject.
 
+use super::error::ProduceError;
 use crate::base::routing::Handover;
+use crate::base::supervisor::blocking;
 use crate::limits::RECORD_ERRORS_MAX;
 use crate::limits::api::LEADER_WAIT_MAX;
 use crate::services::NodeContext;
-use crate::services::schemas::{Unavailable, catch_up};
+use crate::services::schemas::catch_up;
 use bytes::Bytes;
 use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::SchemaValidation;
-use laminarmq_kafka::batch::{BatchError, BatchLimits, records};
+use laminarmq_kafka::batch::{BatchError, BatchHeader, BatchLimits, Compression, records};
 use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
 use laminarmq_schema::registry::Catalog;
 use laminarmq_schema::{Part, SchemaId};
+use std::sync::Arc;
 
 /// The records for which a batch was rejected, by their indexes. It has at least one.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,30 +36,55 @@ impl InvalidSchemaIds {
 }
 
 /// The batch is valid otherwise. Before it waits, it sends the earlier batches of the request.
-pub(super) async fn check<E>(
+pub(super) async fn check(
     node: &NodeContext,
-    topic: &TopicImage,
+    topic: &Arc<TopicImage>,
     batch: Bytes,
     limits: BatchLimits,
-    earlier: Option<&mut Handover>,
-) -> Result<(), E>
-where
-    E: From<BatchError> + From<Unavailable> + From<InvalidSchemaIds>,
-{
-    let mut found = scan(&node.schemas.catalog, topic, &batch, &limits)?;
-    if found.has_unknown_id {
-        if let Some(earlier) = earlier {
+    mut earlier: Option<&mut Handover>,
+) -> Result<(), ProduceError> {
+    let is_compressed = BatchHeader::parse(&batch)?.attributes.codec() != Ok(Compression::None);
+    let mut has_caught_up = false;
+    loop {
+        if let Some(earlier) = earlier.as_mut().filter(|_| is_compressed) {
+            earlier.send(&node.router).await;
+        }
+        let found = match is_compressed {
+            true => scan_compressed(node, Arc::clone(topic), batch.clone(), limits).await?,
+            false => scan(&node.schemas.catalog, topic, &batch, &limits)?,
+        };
+        if found.rejected.is_empty() {
+            return Ok(());
+        }
+        if !found.has_unknown_id || has_caught_up {
+            return Err(InvalidSchemaIds(found.rejected).into());
+        }
+        if let Some(earlier) = earlier.as_mut() {
             earlier.send(&node.router).await;
         }
         // It may have been registered just now, at another node.
         catch_up(node, LEADER_WAIT_MAX).await?;
-        found = scan(&node.schemas.catalog, topic, &batch, &limits)?;
+        has_caught_up = true;
     }
-    if found.rejected.is_empty() {
-        Ok(())
-    } else {
-        Err(InvalidSchemaIds(found.rejected).into())
-    }
+}
+
+/// The budget of requests does not cover the decompressed records, which may be much larger.
+async fn scan_compressed(
+    node: &NodeContext,
+    topic: Arc<TopicImage>,
+    batch: Bytes,
+    limits: BatchLimits,
+) -> Result<Found, ProduceError> {
+    let (permit, catalog) = (
+        Arc::clone(&node.batch_jobs).acquire_owned().await,
+        Arc::clone(&node.schemas.catalog),
+    );
+    let scanning = blocking(move || {
+        // The thread holds the permit, because it goes on if the client disconnects.
+        let _permit = permit;
+        scan(&catalog, &topic, &batch, &limits)
+    });
+    Ok(scanning.await.ok_or(ShardError::Closing)??)
 }
 
 #[derive(Default)]
