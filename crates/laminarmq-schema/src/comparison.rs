@@ -41,7 +41,7 @@ pub(crate) struct Comparison<'a> {
     path: Vec<String>,
     findings: Vec<String>,
     failures: usize,
-    /// The pairs that are being compared or have been, in their order and as a set.
+    /// The pairs that are being compared or have been, as a list in the order of entry and as a set.
     entered: (Vec<Pair>, HashSet<Pair>),
     depth: usize,
     trials: usize,

@@ -84,7 +84,7 @@ pub(super) fn upgrade<R>(
         );
         owned_before.push((id, owned));
     }
-    // A cooperative member may still be giving up the partitions that this generation has assigned to nobody.
+    // A cooperative member may still be revoking the partitions that this generation has left unassigned.
     for (id, owned) in owned_before {
         let revoking = owned
             .difference(group.held())

@@ -39,7 +39,7 @@ pub enum Fed {
     Rewound,
 }
 
-/// The entries of a checkpoint, in their order. Once all are in the log, it can be trimmed to `at`.
+/// The entries of a checkpoint, in log order. Once all are in the log, it can be trimmed to `at`.
 pub struct Checkpoint {
     pub at: i64,
     pub entries: Vec<Entry>,

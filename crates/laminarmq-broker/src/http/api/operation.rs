@@ -68,7 +68,7 @@ impl<T: DeserializeOwned + JsonSchema + Send + 'static> Input for Json<T> {
 
 /// The error names the field.
 pub(super) fn parse_object<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Result<T, String> {
-    // An array would be taken for the fields in their order.
+    // serde would also accept an array, as positional fields.
     if !text.trim_ascii_start().starts_with(b"{") {
         return Err("it is not a JSON object".to_owned());
     }

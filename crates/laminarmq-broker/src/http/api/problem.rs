@@ -109,10 +109,6 @@ impl Problem {
         }
     }
 
-    pub(super) fn has_status(&self, status: StatusCode) -> bool {
-        self.status == status.as_u16()
-    }
-
     pub(super) fn status(&self) -> StatusCode {
         StatusCode::from_u16(self.status).expect("it was one")
     }

@@ -1,5 +1,6 @@
 //! A cluster in this process, whose nodes can be missing, and its clients.
 
+pub(crate) use crate::cluster::pause;
 use crate::common::{self, Client, batch, create_request, in_time, records, stop};
 use laminarmq_broker::{Broker, BrokerConfig, ClusterConfig, HostPort, Member, NodeId, Running};
 use laminarmq_kafka::ErrorCode;
@@ -15,7 +16,6 @@ use laminarmq_kafka::messages::{
 use laminarmq_testkit::free_addresses;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
 /// Each record is acknowledged by all replicas, so any of them has it. There are many segments.
 const ON_ALL: [(&str, &str); 2] = [("min.insync.replicas", "3"), ("segment.bytes", "1024")];
@@ -138,11 +138,6 @@ impl Nodes {
             stopping.await.unwrap();
         }
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "the pace of asking again")]
-pub(crate) async fn pause() {
-    tokio::time::sleep(Duration::from_millis(20)).await;
 }
 
 pub(crate) async fn describe(client: &mut Client, topic: &str) -> Vec<MetadataResponsePartition> {

@@ -69,7 +69,7 @@ impl Copy<'_> {
                 Err(error) if error.is_not_found() => Ok(BTreeSet::new()),
                 found => found,
             };
-            // In this order, a version that is registered meanwhile is not taken for a deleted one.
+            // In this order, a version that is registered meanwhile does not count as deleted.
             let (all, present) = (versions(true)?, versions(false)?);
             deleted.extend(all.difference(&present).map(|it| (subject.clone(), *it)));
             all.into_iter()

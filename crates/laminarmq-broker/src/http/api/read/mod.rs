@@ -290,7 +290,7 @@ async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
         )
         .await
     {
-        Err(problem) if problem.has_status(StatusCode::GONE) => None,
+        Err(problem) if problem.status() == StatusCode::GONE => None,
         chunk => chunk?.records.pop(),
     };
     found.ok_or_else(|| {

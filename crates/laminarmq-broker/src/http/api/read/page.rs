@@ -11,7 +11,7 @@ use std::io::Write as _;
 
 /// The form of [`Format::Json`].
 #[derive(JsonSchema)]
-#[schemars(description = "The records of each partition are in their order.")]
+#[schemars(description = "The records of each partition are in offset order.")]
 #[expect(dead_code, reason = "the records are encoded one by one")]
 pub(in crate::http::api) struct RecordPage {
     records: Vec<RecordView<'static>>,

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 /// What a record or a header needs in memory apart from its bytes.
 const OVERHEAD_BYTES: usize = 128;
 
-/// A key or a value is a string, or null. Bytes that are no text are in the field with `_base64` instead.
+/// A key or a value is a string, or null. Binary data is in the field with `_base64` instead.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Record")]
 pub(in crate::http::api) struct RecordView<'a> {
