@@ -6,7 +6,12 @@ use super::{Argument, Call, Descriptor, ParseError, Step, Trace};
 
 /// Number of characters of a line that an error shows.
 const SHOWN_CHARS: usize = 200;
+/// The line of another thread has interrupted the call.
 const UNFINISHED: &str = " <unfinished ...>";
+/// The thread has ended during the call.
+const DETACHED: &str = " <detached ...>";
+/// The name of a call if its thread ended before strace could read it. The kernel does not execute such a call.
+const UNREAD: &str = "???";
 
 /// Parses a trace.
 ///
@@ -39,6 +44,9 @@ fn parse_line(
     }
     if let Some(resumed) = rest.strip_prefix("<... ") {
         let (name, rest) = resumed.split_once(" resumed>")?;
+        if name == UNREAD || rest.ends_with(DETACHED) || rest.ends_with(UNFINISHED) {
+            return Some(());
+        }
         let number = unfinished.remove(&thread)?;
         let call = &mut found.calls[number];
         if call.name != name {
@@ -52,12 +60,17 @@ fn parse_line(
     }
 
     let (name, rest) = rest.split_once('(')?;
-    let (given, returned) = match rest.strip_suffix(UNFINISHED) {
-        Some(given) => (given, None),
-        None => {
-            let (given, _) = rest.rsplit_once(" = ")?;
-            (given.trim_end().strip_suffix(')')?, Some(result(rest)?))
-        }
+    if name == UNREAD {
+        return Some(());
+    }
+    let (given, returned) = if let Some(given) = rest.strip_suffix(UNFINISHED) {
+        (given, None)
+    } else if let Some(given) = rest.strip_suffix(DETACHED) {
+        (given, Some(None))
+    } else {
+        let (given, _) = rest.rsplit_once(" = ")?;
+        let given = given.trim_end().strip_suffix(')')?;
+        (given.trim_end_matches(UNFINISHED), Some(result(rest)?))
     };
     let number = found.calls.len();
     found.calls.push(Call {
@@ -261,9 +274,26 @@ mod tests {
     }
 
     #[test]
+    fn a_call_that_strace_could_not_read_is_skipped() {
+        for text in [
+            "9147  ???( <detached ...>\n",
+            "9147  ???() = ?\n",
+            "9147  ???( <unfinished ...>\n9147  <... ??? resumed>) = ?\n",
+        ] {
+            let trace = parsed(&format!("{text}7 sync() = 0\n"));
+            assert_eq!(trace.steps, [Step::Enter(0), Step::Exit(0)], "{text}");
+            assert_eq!(trace.calls[0].name, "sync");
+        }
+    }
+
+    #[test]
     fn an_unfinished_call_has_no_exit() {
         for text in [
             "7 fsync(6<\\x74>) = ?\n",
+            "7 fsync(6<\\x74>) = ? <unavailable>\n",
+            "7 fsync(6<\\x74> <detached ...>\n",
+            "7 fsync(6<\\x74> <unfinished ...>) = ?\n",
+            "7 fsync(6<\\x74> <unfinished ...>\n7 <... fsync resumed> <detached ...>\n",
             "7 fsync(6<\\x74>) = -1 (errno 18446744073709551596)\n",
             "7 fsync(6<\\x74> <unfinished ...>\n7 +++ killed by SIGKILL +++\n",
             "7 fsync(6<\\x74> <unfinished ...>\n7 <... fsync resumed>) = ?\n",
