@@ -41,7 +41,8 @@ impl RequestHeader {
             None => None,
         };
         if is_flexible(api_key, api_version) {
-            r.tagged(|_, _| Ok(false)).map_err(at("tagged fields"))?;
+            r.tagged(&mut |_, _| Ok(false))
+                .map_err(at("tagged fields"))?;
         }
         Ok(Self {
             api_key,
@@ -95,7 +96,8 @@ impl ResponseHeader {
         let at = |field: &'static str| move |e: DecodeError| e.or_at("ResponseHeader", field);
         let correlation_id = r.i32().map_err(at("correlation_id"))?;
         if has_tags(api_key, api_version) {
-            r.tagged(|_, _| Ok(false)).map_err(at("tagged fields"))?;
+            r.tagged(&mut |_, _| Ok(false))
+                .map_err(at("tagged fields"))?;
         }
         Ok(Self { correlation_id })
     }

@@ -66,7 +66,7 @@ impl SingleProduce {
         let flexible = is_flexible(api_version);
         let skip_tags = |r: &mut Reader| {
             if flexible {
-                r.tagged(|_, _| Ok(false))
+                r.tagged(&mut |_, _| Ok(false))
             } else {
                 Ok(())
             }

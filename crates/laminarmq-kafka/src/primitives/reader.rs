@@ -325,7 +325,7 @@ impl Reader {
     /// of them.
     pub(crate) fn tagged(
         &mut self,
-        mut read: impl FnMut(&mut Self, u32) -> Result<bool, DecodeError>,
+        read: &mut dyn FnMut(&mut Self, u32) -> Result<bool, DecodeError>,
     ) -> Result<(), DecodeError> {
         // Each iteration consumes at least two bytes or fails, so a wrong count does no harm.
         for _ in 0..self.uvarint()? {

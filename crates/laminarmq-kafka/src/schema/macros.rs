@@ -36,6 +36,18 @@ macro_rules! schema {
         }
     };
 
+    // The optimizer would remove the code for a field without a tag, but only after it was compiled.
+    (@if_tagged [] $code:block) => {};
+    (@if_tagged [$tag:literal] $code:block) => { $code };
+
+    // Like `?`, and names the field in the error. `map_err` would be compiled again for each field.
+    (@try $name:ident $field:ident $result:expr) => {
+        match $result {
+            Ok(value) => value,
+            Err(error) => return Err(error.or_at(stringify!($name), stringify!($field))),
+        }
+    };
+
     ($(
         $(#[$meta:meta])*
         $name:ident {
@@ -100,26 +112,28 @@ macro_rules! schema {
                         let layout = layout.nullable(
                             $crate::schema::schema!(@contains layout.version, $($nullable)?),
                         );
-                        value.$field = $crate::schema::Wire::read(r, layout)
-                            .map_err(|e| e.or_at(stringify!($name), stringify!($field)))?;
+                        value.$field = $crate::schema::schema!(
+                            @try $name $field $crate::schema::Wire::read(r, layout)
+                        );
                     }
                 )*
                 if layout.flexible {
-                    r.tagged(|r, tag| {
+                    r.tagged(&mut |r, tag| {
                         // Structures without tagged fields of their own skip all that they receive.
                         let _ = (&r, tag);
-                        $(
+                        $( $crate::schema::schema!(@if_tagged [$($tag)?] {
                             if $crate::schema::schema!(@tag $($tag)?) == Some(tag)
                                 && ($present).contains(&layout.version)
                             {
                                 let layout = layout.nullable(
                                     $crate::schema::schema!(@contains layout.version, $($nullable)?),
                                 );
-                                value.$field = $crate::schema::Wire::read(r, layout)
-                                    .map_err(|e| e.or_at(stringify!($name), stringify!($field)))?;
+                                value.$field = $crate::schema::schema!(
+                                    @try $name $field $crate::schema::Wire::read(r, layout)
+                                );
                                 return Ok(true);
                             }
-                        )*
+                        }); )*
                         Ok(false)
                     })
                     .map_err(|e| e.or_at(stringify!($name), "tagged fields"))?;
@@ -142,13 +156,15 @@ macro_rules! schema {
                         let layout = layout.nullable(
                             $crate::schema::schema!(@contains layout.version, $($nullable)?),
                         );
-                        $crate::schema::Wire::write(&self.$field, w, layout)
-                            .map_err(|e| e.or_at(stringify!($name), stringify!($field)))?;
+                        $crate::schema::schema!(
+                            @try $name $field $crate::schema::Wire::write(&self.$field, w, layout)
+                        );
                     }
                 )*
                 if layout.flexible {
+                    #[allow(unused_mut, reason = "most structures have no tagged field")]
                     let mut tags = $crate::primitives::writer::Tags::default();
-                    $(
+                    $( $crate::schema::schema!(@if_tagged [$($tag)?] {
                         let default: $ty = $crate::schema::schema!(@default $($default)?);
                         if let Some(tag) = $crate::schema::schema!(@tag $($tag)?)
                             && ($present).contains(&layout.version)
@@ -157,10 +173,11 @@ macro_rules! schema {
                             let layout = layout.nullable(
                                 $crate::schema::schema!(@contains layout.version, $($nullable)?),
                             );
-                            tags.put(tag, |w| $crate::schema::Wire::write(&self.$field, w, layout))
-                                .map_err(|e| e.or_at(stringify!($name), stringify!($field)))?;
+                            $crate::schema::schema!(
+                                @try $name $field tags.put(tag, |w| $crate::schema::Wire::write(&self.$field, w, layout))
+                            );
                         }
-                    )*
+                    }); )*
                     w.tags(tags);
                 }
                 Ok(())
