@@ -161,7 +161,7 @@ impl Connection {
     async fn explain(&self, error: ClientError) -> ClientError {
         if matches!(error, ClientError::Lost { .. }) && self.may_need_login.load(Ordering::Relaxed)
         {
-            let missing = transport::missing_login(&self.broker, &self.options).await;
+            let missing = Box::pin(transport::missing_login(&self.broker, &self.options)).await;
             return missing.unwrap_or(error);
         }
         error
@@ -206,6 +206,16 @@ impl Connection {
     ) -> Result<Bytes, ClientError> {
         let correlation_id = self.correlation_id();
         let pieces = encode_request(version, correlation_id, Some(client_id), request)?;
+        self.exchange_encoded(R::KEY, correlation_id, pieces).await
+    }
+
+    /// Not generic, so that it is compiled once for all requests.
+    async fn exchange_encoded(
+        &self,
+        api: ApiKey,
+        correlation_id: i32,
+        pieces: Vec<Bytes>,
+    ) -> Result<Bytes, ClientError> {
         let (answer, answered) = oneshot::channel();
         let outgoing = Outgoing {
             pieces,
@@ -219,7 +229,7 @@ impl Connection {
             sent.map_err(|_| self.loss.get())?;
             answered.await.map_err(|_| self.loss.get())
         });
-        let after = if is_query(R::KEY) && !self.has_unanswered.load(Ordering::Relaxed) {
+        let after = if is_query(api) && !self.has_unanswered.load(Ordering::Relaxed) {
             self.options.query_timeout
         } else {
             self.options.request_timeout
@@ -239,7 +249,7 @@ impl Connection {
         self.give_up();
         Err(ClientError::Timeout {
             broker: self.broker.clone(),
-            api: R::KEY,
+            api,
             after,
         })
     }

@@ -137,7 +137,14 @@ pub(crate) fn spawn_blocking_thread(
     failure: &FailStop,
     work: impl FnOnce() + Send + 'static,
 ) -> io::Result<thread::JoinHandle<()>> {
-    let failure = failure.clone();
+    spawn_boxed_thread(name, failure.clone(), Box::new(work))
+}
+
+fn spawn_boxed_thread(
+    name: String,
+    failure: FailStop,
+    work: Box<dyn FnOnce() + Send>,
+) -> io::Result<thread::JoinHandle<()>> {
     thread::Builder::new().name(name.clone()).spawn(move || {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(work)) {
             report(&name, &failure, &*panic);
@@ -174,7 +181,10 @@ fn report(name: &str, failure: &FailStop, panic: &(dyn Any + Send)) {
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    propagate(tokio::task::spawn_blocking(work).await)
+    // Without their types, the runtime's code is compiled once for all callers.
+    let work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(|| Box::new(work()));
+    let result = propagate(tokio::task::spawn_blocking(work).await)?;
+    Some(*result.downcast().expect("the work returns this type"))
 }
 
 /// Returns the result of a task, or continues its panic. `None`: it was cancelled.

@@ -25,6 +25,7 @@ use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::NodeContext;
 use crate::services::Schemas;
 use crate::services::security::Security;
+use futures_util::future::BoxFuture;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::time::millis;
@@ -49,6 +50,17 @@ impl Broker {
 
     /// Like [`Broker::start`], with the given sources of time and randomness.
     pub async fn start_with(config: BrokerConfig, env: Env) -> Result<Running, StartError> {
+        Self::starting(config, env).await
+    }
+
+    /// An `async fn` is compiled in each crate that awaits it, with all futures that it awaits or spawns. Without this box,
+    /// that would be most of the broker.
+    #[inline(never)]
+    fn starting(config: BrokerConfig, env: Env) -> BoxFuture<'static, Result<Running, StartError>> {
+        Box::pin(Self::check_and_attempt(config, env))
+    }
+
+    async fn check_and_attempt(config: BrokerConfig, env: Env) -> Result<Running, StartError> {
         config.validate()?;
         secured::before_start(&config).await?;
         match Box::pin(Self::attempt(config.clone(), env.clone())).await {

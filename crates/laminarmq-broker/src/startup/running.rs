@@ -10,6 +10,7 @@ use crate::disk::data_dir::DataDir;
 use crate::http::{Health, HttpServer, Phase};
 use crate::limits::FAILED_SYNC_MARK_WAIT_MAX;
 use crate::net::LocalName;
+use futures_util::future::BoxFuture;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -123,7 +124,17 @@ impl Running {
 
     /// Shuts the broker down: stops accepting requests, completes those that were read, syncs all data and
     /// unlocks the data directory. An error means that data could not be synced, now or earlier.
-    pub async fn shutdown(mut self) -> Result<(), BrokerFailure> {
+    pub async fn shutdown(self) -> Result<(), BrokerFailure> {
+        self.stopping().await
+    }
+
+    /// Boxed, so that it is compiled in this crate and not in each one that awaits it.
+    #[inline(never)]
+    fn stopping(self) -> BoxFuture<'static, Result<(), BrokerFailure>> {
+        Box::pin(self.stop())
+    }
+
+    async fn stop(mut self) -> Result<(), BrokerFailure> {
         tracing::info!("shutting down the broker");
         self.health.enter(Phase::Stopping);
         self.workers.stop().await;

@@ -139,18 +139,18 @@ pub(crate) async fn finish(
     answer.map(Some).map_err(|error| unwritable(&error))
 }
 
-/// Boxed, so that an idle connection does not hold the state of the largest handler.
-fn run<'a>(
-    node: &'a NodeContext,
-    peer: &'a Peer,
-    header: &'a RequestHeader,
+/// The handler is boxed, so an idle connection does not hold its state.
+async fn run(
+    node: &NodeContext,
+    peer: &Peer,
+    header: &RequestHeader,
     request: AnyRequest,
     frame_length: usize,
-) -> Pin<Box<dyn Future<Output = Response> + Send + 'a>> {
+) -> Response {
     let context =
         RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
-    Box::pin(async move {
-        let handler = std::pin::pin!(table::run(context, peer, header, request, frame_length));
-        peer.meter.timed(context, header.api_key, handler).await
-    })
+    let mut handler = table::run(context, peer, header, request, frame_length);
+    peer.meter
+        .timed(context, header.api_key, Pin::new(&mut handler))
+        .await
 }

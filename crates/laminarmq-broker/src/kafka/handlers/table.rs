@@ -23,6 +23,7 @@ use super::{
     list_offsets, metadata, produce, transactions,
 };
 use crate::services::RequestContext;
+use futures_util::future::BoxFuture;
 use laminarmq_kafka::{AnyRequest, RequestHeader};
 
 /// When a request runs, relative to the other requests of its connection.
@@ -44,19 +45,20 @@ macro_rules! requests {
             }
         }
 
-        pub(super) async fn run(
-            $context: RequestContext<'_>,
-            $peer: &Peer,
-            header: &RequestHeader,
+        /// Each handler has a future of its own size, and is compiled once for all callers.
+        pub(super) fn run<'a>(
+            $context: RequestContext<'a>,
+            $peer: &'a Peer,
+            header: &'a RequestHeader,
             request: AnyRequest,
             $frame_length: usize,
-        ) -> Response {
+        ) -> BoxFuture<'a, Response> {
             let $version = header.api_version;
             match request {
-                $(AnyRequest::$api($request) => {
+                $(AnyRequest::$api($request) => Box::pin(async move {
                     let $context = $context.with_request(stringify!($api));
                     $handler.throttled($context, $peer, header).respond($context, header)
-                })+
+                }),)+
             }
         }
     };
