@@ -30,6 +30,11 @@ class Load:
         return self.mode in ("cached", "cold")
 
     @property
+    def servers(self) -> tuple[int, bool, bool]:
+        """What the settings of the servers depend on. Loads that agree in it share the processes."""
+        return self.replicas, self.defaults, self.sync
+
+    @property
     def is_large(self):
         return self.size * self.batch >= 1 << 16
 

@@ -23,8 +23,9 @@ class Failed(Exception):
 def prepare():
     """Builds the programs, unless LAMINARMQ_BIN names the broker."""
     if "LAMINARMQ_BIN" not in os.environ:
-        subprocess.run(["cargo", "build", "--release", "--locked", "-p", "laminarmq-server", "-p", "laminarmq-bench"],
-                       cwd=ROOT, check=True)
+        # Together, their dependencies would have other features, and the broker would be compiled again.
+        for package in ("laminarmq-server", "laminarmq-bench"):
+            subprocess.run(["cargo", "build", "--release", "--locked", "-p", package], cwd=ROOT, check=True)
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
@@ -106,6 +107,11 @@ class Servers:
             with open(f"/proc/{process.pid}/status", encoding="ascii") as status:
                 total += next(int(line.split()[1]) for line in status if line.startswith("VmHWM"))
         return total / 1024
+
+    def reset_memory_peak(self) -> None:
+        for process in self.processes:
+            with open(f"/proc/{process.pid}/clear_refs", "w", encoding="ascii") as references:
+                references.write("5")
 
     def evict(self):
         """Removes the files from the page cache."""

@@ -8,9 +8,9 @@ import secrets
 import shutil
 import statistics
 import subprocess
-from dataclasses import replace
 from pathlib import Path
 
+import rounds
 from loads import STORED_RECORDS, Load
 from processes import BINARY, ROOT, TARGET, Failed, Servers, eventually, free_address, run
 
@@ -18,9 +18,8 @@ PEERS = f"{TARGET}/peers"
 NATS_MODULES = {"nats-server": "github.com/nats-io/nats-server/v2@v2.15.3", "nats": "github.com/nats-io/natscli/nats@v0.5.0"}
 PERCENTILES = ("p50", "p99", "p99.9")
 JAVA = ["java", "-cp", f"{PEERS}/lib/*", f"-Dlog4j2.configurationFile={ROOT}/ci/ecosystem/log4j2.properties"]
-JAVA_WARM_UP_SECONDS = 25
-# Kafka commits only tens of transactions a second, and the JVM compiles a method fully after thousands of calls.
-COMMIT_WARM_UP_SECONDS = 120
+# A topic is replaced after this many bytes of values, so that a warm-up cannot fill the disk.
+TOPIC_BYTES_MAX = 4 << 30
 
 
 def need(program, package):
@@ -29,9 +28,13 @@ def need(program, package):
 
 
 class System(Servers):
+    # Another product, which gets a full warm-up.
+    is_peer = False
+
     def __init__(self, directory, load):
         super().__init__(directory)
         self.load, self.address = load, None
+        self.warm_paths: set[tuple[str, bool, bool]] = set()
 
     @staticmethod
     def install():
@@ -41,11 +44,29 @@ class System(Servers):
     def supports(_load):
         return True
 
-    def warm_up(self, seconds):
-        self.measure(seconds)
+    def switch(self, load: Load) -> None:
+        """Removes the data of the previous load. The processes stay, so that they stay warm."""
+        self.load = load
+        self.reset_memory_peak()
+
+    def round(self, seconds: float) -> rounds.Figures:
+        return rounds.fill(self.measure, seconds) if self.load.reads_only else self.measure(seconds)
+
+    def warm_up(self, title: str) -> list[rounds.Figures]:
+        load = self.load
+        if not self.is_peer and not load.java:
+            return [self.round(rounds.ROUND_SECONDS_MIN)]
+        # Writes do not warm the code of reads, nor does a fixed rate that of a full load. A Java client is new for each load.
+        path = (load.mode, load.is_large, bool(load.rate))
+        is_warm = path in self.warm_paths and not load.java
+        self.warm_paths.add(path)
+        return rounds.warm_up(title, self.round, 0 if is_warm else rounds.WARM_UP_SECONDS_MIN)
+
+    def syncs(self) -> bool:
+        return self.load.sync
 
     def stored(self):
-        return "synced to disk" if self.load.sync else "in the page cache"
+        return "synced to disk" if self.syncs() else "in the page cache"
 
     def acknowledgement(self):
         return self.stored() + (" on two of three nodes" if self.load.replicas > 1 else "")
@@ -58,25 +79,33 @@ class System(Servers):
 
     def figures(self, records, seconds, cpu_seconds, latency_us=None):
         latency = {name: latency_us[name] / 1000 for name in PERCENTILES} if latency_us else {}
-        return {"rate": records / seconds, "cpu": cpu_seconds / records * 1e6, "memory": self.memory_mib(), **latency}
+        return {"rate": records / seconds, "cpu": cpu_seconds / records * 1e6, "memory": self.memory_mib(), "seconds": seconds,
+                **latency}
 
 
 class KafkaProtocol(System):
     """A broker that `laminarmq bench` measures. It fails unless it reads back exactly the acknowledged records."""
-    topic, topics = None, 0
+    topic, topics, topic_bytes = None, 0, 0
     # The flags with which commands connect.
     login = ()
     # The process of a Java load. It runs for all rounds, so that it stays warm.
     java = None
 
     def __exit__(self, *_: object) -> None:
+        self.stop_java()
+        self.kill()
+
+    def stop_java(self) -> None:
         if self.java:
             self.java.kill()
             self.java.communicate()
-        self.kill()
+            self.java = None
 
-    def warm_up(self, seconds: float) -> None:
-        self.measure(JAVA_WARM_UP_SECONDS if self.load.java else seconds)
+    def switch(self, load: Load) -> None:
+        self.stop_java()
+        if self.topic:
+            self.delete()
+        super().switch(load)
 
     def java_program(self) -> list[object]:
         load = self.load
@@ -112,6 +141,10 @@ class KafkaProtocol(System):
         if load.reads_only:
             self.command("bench", "--topic", self.topic, "--records", STORED_RECORDS, *self.shape())
             os.sync()
+        elif load.partitions > 1 and not load.java:
+            # Kafka creates the files of a partition after it has responded.
+            self.command("bench", "--topic", self.topic, "--duration", "1s", *self.shape())
+            os.sync()
         elif load.replicas > 1:
             # Kafka's followers may take a second to begin fetching a new partition.
             self.command("bench", "--topic", self.topic, "--records", 1, "--batch-size", 1)
@@ -135,7 +168,8 @@ class KafkaProtocol(System):
                                    ("produce", "produced", "latency_us"))
             report, cpu = self.generate(*common, "--mode", mode, "--duration", f"{seconds * 1000:.0f}ms", *self.shape())
             part = report[name]
-            if load.is_large:
+            self.topic_bytes += part["records"] * load.size * load.replicas
+            if load.is_large or self.topic_bytes > TOPIC_BYTES_MAX:
                 self.delete()
         return self.figures(part["records"], part["seconds"], cpu, part[latency])
 
@@ -147,7 +181,7 @@ class KafkaProtocol(System):
             if any(f"/{self.topic}-" in parent for parent, _, _ in os.walk(self.directory)):
                 raise Failed(f"the files of {self.topic} were not deleted")
         eventually(is_deleted)
-        self.topic = None
+        self.topic, self.topic_bytes = None, 0
 
 
 class Laminarmq(KafkaProtocol):
@@ -173,10 +207,11 @@ class Baseline(Laminarmq):
 
 
 class Kafka(KafkaProtocol):
+    is_peer = True
     more_settings = {}
 
-    def __init__(self, directory: str, load: Load) -> None:
-        super().__init__(directory, replace(load, sync=False) if load.defaults else load)
+    def syncs(self) -> bool:
+        return self.load.sync and not self.load.defaults
 
     @staticmethod
     def install():
@@ -204,9 +239,12 @@ class Kafka(KafkaProtocol):
                 "controller.listener.names": "CONTROLLER",
                 "listeners": f"PLAINTEXT://{address}" + (f",CONTROLLER://{controller}" if node == 1 else ""),
                 "log.dirs": f"{self.directory}/node-{node}",
+                # Deleted topics are gone before the next round.
+                "log.segment.delete.delay.ms": 100,
+                "log.initial.task.delay.ms": 100,
                 **self.more_settings,
             }
-            if self.load.mode == "transactions" and self.load.replicas == 1:
+            if self.load.replicas == 1:
                 # With the defaults, transactions need three brokers.
                 settings |= {"transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1}
             settings |= {} if self.load.defaults else {
@@ -215,8 +253,6 @@ class Kafka(KafkaProtocol):
                 "socket.receive.buffer.bytes": -1,
                 "replica.socket.receive.buffer.bytes": -1,
                 "socket.listen.backlog.size": 1024,
-                "log.segment.delete.delay.ms": 100,
-                "log.initial.task.delay.ms": 100,
             }
             path = f"{self.directory}/node-{node}.properties"
             with open(path, "w", encoding="utf-8") as file:
@@ -225,17 +261,8 @@ class Kafka(KafkaProtocol):
             self.spawn(*java, "kafka.Kafka", path)
         self.address = ",".join(addresses)
 
-    def warm_up(self, seconds):
-        # The JVM compiles its hot paths during the first seconds.
-        if self.load.mode == "transactions" and not self.load.commit_ms:
-            self.measure(COMMIT_WARM_UP_SECONDS)
-        elif self.load.defaults:
-            self.measure(JAVA_WARM_UP_SECONDS)
-        for _ in range(2 if self.load.defaults else 8):
-            self.measure(max(seconds, 1))
-
     def configs(self):
-        return ["-c", "flush.messages=1"] if self.load.sync else []
+        return ["-c", "flush.messages=1"] if self.syncs() else []
 
 
 class SingleNode:
@@ -293,6 +320,7 @@ class Nats(System):
     """
     # The client takes a number of records. The rate of the last round converts the time to it.
     last_rate, is_filled = 2000, False
+    is_peer = True
 
     @staticmethod
     def install():
@@ -320,9 +348,13 @@ class Nats(System):
         eventually(lambda: self.publish(self.load.connections, "--create", "--replicas", len(routes), "--maxbytes", "8GB"))
         self.purge()
 
-    def warm_up(self, seconds):
-        for _ in range(2):
-            self.measure(seconds)
+    def switch(self, load: Load) -> None:
+        self.purge()
+        self.last_rate, self.is_filled = Nats.last_rate, False
+        super().switch(load)
+
+    def round(self, seconds: float) -> rounds.Figures:
+        return rounds.fill(self.measure, seconds)
 
     def client(self, *arguments):
         return run(f"{PEERS}/nats", "--no-context", "--timeout", "20s", "-s", self.address, *arguments)
@@ -390,6 +422,11 @@ class Limit(System):
     @staticmethod
     def supports(load):
         return load.mode != "tail" and not load.defaults and (load.replicas == 1 or load.is_large and load.sync)
+
+    def switch(self, load: Load) -> None:
+        self.kill()
+        self.load = load
+        self.start()
 
     def program(self, name, *arguments):
         return self.ready(self.spawn(f"{os.path.dirname(BINARY)}/limit-{name}", *arguments, stdout=subprocess.PIPE))
