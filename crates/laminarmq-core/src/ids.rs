@@ -20,6 +20,19 @@ pub const REPLICAS_TO_REPLACE: usize = 2;
 #[serde(try_from = "i32")]
 pub struct NodeId(i32);
 
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a node id, which is a number from 1 to {max}", max = i32::MAX)]
+pub struct InvalidNodeId(String);
+
+impl std::str::FromStr for NodeId {
+    type Err = InvalidNodeId;
+
+    fn from_str(text: &str) -> Result<Self, InvalidNodeId> {
+        let number = text.parse().ok().and_then(Self::new);
+        number.ok_or_else(|| InvalidNodeId(text.to_owned()))
+    }
+}
+
 impl TryFrom<i32> for NodeId {
     type Error = &'static str;
 

@@ -5,13 +5,9 @@
 //! (usage error) or, of a broker, 74 (failed sync); an error message on stderr says what to do next; a reader that closes the pipe
 //! early ends the program silently with exit code 0.
 
-mod bench;
-mod cli;
+mod commands;
 mod config;
-mod encoding;
-mod failure;
 mod host_names;
-mod output;
 mod serve;
 mod small_blocks;
 
@@ -19,5 +15,5 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     host_names::resolve_without_modules();
-    cli::run(std::env::args_os())
+    commands::run(std::env::args_os())
 }

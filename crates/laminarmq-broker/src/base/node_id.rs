@@ -11,8 +11,8 @@ pub struct NodeId(pub(crate) ids::NodeId);
 
 /// An invalid node id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a node id, which is a number from 1 to {max}", max = i32::MAX)]
-pub struct NodeIdError(String);
+#[error(transparent)]
+pub struct NodeIdError(ids::InvalidNodeId);
 
 impl NodeId {
     /// The default id, used by a single node.
@@ -59,8 +59,7 @@ impl FromStr for NodeId {
     type Err = NodeIdError;
 
     fn from_str(text: &str) -> Result<Self, NodeIdError> {
-        let number = text.parse().ok().and_then(Self::new);
-        number.ok_or_else(|| NodeIdError(text.to_owned()))
+        text.parse().map(Self).map_err(NodeIdError)
     }
 }
 

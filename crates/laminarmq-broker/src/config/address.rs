@@ -1,57 +1,7 @@
 //! Addresses of nodes.
 
 use crate::base::node_id::NodeId;
-use laminarmq_core::metadata::ClientAddress;
-use std::fmt;
-use std::str::FromStr;
-
-/// A host name or address with a port, written `host:port` (`[::1]:9092` for IPv6).
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct HostPort {
-    /// Host name or address, without brackets.
-    pub host: String,
-    /// TCP port.
-    pub port: u16,
-}
-
-impl FromStr for HostPort {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is not HOST:PORT");
-        let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
-        let port = port.parse().map_err(|_| wrong())?;
-        let host = match host.strip_prefix('[') {
-            Some(inner) => inner.strip_suffix(']').ok_or_else(wrong)?,
-            None if host.contains(':') => return Err(wrong()),
-            None => host,
-        };
-        if host.is_empty() {
-            return Err(wrong());
-        }
-        Ok(Self {
-            host: host.to_owned(),
-            port,
-        })
-    }
-}
-
-impl fmt::Display for HostPort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
-    }
-}
-
-impl HostPort {
-    pub(crate) fn registered(address: &ClientAddress) -> Self {
-        let ClientAddress { host, port } = address.clone();
-        Self { host, port }
-    }
-}
+pub use laminarmq_control::HostPort;
 
 /// A node of the cluster, as configured.
 #[derive(Debug, Clone, PartialEq, Eq)]

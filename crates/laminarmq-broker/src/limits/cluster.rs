@@ -115,10 +115,10 @@ pub const NODE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(1800);
 pub const MOVE_REPORTS_LEN: usize = 4096;
 
 /// Maximum size of a request about the membership of the cluster, in bytes.
-pub const CONTROL_REQUEST_BYTES_MAX: u32 = 4096;
+pub const CONTROL_REQUEST_BYTES_MAX: u32 = laminarmq_control::limits::CONTROL_REQUEST_BYTES_MAX;
 
 /// Maximum size of its response, in bytes: a plan that moves every partition.
 pub const CONTROL_RESPONSE_BYTES_MAX: u32 = 32 << 20;
 
 /// Timeout of such a request.
-pub const CONTROL_WAIT_MAX: Duration = Duration::from_secs(30);
+pub const CONTROL_WAIT_MAX: Duration = laminarmq_control::limits::CONTROL_WAIT_MAX;

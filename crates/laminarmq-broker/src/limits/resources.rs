@@ -7,10 +7,10 @@ use std::time::Duration;
 pub const MEMORY_DEFAULT: u64 = 16 << 30;
 
 /// Minimum of [`Limits::memory`](super::Limits::memory).
-pub const MEMORY_MIN: u64 = 128 << 20;
+pub const MEMORY_MIN: u64 = laminarmq_control::limits::MEMORY_MIN;
 
 /// Maximum of [`Limits::memory`](super::Limits::memory).
-pub const MEMORY_MAX: u64 = 16 << 40;
+pub const MEMORY_MAX: u64 = laminarmq_control::limits::MEMORY_MAX;
 
 /// Memory that does not depend on the load: the program, its threads, the first partitions.
 pub const MEMORY_FIXED_BYTES: u64 = 40 << 20;

@@ -30,7 +30,10 @@ pub(crate) fn brokers(context: RequestContext<'_>) -> Vec<Broker> {
     };
     let others = image.nodes().iter().map(|(node, registered)| {
         let id = node.cast_signed();
-        let address = of_listener(id).unwrap_or_else(|| HostPort::registered(registered));
+        let address = of_listener(id).unwrap_or_else(|| HostPort {
+            host: registered.host.clone(),
+            port: registered.port,
+        });
         let rack = image.registry().rack_of(id).map(str::to_owned);
         Broker { id, address, rack }
     });

@@ -1,8 +1,7 @@
 //! The settings of a cluster, and the cluster configuration of the broker.
 
 use laminarmq_broker::{ClusterConfig, HostPort, JoinConfig, Member, NodeId};
-
-use super::{address, typed};
+use laminarmq_cli::values::{address, typed};
 
 /// Default replication factor, if there are enough nodes.
 const REPLICATION: usize = 3;

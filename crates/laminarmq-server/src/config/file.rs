@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use laminarmq_cli::values::suggest;
+use laminarmq_text::encoding;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::shown;
 use toml::{Spanned, Table, Value};
 
 use super::setting::Setting;
 use super::settings::SETTINGS;
-use super::suggest;
-use crate::encoding;
-use crate::failure::Failure;
-use crate::output::shown;
 
 /// The settings file in the working directory that is read by default.
 pub(crate) const DEFAULT_FILE: &str = "laminarmq.toml";

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use clap::builder::ValueParser;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
+use laminarmq_cli::values::typed;
 
 use super::setting::{Kind, Setting};
 use super::settings::{SETTINGS, ServeSettings};
-use super::typed;
 
 const CONFIG: &str = "config";
 const CONFIG_ENVIRONMENT: &str = "LAMINARMQ_CONFIG";

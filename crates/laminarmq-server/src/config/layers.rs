@@ -4,13 +4,14 @@ use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 
 use laminarmq_broker::BrokerConfig;
+use laminarmq_cli::values::{suggest, typed};
+use laminarmq_text::failure::Failure;
 
 use super::file::SettingsFile;
 use super::flags::ServeFlags;
+use super::home;
 use super::setting::{Kind, Setting};
 use super::settings::{SETTINGS, ServeSettings};
-use super::{home, suggest, typed};
-use crate::failure::Failure;
 
 /// The source of a value.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,8 +1,7 @@
 //! The listeners for Kafka clients: `listen` and `advertise`, for one listener or for several with names.
 
 use laminarmq_broker::{BrokerConfig, HostPort, ListenerConfig, SecurityProtocol};
-
-use super::{address, typed};
+use laminarmq_cli::values::{address, typed};
 
 /// The name of Kafka's default listener. A single listener needs no name, so this one counts as none.
 const DEFAULT_NAME: &str = "plaintext";

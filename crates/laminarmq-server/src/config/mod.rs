@@ -4,7 +4,6 @@
 //! variables, the keys of the file, the types and bounds, the output of `config show`, and the
 //! documentation. A value is validated where it is read, and an error names its source. An unknown key is an error.
 
-pub(crate) mod address;
 mod cluster;
 pub(crate) mod file;
 pub(crate) mod flags;
@@ -12,19 +11,14 @@ mod home;
 pub(crate) mod layers;
 mod listeners;
 pub(crate) mod log_filter;
-mod memory;
 mod origins;
-pub(crate) mod quantity;
 pub(crate) mod reference;
 mod secret_path;
 mod security;
 pub(crate) mod setting;
 pub(crate) mod settings;
-pub(crate) mod suggest;
-pub(crate) mod typed;
 
 pub(crate) use flags::ServeFlags;
 pub(crate) use layers::Resolved;
 pub(crate) use log_filter::LogFilter;
-pub(crate) use memory::default_memory;
 pub(crate) use settings::{LogFormat, ServeSettings};

@@ -95,7 +95,8 @@ mod tests {
 
     use super::*;
     use crate::config::file::SettingsFile;
-    use crate::config::{Resolved, ServeFlags, ServeSettings, quantity};
+    use crate::config::{Resolved, ServeFlags, ServeSettings};
+    use laminarmq_cli::values::quantity;
 
     const UPDATE: &str = "UPDATE_DOCS";
     const TABLE_HEAD: &str = "| setting | value | default | meaning |\n|---|---|---|---|\n";

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use laminarmq_broker::{BrokerConfig, Certificates, OAuthConfig, SecurityProtocol};
+use laminarmq_cli::values::typed;
 
-use super::{listeners, typed};
+use super::listeners;
 
 const LIFETIME_DEFAULT: Duration = Duration::from_secs(90 * 24 * 3600);
 /// The type of a principal, as Kafka writes it before a name.

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use laminarmq_broker::{HostPort, Member};
+use laminarmq_cli::values::{address, quantity, typed};
 use serde_json::{Value, json};
 
 use super::listeners::Named;
 use super::log_filter::LogFilter;
 use super::security::{self, Protocols};
 use super::settings::ServeSettings;
-use super::{address, cluster, listeners, origins, quantity, secret_path, typed};
+use super::{cluster, listeners, origins, secret_path};
 
 /// One setting. Its name is used for the flag (`--name`), the environment variable (`LAMINARMQ_NAME`)
 /// and the key in the file.

@@ -4,13 +4,14 @@
 
 use laminarmq_broker::limits::{self, Limits};
 use laminarmq_broker::{AclMode, BrokerConfig, BuildInfo, FlushMode, HostPort};
+use laminarmq_cli::memory;
+use laminarmq_cli::values::quantity;
 
 use super::cluster::{self, ClusterSettings};
 use super::listeners::{self, ListenerSettings};
 use super::log_filter::LogFilter;
 use super::security::{self, SecuritySettings};
 use super::setting::{Kind, NONE, OFF, Setting};
-use super::{memory, quantity};
 
 /// The configuration of `serve`, merged from all sources.
 #[derive(Debug, Clone)]

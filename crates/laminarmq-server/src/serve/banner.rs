@@ -6,12 +6,12 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::net::{IpAddr, SocketAddr};
 
 use laminarmq_broker::{BrokerConfig, FlushMode, ListenerConfig, Running};
+use laminarmq_cli::values::address::KAFKA_PORT;
+use laminarmq_text::output;
 use serde_json::json;
 
-use crate::cli;
-use crate::config::address::KAFKA_PORT;
+use crate::commands;
 use crate::config::{LogFormat, ServeSettings};
-use crate::output;
 use secured::Secured;
 
 /// The contents of the banner.
@@ -48,7 +48,7 @@ pub(super) fn print(settings: &ServeSettings, broker: &Running) {
         node: broker.node_id(),
         flush: settings.broker.default_flush,
         program: std::env::args().next().unwrap_or_default(),
-        is_default_selected: cli::uses_default_address(),
+        is_default_selected: laminarmq_cli::uses_default_address(),
         security: Secured::of(&settings.broker),
     };
     let styled = output::styled(io::stdout().is_terminal());
@@ -107,7 +107,7 @@ impl Facts<'_> {
             node,
             ..
         } = self;
-        let title = bold(&format!("laminarmq {}", cli::long_version()));
+        let title = bold(&format!("laminarmq {}", commands::long_version()));
         let (produce, consume) = (bold(&self.produce()), bold(&self.consume()));
         format!(
             "{title}\n\

@@ -4,10 +4,10 @@ use std::error::Error;
 use std::io::{self, ErrorKind};
 
 use laminarmq_broker::{BrokerConfig, BrokerFailure, ConfigError, StartError};
+use laminarmq_text::failure::Failure;
 use rustix::io::Errno;
 
 use super::threads;
-use crate::failure::Failure;
 
 /// Converts a start error to a failure with a hint.
 pub(super) fn explain(error: &StartError, config: &BrokerConfig) -> Failure {

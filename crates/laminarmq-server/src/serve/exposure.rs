@@ -3,11 +3,11 @@
 use std::net::{IpAddr, SocketAddr};
 
 use laminarmq_broker::{AclMode, BrokerConfig, HostPort, Running, SecurityProtocol};
+use laminarmq_text::output;
 use tracing::warn;
 
 use super::local_login::by_listener;
 use crate::config::{LogFormat, ServeSettings};
-use crate::output;
 
 pub(super) fn warn(settings: &ServeSettings, broker: &Running) {
     let config = &settings.broker;

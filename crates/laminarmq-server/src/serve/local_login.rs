@@ -1,193 +1,40 @@
-//! Lets commands find the login of a secured broker on this machine.
-//!
-//! - A broker describes itself in a pointer file: in the state directory of its user, and in its data directory for users
-//!   without a home.
-//! - It locks the files while it runs. A file without a lock is stale, and never leads a command to another program's port.
+//! The broker's side of [`local_login`]: its addresses and its directories.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, Read as _, Write as _};
-use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs as _, UdpSocket};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use laminarmq_broker::{BrokerConfig, Running, SecurityProtocol};
-use laminarmq_client::BrokerAddress;
-use serde::{Deserialize, Serialize};
+use laminarmq_cli::local_login::{self, Pointer, Published, SecurityDir};
 
-use crate::config::address::KAFKA_PORT;
 use crate::config::{Resolved, ServeFlags};
 
-const IN_DATA_DIR: &str = "running.json";
-const PREFIX: &str = "broker-";
-const SUFFIX: &str = ".json";
-const POINTER_BYTES_MAX: u64 = 64 << 10;
-const LOOPBACK_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The settings of the Debian package's service.
 const PACKAGE_SETTINGS: &str = "/etc/laminarmq/laminarmq.toml";
 
-#[derive(Debug, Serialize, Deserialize)]
-struct Pointer {
-    /// Of the listeners that are not plaintext.
-    listening: Vec<SocketAddr>,
-    advertised: Vec<String>,
-    properties: PathBuf,
+pub(super) fn publish(config: &BrokerConfig, broker: &Running) -> Option<Published> {
+    let pointer = pointer_to(config, broker)?;
+    Some(local_login::publish(
+        &pointer,
+        &config.data_dir,
+        &config.security_dir(),
+    ))
 }
 
-/// The pointers of a running broker. Dropping it removes them.
-#[derive(Debug, Default)]
-pub(super) struct Published(Vec<(PathBuf, File)>);
-
-impl Drop for Published {
-    fn drop(&mut self) {
-        for (path, _lock) in &self.0 {
-            let _ = fs::remove_file(path);
+/// `None`: the broker is not secured.
+fn pointer_to(config: &BrokerConfig, broker: &Running) -> Option<Pointer> {
+    let (mut listening, mut advertised) = (Vec::new(), Vec::new());
+    for (listener, addresses) in config.listeners().iter().zip(by_listener(broker)) {
+        if config.security.protocol_of(&listener.name) != SecurityProtocol::Plaintext {
+            listening.extend(addresses);
+            advertised.extend(listener.advertise.as_ref().map(ToString::to_string));
         }
     }
-}
-
-/// A broker works without the pointers, so errors are only logged.
-pub(super) fn publish(config: &BrokerConfig, broker: &Running) -> Published {
-    let mut published = Published::default();
-    let Some(pointer) = Pointer::of(config, broker) else {
-        return published;
-    };
-    pointers_of_user()
-        .filter(|path| is_stale(path))
-        .for_each(|path| drop(fs::remove_file(path)));
-    // Containers may share a home and an address.
-    let name = format!(
-        "{PREFIX}{}-{}{SUFFIX}",
-        pointer.listening[0].port(),
-        laminarmq_security::Secret::generate().expose()
-    );
-    // The home of a service is its data directory, which must be empty once its visible files are deleted.
-    let data_dir =
-        std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
-    let of_user = state_dir()
-        .filter(|it| !it.starts_with(data_dir))
-        .map(|it| it.join(name));
-    for path in of_user
-        .into_iter()
-        .chain([config.security_dir().join(IN_DATA_DIR)])
-    {
-        match pointer.write(&path) {
-            Ok(lock) => published.0.push((path, lock)),
-            Err(error) => {
-                tracing::debug!(%error, path = %path.display(), "cannot publish the login of local commands");
-            }
-        }
-    }
-    published
-}
-
-/// Returns the `operator.properties` of the broker that runs on this machine at `address`. Blocks.
-pub(crate) fn find(address: &BrokerAddress) -> Option<PathBuf> {
-    let among = |pointers: Vec<Pointer>| {
-        choose(&pointers, address, KAFKA_PORT).map(|it| it.properties.clone())
-    };
-    let of_user = pointers_of_user().filter_map(|path| Pointer::read(&path, false));
-    among(of_user.collect()).or_else(|| among(pointers_of_settings()))
-}
-
-fn choose<'a>(
-    pointers: &'a [Pointer],
-    address: &BrokerAddress,
-    default_port: u16,
-) -> Option<&'a Pointer> {
-    let BrokerAddress { host, port } = address;
-    let has_port = |it: &&Pointer| it.listening.iter().any(|own| own.port() == *port);
-    let on_port: Vec<_> = pointers.iter().filter(has_port).collect();
-    // Other commands need no name resolution here.
-    let resolved = (!on_port.is_empty()).then(|| (host.as_str(), *port).to_socket_addrs());
-    let resolved: Vec<_> = resolved.into_iter().flatten().flatten().collect();
-    let text = address.to_string();
-    let is_advertised = |it: &&Pointer| {
-        it.advertised
-            .iter()
-            .any(|own| own.eq_ignore_ascii_case(&text))
-    };
-    let found = on_port
-        .iter()
-        .copied()
-        .find(|it| resolved.iter().any(|at| it.listens_at(*at)));
-    let found = found.or_else(|| pointers.iter().find(is_advertised));
-    // A node of a cluster listens only on the address that it has for the other nodes.
-    let is_default = *port == default_port && ["127.0.0.1", "localhost"].contains(&host.as_str());
-    found.or_else(|| {
-        let elsewhere = on_port.first().copied().filter(|_| is_default)?;
-        resolved.iter().all(is_closed).then_some(elsewhere)
+    let properties = std::path::absolute(config.operator_file()).ok()?;
+    (!listening.is_empty()).then_some(Pointer {
+        listening,
+        advertised,
+        properties,
     })
-}
-
-/// A command for another broker, or for a tunnel, must not reach this one instead.
-fn is_closed(address: &SocketAddr) -> bool {
-    let connected = TcpStream::connect_timeout(address, LOOPBACK_WAIT_MAX);
-    connected.is_err_and(|error| error.kind() != io::ErrorKind::TimedOut)
-}
-
-impl Pointer {
-    /// `None`: the broker is not secured.
-    fn of(config: &BrokerConfig, broker: &Running) -> Option<Self> {
-        let (mut listening, mut advertised) = (Vec::new(), Vec::new());
-        for (listener, addresses) in config.listeners().iter().zip(by_listener(broker)) {
-            if config.security.protocol_of(&listener.name) != SecurityProtocol::Plaintext {
-                listening.extend(addresses);
-                advertised.extend(listener.advertise.as_ref().map(ToString::to_string));
-            }
-        }
-        let properties = std::path::absolute(config.operator_file()).ok()?;
-        (!listening.is_empty()).then_some(Self {
-            listening,
-            advertised,
-            properties,
-        })
-    }
-
-    fn listens_at(&self, address: SocketAddr) -> bool {
-        let is_local = |ip: IpAddr| ip.is_loopback() || UdpSocket::bind((ip, 0)).is_ok();
-        let ip = address.ip().to_canonical();
-        let mut on_port = self
-            .listening
-            .iter()
-            .filter(|it| it.port() == address.port());
-        on_port.any(|own| own.ip() == ip || (own.ip().is_unspecified() && is_local(ip)))
-    }
-
-    /// Returns the lock. The file has it before it gets its name.
-    fn write(&self, path: &Path) -> io::Result<File> {
-        let directory = path.parent().expect("a file in a directory");
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(directory)?;
-        let temporary = path.with_extension("tmp");
-        let _ = fs::remove_file(&temporary);
-        let mut file = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&temporary)?;
-        file.try_lock()?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        fs::rename(&temporary, path)?;
-        Ok(file)
-    }
-
-    /// `None` also if it is stale. Another user's file could direct commands anywhere, so it counts only if a setting names it.
-    fn read(path: &Path, is_named: bool) -> Option<Self> {
-        let metadata = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
-        let is_own = metadata.uid() == rustix::process::geteuid().as_raw();
-        let file = File::open(path).ok().filter(|_| is_own || is_named)?;
-        if !matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
-            return None;
-        }
-        let mut content = Vec::new();
-        file.take(POINTER_BYTES_MAX)
-            .read_to_end(&mut content)
-            .ok()?;
-        serde_json::from_slice(&content).ok()
-    }
 }
 
 /// The addresses of each listener, in the order of the configuration. Each listener has its own port.
@@ -195,84 +42,23 @@ pub(super) fn by_listener(broker: &Running) -> impl Iterator<Item = &[SocketAddr
     broker.kafka_addrs().chunk_by(|a, b| a.port() == b.port())
 }
 
-fn is_stale(path: &Path) -> bool {
-    File::open(path).is_ok_and(|file| file.try_lock_shared().is_ok())
-}
-
-/// Empty and relative variables are ignored, as the XDG Base Directory Specification requires.
-fn state_dir() -> Option<PathBuf> {
-    let directory = |name| {
-        std::env::var_os(name)
-            .map(PathBuf::from)
-            .filter(|it| it.is_absolute())
-    };
-    let home = || directory("HOME").filter(|it| it.is_dir());
-    let base = directory("XDG_STATE_HOME").or_else(|| Some(home()?.join(".local/state")))?;
-    Some(base.join("laminarmq"))
-}
-
-fn pointers_of_user() -> impl Iterator<Item = PathBuf> {
-    let entries = state_dir().and_then(|it| fs::read_dir(it).ok());
-    let is_pointer = |name: &str| name.starts_with(PREFIX) && name.ends_with(SUFFIX);
-    (entries.into_iter().flatten().flatten())
-        .filter(move |entry| entry.file_name().to_str().is_some_and(is_pointer))
-        .map(|entry| entry.path())
-}
-
 /// Those in the data directories that `serve` would use here, and as the service of the package.
-fn pointers_of_settings() -> Vec<Pointer> {
+pub(crate) fn security_dirs() -> Vec<SecurityDir> {
     let of_package = Some(PathBuf::from(PACKAGE_SETTINGS)).filter(|it| it.exists());
     let flags = [ServeFlags::of_environment()]
         .into_iter()
         .chain(of_package.map(ServeFlags::with_file));
-    let pointer = |flags: ServeFlags| {
+    let security_dir = |flags: ServeFlags| {
         let (data_dir, is_named) = Resolved::data_dir(&flags)?;
         let config = BrokerConfig {
             data_dir,
             ..BrokerConfig::default()
         };
-        let pointer = Pointer::read(&config.security_dir().join(IN_DATA_DIR), is_named)?;
-        // The broker may see the directory under another path.
-        Some(Pointer {
-            properties: config.operator_file(),
-            ..pointer
+        Some(SecurityDir {
+            path: config.security_dir(),
+            operator_file: config.operator_file(),
+            is_named,
         })
     };
-    flags.filter_map(pointer).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_finds_only_the_broker_that_is_there() {
-        let other_program = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = other_program.local_addr().unwrap().port();
-        let pointer = |ip: &str, port: u16| Pointer {
-            listening: vec![SocketAddr::new(ip.parse().unwrap(), port)],
-            advertised: vec![format!("Node.example:{}", port + 1)],
-            properties: PathBuf::from(ip),
-        };
-        let pointers = [
-            pointer("127.0.0.2", port),
-            pointer("127.0.0.3", port),
-            pointer("0.0.0.0", 7),
-        ];
-        let find = |host: &str, at: u16| {
-            let address = BrokerAddress {
-                host: host.to_owned(),
-                port: at,
-            };
-            choose(&pointers, &address, port).map(|it| it.properties.to_str().unwrap())
-        };
-        assert_eq!(find("127.0.0.3", port), Some("127.0.0.3"));
-        assert_eq!(find("127.0.0.4", port), None);
-        assert_eq!(find("127.0.0.1", 7), Some("0.0.0.0"));
-        assert_eq!(find("192.0.2.1", 7), None, "another machine");
-        assert_eq!(find("node.example", 8), Some("0.0.0.0"));
-        assert_eq!(find("127.0.0.1", port), None);
-        drop(other_program);
-        assert_eq!(find("127.0.0.1", port), Some("127.0.0.2"));
-    }
+    flags.filter_map(security_dir).collect()
 }

@@ -13,16 +13,16 @@ use std::panic;
 use std::sync::OnceLock;
 
 use laminarmq_broker::LogLevels;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output;
+use laminarmq_text::output::log_fields::LogFields;
+use laminarmq_text::output::log_lines::LogLines;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, reload};
 
 use crate::config::{LogFilter, LogFormat};
-use crate::failure::Failure;
-use crate::output;
-use crate::output::log_fields::LogFields;
-use crate::output::log_lines::LogLines;
 
 static FILTER: OnceLock<reload::Handle<Targets, Registry>> = OnceLock::new();
 

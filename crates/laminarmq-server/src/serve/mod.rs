@@ -16,11 +16,11 @@ mod signals;
 mod threads;
 
 use laminarmq_broker::{Broker, Running};
+use laminarmq_text::failure::Failure;
 use rustix::fs::Mode;
 use tracing::{info, warn};
 
 use crate::config::{Resolved, ServeFlags, ServeSettings};
-use crate::failure::Failure;
 pub(crate) use open_files::raise_limit as raise_open_files_limit;
 use signals::Signals;
 

@@ -5,9 +5,8 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use laminarmq_text::failure::Failure;
 use tokio::runtime::{Builder, Runtime};
-
-use crate::failure::Failure;
 
 /// The hint if the system cannot start a thread.
 pub(super) const HINT: &str = "the system allows no more threads: raise the limit (`ulimit -u`, TasksMax= of systemd, pids.max of \

@@ -1,7 +1,6 @@
 //! Asks the authorizer for permits, counts denials, and writes them and the allowed changes to the audit log.
 
 use super::audit::{self, Event, Outcome};
-use crate::cluster::control::ControlError;
 use crate::services::RequestContext;
 pub(crate) use laminarmq_core::access::{
     Cluster, Denied, Group, Permit, Topic, TransactionalId, op,
@@ -9,12 +8,6 @@ pub(crate) use laminarmq_core::access::{
 use laminarmq_core::access::{Enforcement, Op, Principal, Resource, Subject, Verdict};
 use laminarmq_core::metadata::{Image, Operation};
 use std::sync::Arc;
-
-impl From<Denied> for ControlError {
-    fn from(denied: Denied) -> Self {
-        Self::Denied(denied.to_string())
-    }
-}
 
 /// Whether the operation is administrative, so that the audit log has it also when it is allowed.
 const fn is_change(operation: Operation) -> bool {

@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use laminarmq_broker::{BrokerConfig, Certificates};
+use laminarmq_text::output::shown::{self, Keep};
 use serde_json::{Value, json};
-
-use crate::output::shown::{self, Keep};
 
 #[derive(Debug, Clone)]
 pub(super) struct Secured {

@@ -1,0 +1,54 @@
+//! `laminarmq acl list`.
+
+use clap::Args;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::{self, Out};
+
+use super::requests;
+use super::rule::{self, Acl};
+use super::selection::{Permissions, Reach, Selection};
+use crate::{BrokerArgs, JsonArgs};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq acl list
+  laminarmq acl list --principal shop     also the ACLs for all users
+  laminarmq acl list --topic orders       also those for its prefixes, and for all topics
+  laminarmq acl list --deny --json";
+
+#[derive(Debug, Args)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    permissions: Permissions,
+    /// Leave out ACLs that apply by a prefix, a wildcard or the operation `all`
+    #[arg(long)]
+    exact: bool,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(super) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
+    let client = args.brokers.connect().await?;
+    let mut acls = requests::list(&client).await?;
+    let has_none = acls.is_empty();
+    let reach = if args.exact {
+        Reach::Exact
+    } else {
+        Reach::Applying
+    };
+    args.selection.retain(&mut acls, reach);
+    acls.retain(|it| !args.permissions.is_given() || args.permissions.include(it));
+    let mut out = Out::stdout();
+    if args.json.json {
+        out.json(&acls.iter().map(Acl::json).collect())?;
+    } else if has_none && out.is_terminal() {
+        output::note("no ACLs yet: `laminarmq acl create --help` shows how to allow something");
+    } else {
+        out.table(&rule::table(&acls))?;
+    }
+    out.flush()
+}

@@ -1,0 +1,116 @@
+//! Reads and changes ACLs, with Kafka's requests.
+
+use laminarmq_client::{Client, ClientError};
+use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::messages::create_acls::AclCreation;
+use laminarmq_kafka::messages::delete_acls::DeleteAclsFilter;
+use laminarmq_kafka::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+
+use super::rule::{Acl, Pattern};
+
+/// In a filter, the code that selects all values.
+const ANY: i8 = 1;
+
+/// The limit of laminarmq and of Kafka.
+const ACLS_PER_REQUEST: usize = 10_000;
+
+/// Returns all ACLs, sorted.
+pub(crate) async fn list(client: &Client) -> Result<Vec<Acl>, ClientError> {
+    let request = DescribeAclsRequest {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: None,
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+    };
+    let response = client.ask(&request).await?;
+    check(
+        "cannot list the ACLs",
+        [(response.error_code, response.error_message)],
+    )?;
+    let mut acls = Vec::new();
+    for resource in response.resources {
+        let pattern = Pattern {
+            resource_type: resource.resource_type,
+            name: resource.resource_name,
+            pattern_type: resource.pattern_type,
+        };
+        acls.extend(resource.acls.into_iter().map(|it| Acl {
+            principal: it.principal,
+            pattern: pattern.clone(),
+            permission: it.permission_type,
+            operation: it.operation,
+            host: it.host,
+        }));
+    }
+    acls.sort();
+    Ok(acls)
+}
+
+pub(super) async fn create(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
+    let creation = |it: &Acl| AclCreation {
+        resource_type: it.pattern.resource_type,
+        resource_name: it.pattern.name.clone(),
+        resource_pattern_type: it.pattern.pattern_type,
+        principal: it.principal.clone(),
+        host: it.host.clone(),
+        operation: it.operation,
+        permission_type: it.permission,
+    };
+    for (at, part) in acls.chunks(ACLS_PER_REQUEST).enumerate() {
+        let creations = part.iter().map(creation).collect();
+        let results = client.ask(&CreateAclsRequest { creations }).await?.results;
+        let what = match at > 0 || results.iter().any(|it| it.error_code.is_none()) {
+            true => "only some of the ACLs were created",
+            false => "cannot create the ACLs",
+        };
+        check(
+            what,
+            results
+                .into_iter()
+                .map(|it| (it.error_code, it.error_message)),
+        )?;
+    }
+    Ok(())
+}
+
+/// Deletes exactly these ACLs, and no others that were created since they were listed. Denials go last.
+pub(super) async fn delete(client: &Client, acls: &[Acl]) -> Result<(), ClientError> {
+    let filter = |it: &&Acl| DeleteAclsFilter {
+        resource_type_filter: it.pattern.resource_type,
+        resource_name_filter: Some(it.pattern.name.clone()),
+        pattern_type_filter: it.pattern.pattern_type,
+        principal_filter: Some(it.principal.clone()),
+        host_filter: Some(it.host.clone()),
+        operation: it.operation,
+        permission_type: it.permission,
+    };
+    let mut acls = Vec::from_iter(acls);
+    acls.sort_by_key(|it| it.denies());
+    for part in acls.chunks(ACLS_PER_REQUEST) {
+        let filters = part.iter().map(filter).collect();
+        for result in client
+            .ask(&DeleteAclsRequest { filters })
+            .await?
+            .filter_results
+        {
+            let matching = result.matching_acls.into_iter();
+            let errors = matching.map(|it| (it.error_code, it.error_message));
+            let errors = errors.chain([(result.error_code, result.error_message)]);
+            check("cannot delete all of the ACLs", errors)?;
+        }
+    }
+    Ok(())
+}
+
+fn check(
+    what: &str,
+    results: impl IntoIterator<Item = (ErrorCode, Option<String>)>,
+) -> Result<(), ClientError> {
+    let failed = results.into_iter().find(|(code, _)| !code.is_none());
+    failed.map_or(Ok(()), |(code, message)| {
+        Err(ClientError::refused(what, code, message))
+    })
+}

@@ -1,0 +1,52 @@
+//! Sends laminarmq's own requests to nodes, with the TLS and the login of the command.
+
+use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions};
+use laminarmq_control::limits::CONTROL_WAIT_MAX;
+use laminarmq_control::messages::{ControlError, Request};
+use laminarmq_text::failure::Failure;
+use serde::de::DeserializeOwned;
+
+/// Sends a request to one node, once.
+pub(crate) async fn call<T: DeserializeOwned>(
+    client: &Client,
+    node: &BrokerAddress,
+    request: &Request,
+) -> Result<T, ControlError> {
+    call_with(client.options(), node, request).await
+}
+
+/// Sends a request to the node that the client is connected to, once.
+pub(crate) async fn ask<T: DeserializeOwned>(
+    client: &Client,
+    request: &Request,
+) -> Result<T, Failure> {
+    let connection = client.any().await?;
+    let response = call(client, connection.broker(), request).await;
+    response.map_err(Failure::failed)
+}
+
+/// As [`call`], without a client.
+pub(crate) async fn call_with<T: DeserializeOwned>(
+    options: &ClientOptions,
+    node: &BrokerAddress,
+    request: &Request,
+) -> Result<T, ControlError> {
+    let invalid = || {
+        ControlError::Unavailable(format!(
+            "{node}: no valid response; check that it is a port of laminarmq for clients or nodes, in this version"
+        ))
+    };
+    match laminarmq_client::exchange_frame(node, options, request.encode(), CONTROL_WAIT_MAX).await
+    {
+        Ok(response) => serde_json::from_slice(&response).map_err(|_| invalid())?,
+        Err(ClientError::Lost { .. }) => Err(invalid()),
+        Err(ClientError::Unreachable { reason, .. }) => {
+            Err(ControlError::Unavailable(format!("{node}: {reason}")))
+        }
+        Err(error) if error.retriable() => Err(ControlError::Unavailable(error.to_string())),
+        Err(error) => Err(ControlError::Denied(match error.hint() {
+            Some(hint) => format!("{error}: {hint}"),
+            None => error.to_string(),
+        })),
+    }
+}

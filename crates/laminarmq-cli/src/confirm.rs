@@ -1,0 +1,91 @@
+//! Asks before a command deletes or overwrites what it has listed.
+
+use std::io::{self, IsTerminal as _};
+
+use clap::Args;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
+use laminarmq_text::output::{self, Out};
+
+use super::JsonArgs;
+
+/// The flags of a command that lists its changes and asks.
+#[derive(Debug, Clone, Copy, Args)]
+pub(super) struct ConfirmArgs {
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(super) yes: bool,
+    /// Only show what would change
+    #[arg(long)]
+    pub(super) dry_run: bool,
+}
+
+/// Whether the listed changes are applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Decision {
+    Apply,
+    DryRun,
+    /// The answer was not yes, or there is no terminal to ask on.
+    Declined,
+}
+
+impl ConfirmArgs {
+    /// Prints `plan`, unless the output is JSON, and asks `question` unless a flag answers it.
+    pub(super) fn decide(
+        self,
+        plan: &Page,
+        question: &str,
+        json: JsonArgs,
+        out: &mut Out,
+    ) -> Result<Decision, Failure> {
+        if !json.json {
+            plan.print(out)?;
+        }
+        if self.dry_run {
+            return Ok(Decision::DryRun);
+        }
+        if self.yes {
+            return Ok(Decision::Apply);
+        }
+        // A closed pipe must not end the command with success before anything was changed.
+        let is_visible = out.flush().is_ok() && out.is_terminal() && !json.json;
+        if can_ask() && !is_visible {
+            plan.lines().iter().for_each(output::note);
+        }
+        Ok(match ask(question) {
+            true => Decision::Apply,
+            false => Decision::Declined,
+        })
+    }
+}
+
+impl Decision {
+    pub(super) fn applies(self) -> bool {
+        self == Self::Apply
+    }
+
+    /// Flushes the output, and fails if the changes were declined. `action` is like "delete the listed topics".
+    pub(super) fn finish(self, action: &str, out: &mut Out) -> Result<(), Failure> {
+        let flushed = out.flush();
+        if self != Self::Declined {
+            return flushed;
+        }
+        let hint = format_args!("to {action}, repeat the command with --yes");
+        Err(Failure::failed("nothing was changed").hint(hint))
+    }
+}
+
+/// Whether standard input is a terminal.
+pub(super) fn can_ask() -> bool {
+    io::stdin().is_terminal()
+}
+
+/// Asks on the terminal. Without one, the answer is no.
+pub(super) fn ask(question: &str) -> bool {
+    if !can_ask() {
+        return false;
+    }
+    output::note(format_args!("{question} Type yes to continue."));
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer).is_ok() && answer.trim().eq_ignore_ascii_case("yes")
+}

@@ -1,0 +1,239 @@
+//! `laminarmq cluster connections`: the clients that are connected to each node.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use laminarmq_client::{ClientOptions, Node};
+use laminarmq_control::messages::{ClientConnection, ConnectionPage, ControlError, Request};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::human::elapsed;
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{Out, human};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::brokers::control;
+use super::gaps::Gaps;
+use super::{BrokerArgs, JsonArgs};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq cluster connections
+  laminarmq cluster connections --json | jq -r '.[].client_id' | sort | uniq -c
+
+The list includes the connection of this command, but not those between nodes. Clients report their
+id and software themselves. IN and OUT are the bytes that the node has received and sent.";
+
+/// The reason why the connections of a node are missing.
+#[derive(Debug, thiserror::Error)]
+enum ListError {
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Denied(String),
+    #[error("no response within {} s", .0.as_secs())]
+    Timeout(Duration),
+    #[error("its version cannot list connections")]
+    TooOld,
+    #[error("its address leads to node {0}")]
+    OtherNode(i32),
+}
+
+impl From<ControlError> for ListError {
+    fn from(error: ControlError) -> Self {
+        match error {
+            ControlError::Unavailable(reason) => Self::Unavailable(reason),
+            ControlError::Denied(reason) => Self::Denied(reason),
+            // Only nodes that do not know the request reject it.
+            ControlError::Refused(_) => Self::TooOld,
+        }
+    }
+}
+
+pub(super) async fn run(brokers: &BrokerArgs, format: JsonArgs) -> Result<(), Failure> {
+    let client = brokers.connect().await?;
+    // Kafka has no levels, and would log the request as an error.
+    if client.feature_levels().await?.is_none() {
+        let what = "the broker cannot list connections: it is not laminarmq, or an early version";
+        return Err(Failure::failed(what)
+            .hint("`laminarmq group describe GROUP` lists the members of a group"));
+    }
+    let nodes = client.cluster().await?.nodes;
+    let (mut connections, mut gaps, mut needs_upgrade) = (Vec::new(), Gaps::default(), false);
+    for (node, listed) in list_all(nodes, client.options()).await {
+        match listed {
+            Ok(listed) => connections.extend(listed.into_iter().map(|it| (node, it))),
+            // All nodes have the same users and ACLs.
+            Err(ListError::Denied(reason)) => return Err(Failure::failed(reason)),
+            Err(error) => {
+                needs_upgrade |= matches!(error, ListError::TooOld);
+                gaps.node(node, &error);
+            }
+        }
+    }
+    let mut out = Out::stdout();
+    if format.json {
+        out.json(&connections.iter().map(connection_json).collect())?;
+    } else {
+        out.table(&table(&connections))?;
+    }
+    out.flush()?;
+    gaps.report("the list is incomplete")
+        .map_err(|failure| match needs_upgrade {
+            true => failure.hint("upgrade the nodes with an earlier version"),
+            false => failure,
+        })
+}
+
+/// Asks all nodes concurrently, each for at most the timeout of a query.
+async fn list_all(
+    nodes: Vec<Node>,
+    options: &ClientOptions,
+) -> BTreeMap<i32, Result<Vec<ClientConnection>, ListError>> {
+    let mut asking = JoinSet::new();
+    for node in nodes {
+        let (options, patience) = (options.clone(), options.query_timeout);
+        asking.spawn(async move {
+            let listed = timeout(patience, list(&options, &node)).await;
+            (node.id, listed.unwrap_or(Err(ListError::Timeout(patience))))
+        });
+    }
+    asking.join_all().await.into_iter().collect()
+}
+
+/// Returns the connections of a node, oldest first.
+async fn list(options: &ClientOptions, node: &Node) -> Result<Vec<ClientConnection>, ListError> {
+    let (mut connections, mut before) = (Vec::new(), None);
+    loop {
+        let request = Request::Connections { before };
+        let page: ConnectionPage = control::call_with(options, &node.address, &request).await?;
+        if page.node != node.id {
+            return Err(ListError::OtherNode(page.node));
+        }
+        connections.extend(page.connections);
+        before = page.next;
+        if before.is_none() {
+            connections.reverse();
+            return Ok(connections);
+        }
+    }
+}
+
+fn connection_json((node, it): &(i32, ClientConnection)) -> Value {
+    json!({
+        "node": node,
+        "peer": it.peer,
+        "local": it.local,
+        "listener": it.listener,
+        "protocol": it.protocol,
+        "principal": it.principal,
+        "client_id": it.client_id,
+        "software_name": it.software_name,
+        "software_version": it.software_version,
+        "age_seconds": it.age_seconds,
+        "idle_seconds": it.idle_seconds,
+        "requests": it.requests,
+        "bytes_in": it.bytes_in,
+        "bytes_out": it.bytes_out,
+    })
+}
+
+fn table(connections: &[(i32, ClientConnection)]) -> Table {
+    let columns = [
+        ("NODE", Align::Right),
+        ("PEER", Align::Left),
+        ("LISTENER", Align::Left),
+        ("CLIENT-ID", Align::Left),
+        ("SOFTWARE", Align::Left),
+        ("VERSION", Align::Left),
+        ("AGE", Align::Right),
+        ("IDLE", Align::Right),
+        ("REQUESTS", Align::Right),
+        ("IN", Align::Right),
+        ("OUT", Align::Right),
+        ("PRINCIPAL", Align::Left),
+    ];
+    let is_named = |it: &ClientConnection| {
+        it.principal
+            .as_ref()
+            .is_some_and(|it| it != "User:ANONYMOUS")
+    };
+    let has_principals = connections.iter().any(|(_, it)| is_named(it));
+    let count = columns.len() - usize::from(!has_principals);
+    let mut table = Table::new(&columns[..count]);
+    let text = |text: Option<&str>| text.filter(|it| !it.is_empty()).unwrap_or("-").to_owned();
+    for (node, it) in connections {
+        let cells = [
+            node.to_string(),
+            it.peer.to_string(),
+            it.listener.clone().unwrap_or_else(|| it.local.to_string()),
+            text(it.client_id.as_deref()),
+            text(it.software_name.as_deref()),
+            text(it.software_version.as_deref()),
+            elapsed(it.age_seconds),
+            elapsed(it.idle_seconds),
+            it.requests.to_string(),
+            human::bytes(it.bytes_in),
+            human::bytes(it.bytes_out),
+            text(it.principal.as_deref()),
+        ];
+        table.row(cells.into_iter().take(count));
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use laminarmq_client::BrokerAddress;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn times_have_their_two_largest_units() {
+        let texts = [0, 59, 200, 3600, 86_399, 190_800].map(elapsed);
+        assert_eq!(texts, ["0s", "59s", "3m20s", "1h0m", "23h59m", "2d5h"]);
+    }
+
+    /// Lists the connections of node 1, which sends this response. Returns the error.
+    async fn error_for(response: &str) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (host, port) = (
+            String::from("127.0.0.1"),
+            listener.local_addr().unwrap().port(),
+        );
+        let node = Node {
+            id: 1,
+            address: BrokerAddress { host, port },
+            rack: None,
+        };
+        let respond = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = vec![0; stream.read_u32().await.unwrap() as usize];
+            stream.read_exact(&mut request).await.unwrap();
+            stream
+                .write_u32(response.len().try_into().unwrap())
+                .await
+                .unwrap();
+            stream.write_all(response.as_bytes()).await.unwrap();
+        };
+        let options = ClientOptions::default();
+        tokio::join!(list(&options, &node), respond)
+            .0
+            .unwrap_err()
+            .to_string()
+    }
+
+    #[tokio::test]
+    async fn earlier_versions_and_wrong_addresses_are_named() {
+        let rejection = r#"{"Err":{"Refused":"the node does not understand the request"}}"#;
+        assert_eq!(
+            error_for(rejection).await,
+            "its version cannot list connections"
+        );
+        let page = r#"{"Ok":{"node":2,"connections":[],"next":null}}"#;
+        assert_eq!(error_for(page).await, "its address leads to node 2");
+    }
+}

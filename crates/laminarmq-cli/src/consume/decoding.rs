@@ -1,0 +1,107 @@
+//! `consume --decode`: replaces keys and values by their JSON, before they are searched and printed.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use laminarmq_client::{ClientError, Delivery};
+use laminarmq_kafka::batch::Record;
+use laminarmq_schema::{Part, Schema, SchemaId};
+use laminarmq_text::output;
+
+use crate::registry::{Registry, RegistryError};
+
+/// The cache is emptied at this number of ids.
+const SCHEMAS_MAX: usize = 1000;
+
+/// The default changes no record. Clones share their schemas.
+#[derive(Clone, Default)]
+pub(super) struct Decoding(Option<Rc<RefCell<Decoder>>>);
+
+impl std::fmt::Debug for Decoding {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Decoding")
+    }
+}
+
+struct Decoder {
+    registry: Registry,
+    /// Or why there is none.
+    schemas: HashMap<SchemaId, Result<Schema, String>>,
+    has_warned: bool,
+}
+
+impl Decoding {
+    pub(super) fn with(registry: Registry) -> Self {
+        Self(Some(Rc::new(RefCell::new(Decoder {
+            registry,
+            schemas: HashMap::new(),
+            has_warned: false,
+        }))))
+    }
+
+    /// It blocks while it fetches a schema.
+    pub(super) fn records<'a>(
+        &self,
+        delivery: &'a Delivery,
+    ) -> impl Iterator<Item = Result<Record, ClientError>> + use<'a> {
+        let decoder = self.0.clone();
+        delivery.records().map(move |record| match &decoder {
+            None => record,
+            Some(it) => it
+                .borrow_mut()
+                .decode(delivery.partition, record?)
+                .map_err(|error| ClientError::NoRecord(error.to_string())),
+        })
+    }
+}
+
+impl Decoder {
+    fn decode(&mut self, partition: i32, mut record: Record) -> Result<Record, RegistryError> {
+        for part in [Part::Key, Part::Value] {
+            let Some((id, pieces)) = SchemaId::of(&record, part) else {
+                continue;
+            };
+            match (
+                self.schema(id)?
+                    .as_ref()
+                    .map_err(String::clone)
+                    .and_then(|it| it.decode(pieces)),
+                part,
+            ) {
+                (Ok(json), Part::Key) => record.key = Some(json.into()),
+                (Ok(json), Part::Value) => record.value = Some(json.into()),
+                (Err(why), _) if !std::mem::replace(&mut self.has_warned, true) => {
+                    output::warn(format_args!(
+                        "cannot decode the {} at {partition}/{} with the schema {id}: {why}; such records are printed unchanged",
+                        part.name(),
+                        record.offset
+                    ));
+                }
+                (Err(_), _) => {}
+            }
+        }
+        Ok(record)
+    }
+
+    fn schema(&mut self, id: SchemaId) -> Result<&Result<Schema, String>, RegistryError> {
+        if !self.schemas.contains_key(&id) {
+            let parsed = match self.registry.get(&format!(
+                "schemas/{}/{id}",
+                if matches!(id, SchemaId::Number(_)) {
+                    "ids"
+                } else {
+                    "guids"
+                }
+            )) {
+                Err(error) if error.is_not_found() => Err(error.to_string()),
+                found => self.registry.parse(found?)?,
+            };
+            if self.schemas.len() == SCHEMAS_MAX {
+                self.schemas.clear();
+            }
+            self.schemas.insert(id, parsed);
+        }
+        Ok(&self.schemas[&id])
+    }
+}

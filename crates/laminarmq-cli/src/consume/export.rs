@@ -1,0 +1,310 @@
+//! `laminarmq topic export`: writes all records of a topic to a file.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_client::clock;
+use laminarmq_client::{Assignment, Consumer, Delivery, Missing};
+use laminarmq_kafka::batch::Compression;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::progress::{Progress, Unit};
+use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::print::format::{Fields, Printable};
+use laminarmq_text::print::json;
+use serde_json::json;
+
+use super::export_file::{Content, ExportFile};
+use super::stop::StopSignal;
+use crate::isolation::{IsolationArgs, warn_of_open_transactions};
+use crate::topic_config::TopicConfig;
+use crate::transfer::{Losses, codec_field};
+use crate::{BrokerArgs, JsonArgs};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic export orders orders.json
+  laminarmq topic export orders orders.json.gz
+  laminarmq topic import orders orders.json -b 10.0.0.5:9092
+
+Writes the committed records that exist at the start of the command, one JSON object per line, as
+`consume --json` does. A FILE that ends in .gz or .zst is compressed. `topic import` writes the
+records to a topic again.
+
+After Ctrl-C or any failure, run the same command again to continue: the records so far are in
+FILE.part. If FILE is complete, the records that are new since then are added to it. Exports to
+standard output cannot be continued.";
+
+/// Size at which the output buffer is written.
+const OUTPUT_BYTES: usize = 256 * 1024;
+
+#[derive(Debug, Args)]
+pub(crate) struct ExportArgs {
+    /// The topic
+    topic: String,
+    /// File for the records [default: standard output]
+    file: Option<PathBuf>,
+    /// The same as FILE
+    #[arg(short, long, value_name = "FILE", conflicts_with = "file")]
+    output: Option<PathBuf>,
+    #[command(flatten)]
+    isolation: IsolationArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+/// The destination of the records.
+enum Sink {
+    Stdout(Out),
+    File(ExportFile),
+}
+
+/// An export in progress.
+struct Export {
+    sink: Sink,
+    topic: String,
+    fields: Fields,
+    buffer: Vec<u8>,
+    /// Written with the first record.
+    config: Option<TopicConfig>,
+    /// The codec that a line named last.
+    codec: Compression,
+    losses: Losses,
+    records: u64,
+    /// The size of the whole output.
+    bytes: u64,
+}
+
+/// The result of an export to a file.
+struct Exported {
+    /// Number of records of this run.
+    records: u64,
+    file_records: u64,
+    file_bytes: u64,
+    losses: Losses,
+    open_transactions: Vec<i32>,
+}
+
+pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
+    let start = clock::now();
+    let mut stop = StopSignal::listen()?;
+    let client = args.isolation.connect(&args.brokers).await?;
+    let topic = client.topic(&args.topic, Missing::Refuse).await?;
+    let path = args.file.as_deref().or(args.output.as_deref());
+    let path = path.filter(|file| *file != Path::new("-"));
+    let mut config = TopicConfig::of(&client, &topic).await?;
+    let (sink, earlier) = match path {
+        Some(path) => {
+            let (file, content) = ExportFile::open(path, &topic.name, &config)?;
+            (Sink::File(file), content)
+        }
+        None => (Sink::Stdout(Out::stdout()), Content::default()),
+    };
+    let open_transactions = warn_of_open_transactions(&client, &topic).await?;
+    let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
+    config.start_offsets = bounds.values().map(|(start, _)| *start).collect();
+    let mut export = Export::new(sink, &topic.name, config, &earlier);
+    let assignments = export.assign(bounds, &earlier)?;
+    let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
+    let progress = Progress::new(
+        "exporting",
+        Unit::Records,
+        total.sum::<i64>().unsigned_abs(),
+    );
+    let consumer = Consumer::open(&client, &topic.name, &assignments);
+    let end = export.write_all(consumer, &mut stop, &progress).await;
+    // After an interruption too: all records that were read are kept.
+    let end = end.and(export.flush());
+    progress.finish();
+    if end.is_ok() && export.config.is_some() {
+        output::warn(format_args!(
+            "`{}` has no records, so the export lacks its partitions and configs: `laminarmq topic copy` keeps them",
+            topic.name
+        ));
+    }
+    let all = human::plural(earlier.records + export.records, "record");
+    let (Sink::File(file), Some(path)) = (export.sink, path) else {
+        let hint = "the output is incomplete; an export to a FILE can be continued";
+        end.map_err(|failure| failure.also(hint))?;
+        output::note(format_args!("exported {all} of `{}`", args.topic));
+        return Ok(());
+    };
+    let part = file.part().display().to_string();
+    end.and_then(|()| file.finish()).map_err(|failure| {
+        let again = "run the same command again to continue";
+        failure.also(format_args!("{part} has {all}; {again}"))
+    })?;
+    let exported = Exported {
+        records: export.records,
+        file_records: earlier.records + export.records,
+        file_bytes: export.bytes,
+        losses: export.losses,
+        open_transactions,
+    };
+    report(args, path, &exported, clock::now() - start)
+}
+
+fn report(
+    args: &ExportArgs,
+    path: &Path,
+    exported: &Exported,
+    elapsed: Duration,
+) -> Result<(), Failure> {
+    let name = path.display().to_string();
+    let mut out = Out::stdout();
+    if args.json.json {
+        let mut object = json!({
+            "topic": args.topic,
+            "file": name,
+            "records": exported.records,
+            "file_records": exported.file_records,
+            "file_bytes": exported.file_bytes,
+            "open_transactions": exported.open_transactions,
+        });
+        exported.losses.add_to(&mut object);
+        out.json(&object)?;
+    } else {
+        let new = human::plural(exported.records, "record");
+        let size = human::bytes(exported.file_bytes);
+        let seconds = human::duration(elapsed);
+        let all = match exported.file_records - exported.records {
+            0 => String::new(),
+            _ => format!(
+                ", which has {}",
+                human::plural(exported.file_records, "record")
+            ),
+        };
+        out.line(format_args!(
+            "exported {new} of `{}` to {name}{all} ({size}, {seconds})",
+            args.topic
+        ))?;
+    }
+    out.flush()
+}
+
+impl Export {
+    fn new(sink: Sink, topic: &str, config: TopicConfig, earlier: &Content) -> Self {
+        let is_new = earlier.records == 0;
+        let read_ms = (!is_new).then_some(earlier.modified_ms);
+        Self {
+            fields: match &sink {
+                Sink::Stdout(out) if out.is_terminal() => Fields::Escaped,
+                _ => Fields::Raw,
+            },
+            sink,
+            topic: topic.to_owned(),
+            buffer: Vec::with_capacity(2 * OUTPUT_BYTES),
+            losses: Losses::new(topic, "exported", config.cleanup(), read_ms),
+            config: is_new.then_some(config),
+            codec: Compression::None,
+            records: 0,
+            bytes: earlier.bytes,
+        }
+    }
+
+    /// The records within these `bounds` that the file does not have.
+    fn assign(
+        &mut self,
+        bounds: BTreeMap<i32, (i64, i64)>,
+        earlier: &Content,
+    ) -> Result<Vec<Assignment>, Failure> {
+        let mut assignments = Vec::new();
+        for (partition, (start, end)) in bounds {
+            let next = earlier.next.get(&partition).copied().unwrap_or(start);
+            if next > end {
+                let what = format_args!(
+                    "partition {partition} of `{}` has fewer records than the file",
+                    self.topic
+                );
+                return Err(Failure::failed(what).hint("export to another file"));
+            }
+            if next < start {
+                self.losses.gap(partition, next..start);
+            }
+            assignments.push(Assignment {
+                partition,
+                from: next.max(start),
+                to: Some(end),
+            });
+        }
+        Ok(assignments)
+    }
+
+    async fn write_all(
+        &mut self,
+        mut consumer: Consumer,
+        stop: &mut StopSignal,
+        progress: &Progress,
+    ) -> Result<(), Failure> {
+        let is_file = matches!(self.sink, Sink::File(_));
+        loop {
+            let stopped = async {
+                if is_file {
+                    stop.signal().await;
+                    return Ok(());
+                }
+                stop.wait().await
+            };
+            let delivery = tokio::select! {
+                stopped = stopped => return stopped.and(Err(Failure::failed("interrupted"))),
+                delivery = consumer.next() => delivery,
+            };
+            let Some(delivery) = delivery else {
+                return Ok(());
+            };
+            self.write(&delivery?)?;
+            progress.set(self.records);
+            progress.message(human::bytes(self.bytes));
+        }
+    }
+
+    fn write(&mut self, delivery: &Delivery) -> Result<(), Failure> {
+        self.losses.check(delivery);
+        for record in delivery.records_with_codec() {
+            let (record, codec) = record?;
+            self.losses.check_headers(&record);
+            let headers = record.headers.iter();
+            let headers = headers
+                .map(|header| (header.key_text().into_owned(), header.value.clone()))
+                .collect::<Vec<_>>();
+            let printable = Printable {
+                topic: &self.topic,
+                partition: delivery.partition,
+                offset: record.offset,
+                timestamp: record.timestamp,
+                key: record.key.as_deref(),
+                value: record.value.as_deref(),
+                headers: &headers,
+            };
+            json::render(&printable, self.fields, &mut self.buffer);
+            if let Some(config) = self.config.take() {
+                config.add_to_line(&mut self.buffer);
+            }
+            if ![Compression::None, self.codec].contains(&codec) {
+                self.codec = codec;
+                codec_field::add_to_line(codec, &mut self.buffer);
+            }
+            self.records += 1;
+            if self.buffer.len() >= OUTPUT_BYTES {
+                self.flush()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        let written = match &mut self.sink {
+            Sink::Stdout(out) => {
+                let written = out.bytes(&self.buffer).and_then(|()| out.flush());
+                written.map(|()| self.buffer.len())
+            }
+            Sink::File(file) => file.write(&self.buffer),
+        };
+        self.buffer.clear();
+        self.bytes += written? as u64;
+        Ok(())
+    }
+}

@@ -1,0 +1,279 @@
+//! `laminarmq consume`: reads records and prints them.
+
+mod decoding;
+pub(super) mod export;
+mod export_file;
+mod export_format;
+mod group;
+mod last_per_key;
+mod newest;
+mod offsets;
+mod render;
+mod stop;
+
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_client::clock;
+use laminarmq_client::{Assignment, Client, Consumer, Missing, Topic};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::{self, Out};
+use laminarmq_text::print::filter::{Filter, FilterArgs};
+use laminarmq_text::print::format::Format;
+
+use self::decoding::Decoding;
+use self::last_per_key::LastPerKey;
+use self::offsets::OffsetSpec;
+use self::render::Renderer;
+use self::stop::StopSignal;
+use super::gaps::Gaps;
+use super::isolation::{self, IsolationArgs};
+use super::registry::RegistryArgs;
+use super::{BrokerArgs, JsonArgs, names, offset_position, partitions};
+use crate::values::quantity;
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq consume greetings                         new records
+  laminarmq consume greetings -o start -e             all existing records, then stop
+  laminarmq consume orders -o -10 -n 10               the latest ten records of the topic
+  laminarmq consume orders -p 0 -o 1000:2000          offsets 1000 to 1999 of partition 0
+  laminarmq consume orders -o start -f '%p/%o %k %s\\n'
+  laminarmq consume orders -o start --json | jq .value
+  laminarmq consume orders -o @-15m                   records of the last 15 minutes
+  laminarmq consume orders -g billing                 continue at the offsets of the group `billing`,
+                                                      and share the partitions with its other members
+  laminarmq consume orders --key customer-7           search the whole topic for a key,
+  laminarmq consume orders --grep 'refund|return' -i  for text in values,
+  laminarmq consume orders --header source=web        or for a header
+  laminarmq consume prices --last-per-key --json      the present value of each key
+  laminarmq consume orders -o start --decode          Avro, Protobuf or JSON with a schema, as JSON
+
+A search reads from the start to the present end, unless -o is given; then -e stops it at the end.
+
+With -g, offsets are committed after their records were printed, and -o is only the start position
+in partitions without a committed offset.
+
+Format tokens:  %s value     %k key      %h headers    %T timestamp (ms)   %% percent
+                %S its size  %K its size %t topic      %p partition        %o offset
+Escapes: \\n \\r \\t \\0 \\\\ \\xNN. A null has size -1.
+
+The bytes of a record are written unchanged to pipes and files. On a terminal control characters are
+escaped, so that a record cannot move the cursor or change colours; --raw disables this.";
+
+#[derive(Debug, Args)]
+pub(super) struct ConsumeArgs {
+    /// The topic
+    #[arg(value_parser = names::topic)]
+    topic: String,
+    /// Start position: start, end, N (offset), +N (after the start), -N (before the end), @TIME;
+    /// FROM:TO stops before TO [default: end; start for a search]
+    #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true)]
+    offset: Option<OffsetSpec>,
+    /// Stop after this number of records
+    #[arg(
+        short,
+        long,
+        aliases = ["max-messages", "count", "limit"],
+        short_alias = 'c',
+        value_name = "COUNT"
+    )]
+    num: Option<u64>,
+    /// Read as a member of this consumer group: share the partitions with other members, and commit
+    /// offsets
+    #[arg(short, long, value_name = "GROUP", conflicts_with = "partition", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    group: Option<String>,
+    /// Read only these partitions; may be repeated or separated by commas
+    #[arg(short, long, alias = "partitions", value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
+    partition: Vec<i32>,
+    /// Output format of a record [default: the value and a newline]
+    #[arg(short, long, value_parser = Format::parse, conflicts_with = "json")]
+    format: Option<Format>,
+    /// Text for a key or value that is null [default: none]
+    #[arg(long, value_name = "TEXT", overrides_with = "null")]
+    null: Option<String>,
+    /// Do not escape control characters on a terminal
+    #[arg(long)]
+    raw: bool,
+    /// Stop at the end of the topic as of the start of the command
+    #[arg(short, long, alias = "exit")]
+    exit_at_end: bool,
+    /// Keep a search running for new records
+    #[arg(long, conflicts_with = "last_per_key")]
+    follow: bool,
+    /// Stop when no record has arrived for this time
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    timeout: Option<Duration>,
+    #[command(flatten)]
+    isolation: IsolationArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(super) json: JsonArgs,
+    #[command(flatten)]
+    filter: FilterArgs,
+    /// Only the last record of each key, unless it is a tombstone or another flag of the search hides it
+    #[arg(long, alias = "latest-per-key", help_heading = "Search")]
+    last_per_key: bool,
+    /// Print keys and values that have a registered schema as JSON; searches look at that
+    #[arg(long, help_heading = "Schema registry")]
+    decode: bool,
+    #[command(flatten)]
+    registry: RegistryArgs,
+    #[arg(skip)]
+    decoding: Decoding,
+}
+
+impl ConsumeArgs {
+    /// The first flag that hides records.
+    fn search_flag(&self) -> Option<&'static str> {
+        let last_per_key = self.last_per_key.then_some("--last-per-key");
+        self.filter.flag().or(last_per_key)
+    }
+
+    fn offset(&self) -> OffsetSpec {
+        self.offset.unwrap_or(match self.search_flag() {
+            Some(_) => OffsetSpec::START,
+            None => OffsetSpec::END,
+        })
+    }
+
+    fn stops_at_end(&self) -> bool {
+        let searches_all = self.search_flag().is_some() && self.offset.is_none() && !self.follow;
+        self.exit_at_end || self.last_per_key || searches_all
+    }
+}
+
+pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
+    if args.num == Some(0) {
+        return Ok(());
+    }
+    if args.decode {
+        args.decoding = Decoding::with(args.registry.connect(&args.brokers)?);
+    }
+    if let Some(group) = &args.group {
+        return group::run(&args, group).await;
+    }
+    let filter = args.filter.compile()?;
+    let client = args.isolation.connect(&args.brokers).await?;
+    let topic = client.topic(&args.topic, Missing::Refuse).await?;
+    let mut gaps = Gaps::default();
+    let assignments = assign(&client, &topic, &args, &mut gaps).await?;
+    let mut out = Out::stdout();
+    let mut renderer = Renderer::new(&args, out.is_terminal());
+    let mut stop = StopSignal::listen()?;
+    let newest = newest::Plan::of(&args, &assignments);
+    let has_records = assignments.iter().any(|(_, end)| *end > 0);
+    let assignments: Vec<Assignment> = assignments.into_iter().map(|(it, _)| it).collect();
+    if newest.is_none() && assignments.iter().any(|it| it.to.is_none()) {
+        announce_waiting(&args, &gaps, has_records, out.is_terminal());
+    }
+    let printing = async {
+        if let Some(newest) = newest {
+            let mut consumer = Consumer::open(&client, &topic.name, &newest.assignments);
+            let printed = newest.print(&mut consumer, &mut renderer, &mut out).await;
+            printed.map(|()| Ended::Input)
+        } else if args.last_per_key {
+            let range = LastPerKey {
+                client: &client,
+                topic: &topic.name,
+                assignments: &assignments,
+                decoding: &args.decoding,
+                is_present: args.offset().open_position().is_some(),
+            };
+            let printed = range.print(&filter, &mut renderer, &mut out).await;
+            printed.map(|()| Ended::Input)
+        } else {
+            let consumer = Consumer::open(&client, &topic.name, &assignments);
+            print(consumer, args.timeout, &filter, &mut renderer, &mut out).await
+        }
+    };
+    let ended = tokio::select! {
+        asked = stop.wait() => return asked,
+        ended = printing => ended?,
+    };
+    if ended == Ended::Count {
+        return Ok(());
+    }
+    if args.stops_at_end() && gaps.is_empty() {
+        isolation::warn_of_open_transactions(&client, &topic).await?;
+    }
+    if args.search_flag().is_some() && renderer.count == 0 {
+        output::note(format_args!("no record of `{}` matches", topic.name));
+    }
+    gaps.report("the output may be incomplete")
+}
+
+/// Without these notes, a script would wait for no apparent reason.
+fn announce_waiting(args: &ConsumeArgs, gaps: &Gaps, has_records: bool, is_terminal: bool) {
+    if !gaps.is_empty() {
+        output::warn(format_args!(
+            "reading without {}; restart when it is back",
+            gaps.names()
+        ));
+    }
+    if has_records && args.offset.is_none() && args.search_flag().is_none() {
+        output::note("waiting for new records; Ctrl-C ends; -o start reads the existing ones");
+    } else if is_terminal {
+        output::note("waiting for new records; Ctrl-C ends");
+    }
+}
+
+/// Determines the start and stop offset of each partition, and its end.
+async fn assign(
+    client: &Client,
+    topic: &Topic,
+    args: &ConsumeArgs,
+    gaps: &mut Gaps,
+) -> Result<Vec<(Assignment, i64)>, Failure> {
+    let chosen = partitions::choose(topic, &args.partition)?;
+    let positions = args.offset().positions();
+    let known = offset_position::look_up(client, &topic.name, &chosen, positions, gaps).await?;
+    let assignments = known.into_iter().map(|(partition, (bounds, found))| {
+        let span = args.offset().resolve(bounds, &found, args.stops_at_end());
+        if let Some(asked) = span.outside {
+            output::warn(format_args!(
+                "partition {partition} has {bounds}, not {asked}: reading from {}",
+                span.from
+            ));
+        }
+        let assignment = Assignment {
+            partition,
+            from: span.from,
+            to: span.to,
+        };
+        (assignment, bounds.end)
+    });
+    Ok(assignments.collect())
+}
+
+/// Why printing has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Ended {
+    /// There are no more records, or none has arrived in time.
+    Input,
+    /// The requested number of records was printed.
+    Count,
+}
+
+/// Prints the records that match, as they arrive.
+async fn print(
+    mut consumer: Consumer,
+    timeout: Option<Duration>,
+    filter: &Filter,
+    renderer: &mut Renderer<'_>,
+    out: &mut Out,
+) -> Result<Ended, Failure> {
+    loop {
+        let delivery = tokio::select! {
+            () = clock::pause(timeout.unwrap_or_default()), if timeout.is_some() => None,
+            delivery = consumer.next() => delivery,
+        };
+        let Some(delivery) = delivery else {
+            return Ok(Ended::Input);
+        };
+        if !renderer.print(&delivery?, |record| filter.matches(record), out)? {
+            return Ok(Ended::Count);
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Asks nodes about their disks.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use laminarmq_client::{Client, Node};
+use laminarmq_control::messages::{ControlError, DiskReport, Request};
+use tokio::task::JoinSet;
+
+use super::brokers::control;
+
+/// The response of each node. A node of an earlier version rejects the request.
+pub(super) type Reports = BTreeMap<i32, Result<DiskReport, ControlError>>;
+
+pub(super) async fn reports<'a>(
+    client: &Client,
+    nodes: impl IntoIterator<Item = &'a Node>,
+) -> Reports {
+    let mut asking = JoinSet::new();
+    for node in nodes {
+        let (client, id, address) = (client.clone(), node.id, node.address.clone());
+        asking.spawn(async move { (id, control::call(&client, &address, &Request::Disk).await) });
+    }
+    asking.join_all().await.into_iter().collect()
+}
+
+/// Names lost records by their first and last offsets.
+pub(super) fn lost_text(lost: &[Range<u64>]) -> String {
+    let text = |it: &Range<u64>| match it.end - 1 {
+        last if last == it.start => last.to_string(),
+        last => format!("{} to {last}", it.start),
+    };
+    let ranges: Vec<_> = lost.iter().filter(|it| !it.is_empty()).map(text).collect();
+    match &ranges[..] {
+        [] => String::from("no records, only internal entries"),
+        [one] if !one.contains(' ') => format!("offset {one}"),
+        _ => format!("offsets {}", ranges.join(", ")),
+    }
+}
+
+/// The form of lost records in JSON. Ends are exclusive, as all end offsets are.
+pub(super) fn lost_json(lost: &[Range<u64>]) -> serde_json::Value {
+    let range =
+        |it: &Range<u64>| serde_json::json!({ "start_offset": it.start, "end_offset": it.end });
+    lost.iter().map(range).collect()
+}

@@ -1,0 +1,105 @@
+//! Parts of a result that are missing because nodes are down. The command shows the rest and names
+//! the missing parts.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use laminarmq_client::ClientError;
+use laminarmq_text::failure::Failure;
+use serde_json::{Value, json};
+
+/// The missing parts of a result.
+#[derive(Debug, Default)]
+pub(super) struct Gaps {
+    /// Partitions by topic and reason.
+    partitions: BTreeMap<(String, String), Vec<i32>>,
+    /// Nodes that do not respond, with the reason.
+    nodes: BTreeMap<i32, String>,
+}
+
+impl Gaps {
+    pub(super) fn partitions(&mut self, topic: &str, missing: BTreeMap<i32, ClientError>) {
+        for (partition, error) in missing {
+            let reason = match error {
+                ClientError::NoLeader { .. } => String::from("no leader"),
+                error => error.to_string(),
+            };
+            let named = self.partitions.entry((topic.to_owned(), reason));
+            named.or_default().push(partition);
+        }
+    }
+
+    pub(super) fn node(&mut self, node: i32, reason: &impl Display) {
+        self.nodes.insert(node, reason.to_string());
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.partitions.is_empty() && self.nodes.is_empty()
+    }
+
+    /// `partitions 0 2 of `orders` (no leader); node 3 (cannot reach b:9092)`
+    pub(super) fn names(&self) -> String {
+        let partitions = self.partitions.iter().map(|((topic, reason), numbers)| {
+            let noun = match numbers.len() {
+                1 => "partition",
+                _ => "partitions",
+            };
+            let numbers: Vec<_> = numbers.iter().map(i32::to_string).collect();
+            format!("{noun} {} of `{topic}` ({reason})", numbers.join(" "))
+        });
+        let nodes = self.nodes.iter();
+        let nodes = nodes.map(|(node, reason)| format!("node {node} ({reason})"));
+        partitions.chain(nodes).collect::<Vec<_>>().join("; ")
+    }
+
+    fn json(&self) -> Value {
+        let partitions = self
+            .partitions
+            .iter()
+            .flat_map(|((topic, reason), numbers)| {
+                numbers.iter().map(move |partition| {
+                json!({ "topic": topic, "partition": partition, "reason": reason })
+            })
+            });
+        let nodes = self.nodes.iter();
+        let nodes = nodes.map(|(node, reason)| json!({ "node": node, "reason": reason }));
+        Value::Array(partitions.chain(nodes).collect())
+    }
+
+    /// Returns a failure if any part is missing. `what` describes the result, as in "the list is
+    /// incomplete".
+    pub(super) fn report(self, what: &str) -> Result<(), Failure> {
+        if self.is_empty() {
+            return Ok(());
+        }
+        let failure = Failure::failed(format_args!("{what}, without {}", self.names()));
+        let hint = "start the nodes that are down; `laminarmq cluster health` names them";
+        Err(failure.hint(hint).detail("missing", self.json()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_partitions_and_nodes_are_listed_as_text_and_json() {
+        let mut gaps = Gaps::default();
+        gaps.report("incomplete").expect("nothing is missing");
+        gaps = Gaps::default();
+        let no_leader = |partition| ClientError::NoLeader {
+            topic: String::from("t"),
+            partition,
+        };
+        gaps.partitions("t", [0, 2].map(|p| (p, no_leader(p))).into());
+        gaps.node(3, &ClientError::NoSuchGroup(String::from("g")));
+        let failure = gaps.report("incomplete").expect_err("gaps");
+        let text = failure.render(false).expect("a text");
+        let want = "error: incomplete, without partitions 0 2 of `t` (no leader); node 3 (there is no group `g`): ";
+        assert!(text.starts_with(want), "{text}");
+        let json: Value =
+            serde_json::from_str(&failure.render(true).expect("a text")).expect("JSON");
+        assert_eq!(json["missing"][1]["partition"], 2);
+        assert_eq!(json["missing"][2]["node"], 3);
+    }
+}

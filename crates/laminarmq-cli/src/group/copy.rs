@@ -1,0 +1,248 @@
+//! `laminarmq group copy`: moves the committed offsets of groups to another cluster that has copies of their topics.
+//!
+//! A record has another offset in the copy if the original topic no longer began at 0, or has offsets without records.
+//! So the records themselves are looked up there.
+
+mod search;
+mod translate;
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use laminarmq_client::{
+    AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Isolation, Missing,
+};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Out};
+use serde_json::json;
+
+use self::search::Position;
+use self::translate::Pair;
+use super::to_group::{self, OffsetCopy};
+use crate::brokers::TargetArgs;
+use crate::confirm::ConfirmArgs;
+use crate::topic_config::TopicConfig;
+use crate::{BrokerArgs, JsonArgs};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq group copy billing -b kafka:9092 --to-brokers 127.0.0.1:9092        from Kafka
+  laminarmq group copy billing reports --topic orders --to-brokers 10.0.0.5:9092 --dry-run
+  laminarmq group copy billing billing-2        to another group of this cluster: lists, and asks
+
+For another cluster, copy the topics first (`laminarmq topic copy`), and stop the consumers. The
+offsets are translated: the group continues with the same record, also where the copy has other
+offsets. If the position is not certain, the group gets an earlier one and a warning says so: it
+never skips an unread record. Both topics must have the same number of partitions.";
+
+#[derive(Debug, Args)]
+pub(crate) struct CopyArgs {
+    /// The groups; in the same cluster, the source and then the destination
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+    #[command(flatten)]
+    target: TargetArgs,
+    /// Only these topics; may be repeated or separated by commas
+    #[arg(
+        short,
+        long,
+        alias = "topics",
+        value_name = "TOPIC",
+        value_delimiter = ','
+    )]
+    topic: Vec<String>,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+/// A translated offset.
+struct Moved {
+    group: String,
+    topic: String,
+    partition: i32,
+    from: i64,
+    to: Position,
+}
+
+/// The offsets that were translated so far, and those that could not be.
+struct Translation {
+    source: Client,
+    target: Client,
+    moved: Vec<Moved>,
+    /// The topics and partitions without a translation, with the reason.
+    missing: Vec<String>,
+}
+
+pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
+    match args.target.connect().await? {
+        Some(target) => to_other_cluster(args, target).await,
+        None => to_other_group(args).await,
+    }
+}
+
+async fn to_other_group(args: &CopyArgs) -> Result<(), Failure> {
+    let [from, to] = &args.names[..] else {
+        return Err(Failure::usage("the copy has no destination").hint(
+            "name another cluster with --to-brokers, or two groups as in `laminarmq group copy OLD NEW`",
+        ));
+    };
+    let copy = OffsetCopy {
+        from,
+        to,
+        topics: &args.topic,
+        partitions: &[],
+        confirm: args.confirm,
+        json: args.json,
+    };
+    to_group::copy_offsets(&args.brokers.connect().await?, &copy).await
+}
+
+async fn to_other_cluster(args: &CopyArgs, target: Client) -> Result<(), Failure> {
+    let mut translation = Translation {
+        source: args.brokers.connect_with(Isolation::ReadCommitted).await?,
+        target,
+        moved: Vec::new(),
+        missing: Vec::new(),
+    };
+    for group in &args.names {
+        let mut committed = Coordinator::of(&translation.source, group)
+            .committed_with_metadata(None)
+            .await?;
+        committed.retain(|topic, _| args.topic.is_empty() || args.topic.contains(topic));
+        if committed.is_empty() {
+            return Err(ClientError::NoSuchGroup(group.clone()).into());
+        }
+        let mut translated = AnnotatedOffsets::new();
+        for (topic, offsets) in committed {
+            let offsets = translation.of_topic(group, &topic, offsets).await?;
+            if !offsets.is_empty() {
+                translated.insert(topic, offsets);
+            }
+        }
+        if !args.confirm.dry_run && !translated.is_empty() {
+            Coordinator::of(&translation.target, group)
+                .commit_with_metadata(&Committer::Outsider, &translated)
+                .await?;
+        }
+    }
+    report(args, &translation.moved)?;
+    if translation.missing.is_empty() {
+        return Ok(());
+    }
+    let what = format_args!(
+        "the other cluster does not have the position in {}",
+        translation.missing.join(", ")
+    );
+    Err(Failure::failed(what).hint(
+        "copy the topic with `laminarmq topic copy` to one with as many partitions, or set the position there: \
+         `laminarmq group seek NAME --topic TOPIC --to start`, or `--to @TIME`",
+    ))
+}
+
+impl Translation {
+    /// Translates the offsets of a group in one topic, and keeps their metadata.
+    async fn of_topic(
+        &mut self,
+        group: &str,
+        topic: &str,
+        offsets: BTreeMap<i32, (i64, String)>,
+    ) -> Result<BTreeMap<i32, (i64, String)>, ClientError> {
+        let mut translated = BTreeMap::new();
+        let copy = match self.target.topic(topic, Missing::Refuse).await {
+            Err(ClientError::NoSuchTopic(_)) => {
+                self.missing.push(format!("`{topic}` (not copied yet)"));
+                return Ok(translated);
+            }
+            reported => reported?,
+        };
+        let original = self.source.topic(topic, Missing::Refuse).await?;
+        let (here, there) = (original.partitions.len(), copy.partitions.len());
+        if here != there {
+            // Each partition of the copy has read and unread records in any order.
+            let reason =
+                format!("the number of partitions is {here} in the source and {there} in the copy");
+            self.missing.push(format!("`{topic}` ({reason})"));
+            return Ok(translated);
+        }
+        let is_compacted = TopicConfig::of(&self.target, &copy)
+            .await?
+            .cleanup()
+            .compacts;
+        for (partition, (from, metadata)) in offsets {
+            let pair = Pair {
+                source: &self.source,
+                target: &self.target,
+                topic,
+                partition,
+                is_compacted,
+            };
+            let Some(to) = pair.translate(from).await? else {
+                self.missing
+                    .push(format!("partition {partition} of `{topic}`"));
+                continue;
+            };
+            if !to.is_exact {
+                output::warn(format_args!(
+                    "`{group}` may read records of partition {partition} of `{topic}` again: its position there \
+                     is not certain, because records were deleted or compacted, so it gets the earliest one"
+                ));
+            }
+            translated.insert(partition, (to.offset, metadata));
+            self.moved.push(Moved {
+                group: group.to_owned(),
+                topic: topic.to_owned(),
+                partition,
+                from,
+                to,
+            });
+        }
+        Ok(translated)
+    }
+}
+
+fn report(args: &CopyArgs, moved: &[Moved]) -> Result<(), Failure> {
+    let mut out = Out::stdout();
+    if args.json.json {
+        let offsets = moved.iter().map(|moved| {
+            json!({
+                "group": moved.group,
+                "topic": moved.topic,
+                "partition": moved.partition,
+                "source_offset": moved.from,
+                "target_offset": moved.to.offset,
+            "exact": moved.to.is_exact,
+            })
+        });
+        out.json(&json!({
+            "copied": !args.confirm.dry_run,
+            "offsets": offsets.collect::<Vec<_>>(),
+        }))?;
+        return out.flush();
+    }
+    if args.confirm.dry_run {
+        output::note("nothing is changed: --dry-run");
+    }
+    let mut table = Table::new(&[
+        ("GROUP", Align::Left),
+        ("TOPIC", Align::Left),
+        ("PARTITION", Align::Right),
+        ("SOURCE", Align::Right),
+        ("TARGET", Align::Right),
+    ]);
+    for moved in moved {
+        table.row([
+            moved.group.clone(),
+            moved.topic.clone(),
+            moved.partition.to_string(),
+            moved.from.to_string(),
+            moved.to.offset.to_string(),
+        ]);
+    }
+    out.table(&table)?;
+    out.flush()
+}

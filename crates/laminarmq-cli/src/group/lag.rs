@@ -1,0 +1,279 @@
+//! The lag of groups: the records that they have not read.
+//!
+//! The topics of a group are those in which it has a committed offset, or a member has a partition. All partitions of
+//! these topics count; one without a committed offset counts with all its records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use laminarmq_client::{Client, ClientError, DescribedMember, Topic, TopicOffsets, clock};
+use laminarmq_kafka::Uuid;
+use tokio::task::JoinSet;
+
+use crate::gaps::Gaps;
+use crate::offset_position::Bounds;
+use crate::rate;
+
+/// Maximum number of groups that are queried concurrently, each over its own connection.
+const ASKED_AT_ONCE: usize = 32;
+
+/// Runs a query for each group. The results are in the order of `groups`.
+pub(super) async fn ask_each<G, F>(groups: &[G], ask: impl Fn(&G) -> F) -> Vec<F::Output>
+where
+    F: Future<Output: Send + 'static> + Send + 'static,
+{
+    let mut results = Vec::with_capacity(groups.len());
+    for some in groups.chunks(ASKED_AT_ONCE) {
+        let mut asking = JoinSet::new();
+        for (at, query) in some.iter().map(&ask).enumerate() {
+            asking.spawn(async move { (at, query.await) });
+        }
+        let mut responses = asking.join_all().await;
+        responses.sort_by_key(|(at, _)| *at);
+        results.extend(responses.into_iter().map(|(_, result)| result));
+    }
+    results
+}
+
+/// The topics of a group.
+pub(super) fn topics_of<'a>(
+    committed: &'a TopicOffsets,
+    members: &'a [DescribedMember],
+) -> impl Iterator<Item = &'a String> {
+    let assigned = members.iter().flat_map(|member| member.assignment.keys());
+    committed.keys().chain(assigned)
+}
+
+/// The existing topics of some groups, and the bounds of the partitions whose leaders respond.
+pub(super) struct Logs {
+    topics: BTreeMap<String, Topic>,
+    bounds: BTreeMap<(String, i32), (i64, i64)>,
+    pub(super) taken_at: Instant,
+}
+
+impl Logs {
+    /// Queries each leader once.
+    pub(super) async fn fetch(
+        client: &Client,
+        names: BTreeSet<&String>,
+    ) -> Result<Self, ClientError> {
+        let mut topics = match names.is_empty() {
+            true => Vec::new(),
+            false => client.topics().await?,
+        };
+        topics.retain(|topic| names.contains(&topic.name));
+        let taken_at = clock::now();
+        let bounds = client.all_bounds(&topics).await;
+        let topics = topics.into_iter().map(|topic| (topic.name.clone(), topic));
+        Ok(Self {
+            topics: topics.collect(),
+            bounds,
+            taken_at,
+        })
+    }
+
+    /// Waits for elections in the partitions with unknown bounds, and adds those that stay unknown to `gaps`.
+    pub(super) async fn complete(&mut self, client: &Client, gaps: &mut Gaps) {
+        for (name, topic) in &self.topics {
+            let mut unknown = topic.numbers();
+            unknown.retain(|partition| !self.bounds.contains_key(&(name.clone(), *partition)));
+            let bounds = client.known_bounds(name, &unknown).await;
+            gaps.partitions(name, bounds.missing);
+            for (partition, bounds) in bounds.found {
+                self.bounds.insert((name.clone(), partition), bounds);
+            }
+        }
+    }
+
+    /// The partitions of a group's topics, in order. Of a deleted topic, only those with an offset or a member remain.
+    pub(super) fn rows(&self, committed: &TopicOffsets, members: &[DescribedMember]) -> Vec<Row> {
+        let mut readers = BTreeMap::new();
+        for member in members {
+            for (topic, partitions) in &member.assignment {
+                readers.extend(partitions.iter().map(|it| ((topic, *it), &member.id)));
+            }
+        }
+        let mut places: BTreeSet<(&String, i32)> = readers.keys().copied().collect();
+        for name in topics_of(committed, members).collect::<BTreeSet<_>>() {
+            let existing = self.topics.get(name).into_iter().flat_map(Topic::numbers);
+            let with_offset = committed.get(name).into_iter().flat_map(BTreeMap::keys);
+            places.extend(existing.chain(with_offset.copied()).map(|it| (name, it)));
+        }
+        let row = |(topic, partition): (&String, i32)| {
+            let bounds = self.bounds.get(&(topic.clone(), partition));
+            Row {
+                topic: topic.clone(),
+                topic_id: self.topics.get(topic).map(|topic| topic.id),
+                partition,
+                committed: committed
+                    .get(topic)
+                    .and_then(|it| it.get(&partition))
+                    .copied(),
+                bounds: bounds.map(|&(start, end)| Bounds { start, end }),
+                member: readers.get(&(topic, partition)).map(|id| (*id).clone()),
+            }
+        };
+        places.into_iter().map(row).collect()
+    }
+}
+
+/// A partition of one of a group's topics.
+#[derive(Debug, Clone)]
+pub(super) struct Row {
+    pub(super) topic: String,
+    /// `None`: the topic was deleted.
+    topic_id: Option<Uuid>,
+    pub(super) partition: i32,
+    pub(super) committed: Option<i64>,
+    /// `None`: the topic or the leader is missing.
+    bounds: Option<Bounds>,
+    /// Id of the member that reads the partition.
+    pub(super) member: Option<String>,
+}
+
+impl Row {
+    pub(super) fn end(&self) -> Option<i64> {
+        self.bounds.map(|bounds| bounds.end)
+    }
+
+    /// The first offset that the group has not read, and that was not deleted.
+    fn position(&self) -> Option<i64> {
+        let Bounds { start, end } = self.bounds?;
+        Some(self.committed.unwrap_or(start).max(start).min(end))
+    }
+
+    pub(super) fn lag(&self) -> Option<i64> {
+        Some(self.end()? - self.position()?)
+    }
+
+    /// Whether the partition exists, and its leader did not respond.
+    pub(super) fn is_unavailable(&self) -> bool {
+        self.topic_id.is_some() && self.bounds.is_none()
+    }
+
+    /// `None` if the leader did not respond at one of the two times, or the topic was created again.
+    pub(super) fn change_since(&self, before: &Self) -> Option<Change> {
+        let written = self.end()? - before.end()?;
+        if self.topic_id != before.topic_id || written < 0 {
+            return None;
+        }
+        let consumed = match self.committed {
+            Some(committed) if self.committed != before.committed => {
+                committed.min(self.end()?) - before.position()?
+            }
+            _ => 0,
+        };
+        Some(Change {
+            written,
+            consumed: consumed.max(0),
+            lag: self.lag()? - before.lag()?,
+        })
+    }
+}
+
+/// Numbers of records between two samples.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Change {
+    /// Never negative.
+    pub(super) written: i64,
+    /// Never negative: a reset to an earlier offset only changes the lag, and so does a deletion of records.
+    pub(super) consumed: i64,
+    pub(super) lag: i64,
+}
+
+impl Change {
+    /// The sum of the known changes; `None` if there are none.
+    pub(super) fn total(changes: &[Option<Self>]) -> Option<Self> {
+        let sum = |of: fn(Self) -> i64| rate::sum_known(changes.iter().map(|it| it.map(of)));
+        Some(Self {
+            written: sum(|it| it.written)?,
+            consumed: sum(|it| it.consumed)?,
+            lag: sum(|it| it.lag)?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(start: i64, committed: Option<i64>, end: i64) -> Row {
+        Row {
+            topic: String::from("t"),
+            topic_id: Some(Uuid([1; 16])),
+            partition: 0,
+            committed,
+            bounds: Some(Bounds { start, end }),
+            member: None,
+        }
+    }
+
+    fn change(before: &Row, now: &Row) -> Option<[i64; 3]> {
+        let change = now.change_since(before)?;
+        Some([change.written, change.consumed, change.lag])
+    }
+
+    #[test]
+    fn lag_counts_the_records_that_can_be_read() {
+        for (committed, lag) in [(Some(15), 5), (None, 10), (Some(3), 10), (Some(25), 0)] {
+            assert_eq!(row(10, committed, 20).lag(), Some(lag), "{committed:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_lag_changes_by_a_negative_number() {
+        let before = row(0, Some(10), 50);
+        for (case, now, want) in [
+            ("reading", row(0, Some(40), 70), [20, 30, -10]),
+            ("trimmed", row(50, Some(10), 50), [0, 0, -40]),
+            ("reset", row(0, Some(0), 50), [0, 0, 10]),
+            ("offset deleted", row(0, None, 50), [0, 0, 10]),
+        ] {
+            assert_eq!(change(&before, &now), Some(want), "{case}");
+        }
+        let (unread, first_commit) = (row(20, None, 50), row(20, Some(25), 50));
+        assert_eq!(change(&unread, &first_commit), Some([0, 5, -5]));
+    }
+
+    #[test]
+    fn another_log_or_a_missing_leader_has_no_change() {
+        let before = row(0, Some(10), 50);
+        let recreated = Row {
+            topic_id: Some(Uuid([2; 16])),
+            ..row(0, None, 90)
+        };
+        let leaderless = Row {
+            bounds: None,
+            ..before.clone()
+        };
+        for now in [&recreated, &leaderless, &row(0, Some(10), 20)] {
+            assert_eq!(change(&before, now), None, "{now:?}");
+        }
+        assert_eq!(change(&leaderless, &before), None);
+        let known = row(0, Some(40), 70).change_since(&before);
+        let total = Change::total(&[known, None, known]).expect("two are known");
+        assert_eq!([total.written, total.consumed, total.lag], [40, 60, -20]);
+        assert_eq!(Change::total(&[None]), None);
+    }
+
+    #[test]
+    fn assigned_topics_count_without_a_commit() {
+        let logs = Logs {
+            topics: BTreeMap::new(),
+            bounds: BTreeMap::from([((String::from("t"), 1), (2, 9))]),
+            taken_at: clock::now(),
+        };
+        let member = DescribedMember {
+            id: String::from("m"),
+            instance: None,
+            client: String::new(),
+            host: String::new(),
+            assignment: BTreeMap::from([(String::from("t"), vec![1])]),
+        };
+        let rows = logs.rows(&TopicOffsets::new(), &[member]);
+        let rows = rows
+            .iter()
+            .map(|it| (it.partition, it.lag(), it.member.as_deref()));
+        assert_eq!(rows.collect::<Vec<_>>(), [(1, Some(7), Some("m"))]);
+    }
+}

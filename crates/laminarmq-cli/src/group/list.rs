@@ -1,0 +1,139 @@
+//! `laminarmq group list`.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use laminarmq_client::{Client, ClientError, Coordinator, ListedGroup};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Out, human};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use super::lag::{self, Logs, Row};
+use crate::gaps::Gaps;
+use crate::{BrokerArgs, JsonArgs};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq group list
+  laminarmq group list --state empty
+  laminarmq group list --json | jq -r '.[].group'
+
+LAG is the number of unread records, also in partitions without a committed offset.";
+
+#[derive(Debug, Args)]
+pub(crate) struct ListArgs {
+    /// Only groups in these states, such as `stable` or `empty`; may be repeated or separated by commas
+    #[arg(short, long, value_name = "STATE", value_delimiter = ',')]
+    state: Vec<String>,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
+    let client = args.brokers.connect().await?;
+    let listed = client.groups().await?;
+    let mut gaps = Gaps::default();
+    for (node, error) in &listed.silent {
+        gaps.node(*node, error);
+    }
+    let mut groups = listed.groups;
+    groups.retain(|group| {
+        let state = group.state.to_string();
+        let mut wanted = args.state.iter();
+        args.state.is_empty() || wanted.any(|wanted| wanted.eq_ignore_ascii_case(&state))
+    });
+    let lags = lags(&client, &groups).await?;
+    let mut out = Out::stdout();
+    if args.json.json {
+        let groups = groups.iter().map(|group| {
+            json!({
+                "lag": lags.get(&group.name),
+                "group": group.name,
+                "state": group.state.to_string(),
+                "type": group.protocol_type,
+                "coordinator": group.coordinator,
+            })
+        });
+        out.json(&Value::Array(groups.collect()))?;
+        out.flush()?;
+        return missing(gaps, listed.uncoordinated);
+    }
+    if groups.is_empty() && gaps.is_empty() && args.state.is_empty() && out.is_terminal() {
+        output::note("no groups yet: `laminarmq consume TOPIC -g NAME` creates one");
+        return Ok(());
+    }
+    let mut table = Table::new(&[
+        ("GROUP", Align::Left),
+        ("STATE", Align::Left),
+        ("TYPE", Align::Left),
+        ("COORDINATOR", Align::Right),
+        ("LAG", Align::Right),
+    ]);
+    for group in groups {
+        let lag = lags.get(&group.name).copied();
+        let kind = Some(group.protocol_type).filter(|kind| !kind.is_empty());
+        table.row([
+            group.name,
+            group.state.to_string(),
+            human::or_dash(kind),
+            group.coordinator.to_string(),
+            human::or_dash(lag),
+        ]);
+    }
+    out.table(&table)?;
+    out.flush()?;
+    missing(gaps, listed.uncoordinated)
+}
+
+/// The lag of each group whose coordinator and partition leaders respond.
+async fn lags(
+    client: &Client,
+    groups: &[ListedGroup],
+) -> Result<BTreeMap<String, i64>, ClientError> {
+    // A short timeout: the rest of the list is already there.
+    let patience = client.options().query_timeout;
+    let ask = |group: &ListedGroup| {
+        let coordinator = Coordinator::of(client, &group.name);
+        let has_members = group.has_members();
+        timeout(patience, async move {
+            let members = match has_members {
+                Some(false) => Vec::new(),
+                _ => coordinator.describe().await.ok()?.members,
+            };
+            Some((coordinator.committed(None).await.ok()?, members))
+        })
+    };
+    let responses = groups.iter().zip(lag::ask_each(groups, ask).await);
+    let known: Vec<_> = responses
+        .filter_map(|(group, response)| Some((group, response.ok()??)))
+        .collect();
+    let topics = known
+        .iter()
+        .flat_map(|(_, (committed, members))| lag::topics_of(committed, members));
+    let logs = Logs::fetch(client, topics.collect()).await?;
+    let lags = known.iter().filter_map(|(group, (committed, members))| {
+        let rows = logs.rows(committed, members);
+        let lag = rows.iter().filter_map(Row::lag).sum();
+        (!rows.iter().any(Row::is_unavailable)).then(|| (group.name.clone(), lag))
+    });
+    Ok(lags.collect())
+}
+
+/// Another node takes over the groups of a failed coordinator. After that the list is complete, and only
+/// the node is missing.
+fn missing(gaps: Gaps, uncoordinated: usize) -> Result<(), Failure> {
+    if uncoordinated > 0 {
+        return gaps.report("the list is incomplete");
+    }
+    if !gaps.is_empty() {
+        super::warn(format_args!(
+            "the list is complete, but these nodes do not respond: {}",
+            gaps.names()
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,61 @@
+//! The commands of `laminarmq` that are clients of a cluster. This crate is internal: its interface may change in any release.
+//!
+//! It is optimized for size, and does not depend on the broker. Code that runs for each record belongs in [`laminarmq_text`].
+
+#![expect(
+    missing_docs,
+    reason = "an internal crate: only what a name does not say is documented"
+)]
+
+mod acl;
+mod authority;
+pub mod bench;
+mod bootstrap;
+mod brokers;
+mod cluster;
+mod command;
+mod confirm;
+mod connections;
+mod consume;
+mod data_dirs;
+mod demo;
+mod disks;
+mod finalize_upgrade;
+mod gaps;
+mod group;
+mod health;
+mod interrupt;
+mod isolation;
+pub mod local_login;
+mod login;
+mod membership;
+pub mod memory;
+mod moves;
+mod names;
+mod offset_position;
+mod partitions;
+mod pattern;
+mod produce;
+mod profile;
+mod quota;
+mod rate;
+mod recover;
+mod registry;
+mod schema;
+pub mod spellings;
+mod time;
+mod token;
+mod topic;
+mod topic_config;
+mod transaction;
+mod transfer;
+mod user;
+pub mod values;
+mod watch;
+
+use brokers::BrokerArgs;
+pub use brokers::uses_default_address;
+use command::on_client_runtime;
+pub use command::{ClientCommand, JsonArgs};
+pub use data_dirs::DataDirs;
+pub use recover::RecoverArgs;

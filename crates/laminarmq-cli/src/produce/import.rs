@@ -1,0 +1,336 @@
+//! `laminarmq topic import`: writes the records of a file to a topic, each exactly once.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use laminarmq_client::{Client, ClientError, Missing, Stopped, Summary, Topic, partition_of_key};
+use laminarmq_kafka::batch::{Compression, NewRecord};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::progress::{Progress, Unit};
+use laminarmq_text::output::{self, Out, human};
+use laminarmq_text::read::input::{Chunk, Input};
+use laminarmq_text::read::record::{Parsed, Parser};
+use laminarmq_text::read::splitter::Line;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::reading::JsonInputArgs;
+use crate::interrupt::Interrupt;
+use crate::topic_config::TopicConfig;
+use crate::transfer::{Item, Now, Origin, Reading, Route, Source, Transfer, codec_field};
+use crate::{BrokerArgs, JsonArgs};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic import orders orders.json
+  laminarmq topic import orders-2 orders.json -b 10.0.0.5:9092
+  laminarmq topic import orders orders.json.gz
+
+Reads the records that `topic export` and `consume --json` write: one JSON object per line. Keys,
+values, headers and timestamps are kept, and partitions where the topic has them. A missing topic is
+created like the exported one. Configs of the topic that would reject or change an exported record
+are suspended until the end.
+
+After Ctrl-C or any failure, run the same command again to continue: each record is written exactly
+once. The positions are stored in the cluster, as the offsets of a group, until the import is
+complete.";
+
+#[derive(Debug, Args)]
+pub(crate) struct ImportArgs {
+    /// The topic; created if missing
+    topic: String,
+    /// File with the records [default: standard input]
+    file: Option<PathBuf>,
+    /// Import even if the topic already has other records
+    #[arg(long)]
+    append: bool,
+    #[command(flatten)]
+    reading: JsonInputArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+/// The reason why an import ended.
+#[derive(Debug)]
+enum End {
+    Input,
+    Interrupted,
+    /// Writing failed; the outcome has the reason.
+    Broken,
+    /// The input cannot be read, or this line is no record.
+    Unreadable(Failure),
+}
+
+pub(crate) async fn run(args: &ImportArgs) -> Result<(), Failure> {
+    let mut interrupt = Interrupt::listen()?;
+    let file = args.file.as_deref().filter(|file| *file != Path::new("-"));
+    let name = file.map_or_else(
+        || String::from("standard input"),
+        |file| file.display().to_string(),
+    );
+    refuse_incomplete(file)?;
+    let mut input = Input::open(file, args.reading.options())?;
+    // Before the connection to the broker: a wrong file must not create a topic.
+    let first = input.next().await?;
+    let line = first.as_ref().and_then(first_record);
+    let mut parser = args.reading.parser();
+    let sample = line.map_or(Ok(None), |line| parser.parse(line));
+    sample.map_err(|why| unreadable(&name, 1, &why))?;
+
+    let (mut transfer, partitions) = open(args, file, line).await?;
+    let earlier = transfer.rewind();
+    if earlier > 0 {
+        let earlier = human::plural(earlier, "record");
+        output::note(format_args!("continuing after {earlier} of an earlier run"));
+    }
+    let progress = match input.length() {
+        Some(length) => Progress::new("importing", Unit::Bytes, length),
+        None => Progress::hidden(),
+    };
+    let mut import = Import {
+        name: &name,
+        parser,
+        partitions,
+        transfer,
+        codec: Compression::None,
+        records: 0,
+    };
+    let end = import
+        .write_all(first, &mut input, &mut interrupt, &progress)
+        .await;
+    let is_complete = matches!(end, End::Input) && !import.transfer.is_behind();
+    let outcome = import.transfer.finish(is_complete).await;
+    progress.finish();
+    let is_complete = is_complete && outcome.is_clean();
+    report(args, &outcome.summary, is_complete)?;
+    match outcome
+        .failure
+        .or_else(|| failure(end, &outcome.summary, &name))
+    {
+        None if !is_complete => {
+            let what = format_args!("{name} has fewer records than were imported from it");
+            Err(Failure::failed(what).hint("it has changed: import it to a new topic"))
+        }
+        failure => failure.map_or(Ok(()), Err),
+    }
+}
+
+fn refuse_incomplete(file: Option<&Path>) -> Result<(), Failure> {
+    let is_part = |file: &&Path| {
+        file.extension()
+            .is_some_and(|extension| extension == "part")
+    };
+    let Some(file) = file.filter(is_part) else {
+        return Ok(());
+    };
+    let what = format_args!("{} is an incomplete export", file.display());
+    Err(Failure::failed(what)
+        .hint("run `laminarmq topic export` again to complete it, or rename it to import a part"))
+}
+
+/// Starts or continues the transfer of a file with this `first` line. Also returns the number of partitions.
+async fn open(
+    args: &ImportArgs,
+    file: Option<&Path>,
+    first: Option<&[u8]>,
+) -> Result<(Transfer, usize), Failure> {
+    let client = args.brokers.connect().await?;
+    let config = first.and_then(TopicConfig::from_line);
+    let topic = target(&client, &args.topic, config.as_ref()).await?;
+    let route = Route {
+        client: &client,
+        topic: &topic,
+        source: Source {
+            group: format!("laminarmq-import-{}-{}", topic.name, group_part(file)),
+            id: args.reading.checksum(first.unwrap_or_default()),
+            starts: topic.numbers().into_iter().map(|p| (p, 0)).collect(),
+            reading: Reading::File,
+        },
+        origin: match first.is_some_and(has_offset) {
+            true => Origin::Topic(config.as_ref()),
+            false => Origin::Other,
+        },
+        append: args.append,
+    };
+    Ok((Transfer::open(route).await?, topic.partitions.len()))
+}
+
+/// Whether a line is a record that was read from a topic.
+fn has_offset(line: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Fields {
+        offset: Option<i64>,
+    }
+    serde_json::from_slice(line).is_ok_and(|fields: Fields| fields.offset.is_some())
+}
+
+/// An import in progress.
+struct Import<'a> {
+    name: &'a str,
+    parser: Parser,
+    /// Number of partitions of the topic.
+    partitions: usize,
+    transfer: Transfer,
+    /// The codec that a line named last.
+    codec: Compression,
+    /// Number of records that were read.
+    records: u64,
+}
+
+impl Import<'_> {
+    /// Writes `first` and the rest of the input.
+    async fn write_all(
+        &mut self,
+        first: Option<Chunk>,
+        input: &mut Input,
+        interrupt: &mut Interrupt,
+        progress: &Progress,
+    ) -> End {
+        let mut next = first;
+        while let Some(chunk) = next {
+            if let Err(end) = self.write(&chunk).await {
+                return end;
+            }
+            progress.set(chunk.position);
+            progress.message(human::plural(self.records, "record"));
+            let read = tokio::select! {
+                biased;
+                () = interrupt.wait() => return End::Interrupted,
+                read = input.next() => read,
+            };
+            next = match read {
+                Ok(chunk) => chunk,
+                Err(failure) => return End::Unreadable(failure),
+            };
+        }
+        End::Input
+    }
+
+    async fn write(&mut self, chunk: &Chunk) -> Result<(), End> {
+        let now = Now::read();
+        for (number, line) in (chunk.first..).zip(&chunk.lines) {
+            let Line::Record(line) = line else {
+                return Err(End::Unreadable(unreadable(self.name, number, "too long")));
+            };
+            let parsed = self.parser.parse(line);
+            let parsed =
+                parsed.map_err(|why| End::Unreadable(unreadable(self.name, number, &why)))?;
+            let Some(parsed) = parsed else { continue };
+            let partition = self.partition(&parsed, number);
+            let headers = parsed.headers.iter();
+            let headers = headers.map(|(name, value)| (name.as_str(), value.as_deref()));
+            let headers: Vec<_> = headers.collect();
+            let record = NewRecord {
+                timestamp: parsed.timestamp.unwrap_or(now.wall_ms),
+                key: parsed.key.as_deref(),
+                value: parsed.value.as_deref(),
+                headers: &headers,
+            };
+            self.codec = codec_field::of_line(line).unwrap_or(self.codec);
+            let item = Item {
+                record,
+                codec: self.codec,
+                partition,
+                next: self.transfer.position(partition).unwrap_or(0) + 1,
+                tag: number,
+            };
+            let pushed = self.transfer.push(&item, now);
+            pushed.await.map_err(|Stopped| End::Broken)?;
+            self.records += 1;
+        }
+        Ok(())
+    }
+
+    /// The partition of a record. It depends on nothing but the file, so that an import can be continued.
+    fn partition(&self, record: &Parsed<'_>, line: u64) -> i32 {
+        let partition = match (record.partition, &record.key) {
+            (Some(partition), _) if partition < self.partitions => partition,
+            (_, Some(key)) => partition_of_key(key, self.partitions),
+            (Some(partition), None) => partition % self.partitions,
+            (None, None) => usize::try_from(line).unwrap_or(0) % self.partitions,
+        };
+        i32::try_from(partition).expect("partitions are counted in 32 bits")
+    }
+}
+
+fn first_record(chunk: &Chunk) -> Option<&[u8]> {
+    let lines = chunk.lines.iter().map(|line| match line {
+        Line::Record(line) => &line[..],
+        Line::TooLong | Line::Invalid(_) => b"",
+    });
+    lines.into_iter().find(|line| !line.trim_ascii().is_empty())
+}
+
+fn unreadable(name: &str, line: u64, why: &str) -> Failure {
+    Failure::failed(format_args!("line {line} of {name} is not a record: {why}"))
+        .hint("fix the file, then run the same command again")
+}
+
+/// The last part of the name of the group that stores the positions.
+fn group_part(file: Option<&Path>) -> Cow<'_, str> {
+    let name = file.and_then(Path::file_name);
+    name.map_or(Cow::Borrowed("stdin"), |name| name.to_string_lossy())
+}
+
+/// Returns the topic. A missing one is created like the exported one.
+async fn target(
+    client: &Client,
+    name: &str,
+    exported: Option<&TopicConfig>,
+) -> Result<Topic, Failure> {
+    match (client.topic(name, Missing::Refuse).await, exported) {
+        (Err(ClientError::NoSuchTopic(_)), Some(config)) => config.create(client, name).await,
+        (Err(ClientError::NoSuchTopic(_)), None) => Ok(client.topic(name, Missing::Create).await?),
+        (reported, _) => Ok(reported?),
+    }
+}
+
+fn report(args: &ImportArgs, summary: &Summary, is_complete: bool) -> Result<(), Failure> {
+    let mut out = Out::stdout();
+    if args.json.json {
+        let partitions = summary.partitions.iter();
+        let partitions: BTreeMap<_, _> = partitions
+            .map(|written| (written.partition.to_string(), written.records))
+            .collect();
+        out.json(&json!({
+            "topic": args.topic,
+            "records": summary.records(),
+            "partitions": partitions,
+            "complete": is_complete,
+        }))?;
+    } else {
+        let records = human::plural(summary.records(), "record");
+        out.line(format_args!("imported {records} to `{}`", args.topic))?;
+    }
+    out.flush()
+}
+
+/// The reason why the import is incomplete.
+fn failure(end: End, summary: &Summary, name: &str) -> Option<Failure> {
+    const AGAIN: &str = "run the same command again to continue";
+    let refused = summary.refused.first();
+    let refused = refused.map(|refused| (Some(refused.tag), &refused.error));
+    let unwritten = summary.failures.first();
+    let unwritten = unwritten.map(|unwritten| (unwritten.tag, &unwritten.error));
+    match (refused.or(unwritten), end) {
+        (Some((Some(line), error)), _) if error.blames_records() => Some(
+            Failure::failed(format_args!("line {line} of {name} was rejected: {error}")).hint(
+                format_args!("change the limits of the topic or the line, then {AGAIN}"),
+            ),
+        ),
+        (Some((_, error)), _) => {
+            Some(Failure::failed(format_args!("the import is incomplete: {error}")).hint(AGAIN))
+        }
+        (None, End::Unreadable(failure)) => {
+            Some(failure.also("it continues after the last written record"))
+        }
+        (None, End::Interrupted) => {
+            Some(Failure::failed("interrupted: the import is incomplete").hint(AGAIN))
+        }
+        (None, End::Input | End::Broken) => None,
+    }
+}

@@ -1,0 +1,383 @@
+//! `laminarmq produce`: reads lines and writes them as records.
+
+mod check;
+mod conventions;
+#[cfg(test)]
+mod csv_tests;
+pub(super) mod import;
+#[cfg(test)]
+mod input_tests;
+mod outcome;
+mod reading;
+mod schemas;
+mod writer;
+
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use laminarmq_client::clock;
+use laminarmq_client::{Acks, Client, ClientError, Missing, Producer, ProducerOptions, Topic};
+use laminarmq_kafka::batch::Compression;
+use laminarmq_text::encoding::{self, Encoding};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output;
+use laminarmq_text::output::progress::{Progress, Unit};
+use laminarmq_text::print::format::parse_delimiter;
+use laminarmq_text::read::csv::CsvOptions;
+use laminarmq_text::read::input::{Chunk, Input};
+use laminarmq_text::read::record::Form;
+
+use self::conventions::Conventions;
+use self::outcome::{End, Outcome};
+use self::reading::Reading;
+use self::writer::Writer;
+use super::interrupt::Interrupt;
+use super::{BrokerArgs, JsonArgs, names};
+use crate::values::quantity;
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  echo hello | laminarmq produce greetings
+  laminarmq produce orders -k customer-7 -H source:web --value '{\"total\":20}'
+  laminarmq produce images -k logo --input whole logo.png    the whole file is one record
+  laminarmq produce events -z zstd --acks 1 < events.ndjson
+  printf 'k1=v1\\nk2=v2\\n' | laminarmq produce pairs -K =
+  find . -print0 | laminarmq produce files -D '\\0' -p 0
+  laminarmq produce orders -k .customer.id orders.ndjson     the key is a field of each line
+  laminarmq produce orders --input csv -k .id orders.csv     rows become JSON objects
+  laminarmq produce orders --input json-values all.json.gz   an array, or indented JSON
+  laminarmq produce orders --schema orders-value < lines     JSON becomes Avro or Protobuf
+  laminarmq produce orders -k customer-7 --tombstone
+  laminarmq consume orders -o start -e --json > orders.json
+  laminarmq produce copy --input json orders.json            keeps partitions, times, keys, headers
+
+Each line is a record. With -K a line is split at the delimiter into key and value.
+A key that starts with a dot is a field: .id, '.Order ID', '.items[0].id', '.\"a.b\"'.
+Input that is compressed with gzip or zstd is decompressed. Text files from Windows are supported:
+a byte-order mark determines the encoding and is not part of the first record, UTF-16 is converted
+to UTF-8, and lines may end in \\r\\n. --raw disables all of this.
+
+A JSON, CSV or compressed file is checked first: if it has an invalid line, nothing is written.
+A record that the broker rejects stops the import: the error names its line, and the line to
+continue with (--from-line). With --on-error skip all others are written. Exit code 0: all records
+are written.
+With `--acks all` a record is acknowledged when a quorum has synced it to disk, unless the topic
+was created with flush=os.";
+
+/// Largest `--batch-bytes`: the highest limit that a broker can be configured to.
+const BATCH_BYTES_MAX: u64 = 64 << 20;
+
+#[derive(Debug, Args)]
+pub(super) struct ProduceArgs {
+    /// The topic; created if missing and if the broker allows it
+    #[arg(value_parser = names::topic)]
+    topic: String,
+    /// File with the records [default: standard input]
+    file: Option<PathBuf>,
+    /// The same as the argument FILE
+    #[arg(long = "file", alias = "from-file", value_name = "FILE", conflicts_with_all = ["file", "value"])]
+    named_file: Option<PathBuf>,
+    /// Write one record with this value
+    #[arg(
+        long,
+        value_name = "TEXT",
+        conflicts_with = "file",
+        allow_hyphen_values = true
+    )]
+    value: Option<String>,
+    /// Key of every record; `.id` uses that field of the value, which must be JSON
+    #[arg(short, long, conflicts_with = "key_delimiter")]
+    key: Option<String>,
+    /// Key of every record, even if it starts with a dot
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["key", "key_delimiter"])]
+    literal_key: Option<String>,
+    /// Input format: `text`, `json` (records as printed by `consume --json`), `json-values` (each JSON document or
+    /// array element is a value), `csv` (a header has the column names), or `whole` (all of the input is one record)
+    /// [default: text]
+    #[arg(
+        long,
+        value_name = "text|json|json-values|csv|whole",
+        hide_possible_values = true,
+        ignore_case = true
+    )]
+    input: Option<Form>,
+    /// Header of every record; may be repeated
+    #[arg(short = 'H', long = "header", value_name = "NAME:VALUE", value_parser = parse_header)]
+    headers: Vec<(String, String)>,
+    /// Partition of every record [default: by key; without a key, in turn]
+    #[arg(short, long, value_name = "N")]
+    partition: Option<u32>,
+    /// Acknowledgements to wait for: 0 none, 1 the leader, `all` a quorum
+    #[arg(long, value_name = "0|1|all", default_value = "all", value_parser = parse_acks)]
+    acks: Acks,
+    /// Compression of batches
+    #[arg(short = 'z', long, value_name = "CODEC", default_value = "none")]
+    compression: Codec,
+    /// Record delimiter, with the escapes \n \t \0 \xNN
+    #[arg(short = 'D', long, value_name = "TEXT", default_value = "\\n", value_parser = delimiter)]
+    delimiter: Delimiter,
+    /// Delimiter between key and value, with the same escapes
+    #[arg(short = 'K', long, value_name = "TEXT", value_parser = delimiter)]
+    key_delimiter: Option<Delimiter>,
+    /// Send an empty value as null (a tombstone), and with -K an empty key as null
+    #[arg(short = 'Z', long)]
+    null_empty: bool,
+    /// Without input, write one record with the key and a null value; with input, the same as -Z
+    #[arg(long)]
+    tombstone: bool,
+    /// Skip lines that are empty or have only spaces
+    #[arg(long, alias = "skip-empty")]
+    skip_blank: bool,
+    #[command(flatten)]
+    conventions: Conventions,
+    /// Maximum time that a record waits for others to fill its batch
+    #[arg(long, value_name = "TIME", default_value = "5ms", value_parser = quantity::parse_duration)]
+    linger: Duration,
+    /// Maximum size of a batch
+    #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = parse_batch_bytes)]
+    batch_bytes: usize,
+    /// Send the bytes unchanged: do not decompress, or interpret byte-order marks, UTF-16 or \r\n
+    #[arg(long, conflicts_with = "encoding")]
+    raw: bool,
+    /// Decompress gzip and zstd input also with --raw, -D or --input whole
+    #[arg(long)]
+    decompress: bool,
+    /// Encoding of text without a byte-order mark, e.g. windows-1252 or utf-16le [default: utf-8]
+    #[arg(long, value_name = "NAME", value_parser = encoding::parse)]
+    encoding: Option<Encoding>,
+    #[command(flatten)]
+    csv: CsvOptions,
+    /// What to do when a line is invalid or the broker rejects it: `stop` there, or `skip` it and write the others
+    #[arg(
+        long,
+        value_name = "stop|skip",
+        default_value = "stop",
+        hide_possible_values = true
+    )]
+    on_error: OnError,
+    /// Skip the lines before this one, which were written by an earlier run
+    #[arg(long, value_name = "N", default_value_t = 1, hide_default_value = true, value_parser = clap::value_parser!(u64).range(1..))]
+    from_line: u64,
+    /// Do not print a summary
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(super) json: JsonArgs,
+    #[command(flatten)]
+    schemas: schemas::SchemaArgs,
+}
+
+/// Compression codecs, as named by `--compression`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Codec {
+    None,
+    Gzip,
+    Snappy,
+    Lz4,
+    Zstd,
+}
+
+impl From<Codec> for Compression {
+    fn from(codec: Codec) -> Self {
+        match codec {
+            Codec::None => Self::None,
+            Codec::Gzip => Self::Gzip,
+            Codec::Snappy => Self::Snappy,
+            Codec::Lz4 => Self::Lz4,
+            Codec::Zstd => Self::Zstd,
+        }
+    }
+}
+
+/// What happens after a record was rejected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum OnError {
+    Stop,
+    Skip,
+}
+
+/// A newtype, since clap interprets a plain `Vec` as several values.
+#[derive(Debug, Clone)]
+struct Delimiter(Vec<u8>);
+
+fn delimiter(text: &str) -> Result<Delimiter, String> {
+    parse_delimiter(text).map(Delimiter)
+}
+
+fn parse_header(text: &str) -> Result<(String, String), String> {
+    // kcat writes NAME=VALUE.
+    match text.split_once([':', '=']) {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err(format!("`{text}` is not NAME:VALUE")),
+    }
+}
+
+pub(super) fn parse_acks(text: &str) -> Result<Acks, String> {
+    match text {
+        "0" => Ok(Acks::None),
+        "1" => Ok(Acks::Leader),
+        "all" | "-1" => Ok(Acks::All),
+        _ => Err(format!("`{text}` is none of `0`, `1` or `all`")),
+    }
+}
+
+fn parse_batch_bytes(text: &str) -> Result<usize, String> {
+    let bytes = quantity::parse_bytes(text)?;
+    let bytes = Some(bytes).filter(|bytes| (1..=BATCH_BYTES_MAX).contains(bytes));
+    let bytes = bytes.and_then(|bytes| usize::try_from(bytes).ok());
+    bytes.ok_or_else(|| {
+        let max = quantity::exact_bytes(BATCH_BYTES_MAX);
+        format!("`{text}` is not between 1 and {max}")
+    })
+}
+
+impl ProduceArgs {
+    /// `None`: standard input.
+    fn file(&self) -> Option<&Path> {
+        let file = self.file.as_deref().or(self.named_file.as_deref());
+        file.filter(|file| *file != Path::new("-"))
+    }
+
+    /// The partition of every record, if one was given; an error if it does not exist.
+    fn partition(&self, topic: &Topic) -> Result<Option<usize>, ClientError> {
+        let Some(partition) = self.partition else {
+            return Ok(None);
+        };
+        let named = usize::try_from(partition).expect("32 bits fit");
+        if named < topic.partitions.len() {
+            return Ok(Some(named));
+        }
+        Err(ClientError::NoSuchPartition {
+            topic: topic.name.clone(),
+            partition: i32::try_from(partition).unwrap_or(i32::MAX),
+            count: topic.partitions.len(),
+        })
+    }
+}
+
+pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
+    if args.brokers.login.reads_stdin() && args.value.is_none() && args.file().is_none() {
+        let what = "standard input cannot have both a secret and the records";
+        return Err(Failure::usage(what).hint("name a file for one of them"));
+    }
+    // Before the input is read, which may be the same terminal as that of a prompt.
+    args.brokers.bootstrap()?;
+    // Before anything is read: all records that were read are sent, also after Ctrl-C.
+    let mut interrupt = Interrupt::listen()?;
+    let mut reading = Reading::new(&args);
+    if let Some(encoders) = args.schemas.encoders(&args.brokers)? {
+        reading.encode_with(encoders).map_err(Failure::usage)?;
+    }
+    args.from_line = reading.first_line;
+    // Before the connection to the broker: a wrong file must not create a topic.
+    let mut input = match &args.value {
+        Some(value) => Input::value(value.clone(), reading.options.clone()),
+        None if reading.deletes_key && io::stdin().is_terminal() => Input::empty(),
+        None => Input::open(args.file(), reading.options.clone())?,
+    };
+    let mut first = match input.length() {
+        Some(_) => input.next().await?,
+        None => None,
+    };
+    let client = args.brokers.connect().await?;
+    if args.on_error == OnError::Stop
+        && input.length().is_some()
+        && (reading.can_reject() || input.is_compressed())
+    {
+        if let Err(outcome) = check::run(input, first.take(), &mut reading, &mut interrupt).await {
+            return outcome.report(&args, true);
+        }
+        input = Input::open(args.file(), reading.options.clone())?;
+    }
+    let mut writer = open_writer(&args, reading, &client).await?;
+    if input.is_terminal() {
+        output::note("one record per line; Ctrl-D ends");
+    }
+    let progress = match input.length() {
+        Some(length) => Progress::new("writing", Unit::Bytes, length),
+        None => Progress::hidden(),
+    };
+    let end = write_all(&mut writer, &mut input, first, &mut interrupt, &progress).await;
+    let outcome = Outcome {
+        end,
+        next_line: writer.next_line,
+        summary: writer.producer.finish().await,
+    };
+    progress.finish();
+    outcome.report(&args, input.length().is_some())
+}
+
+/// Creates the topic if it is missing.
+async fn open_writer<'a>(
+    args: &'a ProduceArgs,
+    reading: Reading,
+    client: &Client,
+) -> Result<Writer<'a>, Failure> {
+    let topic = client.topic(&args.topic, Missing::Create).await?;
+    let partition = args.partition(&topic)?;
+    let options = ProducerOptions {
+        acks: args.acks,
+        codec: args.compression.into(),
+        linger: args.linger,
+        batch_bytes: args
+            .batch_bytes
+            .min(client.batch_bytes_max(&args.topic).await),
+        first_partition: clock::wall_ms().unsigned_abs(),
+    };
+    let headers = args.headers.iter();
+    let headers = headers.map(|(name, value)| (name.as_str(), Some(value.as_bytes())));
+    Ok(Writer {
+        args,
+        headers: headers.collect(),
+        partition,
+        partitions: topic.partitions.len(),
+        reading,
+        producer: Producer::open(client, &topic, options).await?,
+        next_line: 1,
+    })
+}
+
+/// Writes `first`, which was read earlier, and the rest of `input`.
+async fn write_all(
+    writer: &mut Writer<'_>,
+    input: &mut Input,
+    mut first: Option<Chunk>,
+    interrupt: &mut Interrupt,
+    progress: &Progress,
+) -> End {
+    loop {
+        let chunk = tokio::select! {
+            () = interrupt.wait() => break,
+            chunk = writer.next_chunk(input, &mut first) => chunk,
+        };
+        let written = match chunk {
+            Ok(Some(chunk)) => {
+                progress.set(chunk.position);
+                writer.send(&chunk).await
+            }
+            Ok(None) => writer.end_input().await.and(Err(End::Input)),
+            Err(end) => Err(end),
+        };
+        if let Err(end) = written {
+            return end;
+        }
+    }
+    for chunk in first.map(Ok).into_iter().chain(input.already_read()) {
+        let sent = match chunk {
+            Ok(chunk) => writer.send(&chunk).await,
+            Err(failure) => Err(End::Unreadable(failure)),
+        };
+        if let Err(end) = sent {
+            return end;
+        }
+    }
+    End::Interrupted
+}
+
+#[cfg(test)]
+#[path = "tests.rs"]
+mod tests;

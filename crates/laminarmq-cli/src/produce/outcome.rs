@@ -1,0 +1,202 @@
+//! The result of an import, and the line to continue with after it stopped.
+
+use laminarmq_client::{Acks, Refused, Summary};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::{Out, human};
+use serde_json::{Value, json};
+
+use super::{OnError, ProduceArgs};
+
+/// Maximum number of rejected lines in the error message; `--json` has more of them.
+const NAMED_MAX: usize = 5;
+
+/// The reason why an import ended.
+#[derive(Debug)]
+pub(super) enum End {
+    /// The end of the input.
+    Input,
+    /// Ctrl-C or SIGTERM.
+    Interrupted,
+    /// A record was rejected, and `--on-error` is `stop`.
+    Refused,
+    /// Writing to a partition failed; the summary has the reason.
+    Broken,
+    /// Reading the input failed.
+    Unreadable(Failure),
+    /// The check before the import found invalid lines. `is_complete`: it has read all lines.
+    Invalid { is_complete: bool },
+}
+
+/// The result of an import.
+#[derive(Debug)]
+pub(super) struct Outcome {
+    pub(super) end: End,
+    /// The first line that was not processed.
+    pub(super) next_line: u64,
+    pub(super) summary: Summary,
+}
+
+impl Outcome {
+    /// Prints the result. Returns an error if anything was not written. `is_file`: the input can be read again.
+    pub(super) fn report(self, args: &ProduceArgs, is_file: bool) -> Result<(), Failure> {
+        let mut out = Out::stdout();
+        if args.json.json {
+            out.json(&self.json(args))?;
+        } else if !args.quiet {
+            out.line(describe(&args.topic, args.acks, &self.summary))?;
+        }
+        out.flush()?;
+        self.failure(args, is_file).map_or(Ok(()), Err)
+    }
+
+    /// The first line that may not have been written, except rejected lines.
+    fn resume_at(&self) -> u64 {
+        let failures = self.summary.failures.iter();
+        let unwritten = failures.filter_map(|failure| failure.tag).min();
+        unwritten.map_or(self.next_line, |line| line.min(self.next_line))
+    }
+
+    fn json(&self, args: &ProduceArgs) -> Value {
+        let summary = &self.summary;
+        let partitions = summary.partitions.iter().map(|written| {
+            json!({
+                "partition": written.partition,
+                "records": written.records,
+                "first_offset": written.offsets.map(|(first, _)| first),
+                "last_offset": written.offsets.map(|(_, last)| last),
+            })
+        });
+        let refused = summary.refused.iter().map(|refused| {
+            json!({
+                "line": refused.tag,
+                "error": refused.error.to_string(),
+            })
+        });
+        json!({
+            "topic": args.topic,
+            "records": summary.records(),
+            "partitions": Value::Array(partitions.collect()),
+            "refused_count": summary.refused_count,
+            "refused": Value::Array(refused.collect()),
+            "next_line": self.resume_at(),
+        })
+    }
+
+    fn failure(self, args: &ProduceArgs, is_file: bool) -> Option<Failure> {
+        let next = self.resume_at();
+        let summary = &self.summary;
+        let go_on = format!("continue with --from-line {next}");
+        if let Some(unwritten) = summary.failures.first() {
+            let what = format_args!("stopped at line {next}: {}", unwritten.error);
+            // Partitions fail separately, so others may have written later lines.
+            let taken = next.saturating_sub(args.from_line);
+            let again = match summary.records().saturating_sub(taken) {
+                0 => String::new(),
+                again => format!(
+                    ", which writes up to {} again",
+                    human::plural(again, "record")
+                ),
+            };
+            return Some(Failure::failed(what).hint(format_args!(
+                "all lines before it are written{}; {go_on}{again}",
+                except(summary)
+            )));
+        }
+        let refused = || format!("{} rejected: {}", count_refused(summary), name(summary));
+        let up_to = next - 1;
+        match self.end {
+            End::Invalid { is_complete } => {
+                let at_least = if is_complete { "" } else { "at least " };
+                Some(Failure::failed(format_args!("{at_least}{}", refused())).hint(
+                    "nothing was written; fix the file, or write the other lines with --on-error skip",
+                ))
+            }
+            End::Unreadable(failure) if next > args.from_line => Some(failure.also(format_args!(
+                "all lines up to {up_to} are written{}; {go_on}",
+                except(summary)
+            ))),
+            End::Unreadable(failure) => Some(failure.also("nothing was written")),
+            End::Interrupted if is_file => {
+                let what = format_args!("interrupted after line {up_to}");
+                let except = except(summary);
+                Some(Failure::failed(what).hint(format_args!(
+                    "all lines up to it are written{except}; {go_on}"
+                )))
+            }
+            End::Input | End::Interrupted if summary.refused_count == 0 => None,
+            End::Input | End::Interrupted => {
+                Some(Failure::failed(refused()).hint("all other lines are written"))
+            }
+            End::Refused | End::Broken => {
+                let skip = match args.on_error {
+                    OnError::Stop => "; --on-error skip continues after such lines",
+                    OnError::Skip => "",
+                };
+                Some(Failure::failed(refused()).hint(format_args!(
+                    "all other lines up to {up_to} are written; {go_on}{skip}"
+                )))
+            }
+        }
+    }
+}
+
+fn except(summary: &Summary) -> String {
+    match summary.refused_count {
+        0 => String::new(),
+        _ => format!(", except {}", name(summary)),
+    }
+}
+
+fn count_refused(summary: &Summary) -> String {
+    match summary.refused_count {
+        1 => String::from("1 line was"),
+        count => format!("{count} lines were"),
+    }
+}
+
+/// `line 7: too large; line 9: too large; and 3 more`
+fn name(summary: &Summary) -> String {
+    let first = summary.refused.iter().take(NAMED_MAX);
+    let mut names: Vec<_> = first
+        .map(|Refused { tag, error }| format!("line {tag}: {error}"))
+        .collect();
+    let more = summary.refused_count - names.len() as u64;
+    if more > 0 {
+        names.push(format!("and {more} more"));
+    }
+    names.join("; ")
+}
+
+/// `wrote 3 records to `greetings`: partition 0 offsets 0 to 2`
+fn describe(topic: &str, acks: Acks, summary: &Summary) -> String {
+    let records = human::plural(summary.records(), "record");
+    let verb = if acks == Acks::None { "sent" } else { "wrote" };
+    let mut text = format!("{verb} {records} to `{topic}`");
+    match &summary.partitions[..] {
+        [] => {}
+        [only] => match only.offsets {
+            Some((first, last)) if first == last => {
+                text.push_str(&format!(": partition {} offset {first}", only.partition));
+            }
+            Some((first, last)) => {
+                let partition = only.partition;
+                text.push_str(&format!(
+                    ": partition {partition} offsets {first} to {last}"
+                ));
+            }
+            None => text.push_str(&format!(": partition {}", only.partition)),
+        },
+        many => {
+            let count = human::plural(many.len() as u64, "partition");
+            text.push_str(&format!(" in {count}"));
+        }
+    }
+    if acks == Acks::None {
+        text.push_str(" (acks=0: not acknowledged)");
+    }
+    text
+}
+
+#[cfg(test)]
+#[path = "outcome_tests.rs"]
+mod tests;

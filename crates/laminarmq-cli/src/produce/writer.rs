@@ -1,0 +1,134 @@
+//! Parses lines into records, and passes them to the producer.
+
+use std::time::Instant;
+
+use laminarmq_client::clock;
+use laminarmq_client::{ClientError, Producer, Stopped};
+use laminarmq_kafka::batch::NewRecord;
+use laminarmq_text::output;
+use laminarmq_text::read::input::{Chunk, Input};
+use laminarmq_text::read::record::Parsed;
+use tokio::time::timeout;
+
+use super::outcome::End;
+use super::reading::Reading;
+use super::{OnError, ProduceArgs};
+
+/// State of an import, from the input lines to the producer.
+pub(super) struct Writer<'a> {
+    pub(super) args: &'a ProduceArgs,
+    pub(super) headers: Vec<(&'a str, Option<&'a [u8]>)>,
+    pub(super) partition: Option<usize>,
+    /// Number of partitions of the topic.
+    pub(super) partitions: usize,
+    pub(super) reading: Reading,
+    pub(super) producer: Producer,
+    /// The first line that was not processed.
+    pub(super) next_line: u64,
+}
+
+impl Writer<'_> {
+    /// Returns the next input, and sends batches that are due meanwhile. `first` is returned first:
+    /// it was read earlier.
+    pub(super) async fn next_chunk(
+        &mut self,
+        input: &mut Input,
+        first: &mut Option<Chunk>,
+    ) -> Result<Option<Chunk>, End> {
+        if first.is_some() {
+            return Ok(first.take());
+        }
+        loop {
+            let next = match self.producer.due() {
+                None => input.next().await,
+                Some(due) => {
+                    let wait = due.saturating_duration_since(clock::now());
+                    match timeout(wait, input.next()).await {
+                        Ok(next) => next,
+                        Err(_) => {
+                            let sent = self.producer.send_due(clock::now()).await;
+                            sent.map_err(|Stopped| End::Broken)?;
+                            continue;
+                        }
+                    }
+                }
+            };
+            return next.map_err(End::Unreadable);
+        }
+    }
+
+    pub(super) async fn send(&mut self, chunk: &Chunk) -> Result<(), End> {
+        let now = clock::now();
+        let timestamp = clock::wall_ms();
+        for (number, line) in (chunk.first..).zip(&chunk.lines) {
+            if self.args.on_error == OnError::Stop && self.producer.has_refused() {
+                return Err(End::Refused);
+            }
+            match self.reading.parse(chunk, number, line) {
+                Ok(Some(parsed)) => self.push(parsed, number, now, timestamp).await?,
+                Ok(None) => {}
+                Err(error) => self.producer.refuse(number, error),
+            }
+            self.next_line = number + 1;
+        }
+        Ok(())
+    }
+
+    /// Writes the tombstone of `--tombstone` if the input was empty.
+    pub(super) async fn end_input(&mut self) -> Result<(), End> {
+        if self.next_line > 1 {
+            return Ok(());
+        }
+        if self.reading.deletes_key {
+            return self
+                .push(Parsed::default(), 1, clock::now(), clock::wall_ms())
+                .await;
+        }
+        if self.args.tombstone || (self.args.null_empty && self.reading.fixed_key.is_some()) {
+            output::warn(
+                "the input is empty, so no tombstone is written: `-k KEY --tombstone` without a file writes one",
+            );
+        }
+        Ok(())
+    }
+
+    async fn push(
+        &mut self,
+        parsed: Parsed<'_>,
+        number: u64,
+        now: Instant,
+        timestamp: i64,
+    ) -> Result<(), End> {
+        let null_empty = self.args.null_empty || self.args.tombstone;
+        let partition = self.partition.or(parsed.partition);
+        if let Some(partition) = partition.filter(|partition| *partition >= self.partitions) {
+            let error = ClientError::NoSuchPartition {
+                topic: self.args.topic.clone(),
+                partition: i32::try_from(partition).unwrap_or(i32::MAX),
+                count: self.partitions,
+            };
+            self.producer.refuse(number, error);
+            return Ok(());
+        }
+        let own = parsed.headers.iter();
+        let own = own.map(|(name, value)| (name.as_str(), value.as_deref()));
+        let all: Vec<(&str, Option<&[u8]>)>;
+        let headers = if parsed.headers.is_empty() {
+            &self.headers
+        } else {
+            all = own.chain(self.headers.iter().copied()).collect();
+            &all
+        };
+        let key = self.reading.fixed_key.as_deref().or(parsed.key.as_deref());
+        let record = NewRecord {
+            timestamp: parsed.timestamp.unwrap_or(timestamp),
+            key: key.filter(|key| !(null_empty && key.is_empty())),
+            value: (parsed.value.as_deref()).filter(|value| !(null_empty && value.is_empty())),
+            headers,
+        };
+        let partition =
+            partition.or_else(|| self.args.conventions.partition(record.key, self.partitions));
+        let pushed = self.producer.push(&record, partition, number, now);
+        pushed.await.map_err(|Stopped| End::Broken)
+    }
+}

@@ -1,0 +1,168 @@
+//! Blocking requests to the API of Confluent's Schema Registry.
+
+use std::sync::Arc;
+
+use laminarmq_schema::{Definition, Fingerprint, Schema, Source, TooManyReferences};
+use laminarmq_text::failure::Failure;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use ureq::http::Request;
+
+const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+const RESPONSE_BYTES_MAX: u64 = 256 << 20;
+
+pub(crate) struct Registry {
+    pub(super) agent: ureq::Agent,
+    /// Without a slash at its end.
+    pub(super) url: String,
+    pub(super) authorization: Option<String>,
+    /// That of the URL. The others start with it.
+    pub(super) flag: &'static str,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct RegistryError {
+    /// `None`: the registry has not rejected anything.
+    pub(crate) code: Option<u32>,
+    message: String,
+}
+
+impl RegistryError {
+    fn other(message: String) -> Self {
+        Self {
+            code: None,
+            message,
+        }
+    }
+
+    pub(crate) fn is_not_found(&self) -> bool {
+        self.code.is_some_and(|it| it == 404 || it / 100 == 404)
+    }
+}
+
+impl From<TooManyReferences> for RegistryError {
+    fn from(error: TooManyReferences) -> Self {
+        Self::other(error.to_string())
+    }
+}
+
+impl From<RegistryError> for Failure {
+    fn from(error: RegistryError) -> Self {
+        Self::failed(&error).detail("error_code", error.code.into())
+    }
+}
+
+/// A version of a subject.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Registered {
+    pub(crate) version: i32,
+    pub(crate) id: u32,
+    pub(crate) guid: Option<Fingerprint>,
+    #[serde(flatten)]
+    pub(crate) definition: Definition,
+}
+
+/// Escapes a part of a path.
+pub(crate) fn segment(text: &str) -> impl std::fmt::Display {
+    const ESCAPED: &percent_encoding::AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    utf8_percent_encode(text, ESCAPED)
+}
+
+impl Registry {
+    pub(crate) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, RegistryError> {
+        self.send("GET", path, None)
+    }
+
+    pub(crate) fn send<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<T, RegistryError> {
+        let (url, flag) = (&self.url, self.flag);
+        let (status, bytes) = self.exchange(method, path, body).map_err(|error| RegistryError::other(format!("cannot reach the schema registry at {url}: {error}; check the address, or name another with {flag} URL")))?;
+        let foreign = || {
+            RegistryError::other(format!(
+                "{url} responds with the status {status}, and not as a schema registry; check {flag} URL, and that the broker has --http-api true"
+            ))
+        };
+        if (200..300).contains(&status) {
+            return serde_json::from_slice(&bytes).map_err(|_| foreign());
+        }
+        let body: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        let (code, message) = (
+            body["error_code"]
+                .as_u64()
+                .and_then(|it| u32::try_from(it).ok()),
+            body["message"].as_str(),
+        );
+        Err(match (status, code, message) {
+            (401, ..) => RegistryError::other(format!(
+                "the schema registry at {url} rejects the login: {}; see {flag}-user and {flag}-password-file",
+                message.unwrap_or("unauthorized")
+            )),
+            (_, Some(_), Some(message)) => RegistryError {
+                code,
+                message: message.to_owned(),
+            },
+            _ => foreign(),
+        })
+    }
+
+    fn exchange(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Vec<u8>), ureq::Error> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri(format!("{}/{path}", self.url))
+            .header("accept", MEDIA_TYPE);
+        if let Some(authorization) = &self.authorization {
+            request = request.header("authorization", authorization);
+        }
+        let mut response = match body {
+            Some(body) => self.agent.run(
+                request
+                    .header("content-type", MEDIA_TYPE)
+                    .body(body.to_string())?,
+            ),
+            None => self.agent.run(request.body(())?),
+        }?;
+        Ok((
+            response.status().as_u16(),
+            response
+                .body_mut()
+                .with_config()
+                .limit(RESPONSE_BYTES_MAX)
+                .read_to_vec()?,
+        ))
+    }
+
+    /// Also finds a deleted version, by its number. Without one, it is the latest.
+    pub(crate) fn version(
+        &self,
+        subject: &str,
+        number: Option<i32>,
+    ) -> Result<Registered, RegistryError> {
+        let which = number.map_or("latest".to_owned(), |it| format!("{it}?deleted=true"));
+        self.get(&format!("subjects/{}/versions/{which}", segment(subject)))
+    }
+
+    /// Fetches its references too. The inner error says why it is invalid.
+    pub(crate) fn parse(
+        &self,
+        definition: Definition,
+    ) -> Result<Result<Schema, String>, RegistryError> {
+        let source = Source::resolve(Arc::new(definition), |it| {
+            self.version(&it.subject, Some(it.version))
+                .map(|it| Arc::new(it.definition))
+        })?;
+        Ok(Schema::parse(&source))
+    }
+}

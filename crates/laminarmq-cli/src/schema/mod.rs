@@ -1,0 +1,406 @@
+//! `laminarmq schema`: the subjects and versions of a schema registry.
+
+mod copy;
+mod file;
+
+use clap::{Args, Subcommand};
+use laminarmq_schema::{Definition, Format};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{Out, human};
+use serde_json::{Value, json};
+
+use self::file::FileArgs;
+use super::confirm::ConfirmArgs;
+use super::registry::{Registered, Registry, RegistryArgs, SourceArgs, segment};
+use super::{BrokerArgs, JsonArgs};
+
+const LIST_EXAMPLES: &str = "\
+Examples:
+  laminarmq schema list
+  laminarmq schema list orders-value    all versions of a subject";
+const GET_EXAMPLES: &str = "\
+Examples:
+  laminarmq schema get orders-value
+  laminarmq schema get orders-value --version 1
+  laminarmq schema get --id 7";
+const REGISTER_EXAMPLES: &str = "\
+Examples:
+  laminarmq schema register orders-value order.avsc
+  laminarmq schema register orders-value order.proto --reference common.proto=common:1
+
+The values of the topic `orders` have the subject `orders-value`, and its keys `orders-key`.";
+const CHECK_EXAMPLES: &str = "\
+Examples:
+  laminarmq schema check orders-value order.avsc
+
+Exit code 0: the compatibility level of the subject allows the schema.";
+const DELETE_EXAMPLES: &str = "\
+Examples:
+  laminarmq schema delete orders-value --version 1
+  laminarmq schema delete orders-value --permanent --yes";
+const COPY_EXAMPLES: &str = "\
+Examples:
+  laminarmq schema copy --from http://registry:8081
+
+Copies all subjects with their ids, version numbers and compatibility levels. Run it again to copy
+what was registered since.";
+
+#[derive(Debug, Subcommand)]
+pub(super) enum SchemaCommand {
+    /// List the subjects with their latest versions, or the versions of one
+    #[command(after_help = LIST_EXAMPLES, visible_alias = "ls")]
+    List {
+        /// The subject [default: all]
+        subject: Option<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Print a schema
+    #[command(after_help = GET_EXAMPLES)]
+    Get {
+        /// The subject
+        #[arg(required_unless_present = "id")]
+        subject: Option<String>,
+        /// The version [default: the latest]
+        #[arg(long, value_name = "N")]
+        version: Option<i32>,
+        /// The schema with this id
+        #[arg(long, value_name = "ID", conflicts_with_all = ["subject", "version"])]
+        id: Option<u32>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Add a schema to a subject, if it is compatible
+    #[command(after_help = REGISTER_EXAMPLES)]
+    Register {
+        #[command(flatten)]
+        file: FileArgs,
+        /// First set the level of the subject: NONE, or BACKWARD, FORWARD or FULL with or without _TRANSITIVE
+        #[arg(long, value_name = "LEVEL")]
+        compatibility: Option<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Check whether a schema is compatible with a subject
+    #[command(after_help = CHECK_EXAMPLES)]
+    Check {
+        #[command(flatten)]
+        file: FileArgs,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Delete a subject, or one version
+    #[command(after_help = DELETE_EXAMPLES)]
+    Delete {
+        #[command(flatten)]
+        deletion: DeleteArgs,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Copy the schemas of another registry, with their ids
+    #[command(after_help = COPY_EXAMPLES)]
+    Copy {
+        #[command(flatten)]
+        source: SourceArgs,
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Common {
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    json: JsonArgs,
+    #[command(flatten)]
+    registry: RegistryArgs,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct DeleteArgs {
+    /// The subject
+    subject: String,
+    /// Only this version
+    #[arg(long, value_name = "N")]
+    version: Option<i32>,
+    /// Also remove the ids, so that records with them cannot be decoded any more
+    #[arg(long)]
+    permanent: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+}
+
+impl SchemaCommand {
+    fn common(&self) -> &Common {
+        match self {
+            Self::List { common, .. }
+            | Self::Get { common, .. }
+            | Self::Register { common, .. }
+            | Self::Check { common, .. }
+            | Self::Delete { common, .. }
+            | Self::Copy { common, .. } => common,
+        }
+    }
+
+    pub(super) fn json(&self) -> bool {
+        self.common().json.json
+    }
+}
+
+pub(super) fn run(command: &SchemaCommand) -> Result<(), Failure> {
+    let (
+        Common {
+            brokers,
+            json,
+            registry,
+        },
+        mut out,
+    ) = (command.common(), Out::stdout());
+    let mut it = Session {
+        registry: registry.connect(brokers)?,
+        json: *json,
+        out: &mut out,
+    };
+    let result = match command {
+        SchemaCommand::List { subject, .. } => it.list(subject.as_deref()),
+        SchemaCommand::Get {
+            subject,
+            version,
+            id,
+            ..
+        } => it.get(subject.as_deref().unwrap_or_default(), *version, *id),
+        SchemaCommand::Register {
+            file,
+            compatibility,
+            ..
+        } => it.register(file, compatibility.as_deref()),
+        SchemaCommand::Check { file, .. } => it.check(file),
+        SchemaCommand::Delete { deletion, .. } => it.delete(deletion),
+        SchemaCommand::Copy { source, .. } => it.copy(source),
+    };
+    result.and(out.flush())
+}
+
+struct Session<'a> {
+    registry: Registry,
+    json: JsonArgs,
+    out: &'a mut Out,
+}
+
+impl Session<'_> {
+    fn report(&mut self, json: &Value, text: impl std::fmt::Display) -> Result<(), Failure> {
+        if self.json.json {
+            self.out.json(json)
+        } else {
+            self.out.line(text)
+        }
+    }
+
+    fn list(&mut self, subject: Option<&str>) -> Result<(), Failure> {
+        let wanted: Vec<(String, Option<i32>)> = match subject {
+            Some(it) => self
+                .registry
+                .get::<Vec<i32>>(&format!("subjects/{}/versions", segment(it)))?
+                .into_iter()
+                .map(|number| (it.to_owned(), Some(number)))
+                .collect(),
+            None => self
+                .registry
+                .get::<Vec<String>>("subjects")?
+                .into_iter()
+                .map(|it| (it, None))
+                .collect(),
+        };
+        let (mut table, mut rows) = (
+            Table::new(&[
+                ("SUBJECT", Align::Left),
+                ("VERSION", Align::Right),
+                ("ID", Align::Right),
+                ("FORMAT", Align::Left),
+            ]),
+            Vec::new(),
+        );
+        for (subject, number) in wanted {
+            let Registered {
+                version,
+                id,
+                definition,
+                ..
+            } = match self.registry.version(&subject, number) {
+                // It was deleted meanwhile.
+                Err(error) if error.is_not_found() => continue,
+                found => found?,
+            };
+            rows.push(json!({ "subject": subject, "version": version, "id": id, "format": definition.format }));
+            table.row([
+                subject,
+                version.to_string(),
+                id.to_string(),
+                json!(definition.format)
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned(),
+            ]);
+        }
+        if self.json.json {
+            self.out.json(&rows.into())
+        } else {
+            self.out.table(&table)
+        }
+    }
+
+    fn get(&mut self, subject: &str, version: Option<i32>, id: Option<u32>) -> Result<(), Failure> {
+        let path = match (id, version) {
+            (Some(id), _) => format!("schemas/ids/{id}"),
+            (None, version) => format!(
+                "subjects/{}/versions/{}",
+                segment(subject),
+                version.map_or("latest".to_owned(), |it| it.to_string())
+            ),
+        };
+        if self.json.json {
+            return self.out.json(&self.registry.get(&path)?);
+        }
+        let Definition { format, text, .. } = self.registry.get(&path)?;
+        match self.out.is_terminal() {
+            true if format == Format::Protobuf => text
+                .replace('\t', "    ")
+                .lines()
+                .try_for_each(|it| self.out.line(it)),
+            true => self.out.line(text),
+            false => self.out.bytes(format!("{}\n", text.trim_end()).as_bytes()),
+        }
+    }
+
+    fn register(&mut self, file: &FileArgs, compatibility: Option<&str>) -> Result<(), Failure> {
+        let (body, subject) = (file.read()?, segment(&file.subject));
+        if let Some(level) = compatibility {
+            self.registry.send::<Value>(
+                "PUT",
+                &format!("config/{subject}"),
+                Some(&json!({ "compatibility": level.to_uppercase().replace('-', "_") })),
+            )?;
+        }
+        self.registry.send::<Value>(
+            "POST",
+            &format!("subjects/{subject}/versions"),
+            Some(&body),
+        )?;
+        // Other registries respond with the id alone.
+        let Registered { version, id, .. } =
+            self.registry
+                .send("POST", &format!("subjects/{subject}"), Some(&body))?;
+        self.report(
+            &json!({ "subject": file.subject, "version": version, "id": id }),
+            format_args!("version {version} of `{}` has the id {id}", file.subject),
+        )
+    }
+
+    fn check(&mut self, file: &FileArgs) -> Result<(), Failure> {
+        let result: Value = self.registry.send(
+            "POST",
+            &format!(
+                "compatibility/subjects/{}/versions?verbose=true",
+                segment(&file.subject)
+            ),
+            Some(&file.read()?),
+        )?;
+        if self.json.json {
+            self.out.json(&result)?;
+        } else {
+            result["messages"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str)
+                .try_for_each(|it| self.out.line(it))?;
+        }
+        match result["is_compatible"] == true {
+            true if self.json.json => Ok(()),
+            true => self.out.line(format_args!(
+                "the schema is compatible with `{}`",
+                file.subject
+            )),
+            false => Err(Failure::failed(format_args!(
+                "the schema is incompatible with `{}`",
+                file.subject
+            ))
+            .hint("change it, or register it with another --compatibility")),
+        }
+    }
+
+    fn delete(&mut self, args: &DeleteArgs) -> Result<(), Failure> {
+        let (subject, permanent) = (segment(&args.subject), args.permanent);
+        let mut versions: Vec<i32> = self
+            .registry
+            .get(&format!("subjects/{subject}/versions?deleted={permanent}"))?;
+        versions.retain(|it| args.version.is_none_or(|only| *it == only));
+        if versions.is_empty() {
+            return Err(Failure::failed("the subject has no such version")
+                .hint("`laminarmq schema list SUBJECT` lists them"));
+        }
+        let (what, mut plan) = (
+            format!(
+                "{} of `{}`",
+                human::plural(versions.len() as u64, "version"),
+                args.subject
+            ),
+            Page::default(),
+        );
+        plan.line(format_args!(
+            "{what}; records {} be decoded afterwards",
+            if permanent {
+                "that use only these cannot"
+            } else {
+                "can still"
+            }
+        ));
+        let decision = args.confirm.decide(&plan, "Delete?", self.json, self.out)?;
+        if decision.applies() {
+            let path = args.version.map_or(format!("subjects/{subject}"), |it| {
+                format!("subjects/{subject}/versions/{it}")
+            });
+            match self.registry.send::<Value>("DELETE", &path, None) {
+                Err(error) if !(permanent && error.is_not_found()) => return Err(error.into()),
+                _ if permanent => drop(self.registry.send::<Value>(
+                    "DELETE",
+                    &format!("{path}?permanent=true"),
+                    None,
+                )?),
+                _ => {}
+            }
+        }
+        if decision.applies() || self.json.json {
+            self.report(&json!({ "subject": args.subject, "versions": versions, "deleted": decision.applies() }), format_args!("deleted {what}"))?;
+        }
+        decision.finish("delete them", self.out)
+    }
+
+    fn copy(&mut self, source: &SourceArgs) -> Result<(), Failure> {
+        let copy::Summary {
+            subjects,
+            versions,
+            failures,
+        } = copy::run(&source.connect()?, &self.registry)?;
+        let text = format!(
+            "copied {} of {}",
+            human::plural(versions, "version"),
+            human::plural(subjects, "subject")
+        );
+        self.report(
+            &json!({ "subjects": subjects, "versions": versions, "failures": failures }),
+            text,
+        )?;
+        match failures {
+            0 => Ok(()),
+            _ => Err(Failure::failed(format_args!(
+                "the copy is incomplete after {}",
+                human::plural(failures, "failure")
+            ))
+            .hint("see the warnings, and run the command again")),
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! `laminarmq topic add-partitions`.
+
+use clap::Args;
+use laminarmq_client::Client;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::{Out, human};
+use serde_json::json;
+
+use super::{PARTITIONS_MAX, existing};
+use crate::{BrokerArgs, JsonArgs, names};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic add-partitions orders -p 6      6 in total
+  laminarmq topic add-partitions orders --num 2    two more than before
+  laminarmq topic add-partitions orders -p 6 --dry-run
+
+Existing records are not moved. New records of a key may be written to another partition.";
+
+#[derive(Debug, Args)]
+pub(crate) struct AddArgs {
+    /// Names of the topics
+    #[arg(required = true, value_name = "NAME", value_parser = names::topic)]
+    names: Vec<String>,
+    /// New total number of partitions of each topic
+    #[arg(short, long, value_name = "TOTAL", required_unless_present = "num", value_parser = clap::value_parser!(i32).range(1..=PARTITIONS_MAX))]
+    partitions: Option<i32>,
+    /// Number of partitions to add to each topic
+    #[arg(short, long, value_name = "N", conflicts_with = "partitions", value_parser = clap::value_parser!(i32).range(1..=PARTITIONS_MAX))]
+    num: Option<i32>,
+    /// Only validate the request
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &AddArgs) -> Result<(), Failure> {
+    let client = args.brokers.connect().await?;
+    let mut out = Out::stdout();
+    for name in &args.names {
+        let (before, total) = match add(&client, name, args).await {
+            Ok(counts) => counts,
+            Err(failure) => {
+                out.flush()?;
+                return Err(failure);
+            }
+        };
+        if args.json.json {
+            out.json(&json!({
+                "topic": name,
+                "added": !args.dry_run,
+                "old": before,
+                "new": total,
+            }))?;
+        } else {
+            let has = if args.dry_run { "would have" } else { "has" };
+            let now = human::plural(u64::from(total.unsigned_abs()), "partition");
+            out.line(format_args!(
+                "topic `{name}` {has} {now} (before: {before})"
+            ))?;
+        }
+    }
+    out.flush()
+}
+
+/// Returns the number of partitions before and after the change.
+async fn add(client: &Client, name: &str, args: &AddArgs) -> Result<(usize, i32), Failure> {
+    let before = existing::topic(client, name).await?.partitions.len();
+    let known = i32::try_from(before).unwrap_or(i32::MAX);
+    let more = known.saturating_add(args.num.unwrap_or(0));
+    let total = args.partitions.unwrap_or(more);
+    if total <= known {
+        let have = human::plural(before as u64, "partition");
+        let what =
+            format_args!("topic `{name}` has {have} already, and partitions cannot be removed");
+        return Err(Failure::failed(what).hint("-p is the total number of partitions"));
+    }
+    client.add_partitions(name, total, args.dry_run).await?;
+    Ok((before, total))
+}

@@ -1,0 +1,253 @@
+//! `laminarmq topic copy`.
+
+use clap::Args;
+use laminarmq_client::{
+    Assignment, Client, ClientError, Consumer, Delivery, Isolation, Missing, Stopped, copied,
+};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::progress::{Progress, Unit};
+use laminarmq_text::output::{Out, human};
+use serde_json::json;
+
+use crate::brokers::TargetArgs;
+use crate::interrupt::Interrupt;
+use crate::isolation::{IsolationArgs, warn_of_open_transactions};
+use crate::topic_config::TopicConfig;
+use crate::transfer::{Item, Losses, Now, Origin, Outcome, Reading, Route, Source, Transfer};
+use crate::{BrokerArgs, JsonArgs};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic copy orders orders-2
+  laminarmq topic copy orders orders --to-brokers 10.0.0.5:9092
+  laminarmq topic copy orders orders -b kafka:9092 --to-brokers 127.0.0.1:9092     from Kafka
+
+Keys, values, headers, timestamps and compression are kept. If both topics have the same number of
+partitions, each record keeps its partition; otherwise its key selects one. A missing target is
+created like the source. Committed records that exist at the start of the command are copied; they
+get new offsets. Configs of the target that would reject or change a record are suspended until the
+end.
+
+Run the same command again to continue after an interruption, or to copy the records that are new
+since then: none is lost or repeated. This needs the same number of partitions. From a compacted
+topic, records may be repeated after a crash.";
+
+#[derive(Debug, Args)]
+pub(crate) struct CopyArgs {
+    /// Source topic
+    #[arg(value_name = "FROM")]
+    from: String,
+    /// Destination topic; created if missing
+    #[arg(value_name = "TO")]
+    to: String,
+    #[command(flatten)]
+    target: TargetArgs,
+    /// Copy even if the destination topic already has records
+    #[arg(long)]
+    append: bool,
+    #[command(flatten)]
+    isolation: IsolationArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+/// The reason why a copy ended.
+enum End {
+    /// The end of the source topic.
+    Source,
+    Interrupted,
+    /// Reading failed.
+    Unread(ClientError),
+    /// Writing failed; the outcome has the reason.
+    Unwritten,
+}
+
+/// A copy in progress.
+struct Copier {
+    transfer: Transfer,
+    losses: Losses,
+    /// Number of records that were read.
+    records: u64,
+}
+
+pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
+    let mut interrupt = Interrupt::listen()?;
+    if !args.target.is_given() && args.from == args.to {
+        let what = "a topic cannot be copied to itself";
+        return Err(Failure::usage(what).hint("name another, or another cluster with --to-brokers"));
+    }
+    let source = args.isolation.connect(&args.brokers).await?;
+    let target = match args.target.connect().await? {
+        Some(target) => target,
+        None => args.brokers.connect().await?,
+    };
+    let from = source.topic(&args.from, Missing::Refuse).await?;
+    let config = TopicConfig::of(&source, &from).await?;
+    let to = match target.topic(&args.to, Missing::Refuse).await {
+        Err(ClientError::NoSuchTopic(_)) => config.create(&target, &args.to).await?,
+        reported => reported?,
+    };
+    let open_transactions = warn_of_open_transactions(&source, &from).await?;
+    let bounds = source.bounds(&from.name, &from.numbers()).await?;
+    let route = Route {
+        client: &target,
+        topic: &to,
+        source: Source {
+            group: format!("laminarmq-copy-{}", from.name),
+            id: crc_fast::crc32_iscsi(&from.id.0),
+            starts: bounds.iter().map(|(p, (start, _))| (*p, *start)).collect(),
+            reading: reading(&source, &config),
+        },
+        origin: Origin::Topic(Some(&config)),
+        append: args.append,
+    };
+    let transfer = Transfer::open(route).await?;
+    let assignments = bounds.iter().map(|(&partition, &(start, end))| Assignment {
+        partition,
+        from: transfer.position(partition).unwrap_or(start),
+        to: Some(end),
+    });
+    let assignments: Vec<_> = assignments.collect();
+    let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
+    let total = total.filter(|count| *count > 0).sum::<i64>();
+    let mut copier = Copier::new(transfer, &from.name, &config);
+    let progress = Progress::new("copying", Unit::Records, total.unsigned_abs());
+    let consumer = Consumer::open(&source, &from.name, &assignments);
+    let end = copier.copy_all(consumer, &mut interrupt, &progress).await;
+    let is_resumable = copier.transfer.is_resumable();
+    let is_read = matches!(end, End::Source);
+    let outcome = copier.transfer.finish(is_read).await;
+    progress.finish();
+    let mut object = json!({
+        "from": args.from,
+        "to": args.to,
+        "records": outcome.summary.records(),
+        "refused": outcome.summary.refused_count,
+        "complete": is_read && outcome.is_clean(),
+        "open_transactions": open_transactions,
+    });
+    copier.losses.add_to(&mut object);
+    report(args, &outcome, &object)?;
+    failure(args, outcome, end, is_resumable).map_or(Ok(()), Err)
+}
+
+fn reading(source: &Client, config: &TopicConfig) -> Reading {
+    match source.options().isolation {
+        _ if config.cleanup().compacts => Reading::Compacted,
+        Isolation::ReadCommitted => Reading::Committed,
+        Isolation::ReadUncommitted => Reading::Uncommitted,
+    }
+}
+
+impl Copier {
+    fn new(transfer: Transfer, topic: &str, config: &TopicConfig) -> Self {
+        let mut losses = Losses::new(topic, "copied", config.cleanup(), transfer.read_ms());
+        for (partition, offsets) in transfer.gaps() {
+            losses.gap(partition, offsets);
+        }
+        Self {
+            transfer,
+            losses,
+            records: 0,
+        }
+    }
+
+    async fn copy_all(
+        &mut self,
+        mut consumer: Consumer,
+        interrupt: &mut Interrupt,
+        progress: &Progress,
+    ) -> End {
+        loop {
+            let delivery = tokio::select! {
+                biased;
+                () = interrupt.wait() => return End::Interrupted,
+                delivery = consumer.next() => delivery,
+            };
+            let written = match delivery {
+                None => Err(End::Source),
+                Some(Err(error)) => Err(End::Unread(error)),
+                Some(Ok(delivery)) => self.write(&delivery).await,
+            };
+            if let Err(end) = written {
+                return end;
+            }
+            progress.set(self.records);
+        }
+    }
+
+    async fn write(&mut self, delivery: &Delivery) -> Result<(), End> {
+        let now = Now::read();
+        self.losses.check(delivery);
+        for record in delivery.records_with_codec() {
+            let (record, codec) = record.map_err(End::Unread)?;
+            self.losses.check_headers(&record);
+            self.records += 1;
+            let names = copied::header_names(&record);
+            let headers = copied::headers(&record, &names);
+            let item = Item {
+                record: copied::record(&record, &headers),
+                codec,
+                partition: delivery.partition,
+                next: record.offset + 1,
+                tag: self.records,
+            };
+            let pushed = self.transfer.push(&item, now).await;
+            pushed.map_err(|Stopped| End::Unwritten)?;
+        }
+        // Markers and aborted records at the end would look like a gap once the source deletes them.
+        self.transfer.skip_to(delivery.partition, delivery.next);
+        Ok(())
+    }
+}
+
+fn report(args: &CopyArgs, outcome: &Outcome, object: &serde_json::Value) -> Result<(), Failure> {
+    let mut out = Out::stdout();
+    if args.json.json {
+        out.json(object)?;
+    } else {
+        let records = human::plural(outcome.summary.records(), "record");
+        out.line(format_args!(
+            "copied {records} of `{}` to `{}`",
+            args.from, args.to
+        ))?;
+    }
+    out.flush()
+}
+
+/// The reason why the copy is incomplete.
+fn failure(args: &CopyArgs, outcome: Outcome, end: End, is_resumable: bool) -> Option<Failure> {
+    let Outcome { summary, failure } = outcome;
+    if failure.is_some() {
+        return failure;
+    }
+    let again = if is_resumable {
+        String::from("run the same command again to continue")
+    } else {
+        format!(
+            "`{}` has a part of the records: copy to a new topic",
+            args.to
+        )
+    };
+    if let Some(unwritten) = summary.failures.first() {
+        let what = format_args!("the copy is incomplete: {}", unwritten.error);
+        return Some(Failure::failed(what).hint(again));
+    }
+    if let Some(refused) = summary.refused.first() {
+        let count = human::plural(summary.refused_count, "record");
+        let what = format_args!("{count} of `{}` rejected: {}", args.from, refused.error);
+        return Some(Failure::failed(what).hint(match end {
+            End::Source => "all others are copied",
+            _ => "the copy is incomplete",
+        }));
+    }
+    let what = match end {
+        End::Source => return None,
+        End::Interrupted => String::from("interrupted: the copy is incomplete"),
+        End::Unread(error) => format!("the copy is incomplete: {error}"),
+        End::Unwritten => String::from("the copy is incomplete"),
+    };
+    Some(Failure::failed(what).hint(again))
+}

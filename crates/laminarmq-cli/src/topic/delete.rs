@@ -1,0 +1,138 @@
+//! `laminarmq topic delete`.
+
+use clap::Args;
+use laminarmq_client::{Client, ClientError, Missing, Topic};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Out, human};
+use serde_json::json;
+
+use super::existing;
+use super::sizes::Sizes;
+use crate::confirm::ConfirmArgs;
+use crate::pattern::{self, Patterns};
+use crate::{BrokerArgs, JsonArgs, names};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic delete orders
+  laminarmq topic delete orders logs
+  laminarmq topic delete --regex 'tmp-.*'          list the matching topics, and ask
+  laminarmq topic delete --regex 'tmp-.*' --yes
+
+Only --regex asks. It never matches internal topics.";
+
+#[derive(Debug, Args)]
+pub(crate) struct DeleteArgs {
+    /// Names of the topics
+    #[arg(required = true, value_name = "NAME", value_parser = names::topic)]
+    names: Vec<String>,
+    /// Read the names as regular expressions, which must match the whole name of a topic
+    #[arg(short, long)]
+    regex: bool,
+    /// Succeed if a topic does not exist, or none matches
+    #[arg(long)]
+    if_exists: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &DeleteArgs) -> Result<(), Failure> {
+    let mut out = Out::stdout();
+    let done = match args.regex {
+        true => delete_matching(args, &mut out).await,
+        false => delete_named(args, &mut out).await,
+    };
+    done.and(out.flush())
+}
+
+async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
+    if args.if_exists {
+        let names = args.names.iter();
+        let hints = names.filter_map(|name| pattern::hint("topic", "delete", name));
+        hints.for_each(output::warn);
+    } else {
+        existing::reject_patterns("delete", &args.names)?;
+    }
+    let client = args.brokers.connect().await?;
+    for name in &args.names {
+        delete(&client, name, args, out).await?;
+    }
+    Ok(())
+}
+
+async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
+    let patterns = Patterns::parse(&args.names)?;
+    let client = args.brokers.connect().await?;
+    let topics = existing::matching(&client, &patterns).await?;
+    match (topics.is_empty(), args.if_exists) {
+        (true, false) => return Err(pattern::no_match("topic", &args.names)),
+        (true, true) if args.json.json => return Ok(()),
+        (true, true) => return out.line("no topic matches"),
+        (false, _) => {}
+    }
+    let count = human::plural(topics.len() as u64, "topic");
+    let mut plan = Page::default();
+    plan.line(format_args!("{count} to delete"));
+    plan.table(table(&topics, &Sizes::fetch(&client, &topics).await));
+    let question = format!("Delete {count} with all records?");
+    let decision = args.confirm.decide(&plan, &question, args.json, out)?;
+    if decision.applies() {
+        existing::check_not_replaced(&client, &topics).await?;
+    }
+    for topic in &topics {
+        if decision.applies() {
+            delete(&client, &topic.name, args, out).await?;
+        } else if args.json.json {
+            out.json(&json!({ "topic": topic.name, "deleted": false }))?;
+        }
+    }
+    decision.finish("delete the listed topics", out)
+}
+
+fn table(topics: &[Topic], sizes: &Sizes) -> Table {
+    let mut table = Table::new(&[
+        ("TOPIC", Align::Left),
+        ("PARTITIONS", Align::Right),
+        ("RECORDS", Align::Right),
+    ]);
+    for topic in topics {
+        table.row([
+            topic.name.clone(),
+            topic.partitions.len().to_string(),
+            human::or_dash(sizes.records(topic)),
+        ]);
+    }
+    table
+}
+
+async fn delete(
+    client: &Client,
+    name: &str,
+    args: &DeleteArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let dry_run = args.confirm.dry_run;
+    let result = match dry_run {
+        true => client.topic(name, Missing::Refuse).await.map(drop),
+        false => client.delete_topic(name).await,
+    };
+    let (is_deleted, text) = match result {
+        Ok(()) if dry_run => (false, "would delete topic"),
+        Ok(()) => (true, "deleted topic"),
+        // With --regex, another client has deleted a listed topic.
+        Err(ClientError::NoSuchTopic(_)) if args.if_exists || args.regex => {
+            (false, "there is no topic")
+        }
+        Err(error) => return Err(existing::failure(error)),
+    };
+    if args.json.json {
+        return out.json(&json!({ "topic": name, "deleted": is_deleted }));
+    }
+    out.line(format_args!("{text} `{name}`"))
+}

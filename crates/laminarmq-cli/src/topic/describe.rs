@@ -1,0 +1,200 @@
+//! `laminarmq topic describe`.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use laminarmq_client::{Client, ClientError, Missing, Setting, Topic};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::Out;
+use laminarmq_text::output::table::{Align, Table};
+use serde_json::{Value, json};
+
+use super::{existing, replicas};
+use crate::brokers::denied;
+use crate::gaps::Gaps;
+use crate::{BrokerArgs, JsonArgs, names};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic describe orders
+  laminarmq topic describe orders --json
+  laminarmq topic describe                 all topics";
+
+#[derive(Debug, Args)]
+pub(crate) struct DescribeArgs {
+    /// Names of the topics [default: all]
+    #[arg(value_name = "NAME", value_parser = names::topic)]
+    names: Vec<String>,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &DescribeArgs) -> Result<(), Failure> {
+    existing::reject_patterns("list", &args.names)?;
+    let client = args.brokers.connect().await?;
+    let mut names = args.names.clone();
+    if names.is_empty() {
+        let topics = client.topics().await?.into_iter();
+        names.extend(
+            topics
+                .filter(|topic| !topic.internal)
+                .map(|topic| topic.name),
+        );
+    }
+    let mut out = Out::stdout();
+    let mut gaps = Gaps::default();
+    for (at, name) in names.iter().enumerate() {
+        let view = match View::of(&client, name, &mut gaps).await {
+            Ok(view) => view,
+            Err(error) => {
+                out.flush()?;
+                return Err(error.into());
+            }
+        };
+        if args.json.json {
+            out.json(&view.json())?;
+        } else {
+            if at > 0 {
+                out.line("")?;
+            }
+            view.print(&mut out)?;
+        }
+    }
+    out.flush()?;
+    gaps.report("the offsets are incomplete")
+}
+
+/// A topic, as shown.
+struct View {
+    topic: Topic,
+    /// Start and end offset of the partitions whose leaders respond.
+    bounds: BTreeMap<i32, (i64, i64)>,
+    settings: Option<Vec<Setting>>,
+}
+
+impl View {
+    async fn of(client: &Client, name: &str, gaps: &mut Gaps) -> Result<Self, ClientError> {
+        let topic = client.topic(name, Missing::Refuse).await?;
+        let bounds = client.known_bounds(name, &topic.numbers()).await;
+        // Leaders may have changed during the requests, and a node that does not respond leads no
+        // partition.
+        let mut topic = client.topic(name, Missing::Refuse).await?;
+        for partition in &mut topic.partitions {
+            let answers = bounds.found.contains_key(&partition.index);
+            partition.leader = partition.leader.filter(|_| answers);
+        }
+        gaps.partitions(name, bounds.missing);
+        let settings = client.topic_settings(name).await;
+        Ok(Self {
+            settings: denied::or_nothing(settings, "the settings are not shown")?,
+            bounds: bounds.found,
+            topic,
+        })
+    }
+
+    fn print(&self, out: &mut Out) -> Result<(), Failure> {
+        let topic = &self.topic;
+        out.line(format_args!("topic       {}", topic.name))?;
+        out.line(format_args!("id          {}", topic.id))?;
+        out.line(format_args!("partitions  {}", topic.partitions.len()))?;
+        out.line(format_args!("replicas    {}", replicas(topic)))?;
+        out.line("")?;
+        let mut table = Table::new(&[
+            ("PARTITION", Align::Right),
+            ("LEADER", Align::Right),
+            ("EPOCH", Align::Right),
+            ("REPLICAS", Align::Left),
+            ("IN-SYNC", Align::Left),
+            ("START", Align::Right),
+            ("END", Align::Right),
+            ("RECORDS", Align::Right),
+        ]);
+        let or_dash = |number: Option<i64>| number.map_or(String::from("-"), |n| n.to_string());
+        for partition in &topic.partitions {
+            let bounds = self.bounds.get(&partition.index);
+            table.row([
+                partition.index.to_string(),
+                or_dash(partition.leader.map(i64::from)),
+                partition.leader_epoch.to_string(),
+                nodes(&partition.replicas),
+                nodes(&partition.in_sync),
+                or_dash(bounds.map(|(start, _)| *start)),
+                or_dash(bounds.map(|(_, end)| *end)),
+                or_dash(bounds.map(|(start, end)| end - start)),
+            ]);
+        }
+        out.table(&table)?;
+        if let Some(settings) = &self.settings {
+            out.line("")?;
+            out.table(&settings_table(settings))?;
+        }
+        Ok(())
+    }
+
+    fn json(&self) -> Value {
+        let topic = &self.topic;
+        let partitions = topic.partitions.iter().map(|partition| {
+            let bounds = self.bounds.get(&partition.index);
+            json!({
+                "partition": partition.index,
+                "leader": partition.leader,
+                "leader_epoch": partition.leader_epoch,
+                "replicas": partition.replicas,
+                "in_sync": partition.in_sync,
+                "start_offset": bounds.map(|(start, _)| start),
+                "end_offset": bounds.map(|(_, end)| end),
+            })
+        });
+        let settings = self.settings.as_ref();
+        json!({
+            "topic": topic.name,
+            "id": topic.id.to_string(),
+            "internal": topic.internal,
+            "partitions": partitions.collect::<Vec<_>>(),
+            "settings": settings.map(|settings| settings.iter().map(setting_json).collect::<Vec<_>>()),
+        })
+    }
+}
+
+fn settings_table(settings: &[Setting]) -> Table {
+    let mut table = Table::new(&[
+        ("SETTING", Align::Left),
+        ("VALUE", Align::Left),
+        ("SOURCE", Align::Left),
+    ]);
+    for setting in settings {
+        table.row([
+            setting.name.clone(),
+            value_text(setting),
+            String::from(setting.source.name()),
+        ]);
+    }
+    table
+}
+
+/// The human-readable value of a setting.
+pub(super) fn value_text(setting: &Setting) -> String {
+    match &setting.value {
+        _ if setting.secret => String::from("(secret)"),
+        None => String::from("-"),
+        Some(value) if value.is_empty() => String::from("\"\""),
+        Some(value) => value.clone(),
+    }
+}
+
+fn setting_json(setting: &Setting) -> Value {
+    json!({
+        "name": setting.name,
+        "value": setting.value,
+        "source": setting.source.name(),
+        "read_only": setting.read_only,
+        "secret": setting.secret,
+    })
+}
+
+fn nodes(nodes: &[i32]) -> String {
+    let nodes: Vec<String> = nodes.iter().map(i32::to_string).collect();
+    nodes.join(",")
+}

@@ -1,0 +1,51 @@
+//! Looks up the topics of commands that change or delete them. For these, creating a missing topic is never the next step.
+
+use laminarmq_client::{Client, ClientError, Missing, Topic};
+use laminarmq_text::failure::Failure;
+
+use crate::pattern::{self, Patterns};
+
+pub(crate) async fn topic(client: &Client, name: &str) -> Result<Topic, Failure> {
+    client.topic(name, Missing::Refuse).await.map_err(failure)
+}
+
+/// Converts an error, without the advice to create a missing topic.
+pub(crate) fn failure(error: ClientError) -> Failure {
+    let is_missing = matches!(error, ClientError::NoSuchTopic(_));
+    let failure = Failure::from(error);
+    match is_missing {
+        true => failure.hint("`laminarmq topic list` lists all topics"),
+        false => failure,
+    }
+}
+
+/// Fails if one of `names` is a pattern, which no topic has as its name. `topic VERB` must have `--regex`.
+pub(super) fn reject_patterns(verb: &str, names: &[String]) -> Result<(), Failure> {
+    for name in names {
+        if let Some(hint) = pattern::hint("topic", verb, name) {
+            return Err(Failure::from(ClientError::NoSuchTopic(name.clone())).hint(hint));
+        }
+    }
+    Ok(())
+}
+
+/// The topics that match, except internal ones.
+pub(super) async fn matching(client: &Client, patterns: &Patterns) -> Result<Vec<Topic>, Failure> {
+    let mut topics = client.topics().await?;
+    topics.retain(|topic| !topic.internal && patterns.matches(&topic.name));
+    Ok(topics)
+}
+
+/// Fails if another topic has got the name of a listed one, for example while the command waited for an answer.
+pub(super) async fn check_not_replaced(client: &Client, listed: &[Topic]) -> Result<(), Failure> {
+    let topics = client.topics().await?;
+    let is_replaced = |listed: &&Topic| {
+        let at = topics.binary_search_by(|topic| topic.name.cmp(&listed.name));
+        at.is_ok_and(|at| topics[at].id != listed.id)
+    };
+    let Some(Topic { name, .. }) = listed.iter().find(is_replaced) else {
+        return Ok(());
+    };
+    let what = format_args!("topic `{name}` was deleted and created again after it was listed");
+    Err(Failure::failed(what).hint("nothing was changed; repeat the command"))
+}

@@ -1,0 +1,272 @@
+//! `laminarmq topic list`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use laminarmq_client::clock;
+use laminarmq_client::{Client, ClientError, Topic};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Out, human};
+use serde_json::{Value, json};
+
+use super::existing;
+use super::sizes::{self, Place, Sizes};
+use crate::pattern::Patterns;
+use crate::watch::{self, Previous, Sample, WatchArgs};
+use crate::{BrokerArgs, JsonArgs, names, rate};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic list
+  laminarmq topic list orders logs
+  laminarmq topic list --regex 'tmp-.*' --names
+  laminarmq topic list --watch
+  laminarmq topic list -b 10.0.0.5:9092 --json
+
+SIZE is that of one replica. RATE is the number of records per second in the last minute, by their
+timestamps. With --watch, RATE and THROUGHPUT are the records and bytes per second that were written
+since the previous update.";
+
+/// The time for which the rate of a topic is measured without `--watch`.
+const RATE_SECONDS: u32 = 60;
+
+const COLUMNS: [(&str, Align); 6] = [
+    ("TOPIC", Align::Left),
+    ("PARTITIONS", Align::Right),
+    ("REPLICAS", Align::Right),
+    ("RECORDS", Align::Right),
+    ("SIZE", Align::Right),
+    ("RATE", Align::Right),
+];
+
+#[derive(Debug, Args)]
+pub(crate) struct ListArgs {
+    /// Only these topics
+    #[arg(value_name = "NAME", value_parser = names::topic)]
+    names: Vec<String>,
+    /// Read the names as regular expressions, which must match the whole name of a topic
+    #[arg(short, long, requires = "names")]
+    regex: bool,
+    /// Include internal topics of the broker
+    #[arg(short = 'i', long)]
+    internal: bool,
+    /// Print only the names, one per line; with --json, as an array
+    #[arg(long = "names", conflicts_with_all = ["watch", "interval"])]
+    only_names: bool,
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
+    let patterns = match args.regex {
+        true => Some(Patterns::parse(&args.names)?),
+        false => existing::reject_patterns("list", &args.names).map(|()| None)?,
+    };
+    let client = args.brokers.connect().await?;
+    let select = async || Selected::fetch(&client, args, patterns.as_ref()).await;
+    let selected = select().await?;
+    if let Some(error) = selected.missing.first() {
+        return Err(error.clone().into());
+    }
+    if let Some(interval) = args.watch.interval() {
+        let first = Listing::fetch(&client, selected).await;
+        let next = async || Ok(Listing::fetch(&client, select().await?).await);
+        return watch::run(interval, args.json, first, next).await;
+    }
+    let mut out = Out::stdout();
+    if !args.only_names {
+        return print(&client, &selected.topics, args, &mut out).await;
+    }
+    let mut names = selected.topics.iter().map(|topic| topic.name.as_str());
+    match args.json.json {
+        true => out.json(&names.collect())?,
+        false => names.try_for_each(|name| out.line(name))?,
+    }
+    out.flush()
+}
+
+/// The topics that the arguments select, by name.
+struct Selected {
+    topics: Vec<Topic>,
+    /// One for each named topic that does not exist.
+    missing: Vec<ClientError>,
+}
+
+impl Selected {
+    async fn fetch(
+        client: &Client,
+        args: &ListArgs,
+        patterns: Option<&Patterns>,
+    ) -> Result<Self, ClientError> {
+        let mut topics = client.topics().await?;
+        let named = if args.regex { &[] } else { &args.names[..] };
+        topics.retain(|topic| match named {
+            [] if topic.internal && !args.internal => false,
+            [] => patterns.is_none_or(|patterns| patterns.matches(&topic.name)),
+            named => named.contains(&topic.name),
+        });
+        let is_missing = |name: &&String| !topics.iter().any(|topic| topic.name == **name);
+        let missing = named.iter().filter(is_missing).cloned();
+        let missing = missing.map(ClientError::NoSuchTopic).collect();
+        Ok(Self { topics, missing })
+    }
+}
+
+async fn print(
+    client: &Client,
+    topics: &[Topic],
+    args: &ListArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let since = clock::wall_ms() - i64::from(RATE_SECONDS) * 1000;
+    let (recent, sizes) = tokio::join!(
+        client.all_offsets_at(topics, since),
+        Sizes::fetch(client, topics)
+    );
+    let rate = |topic| recent_rate(topic, &sizes, &recent);
+    if args.json.json {
+        let topics = topics.iter().map(|it| object(it, &sizes, rate(it)));
+        out.json(&topics.collect())?;
+    } else if topics.is_empty() && out.is_terminal() && !args.regex {
+        output::note("no topics yet: `laminarmq topic create NAME` creates one");
+        return Ok(());
+    } else {
+        let mut table = Table::new(&COLUMNS);
+        for topic in topics {
+            table.row(cells(topic, &sizes, rate(topic)));
+        }
+        out.table(&table)?;
+    }
+    out.flush()?;
+    if out.is_terminal() && !args.json.json {
+        output::note(format_args!(
+            "{}: {}, {} without replicas",
+            human::plural(topics.len() as u64, "topic"),
+            human::plural(
+                topics.iter().filter_map(|it| sizes.records(it)).sum(),
+                "record"
+            ),
+            human::bytes(topics.iter().filter_map(|it| sizes.bytes(it)).sum())
+        ));
+    }
+    sizes.warning(topics).into_iter().for_each(output::warn);
+    Ok(())
+}
+
+/// Records per second; `None` if it is unknown for one of the partitions. `recent` has the first offset of the last
+/// [`RATE_SECONDS`], or `None` if there were no records.
+fn recent_rate(topic: &Topic, sizes: &Sizes, recent: &BTreeMap<Place, Option<i64>>) -> Option<f64> {
+    let counts = sizes::places(topic).map(|place| {
+        let end = sizes.end(&place)?;
+        let first = recent.get(&place)?.unwrap_or(end);
+        // The two requests are concurrent, so the first record may be newer than the end.
+        Some(end.saturating_sub(first).max(0))
+    });
+    let count = counts.sum::<Option<i64>>()?;
+    rate::per_second(count, Duration::from_secs(RATE_SECONDS.into()))
+}
+
+fn cells(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> [String; COLUMNS.len()] {
+    // Without a space, for `awk`.
+    let size = sizes
+        .bytes(topic)
+        .map(|it| human::bytes(it).replace(' ', ""));
+    [
+        topic.name.clone(),
+        topic.partitions.len().to_string(),
+        replicas(topic).to_string(),
+        human::or_dash(sizes.records(topic)),
+        human::or_dash(size),
+        rate::text(rate),
+    ]
+}
+
+fn object(topic: &Topic, sizes: &Sizes, rate: Option<f64>) -> Value {
+    json!({
+        "topic": topic.name,
+        "id": topic.id.to_string(),
+        "internal": topic.internal,
+        "partitions": topic.partitions.len(),
+        "replicas": replicas(topic),
+        "records": sizes.records(topic),
+        "bytes": sizes.bytes(topic),
+        "records_per_second": rate,
+    })
+}
+
+/// A sample of `--watch`.
+struct Listing {
+    selected: Selected,
+    taken_at: Instant,
+    sizes: Sizes,
+}
+
+impl Listing {
+    async fn fetch(client: &Client, selected: Selected) -> Self {
+        Self {
+            taken_at: clock::now(),
+            sizes: Sizes::fetch(client, &selected.topics).await,
+            selected,
+        }
+    }
+
+    /// Records and bytes per second. They are unknown for a topic that was created since the previous sample.
+    fn rates(&self, topic: &Topic, previous: Previous<'_, Self>) -> (Option<f64>, Option<u64>) {
+        let rates = previous.and_then(|(before, elapsed)| {
+            let topics = &before.selected.topics;
+            let at = topics.binary_search_by(|it| it.name.cmp(&topic.name));
+            at.ok().filter(|at| topics[*at].id == topic.id)?;
+            let growth = self.sizes.growth(&before.sizes, sizes::places(topic))?;
+            let bytes = growth.bytes.map(|it| human::per_second(it, elapsed));
+            Some((rate::per_second(growth.records, elapsed), bytes))
+        });
+        rates.unwrap_or_default()
+    }
+}
+
+impl Sample for Listing {
+    fn taken_at(&self) -> Instant {
+        self.taken_at
+    }
+
+    fn page(&self, previous: Previous<'_, Self>) -> Page {
+        let mut table = Table::new(&[&COLUMNS[..], &[("THROUGHPUT", Align::Right)]].concat());
+        for topic in &self.selected.topics {
+            let (records, bytes) = self.rates(topic, previous);
+            let cells = cells(topic, &self.sizes, records).into_iter();
+            table.row(cells.chain([rate::bytes_text(bytes)]));
+        }
+        let mut page = Page::default();
+        page.table(table);
+        page
+    }
+
+    fn documents(&self, previous: Previous<'_, Self>, timestamp: i64) -> Vec<Value> {
+        let topics = self.selected.topics.iter().map(|topic| {
+            let (records, bytes) = self.rates(topic, previous);
+            let mut object = object(topic, &self.sizes, records);
+            object["bytes_per_second"] = bytes.into();
+            object["timestamp"] = timestamp.into();
+            object
+        });
+        vec![topics.collect()]
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let missing = self.selected.missing.iter().map(ToString::to_string);
+        let unknown = self.sizes.warning(&self.selected.topics);
+        missing.chain(unknown).collect()
+    }
+}
+
+pub(crate) fn replicas(topic: &Topic) -> usize {
+    let counts = topic.partitions.iter().map(|p| p.replicas.len());
+    counts.max().unwrap_or(0)
+}

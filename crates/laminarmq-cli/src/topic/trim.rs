@@ -1,0 +1,176 @@
+//! `laminarmq topic trim`.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use laminarmq_client::Client;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{Out, human};
+use serde_json::{Value, json};
+
+use super::existing;
+use crate::gaps::Gaps;
+use crate::offset_position::{self, Bounds, OffsetPosition};
+use crate::{BrokerArgs, JsonArgs, partitions};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic trim orders --to 5000                 records before offset 5000
+  laminarmq topic trim orders --to end --partition 2    everything in partition 2
+  laminarmq topic trim orders --to -1000                all but the last thousand of each partition
+  laminarmq topic trim orders --to @2026-11-01          records before that day
+  laminarmq topic trim orders --to @-7d --dry-run       what would be deleted
+
+The record at this position and all later ones are kept. Deleted records cannot be recovered.
+In a compacted topic, this also deletes keys whose newest record is before the position.
+`laminarmq topic empty` deletes all records.";
+
+#[derive(Debug, Args)]
+pub(crate) struct TrimArgs {
+    /// The topic
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// First offset to keep: end, N (offset), +N (after the start), -N (before the end), @TIME
+    #[arg(
+        long,
+        alias = "offset",
+        short_alias = 'o',
+        value_name = "PLACE",
+        allow_hyphen_values = true
+    )]
+    to: OffsetPosition,
+    /// Trim only these partitions; may be repeated or separated by commas
+    #[arg(short, long, alias = "partitions", value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
+    partition: Vec<i32>,
+    /// Only show what would be deleted
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
+    let client = args.brokers.connect().await?;
+    let topic = existing::topic(&client, &args.name).await?;
+    let chosen = partitions::choose(&topic, &args.partition)?;
+    let mut gaps = Gaps::default();
+    let known =
+        offset_position::look_up(&client, &topic.name, &chosen, [args.to], &mut gaps).await?;
+    let mut rows = Vec::new();
+    for (&partition, (bounds, found)) in &known {
+        let target = args.to.resolve(*bounds, found);
+        // An offset after the end would silently delete everything.
+        if let Some(asked) = args.to.outside(target).filter(|asked| *asked > bounds.end) {
+            let what = format_args!(
+                "partition {partition} of `{}` has {bounds}, nothing near {asked}",
+                topic.name
+            );
+            return Err(Failure::failed(what)
+                .hint("name an offset that is there, or other partitions with --partition"));
+        }
+        rows.push(Row {
+            partition,
+            before: *bounds,
+            start: target,
+        });
+    }
+    if !args.dry_run {
+        rows = apply(&client, &topic.name, rows, &mut gaps).await?;
+    }
+    report(args, &rows)?;
+    gaps.report("only some partitions were trimmed")
+}
+
+/// Deletes the records before the start of each row. Returns the rows of the partitions that have this start or a later
+/// one now, and adds the others to `gaps`. Fails if there are none.
+pub(super) async fn apply(
+    client: &Client,
+    topic: &str,
+    mut rows: Vec<Row>,
+    gaps: &mut Gaps,
+) -> Result<Vec<Row>, Failure> {
+    let changed = rows.iter().filter(|row| row.deleted() > 0);
+    let below: BTreeMap<i32, i64> = changed.map(|row| (row.partition, row.start)).collect();
+    let deleted = client.delete_records(topic, &below).await;
+    rows.retain(|row| !deleted.missing.contains_key(&row.partition));
+    if rows.is_empty()
+        && let Some(error) = deleted.missing.values().next()
+    {
+        return Err(existing::failure(error.clone()));
+    }
+    for row in &mut rows {
+        row.start = *deleted.found.get(&row.partition).unwrap_or(&row.start);
+    }
+    gaps.partitions(topic, deleted.missing);
+    Ok(rows)
+}
+
+/// Number of deleted offsets in all these partitions.
+pub(super) fn deleted(rows: &[Row]) -> u64 {
+    rows.iter().map(Row::deleted).sum()
+}
+
+/// A trimmed partition.
+pub(super) struct Row {
+    pub(super) partition: i32,
+    pub(super) before: Bounds,
+    /// The new log start offset.
+    pub(super) start: i64,
+}
+
+impl Row {
+    /// Number of deleted offsets, including those of records that compaction removed earlier.
+    fn deleted(&self) -> u64 {
+        u64::try_from(self.start - self.before.start).unwrap_or(0)
+    }
+
+    pub(super) fn json(&self) -> Value {
+        json!({
+            "partition": self.partition,
+            "old_start_offset": self.before.start,
+            "new_start_offset": self.start,
+            "end_offset": self.before.end,
+            "deleted": self.deleted(),
+        })
+    }
+}
+
+fn report(args: &TrimArgs, rows: &[Row]) -> Result<(), Failure> {
+    let mut out = Out::stdout();
+    if args.json.json {
+        out.json(&json!({
+            "topic": args.name,
+            "trimmed": !args.dry_run,
+            "partitions": rows.iter().map(Row::json).collect::<Value>(),
+        }))?;
+        return out.flush();
+    }
+    let verb = if args.dry_run {
+        "would delete"
+    } else {
+        "deleted"
+    };
+    let deleted = human::plural(deleted(rows), "record");
+    out.line(format_args!("{verb} {deleted} of topic `{}`", args.name))?;
+    let mut table = Table::new(&[
+        ("PARTITION", Align::Right),
+        ("OLD-START", Align::Right),
+        ("NEW-START", Align::Right),
+        ("END", Align::Right),
+        ("DELETED", Align::Right),
+    ]);
+    for row in rows {
+        table.row([
+            row.partition.to_string(),
+            row.before.start.to_string(),
+            row.start.to_string(),
+            row.before.end.to_string(),
+            row.deleted().to_string(),
+        ]);
+    }
+    out.table(&table)?;
+    out.flush()
+}

@@ -1,0 +1,204 @@
+//! Parses human-readable topic configs: `retention=7d`, `max.message.bytes=8MiB`.
+//!
+//! Brokers expect milliseconds and bytes under exact names. Unknown names are sent unchanged: the broker may be newer.
+
+use laminarmq_client::{ClientError, SettingChange};
+use laminarmq_text::failure::Failure;
+
+use crate::values::{quantity, suggest, typed};
+
+/// Topic configs, except those of tiered storage and those without an effect.
+const NAMES: [&str; 18] = [
+    "cleanup.policy",
+    "compression.type",
+    "delete.retention.ms",
+    "flush",
+    "flush.messages",
+    "flush.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+    "min.cleanable.dirty.ratio",
+    "min.compaction.lag.ms",
+    "min.insync.replicas",
+    "retention.bytes",
+    "retention.ms",
+    "segment.bytes",
+    "segment.ms",
+];
+
+/// Aliases, most of them the names of broker settings.
+const OTHER_NAMES: [(&str, &str); 14] = [
+    ("message.max.bytes", "max.message.bytes"),
+    ("log.retention.bytes", "retention.bytes"),
+    ("log.retention.ms", "retention.ms"),
+    ("log.segment.bytes", "segment.bytes"),
+    ("log.cleanup.policy", "cleanup.policy"),
+    ("cleanup", "cleanup.policy"),
+    ("log.cleaner.delete.retention.ms", "delete.retention.ms"),
+    ("log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms"),
+    (
+        "log.cleaner.min.cleanable.ratio",
+        "min.cleanable.dirty.ratio",
+    ),
+    ("log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms"),
+    ("log.roll.ms", "segment.ms"),
+    ("log.message.timestamp.type", "message.timestamp.type"),
+    ("min.isr", "min.insync.replicas"),
+    ("compression", "compression.type"),
+];
+
+/// Parses `NAME=VALUE`.
+pub(super) fn parse(text: &str) -> Result<(String, String), String> {
+    let text = typed::clean(text);
+    let (name, value) = match text.split_once('=') {
+        Some((name, value)) if !name.trim().is_empty() => (name.trim(), typed::clean(value)),
+        _ => {
+            return Err(format!(
+                "`{text}` is not KEY=VALUE (without spaces around `=`)"
+            ));
+        }
+    };
+    let name = match name.to_ascii_lowercase().as_str() {
+        "retention" => retention(value)?.to_owned(),
+        _ => name_of(name),
+    };
+    let value = in_units(&name, value)?;
+    Ok((name, value))
+}
+
+/// The name of the topic config, if `typed` is another spelling of one.
+pub(super) fn name_of(typed: &str) -> String {
+    let name = typed.trim().to_ascii_lowercase().replace(['_', '-'], ".");
+    if NAMES.contains(&name.as_str()) {
+        return name;
+    }
+    let other = OTHER_NAMES.iter().find(|(other, _)| *other == name);
+    other.map_or_else(|| typed.trim().to_owned(), |(_, known)| (*known).to_owned())
+}
+
+/// `retention` alone limits the age or the size: the unit decides.
+fn retention(value: &str) -> Result<&'static str, String> {
+    let is_number = typed::whole(value).is_some_and(|number| number > 0);
+    if !is_number && (is_unlimited(value) || quantity::parse_duration(value).is_ok()) {
+        return Ok("retention.ms");
+    }
+    if !is_number && quantity::parse_bytes(value).is_ok() {
+        return Ok("retention.bytes");
+    }
+    Err(format!(
+        "`retention={value}` is neither an age nor a size (want e.g. retention=7d or retention=10GiB)"
+    ))
+}
+
+fn is_unlimited(value: &str) -> bool {
+    let words = ["-1", "unlimited", "forever", "infinite", "none"];
+    words.iter().any(|word| word.eq_ignore_ascii_case(value))
+}
+
+fn in_units(name: &str, value: &str) -> Result<String, String> {
+    let is_time = name.ends_with(".ms");
+    if value.is_empty() || !(is_time || name.ends_with(".bytes")) {
+        return Ok(value.to_owned());
+    }
+    if name.starts_with("retention.") && is_unlimited(value) {
+        return Ok(String::from("-1"));
+    }
+    // The broker checks the range; its error names the valid one.
+    if value.starts_with('-') {
+        return Ok(value.to_owned());
+    }
+    let number = if is_time {
+        quantity::parse_duration_in(value, 1).map(|time| time.as_millis().to_string())
+    } else {
+        quantity::parse_bytes(value).map(|bytes| bytes.to_string())
+    };
+    number.map_err(|why| format!("{name}: {why}"))
+}
+
+/// The error of a request with these configs; suggests the correct name for a misspelt one.
+pub(super) fn refused<'a>(error: ClientError, names: impl IntoIterator<Item = &'a str>) -> Failure {
+    let is_about_settings = error
+        .code()
+        .is_some_and(|code| code == laminarmq_kafka::ErrorCode::INVALID_CONFIG);
+    let mut unknown = names.into_iter().filter(|name| !NAMES.contains(name));
+    let known = || NAMES.into_iter().chain(["retention"]);
+    let meant = unknown.find_map(|name| suggest::nearest(name, known()));
+    match meant {
+        Some(meant) if is_about_settings => {
+            Failure::from(error).hint(format_args!("did you mean `{meant}`?"))
+        }
+        _ => error.into(),
+    }
+}
+
+/// The same for config changes.
+pub(super) fn refused_change(error: ClientError, changes: &[SettingChange]) -> Failure {
+    refused(error, changes.iter().map(SettingChange::name))
+}
+
+#[cfg(test)]
+mod tests {
+    use laminarmq_kafka::ErrorCode;
+
+    use super::*;
+
+    #[test]
+    fn settings_are_keys_and_values() {
+        for (text, name, value) in [
+            ("flush=os", "flush", "os"),
+            ("a = b=c", "a", "b=c"),
+            ("empty=", "empty", ""),
+            ("retention.ms=604800000", "retention.ms", "604800000"),
+            ("retention.ms=7d", "retention.ms", "604800000"),
+            ("retention.ms=-1", "retention.ms", "-1"),
+            ("retention.ms=forever", "retention.ms", "-1"),
+            ("retention=7d", "retention.ms", "604800000"),
+            ("retention=1h30m", "retention.ms", "5400000"),
+            ("Retention=10GiB", "retention.bytes", "10737418240"),
+            ("retention=-1", "retention.ms", "-1"),
+            ("retention_bytes=1.5g", "retention.bytes", "1610612736"),
+            ("max.message.bytes=8MiB", "max.message.bytes", "8388608"),
+            ("message.max.bytes=1000", "max.message.bytes", "1000"),
+            ("segment.bytes=-5", "segment.bytes", "-5"),
+            ("min-insync-replicas=2", "min.insync.replicas", "2"),
+            ("cleanup=compact", "cleanup.policy", "compact"),
+            (
+                "min.compaction.lag.ms=1h",
+                "min.compaction.lag.ms",
+                "3600000",
+            ),
+            ("follower.thing=a b", "follower.thing", "a b"),
+        ] {
+            let want = (name.to_owned(), value.to_owned());
+            assert_eq!(parse(text), Ok(want), "{text}");
+        }
+        for text in [
+            "flush",
+            "=os",
+            "retention=7",
+            "retention=soon",
+            "retention.ms=7 parsecs",
+            "segment.bytes=7d",
+        ] {
+            assert!(parse(text).is_err(), "{text} was accepted");
+        }
+    }
+
+    #[test]
+    fn misspelt_config_gets_a_suggestion() {
+        let text = |code, names: &[&str]| {
+            let error = ClientError::refused("cannot create topic `a`", code, None);
+            let failure = refused(error, names.iter().copied());
+            failure.render(false).expect("a text")
+        };
+        let wrong = text(ErrorCode::INVALID_CONFIG, &["flush", "retentoin.ms"]);
+        assert!(wrong.ends_with("did you mean `retention.ms`?"), "{wrong}");
+        let short = text(ErrorCode::INVALID_CONFIG, &["retentoin"]);
+        assert!(short.ends_with("did you mean `retention`?"), "{short}");
+        let other = text(ErrorCode::INVALID_PARTITIONS, &["retentoin.ms"]);
+        assert!(!other.contains("did you mean"), "{other}");
+    }
+}

@@ -1,0 +1,281 @@
+//! The partitions and configs of a topic, to create another one like it.
+//!
+//! The first line of an export has them in the additional field `topic_config`, which other readers ignore.
+
+use std::collections::BTreeMap;
+
+use laminarmq_client::{Client, ClientError, NewTopic, SettingSource, Topic};
+use laminarmq_kafka::ErrorCode;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output;
+use serde::{Deserialize, Serialize};
+
+/// The highest `max.message.bytes` that laminarmq accepts.
+pub(super) const BATCH_BYTES_MAX: usize = 64 << 20;
+
+/// The configs that decide which records a topic retains. They are copied even if they are defaults, because the other
+/// cluster may have other defaults. A topic is not created without them.
+const RETAINING: [&str; 6] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// Further configs that are copied even if they are defaults: which records are accepted, how they are stored, and how
+/// soon they are cleaned up.
+const STORING: [&str; 8] = [
+    "compression.type",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+    "min.cleanable.dirty.ratio",
+    "segment.bytes",
+    "segment.ms",
+];
+
+/// Parts of the names of configs that depend on the nodes of a cluster: replication and tiered storage.
+const OF_CLUSTER: [&str; 5] = [
+    "replicas",
+    "leader.election",
+    "placement",
+    "remote.",
+    "local.retention.",
+];
+
+/// Values of configs by name.
+pub(super) type Configs = BTreeMap<String, String>;
+
+/// What another topic needs to have in common with a topic so that it can hold its records.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TopicConfig {
+    /// The id of the topic.
+    pub(super) id: String,
+    pub(super) partitions: i32,
+    #[serde(default)]
+    pub(super) configs: Configs,
+    /// In an export: the offset at which it began, for each partition in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) start_offsets: Vec<i64>,
+}
+
+/// Which records a topic retains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Cleanup {
+    pub(super) compacts: bool,
+    /// `i64::MAX`: no limit.
+    pub(super) retention_ms: i64,
+    /// `i64::MAX`: no limit.
+    retention_bytes: i64,
+    /// Minimum time for which compaction retains a tombstone.
+    pub(super) tombstone_ms: i64,
+}
+
+impl Cleanup {
+    pub(super) fn of(configs: &Configs) -> Self {
+        let policy = configs.get("cleanup.policy");
+        let policy = policy.map_or("delete", String::as_str).to_ascii_lowercase();
+        let retention = |name| match policy.contains("delete") {
+            true => limit(configs, name),
+            false => i64::MAX,
+        };
+        Self {
+            compacts: policy.contains("compact"),
+            retention_ms: retention("retention.ms"),
+            retention_bytes: retention("retention.bytes"),
+            tombstone_ms: limit(configs, "delete.retention.ms"),
+        }
+    }
+}
+
+/// The value of a config that is an upper limit; `i64::MAX` if it is missing or negative.
+pub(super) fn limit(configs: &Configs, name: &str) -> i64 {
+    let value = configs.get(name).and_then(|value| value.parse().ok());
+    value.filter(|value| *value >= 0).unwrap_or(i64::MAX)
+}
+
+impl TopicConfig {
+    pub(super) async fn of(client: &Client, topic: &Topic) -> Result<Self, ClientError> {
+        let settings = client.topic_settings(&topic.name).await?;
+        let copied = settings.into_iter().flatten().filter(|setting| {
+            let name = setting.name.as_str();
+            setting.source == SettingSource::Topic
+                || RETAINING.contains(&name)
+                || STORING.contains(&name)
+        });
+        let configs = copied.filter_map(|setting| Some((setting.name, setting.value?)));
+        Ok(Self {
+            id: topic.id.to_string(),
+            partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+            configs: configs.collect(),
+            start_offsets: Vec::new(),
+        })
+    }
+
+    pub(super) fn cleanup(&self) -> Cleanup {
+        Cleanup::of(&self.configs)
+    }
+
+    /// The configs with which a topic with the configs `other` would remove records that this topic retains, as
+    /// `NAME=VALUE` of this topic.
+    pub(super) fn losses(&self, other: &Configs) -> Vec<String> {
+        let (own, other) = (self.cleanup(), Cleanup::of(other));
+        let deletes_earlier = other.retention_ms < own.retention_ms;
+        let deletes_more = other.retention_bytes < own.retention_bytes;
+        let deletes = deletes_earlier || deletes_more;
+        let names = [
+            (
+                "cleanup.policy",
+                if own.compacts {
+                    deletes
+                } else {
+                    other.compacts
+                },
+            ),
+            ("retention.ms", deletes_earlier),
+            ("retention.bytes", deletes_more),
+        ];
+        let names = names.into_iter().filter(|(_, loses)| *loses);
+        let pairs =
+            names.filter_map(|(name, _)| Some(format!("{name}={}", self.configs.get(name)?)));
+        pairs.collect()
+    }
+
+    /// The config in the first line of an export.
+    pub(super) fn from_line(line: &[u8]) -> Option<Self> {
+        let line: FirstLine = serde_json::from_slice(line).ok()?;
+        line.topic_config
+    }
+
+    /// Adds the config to the first line of an export, which `line` ends with.
+    pub(super) fn add_to_line(&self, line: &mut Vec<u8>) {
+        assert!(line.ends_with(b"}\n"), "a line with an object");
+        line.truncate(line.len() - 2);
+        let config = serde_json::to_string(self).expect("text and numbers become JSON");
+        line.extend_from_slice(format!(",\"topic_config\":{config}}}\n").as_bytes());
+    }
+
+    /// Creates the topic `name`.
+    pub(super) async fn create(&self, client: &Client, name: &str) -> Result<Topic, Failure> {
+        let is_of_cluster = |name: &str| OF_CLUSTER.iter().any(|part| name.contains(part));
+        let configs = self.configs.clone().into_iter();
+        let (omitted, configs): (Vec<_>, _) = configs.partition(|(name, _)| is_of_cluster(name));
+        let mut topic = NewTopic {
+            name: name.to_owned(),
+            partitions: Some(self.partitions),
+            replicas: None,
+            configs,
+        };
+        match client.create_topic(&topic, false).await {
+            // A broker of another kind may not support all configs.
+            Err(error) if error.code() == Some(ErrorCode::INVALID_CONFIG) => {
+                topic.configs = accepted(client, &topic).await?;
+                client.create_topic(&topic, false).await?
+            }
+            created => created?,
+        };
+        if !omitted.is_empty() {
+            let pairs = omitted
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"));
+            output::note(format_args!(
+                "`{name}` is created without {}: configs of replicas and tiered storage are not copied",
+                pairs.collect::<Vec<_>>().join(", ")
+            ));
+        }
+        Ok(client.await_settings(name, |_| true).await?)
+    }
+}
+
+/// The configs of `topic` that the broker accepts. Warns of the others.
+async fn accepted(client: &Client, topic: &NewTopic) -> Result<Vec<(String, String)>, Failure> {
+    let mut trial = NewTopic {
+        configs: Vec::new(),
+        ..topic.clone()
+    };
+    for (name, value) in &topic.configs {
+        trial.configs.push((name.clone(), value.clone()));
+        let error = match client.create_topic(&trial, true).await {
+            Ok(_) => continue,
+            Err(error) if error.code() == Some(ErrorCode::INVALID_CONFIG) => error,
+            Err(error) => return Err(error.into()),
+        };
+        if RETAINING.contains(&name.as_str()) {
+            return Err(Failure::failed(error).hint(format_args!(
+                "without {name}={value} it could lose records: create it with `laminarmq topic create`, \
+                 then run the same command again"
+            )));
+        }
+        trial.configs.pop();
+        let is_too_high = value
+            .parse()
+            .is_ok_and(|bytes: usize| bytes > BATCH_BYTES_MAX);
+        if name == "max.message.bytes" && is_too_high {
+            trial
+                .configs
+                .push((name.clone(), BATCH_BYTES_MAX.to_string()));
+            output::warn(format_args!(
+                "creating `{}` with {name}={BATCH_BYTES_MAX}, the highest value, instead of {value}",
+                topic.name
+            ));
+        } else {
+            output::warn(format_args!(
+                "creating `{}` without {name}={value}: {error}",
+                topic.name
+            ));
+        }
+    }
+    Ok(trial.configs)
+}
+
+#[derive(Deserialize)]
+struct FirstLine {
+    topic_config: Option<TopicConfig>,
+}
+
+/// Parses `NAME=VALUE` pairs that are separated by spaces.
+#[cfg(test)]
+pub(super) fn configs(text: &str) -> Configs {
+    let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
+    pairs
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn configs_that_would_lose_records_are_named() {
+        let week = "cleanup.policy=delete retention.ms=7 retention.bytes=-1";
+        let compact = "cleanup.policy=compact retention.ms=7";
+        for (source, target, losses) in [
+            (week, week, ""),
+            (week, "retention.ms=-1", ""),
+            (week, "retention.ms=1", "retention.ms=7"),
+            (week, "retention.bytes=100", "retention.bytes=-1"),
+            (week, compact, "cleanup.policy=delete"),
+            (compact, week, compact),
+            (compact, "retention.ms=-1", ""),
+            (compact, "cleanup.policy=compact retention.ms=1", ""),
+            (
+                compact,
+                "cleanup.policy=compact,delete retention.ms=7",
+                compact,
+            ),
+            // An export of an earlier version has no inherited policy.
+            ("retention.ms=7", compact, ""),
+        ] {
+            let config = TopicConfig {
+                configs: configs(source),
+                ..TopicConfig::default()
+            };
+            let found = config.losses(&configs(target));
+            assert_eq!(found.join(" "), losses, "{source} to {target}");
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! The interface between a broker and the command line, besides Kafka's protocol. This crate is internal, but `laminarmq-broker`
+//! exports [`HostPort`] and [`SecurityProtocol`], so these two are stable.
+
+#![expect(
+    missing_docs,
+    reason = "an internal crate: only what a name does not say is documented"
+)]
+
+pub mod authorities;
+pub mod explain;
+mod host_port;
+pub mod limits;
+mod local_brokers;
+pub mod messages;
+mod security_protocol;
+pub mod tokens;
+pub mod usage;
+
+pub use host_port::HostPort;
+pub use local_brokers::{LocalBrokers, LocalName};
+pub use security_protocol::SecurityProtocol;

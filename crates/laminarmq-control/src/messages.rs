@@ -1,0 +1,262 @@
+//! Requests about the membership of a cluster and the disks and clients of its nodes, for which Kafka's protocol has none. Nodes accept them on the
+//! ports for clients and for nodes.
+//!
+//! ```text
+//! request   u32 length (big-endian), "LMQC", JSON
+//! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
+//! ```
+
+use crate::limits::CONTROL_REQUEST_BYTES_MAX;
+use crate::{authorities, explain, tokens, usage};
+use bytes::Bytes;
+use laminarmq_core::access::Denied;
+use laminarmq_core::features::Feature;
+pub use laminarmq_core::ids::{InvalidNodeId, NodeId};
+pub use laminarmq_core::metadata::{NodeState, Registry};
+pub use laminarmq_core::topics::is_internal;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::net::SocketAddr;
+use std::ops::Range;
+
+/// The first feature level whose nodes know these requests.
+pub const LEVEL: i16 = Feature::Membership.level().0.cast_signed();
+
+/// The first feature level whose nodes know [`Request::Disk`] and [`Request::Discard`].
+pub const DISK_LEVEL: i16 = Feature::Repair.level().0.cast_signed();
+
+/// The first feature level with users, ACLs, quotas and join tokens.
+pub const SECURITY_LEVEL: i16 = Feature::Security.level().0.cast_signed();
+
+/// In the place of Kafka's API key and version.
+pub const MAGIC: &[u8; 4] = b"LMQC";
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Request {
+    /// Returns a [`Description`].
+    Describe,
+    /// Returns a [`Location`]. On its port for nodes, a node responds from its start on, without a quorum.
+    Locate,
+    /// Returns the id of the node and the [`Registry`]. A node with a known id or address gets the same id again.
+    Join {
+        node: Option<NodeId>,
+        address: String,
+        directory: String,
+    },
+    /// Returns nothing.
+    SetState {
+        node: NodeId,
+        state: NodeState,
+    },
+    /// Returns what is [`Remaining`].
+    Progress(Subject),
+    /// Starts the moves that can start now. Returns all [`PartitionMove`]s of the plan.
+    Rebalance {
+        dry_run: bool,
+        includes_pinned: bool,
+    },
+    /// Returns the [`PartitionMove`]s.
+    AlterReplication {
+        topic: String,
+        replicas: u16,
+        dry_run: bool,
+    },
+    /// Returns a [`DiskReport`] of the node that responds. A single node responds too.
+    Disk,
+    /// Starts to discard the lost records of one segment, on the leader of the partition. Returns nothing.
+    Discard {
+        topic: String,
+        partition: i32,
+        /// From the [`CorruptReplica`] that lists the records.
+        fingerprint: u64,
+    },
+    /// Returns a [`ConnectionPage`] of the node that responds, at any feature level. A single node responds too.
+    Connections {
+        /// [`ConnectionPage::next`] of the previous page.
+        before: Option<u64>,
+    },
+    Token(tokens::TokenRequest),
+    Authority(authorities::AuthorityRequest),
+    Explain(explain::ExplainRequest),
+    Usage(usage::UsageRequest),
+}
+
+/// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ConnectionPage {
+    pub node: i32,
+    pub connections: Vec<ClientConnection>,
+    /// `None` on the last page.
+    pub next: Option<u64>,
+}
+
+/// A connection to a listener for clients. The client chooses its id and the name and version of its software: they are
+/// truncated, but neither verified nor escaped.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ClientConnection {
+    pub peer: SocketAddr,
+    /// The address of the node that the client connected to.
+    pub local: SocketAddr,
+    /// The name of the listener, if it has one.
+    pub listener: Option<String>,
+    /// From the first request.
+    pub client_id: Option<String>,
+    pub software_name: Option<String>,
+    pub software_version: Option<String>,
+    pub age_seconds: u64,
+    /// 0 while a request is in progress.
+    pub idle_seconds: u64,
+    pub requests: u64,
+    pub bytes_in: u64,
+    pub bytes_out: u64,
+    /// Such as `User:shop`. Missing before a login, and in the responses of earlier versions.
+    #[serde(default)]
+    pub principal: Option<String>,
+    /// Kafka's `security.protocol` of the listener. Missing in the responses of earlier versions.
+    #[serde(default)]
+    pub protocol: Option<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct DiskReport {
+    pub node: i32,
+    pub slow: Option<SlowDisk>,
+    pub corrupt: Vec<CorruptReplica>,
+}
+
+/// A disk that hangs, or has hung a short time ago.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SlowDisk {
+    pub is_hung: bool,
+    pub operation: String,
+    /// How long the operation has taken.
+    pub seconds: u64,
+}
+
+/// A replica with corrupt segments. If its shard does not respond in time, the fields after `segments` have their defaults.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct CorruptReplica {
+    pub topic: String,
+    pub partition: i32,
+    pub is_internal: bool,
+    pub segments: u32,
+    /// The offsets that cannot be read. A range is empty if only internal entries are lost.
+    pub lost: Vec<Range<u64>>,
+    /// Stands for `lost`, on this node.
+    pub fingerprint: u64,
+    pub is_leader: bool,
+    /// Whether all other replicas have replied that they have no copy.
+    pub has_no_copy: bool,
+    /// Whether it cannot lead until it is repaired.
+    pub is_stalled: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Subject {
+    /// All moves in progress.
+    Cluster,
+    Topic(String),
+    /// All partitions that the node still has.
+    Node(NodeId),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Description {
+    pub cluster_id: String,
+    /// The node that responds.
+    pub node: NodeId,
+    pub registry: Registry,
+    /// The in-sync voters of the metadata group.
+    pub voters_in_sync: Vec<NodeId>,
+    /// Missing in the responses of earlier versions.
+    #[serde(default)]
+    pub blocked: Vec<BlockedNode>,
+}
+
+/// A node that drains or leaves, and cannot be emptied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockedNode {
+    pub node: NodeId,
+    /// With the next step.
+    pub reason: String,
+    /// Whether the reason stays even if all nodes work.
+    pub is_permanent: bool,
+}
+
+/// Who a node is, and where it knows others to be.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Location {
+    pub cluster_id: String,
+    /// The addresses for nodes: that of the node that responds, and those that others have reported to it since its start.
+    pub addresses: BTreeMap<NodeId, String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Remaining {
+    pub partitions: u64,
+    /// The bytes that have to be copied.
+    pub bytes: u64,
+    /// The partitions among them that wait for a node that is down or full.
+    pub blocked: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PartitionMove {
+    pub topic: String,
+    pub partition: u32,
+    pub from: Vec<u32>,
+    pub to: Vec<u32>,
+    /// The bytes that have to be copied.
+    pub bytes: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, thiserror::Error)]
+pub enum ControlError {
+    /// The same request may succeed later, or on another node.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Refused(String),
+    /// The caller has not logged in, or lacks the right. Only secured nodes respond with it.
+    #[error("{0}")]
+    Denied(String),
+}
+
+impl ControlError {
+    pub fn unavailable(reason: impl Display) -> Self {
+        Self::Unavailable(reason.to_string())
+    }
+
+    pub fn refused(reason: impl Display) -> Self {
+        Self::Refused(reason.to_string())
+    }
+}
+
+impl From<Denied> for ControlError {
+    fn from(denied: Denied) -> Self {
+        Self::Denied(denied.to_string())
+    }
+}
+
+impl Request {
+    /// Encodes the request with its length.
+    pub fn encode(&self) -> Bytes {
+        frame(MAGIC, self)
+    }
+
+    /// Decodes a request without its length. `None`: invalid input.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let json = bytes.strip_prefix(MAGIC)?;
+        let json = Some(json).filter(|it| it.len() <= CONTROL_REQUEST_BYTES_MAX as usize)?;
+        serde_json::from_slice(json).ok()
+    }
+}
+
+/// Encodes a message with its length.
+pub fn frame(prefix: &[u8], message: &impl Serialize) -> Bytes {
+    let json = serde_json::to_vec(message).expect("plain fields always serialise");
+    let length =
+        u32::try_from(prefix.len() + json.len()).expect("the number of partitions is limited");
+    [&length.to_be_bytes(), prefix, &json].concat().into()
+}

@@ -1,0 +1,13 @@
+//! The input and output of the command line: records in files and pipes, tables and messages. Code that runs for each record belongs
+//! here, because `laminarmq-cli` is optimized for size. This crate is internal: its interface may change in any release.
+
+#![expect(
+    missing_docs,
+    reason = "an internal crate: only what a name does not say is documented"
+)]
+
+pub mod encoding;
+pub mod failure;
+pub mod output;
+pub mod print;
+pub mod read;

@@ -1,0 +1,56 @@
+//! Detects that the reader of stdout has closed the pipe, without a write. Otherwise a command that
+//! waits for records would only notice it at the next one.
+
+use std::io;
+use std::thread;
+
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::Errno;
+use tokio::sync::watch;
+
+/// Watches stdout, if it is a pipe.
+#[derive(Debug)]
+pub struct ClosedPipe {
+    seen: watch::Receiver<bool>,
+}
+
+impl ClosedPipe {
+    /// Starts to watch stdout.
+    pub fn watch() -> Self {
+        let (tell, seen) = watch::channel(false);
+        let watching = thread::Builder::new().name(String::from("stdout-watch"));
+        // The thread blocks until the pipe is closed or the process exits. If it cannot be started, the
+        // next write detects the closed pipe.
+        let _ = watching.spawn(move || {
+            if wait_for_close() {
+                tell.send_replace(true);
+            }
+        });
+        Self { seen }
+    }
+
+    /// Returns once the reader has closed the pipe. Cancel safe.
+    pub async fn wait(&mut self) {
+        if self.seen.wait_for(|seen| *seen).await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+/// Blocks until the other end of stdout is closed. Returns false if that cannot be detected.
+fn wait_for_close() -> bool {
+    let stdout = io::stdout();
+    loop {
+        // `poll` always reports errors and hang-ups, without any requested events.
+        let mut watched = [PollFd::new(&stdout, PollFlags::empty())];
+        match poll(&mut watched, None) {
+            Ok(_) => {
+                return watched[0]
+                    .revents()
+                    .intersects(PollFlags::ERR | PollFlags::HUP);
+            }
+            Err(Errno::INTR) => {}
+            Err(_) => return false,
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! The path of a field in a JSON value, in the syntax of jq.
+//!
+//! | path | field |
+//! |---|---|
+//! | `.customer.id` | `id` in the object `customer` |
+//! | `.Order ID` | a name extends to the next `.` or `[` |
+//! | `.items[0].id`, `.items.0.id` | `id` in the first element of `items` |
+//! | `."a.b"`, `.["a.b"]` | a name with any characters, as a JSON string |
+//!
+//! If the path leads to no field, all of it is tried as one name: CSV columns are called `No.` or `Price [EUR]`.
+
+use super::json;
+use super::warnings::listed;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FieldPath {
+    /// As typed, without the first dot.
+    text: String,
+    /// `None`: the text is valid only as one name.
+    steps: Option<Vec<Step>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Step {
+    Name(String),
+    Index(usize),
+}
+
+impl FieldPath {
+    /// `None`: the text does not start with a dot, or is `.` or a relative file name.
+    pub fn parse(typed: &str) -> Option<Self> {
+        let text = typed.strip_prefix('.')?;
+        (!text.is_empty() && !text.starts_with(['.', '/'])).then(|| Self {
+            text: text.to_owned(),
+            steps: steps(typed),
+        })
+    }
+
+    /// Whether the path starts in an array.
+    pub fn starts_with_index(&self) -> bool {
+        match self.steps.as_deref() {
+            Some([Step::Index(_), ..]) => true,
+            Some([Step::Name(name), ..]) => name.parse::<usize>().is_ok(),
+            _ => false,
+        }
+    }
+
+    /// The field of a document, as it is written there.
+    pub fn find<'a>(&self, document: &'a [u8]) -> Result<&'a str, String> {
+        let path = &self.text;
+        let not_json = |why| {
+            format!("it has no field `.{path}` (--literal-key takes a key as it is), since {why}")
+        };
+        let document = json::text(document)?;
+        if let Some(steps) = &self.steps
+            && let Some(found) = follow(document, steps).map_err(not_json)?
+        {
+            return Ok(found);
+        }
+        json::field(document, path)
+            .map_err(not_json)?
+            .ok_or_else(|| {
+                let mut names = Vec::new();
+                let _ = json::fields(document, |name, _| names.push(name));
+                let has = match names.is_empty() {
+                    true => String::new(),
+                    false => format!("it has {}; ", listed(names)),
+                };
+                format!("it has no field `.{path}` ({has}--literal-key takes a key as it is)")
+            })
+    }
+}
+
+fn follow<'a>(mut value: &'a str, steps: &[Step]) -> Result<Option<&'a str>, String> {
+    for step in steps {
+        let element = |index: usize| Ok::<_, String>(json::elements(value)?.get(index).copied());
+        let next = match (step, value.starts_with('[')) {
+            (Step::Name(name), false) => json::field(value, name)?,
+            (Step::Name(name), true) => name.parse().map_or(Ok(None), element)?,
+            (Step::Index(index), true) => element(*index)?,
+            (Step::Index(_), false) => None,
+        };
+        let Some(next) = next else { return Ok(None) };
+        value = next;
+    }
+    Ok(Some(value))
+}
+
+fn steps(mut path: &str) -> Option<Vec<Step>> {
+    let mut steps = Vec::new();
+    while !path.is_empty() {
+        let bracket = path.strip_prefix(".[").or_else(|| path.strip_prefix('['));
+        let (step, rest) = match bracket {
+            Some(inner) if inner.starts_with(['"', '\'']) => {
+                let (name, rest) = quoted_name(inner)?;
+                (Step::Name(name), rest.strip_prefix(']')?)
+            }
+            Some(inner) => {
+                let (index, rest) = inner.split_once(']')?;
+                (Step::Index(index.parse().ok()?), rest)
+            }
+            None => match path.strip_prefix('.')? {
+                name if name.starts_with(['"', '\'']) => {
+                    quoted_name(name).map(|(name, rest)| (Step::Name(name), rest))?
+                }
+                name => {
+                    let (name, rest) = name.split_at(name.find(['.', '[']).unwrap_or(name.len()));
+                    (Step::Name(name.to_owned()), rest)
+                }
+            },
+        };
+        steps.push(step);
+        path = rest;
+    }
+    Some(steps)
+}
+
+/// The name in quotes that `text` starts with, and the text after it.
+fn quoted_name(text: &str) -> Option<(String, &str)> {
+    if let Some(text) = text.strip_prefix('\'') {
+        let (name, rest) = text.split_once('\'')?;
+        return Some((name.to_owned(), rest));
+    }
+    let mut strings = serde_json::Deserializer::from_str(text).into_iter::<String>();
+    let name = strings.next()?.ok()?;
+    Some((name, &text[strings.byte_offset()..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DOCUMENT: &str = r#"{"Order ID":1,"items":[{"id":2},[3]],"a.b":4,"a":{"b":5,"x y":6},
+        "Gr\u00f6\u00dfe":7,"No.":8,"Price [EUR]":9,"user.name":10,"2024":11,"q\"":12,"@id":13}"#;
+
+    fn find(path: &str) -> Result<&'static str, String> {
+        FieldPath::parse(path)
+            .expect("a path")
+            .find(DOCUMENT.as_bytes())
+    }
+
+    #[test]
+    fn every_form_of_a_path() {
+        for (path, want) in [
+            (".Order ID", "1"),
+            (r#".["Order ID"]"#, "1"),
+            (".['Order ID']", "1"),
+            (".items[0].id", "2"),
+            (".items.0.id", "2"),
+            (".items[1][0]", "3"),
+            (".items.[1].[0]", "3"),
+            (r#"."a.b""#, "4"),
+            (".a.b", "5"),
+            (r#"."a"."x y""#, "6"),
+            (r#".a["x y"]"#, "6"),
+            (".Gr\u{f6}\u{df}e", "7"),
+            (".No.", "8"),
+            (".Price [EUR]", "9"),
+            (".user.name", "10"),
+            (".2024", "11"),
+            (r#"."q\"""#, "12"),
+            (".@id", "13"),
+        ] {
+            assert_eq!(find(path), Ok(want), "{path}");
+        }
+    }
+
+    #[test]
+    fn path_to_no_field_is_an_error_that_lists_the_fields() {
+        for path in [
+            ".order id",
+            ".items[2]",
+            ".items[0",
+            ".items[].id",
+            ".a.b.c",
+            ".\"a",
+        ] {
+            let error = find(path).expect_err(path);
+            let want = format!("no field `{path}` (it has `Order ID`, `items`, ");
+            assert!(
+                error.contains(&want) && error.contains("--literal-key"),
+                "{error}"
+            );
+        }
+        for text in ["id", ".", "...", "./a.txt", "../a"] {
+            assert_eq!(FieldPath::parse(text), None);
+        }
+    }
+}

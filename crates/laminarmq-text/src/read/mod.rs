@@ -1,0 +1,16 @@
+//! Reads records from text: lines, JSON and CSV, in any encoding, also compressed.
+
+mod chunk;
+mod compressed;
+pub mod csv;
+mod documents;
+pub mod envelope;
+pub mod field_path;
+mod framer;
+pub mod guess;
+pub mod input;
+pub mod json;
+pub mod record;
+pub mod splitter;
+mod transcoder;
+pub mod warnings;
