@@ -36,7 +36,8 @@ def reserved_port():
 
 
 class Node:
-    def __init__(self, directory, flags):
+    def __init__(self, directory, flags, binary=BINARY):
+        self.binary = binary
         self.directory, self.flags, self.holders = directory, list(flags), [reserved_port() for _ in range(3)]
         self.kafka, self.http, self.peer = (f"127.0.0.1:{it.getsockname()[1]}" for it in self.holders)
         self.url, self.login, self.process = f"http://{self.http}", None, None
@@ -44,7 +45,7 @@ class Node:
 
     def start(self, *flags):
         command = [
-            BINARY,
+            self.binary,
             "serve",
             "--data-dir",
             self.directory / "data",
@@ -151,11 +152,11 @@ class Node:
 
 
 @contextlib.contextmanager
-def cluster(directory, size=1, flags=(), logins=False):
+def cluster(directory, size=1, flags=(), logins=False, binary=BINARY):
     if logins:
         (directory / "password").write_text(ADMIN[1])
         flags = [*flags, "--security", "sasl_plaintext", "--admin-password-file", directory / "password"]
-    nodes = [Node(directory / str(number), flags) for number in range(1, size + 1)]
+    nodes = [Node(directory / str(number), flags, binary) for number in range(1, size + 1)]
     try:
         for number, node in enumerate(nodes, 1):
             node.login = ADMIN if logins else None

@@ -1,0 +1,70 @@
+"""Logins, schemas, open transactions and offsets of the consumer protocol survive an upgrade, and the way back.
+
+OLD_BIN names the binary of a release that has all of these. Without it, the nodes are only restarted.
+"""
+
+import os
+
+import pytest
+from brokers import BINARY, cluster, eventually, healthy, kafka_settings, known_to_all, values
+from confluent_kafka import Consumer, Producer
+from registry import Registry, record
+
+OLD = os.environ.get("OLD_BIN", BINARY)
+WAIT_SECONDS = 60
+
+
+def consume_next(settings):
+    """A new member of the group continues at its committed offset."""
+    group = {"group.id": "billing", "group.protocol": "consumer", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = Consumer(settings | group)
+    try:
+        consumer.subscribe(["orders"])
+        message = consumer.poll(WAIT_SECONDS)
+        consumer.commit(message, asynchronous=False)
+        return message.value().decode()
+    finally:
+        consumer.close()
+
+
+def begin_with(producer, value):
+    producer.begin_transaction()
+    producer.produce("orders", value)
+    assert producer.flush(WAIT_SECONDS) == 0
+
+
+def restart(node, binary):
+    node.process.terminate()
+    assert node.process.wait(WAIT_SECONDS) == 0
+    node.binary = binary
+    node.start().ready()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("size", [1, 3])
+def test_state_survives_an_upgrade_and_the_way_back(tmp_path, size):
+    with cluster(tmp_path, size, logins=True, binary=OLD) as nodes:
+        path = nodes[0].create("orders")
+        known_to_all(nodes, "orders")
+        settings = kafka_settings(nodes[0]) | {"bootstrap.servers": ",".join(node.kafka for node in nodes)}
+        producer = Producer(settings | {"transactional.id": "shop", "transaction.timeout.ms": 600_000})
+        producer.init_transactions(WAIT_SECONDS)
+        schema_ids, committed = [], []
+        for binary, node in [(binary, node) for binary in (BINARY, OLD, BINARY) for node in nodes]:
+            value = f"order {len(committed)}"
+            schema_ids.append(Registry(node).register("orders-value", record(doc=value)))
+            begin_with(producer, "aborted")
+            producer.abort_transaction(WAIT_SECONDS)
+            begin_with(producer, value)
+
+            restart(node, binary)
+            healthy(nodes)
+
+            assert values(node.read(path)) == committed
+            producer.commit_transaction(WAIT_SECONDS)
+            committed.append(value)
+            assert consume_next(settings) == value
+            assert [schema["id"] for schema in Registry(node).everything()] == schema_ids
+            assert node.send("GET", f"/v1/{path}", login=None).status == 401
+        assert len(set(schema_ids)) == len(schema_ids)
+        eventually("the last record", lambda: values(nodes[0].read(path)) == committed)
