@@ -19,6 +19,9 @@ POLL_SECONDS = 0.2
 # Time for a step to remove its processes, mounts and namespaces after SIGTERM.
 STOP_SECONDS = 10
 FAILURE_LINES = 60
+# The exit status of a step whose service cannot be reached: EX_UNAVAILABLE of sysexits.h.
+UNAVAILABLE_STATUS = 69
+NOT_CHECKED = "NOT CHECKED, because its service cannot be reached"
 
 
 class Lane(enum.Enum):
@@ -42,6 +45,8 @@ class Step:
     directory: Path = ROOT
     # A step that hangs must not hide the results of the others.
     limit_seconds: int = 3600
+    # It may exit with UNAVAILABLE_STATUS, which neither passes nor fails the run.
+    needs_internet: bool = False
 
 
 @dataclass(frozen=True)
@@ -52,6 +57,12 @@ class Result:
     started: float = 0
     seconds: float = 0
     output: str = ""
+    # Of the processes that the step has waited for.
+    processor_seconds: float = 0
+
+    @property
+    def has_failed(self) -> bool:
+        return self.error not in (None, NOT_CHECKED)
 
 
 @dataclass
@@ -60,6 +71,7 @@ class Running:
     log: IO[bytes]
     process: subprocess.Popen[bytes]
     started: float = field(default_factory=time.monotonic)
+    processor_seconds: float = 0
 
     @classmethod
     def start(cls, step: Step) -> "Running":
@@ -72,7 +84,11 @@ class Running:
         return cls(step, log, process)
 
     def has_ended(self) -> bool:
-        return self.process.poll() is not None or time.monotonic() - self.started > self.step.limit_seconds
+        # The time of a child is added when it is reaped.
+        before = processor_seconds_of_children()
+        status = self.process.poll()
+        self.processor_seconds += processor_seconds_of_children() - before
+        return status is not None or time.monotonic() - self.started > self.step.limit_seconds
 
     def stop(self) -> None:
         """Ends its process group, including brokers that a failed step has left."""
@@ -87,11 +103,19 @@ class Running:
         status = self.process.poll()
         self.stop()
         errors = {0: None, None: f"stopped after {self.step.limit_seconds} s"}
+        if self.step.needs_internet:
+            errors[UNAVAILABLE_STATUS] = NOT_CHECKED
         with self.log:
             self.log.seek(0)
             output = self.log.read().decode(errors="replace")
         error = errors.get(status, f"failed with status {status}")
-        return Result(self.step.name, error, self.started - origin, time.monotonic() - self.started, output)
+        seconds = time.monotonic() - self.started
+        return Result(self.step.name, error, self.started - origin, seconds, output, self.processor_seconds)
+
+
+def processor_seconds_of_children() -> float:
+    times = os.times()
+    return times.children_user + times.children_system
 
 
 def with_needs(steps: list[Step], names: Iterable[str]) -> list[Step]:
@@ -145,7 +169,9 @@ def print_failures(results: list[Result]) -> None:
 
 def print_times(results: list[Result]) -> None:
     width = max(len(result.name) for result in results)
-    print(f"\n{'step':{width}}  start, s  time, s  result")
+    print(f"\n{'step':{width}}  start, s  time, s  CPU, s  result")
     for result in results:
-        print(f"{result.name:{width}}  {result.started:8.0f}  {result.seconds:7.0f}  {result.error or 'passed'}")
-    print(f"{'total':{width}}  {'':8}  {max(result.started + result.seconds for result in results):7.0f}")
+        times = f"{result.started:8.0f}  {result.seconds:7.0f}  {result.processor_seconds:6.0f}"
+        print(f"{result.name:{width}}  {times}  {result.error or 'passed'}")
+    seconds = max(result.started + result.seconds for result in results)
+    print(f"{'total':{width}}  {'':8}  {seconds:7.0f}  {sum(result.processor_seconds for result in results):6.0f}")

@@ -1,9 +1,17 @@
-"""The checks of the project. Each script runs in the root of the clone, with $CARGO_TARGET_DIR and $LAMINARMQ_BIN set."""
+"""The checks of the project. Each script runs in a copy of the clone, with $CARGO_TARGET_DIR and $LAMINARMQ_BIN set."""
 
 from .scheduler import Lane, Step
+from .test_programs import SIMULATOR_TESTS, WORKSPACE
 
 # Two computing steps overlap, because parts of each use only one core.
 CAPACITY = {Lane.COMPUTES: 2, Lane.WAITS: 3}
+
+TOOLS = """
+ci/deps go javac mvn npm openssl
+ci/clients/run --install
+ci/http/run --install
+ci/ecosystem/run --classpath
+"""
 
 STRUCTURE = """
 cargo fmt --all --check
@@ -18,10 +26,20 @@ ci/check-import-cycles
 if ci/check-import-cycles 1 >/dev/null; then echo "ci/check-import-cycles finds no cycle of two"; exit 1; fi
 ci/mutants/run --check
 ci/lint-python
+python3 -B -m unittest discover --start-directory ci/tests --top-level-directory ci
+"""
+
+# Cargo locks a target directory while it runs. With one of their own, the lints do not delay the tests.
+LINT_TARGET = 'export CARGO_TARGET_DIR="$CARGO_TARGET_DIR/lint" CARGO_INCREMENTAL=1'
+
+CLIPPY = f"""
+{LINT_TARGET}
+cargo clippy --workspace --all-targets --locked -- -D warnings
 """
 
 # The binary and the library have the same name, so there are two calls, with the library last.
-RUSTDOC = """
+RUSTDOC = f"""
+{LINT_TARGET}
 export RUSTDOCFLAGS="-D warnings"
 cargo doc --workspace --bin laminarmq --no-deps --locked
 cargo doc --workspace --lib --no-deps --locked
@@ -47,13 +65,21 @@ OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade journal
 OLD_BIN=$old ci/security/run adoption
 """
 
+FROM_25664DB = """
+old=$(ci/drills/build-release 25664db)
+OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
+OLD_BIN=$old ci/http/run -k upgrade
+"""
+
+SIMULATOR = '"$CARGO_TARGET_DIR/sim/laminarmq-sim"'
+
 # "test-programs" builds it.
 DISK_DRILL = '"$CARGO_TARGET_DIR/debug/disk-drill" '
 
 
 def simulator(first_seed: int, seeds: int, nodes: int) -> str:
     """Other seeds than those of the tests."""
-    run = '"$CARGO_TARGET_DIR/e2e/laminarmq-sim"'
+    run = SIMULATOR
     return f"""
 {run} --scenario single --seed {first_seed} --seeds {seeds // 20}
 {run} --scenario trio --seed {first_seed} --seeds {seeds} --require-all
@@ -79,31 +105,34 @@ def waits(name: str, script: str, *needs: str, weight: int = 1) -> Step:
 
 # What detects a mistake in an ordinary change.
 SHORT = [
-    Step("tools", "ci/deps go javac mvn npm openssl; ci/clients/run --install; ci/ecosystem/run --classpath", Lane.WAITS),
+    Step("tools", TOOLS, Lane.WAITS),
     Step("structure", STRUCTURE, Lane.WAITS),
-    # "binary" and "test-programs" are the builds of ci/test. As steps of their own, they let other steps start earlier.
-    computes("binary", "cargo build --locked --profile e2e -p laminarmq-server -p laminarmq-sim --bins"),
-    computes("clippy", "cargo clippy --workspace --all-targets --locked -- -D warnings"),
-    computes("rustdoc", RUSTDOC),
-    computes("test-programs", "cargo test --locked --workspace --no-run"),
+    # The builds of ci/test. As steps of their own, they let other steps start earlier.
+    computes("binary", "cargo build --locked --release"),
+    computes("test-programs", f"cargo test {WORKSPACE} --no-run"),
+    computes("simulator-program", f"{SIMULATOR_TESTS} --no-run"),
+    computes("clippy", CLIPPY),
+    computes("rustdoc", RUSTDOC, "clippy"),
+    # The longest step starts first.
+    waits("test", "ci/test", "tools", "test-programs", weight=2),
     waits("drills", "ci/drills/run", "tools", weight=2),
     waits("clients", "ci/clients/run", "tools"),
     waits("security", "ci/security/run clients", "tools", "clients"),
     waits("tasks", "ci/tasks/run", "tools"),
-    waits("http", "ci/http/run", "tools"),
+    computes("console", "ci/http/run --lint", "tools"),
     waits("docs", "ci/docs/check.py", "tools"),
     waits("examples", 'RUST_EXAMPLES_DIR="$CARGO_TARGET_DIR/debug/examples" ci/docs/examples.py', "tools", "test-programs"),
-    waits("test", "ci/test", "tools", "test-programs", weight=2),
     # Each kind of fault once.
     waits("chaos", "ci/chaos/run 13", "tools", "test-programs"),
     waits("disk-drill", DISK_DRILL + "short", "test-programs"),
-    # Starts last, to use the processor time that the tests leave.
-    computes("simulator", simulator(first_seed=1000, seeds=60, nodes=10), "binary", "test-programs"),
 ]
 
 LONG = [
     computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
     computes("release-bab95ba", "ci/drills/build-release bab95ba"),
+    computes("release-25664db", "ci/drills/build-release 25664db"),
+    computes("licences", "ci/audit licenses"),
+    Step("advisories", "ci/audit advisories", Lane.WAITS, needs=("licences",), needs_internet=True),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
     waits("exactly-once", "ci/ecosystem/run exactly-once", "tools", "ecosystem", weight=2),
     waits("group-stress", GROUP_STRESS, "tools", "ecosystem", weight=2),
@@ -111,11 +140,11 @@ LONG = [
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
     waits("disk-drill-long", DISK_DRILL + "all", "tools", "test-programs"),
     waits("packages", "packaging/check", "tools"),
-    waits("http-long", "ci/http/run --long", "tools", "http", weight=2),
+    waits("http-long", "ci/http/run --long", "tools", "console", weight=2),
     # The benchmark scripts still run, and read back what they wrote. Their figures are not checked.
     waits(
         "bench-scripts",
-        "bench/peers --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
+        "bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
         " defaults-java-consume-r1; bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100",
     ),
     waits(
@@ -125,9 +154,10 @@ LONG = [
         "release-090c0b5",
     ),
     waits("upgrade-bab95ba", FROM_BAB95BA, "tools", "release-bab95ba"),
+    waits("upgrade-25664db", FROM_25664DB, "tools", "release-25664db"),
     # Their tests have deadlines, and must run with the binaries of the mutants.
     waits("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", "tools", "test-programs", weight=2),
     computes("fuzz", FUZZ),
-    computes("simulator-syncs", '"$CARGO_TARGET_DIR/e2e/laminarmq-sim" --scenario journal-syncs --seed 2000 --seeds 3', "binary"),
-    computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "binary"),
+    computes("simulator-syncs", f"{SIMULATOR} --scenario journal-syncs --seed 2000 --seeds 3", "simulator-program"),
+    computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "simulator-program"),
 ]
