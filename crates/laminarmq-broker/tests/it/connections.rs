@@ -3,12 +3,17 @@
 #![allow(clippy::cast_possible_truncation, reason = "this is test code")]
 
 use crate::common::*;
+use laminarmq_kafka::api::supported_range;
 use laminarmq_kafka::messages::{
     ApiVersionsRequest, ApiVersionsResponse, FetchRequest, InitProducerIdRequest,
     ListOffsetsRequest, MetadataRequest, ProduceRequest,
 };
-use laminarmq_kafka::{ErrorCode, Message, Reader, encode_request, supported_apis};
+use laminarmq_kafka::{ApiKey, ErrorCode, Message, Reader, encode_request, supported_apis};
 use tokio::io::AsyncWriteExt;
+
+fn last_version(api: ApiKey) -> i16 {
+    supported_range(api).expect("a supported API").max
+}
 
 fn raw(request: &[u8]) -> Vec<u8> {
     let mut frame = i32::try_from(request.len()).unwrap().to_be_bytes().to_vec();
@@ -138,7 +143,7 @@ async fn unknown_api_versions_request_is_answered_in_version_0() {
         response
             .api_keys
             .iter()
-            .any(|api| api.api_key == 18 && api.max_version == 4)
+            .any(|api| api.api_key == 18 && api.max_version == last_version(ApiKey::ApiVersions))
     );
     // The connection stays open.
     let response = client.ask(4, &ApiVersionsRequest::default()).await;
@@ -148,7 +153,8 @@ async fn unknown_api_versions_request_is_answered_in_version_0() {
         .iter()
         .find(|api| api.api_key == 0)
         .unwrap();
-    assert_eq!((produce.min_version, produce.max_version), (0, 13));
+    assert_eq!(produce.min_version, 0);
+    assert_eq!(produce.max_version, last_version(ApiKey::Produce));
 }
 
 #[tokio::test(flavor = "multi_thread")]

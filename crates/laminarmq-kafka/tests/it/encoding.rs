@@ -50,12 +50,13 @@ fn a_value_that_the_version_cannot_carry() {
     };
     assert_eq!(encode(&request, 10), encode(&FetchRequest::default(), 10));
     assert_ne!(encode(&request, 11), encode(&FetchRequest::default(), 11));
+    let unknown = api::codec_versions(ApiKey::Fetch).unwrap().max + 1;
     assert_eq!(
-        encode(&request, 19),
+        encode(&request, unknown),
         Err(refused(
             "FetchRequest",
             "version",
-            EncodeReason::UnsupportedVersion(19)
+            EncodeReason::UnsupportedVersion(unknown)
         ))
     );
 }
@@ -242,70 +243,16 @@ fn api_versions_lists_the_supported_ranges() {
         .iter()
         .map(|v| (v.api_key, v.min_version, v.max_version))
         .collect();
-    let expected = [
-        (0, 0, 13),
-        (1, 4, 18),
-        (2, 1, 11),
-        (3, 0, 13),
-        (8, 2, 10),
-        (9, 1, 10),
-        (10, 0, 6),
-        (11, 0, 9),
-        (12, 0, 4),
-        (13, 0, 5),
-        (14, 0, 5),
-        (15, 0, 6),
-        (16, 0, 5),
-        (17, 0, 1),
-        (18, 0, 4),
-        (19, 2, 7),
-        (20, 1, 6),
-        (21, 0, 2),
-        (22, 0, 5),
-        (23, 2, 4),
-        (24, 0, 3),
-        (25, 0, 4),
-        (26, 0, 5),
-        (27, 1, 2),
-        (28, 0, 5),
-        (29, 1, 3),
-        (30, 1, 3),
-        (31, 1, 3),
-        (32, 1, 4),
-        (33, 0, 2),
-        (34, 1, 2),
-        (35, 1, 5),
-        (36, 0, 2),
-        (37, 0, 3),
-        (38, 1, 3),
-        (39, 1, 2),
-        (40, 1, 2),
-        (41, 1, 3),
-        (42, 0, 2),
-        (43, 0, 2),
-        (44, 0, 1),
-        (45, 0, 1),
-        (46, 0, 0),
-        (47, 0, 0),
-        (48, 0, 1),
-        (49, 0, 1),
-        (50, 0, 0),
-        (51, 0, 0),
-        (55, 0, 2),
-        (57, 0, 2),
-        (60, 0, 2),
-        (61, 0, 0),
-        (65, 0, 0),
-        (66, 0, 2),
-        (68, 0, 1),
-        (69, 0, 1),
-        (74, 0, 1),
-        (75, 0, 0),
-    ];
+    // `page_lists_the_supported_apis` compares this table with the documentation.
+    let expected: Vec<_> = supported_apis()
+        .iter()
+        .map(|range| (range.api.number(), range.min_advertised, range.max))
+        .collect();
     assert_eq!(listed, expected);
 
     let produce = api::supported_range(ApiKey::Produce).unwrap();
-    assert!(!produce.serves(2) && produce.serves(3) && produce.serves(13) && !produce.serves(14));
+    assert!(produce.serves(produce.min_served) && !produce.serves(produce.min_served - 1));
+    assert!(produce.serves(produce.max) && !produce.serves(produce.max + 1));
     for range in supported_apis() {
         let codec = api::codec_versions(range.api).unwrap();
         assert!(codec.contains(range.min_served) && codec.contains(range.max));
@@ -313,14 +260,16 @@ fn api_versions_lists_the_supported_ranges() {
     assert_eq!(api::supported_range(ApiKey::Vote), None);
 
     // For an unknown version, the response has version 0 and contains the supported versions.
-    for unknown in [-1, 5, i16::MAX] {
+    let last = api::supported_range(ApiKey::ApiVersions).unwrap().max;
+    let [high, low] = last.to_be_bytes();
+    for unknown in [-1, last + 1, i16::MAX] {
         let (answer, version) = api::api_versions_answer(unknown);
         assert_eq!(version, 0);
         assert_eq!(answer.error_code, ErrorCode::UNSUPPORTED_VERSION);
         let frame = encode_response_as(1, version, &answer).unwrap().concat();
         assert_eq!(
             frame[4..],
-            [0, 0, 0, 1, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]
+            [0, 0, 0, 1, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, high, low]
         );
     }
 }

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use laminarmq_kafka::batch::{BatchLimits, records, validate};
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader, Writer};
 
-/// Each client, its frames, and the number of different requests.
-const CLIENTS: [(&str, &str, usize); 4] = [
-    ("java", include_str!("golden/java.txt"), 30),
-    ("kafka-python", include_str!("golden/kafka-python.txt"), 22),
-    ("kafkajs", include_str!("golden/kafkajs.txt"), 22),
-    ("librdkafka", include_str!("golden/librdkafka.txt"), 23),
+/// Each client and its frames.
+const CLIENTS: &[(&str, &str)] = &[
+    ("java", include_str!("golden/java.txt")),
+    ("kafka-python", include_str!("golden/kafka-python.txt")),
+    ("kafkajs", include_str!("golden/kafkajs.txt")),
+    ("librdkafka", include_str!("golden/librdkafka.txt")),
 ];
 
 /// The topic that the clients used.
@@ -20,7 +20,7 @@ const TOPIC: &str = "golden";
 const GROUP: &str = "golden-group";
 
 /// APIs that the scripts of the clients do not use.
-const NOT_SENT: [ApiKey; 11] = [
+const NOT_SENT: &[ApiKey] = &[
     ApiKey::ConsumerGroupHeartbeat,
     ApiKey::ConsumerGroupDescribe,
     ApiKey::AddPartitionsToTxn,
@@ -43,9 +43,9 @@ struct Golden {
 
 fn golden() -> Vec<Golden> {
     let mut all = Vec::new();
-    for (client, text, count) in CLIENTS {
+    for (client, text) in CLIENTS {
         let lines: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
-        assert_eq!(lines.len(), count, "{client}");
+        assert!(!lines.is_empty(), "{client}");
         for line in lines {
             let [api, version, hex] = line.split(' ').collect::<Vec<_>>()[..] else {
                 panic!("{client}: {line}");

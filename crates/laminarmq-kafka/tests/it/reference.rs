@@ -22,7 +22,7 @@ use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 
 use fields::Fields;
-use promised::{NEWER, PROMISED, VERSIONS, every_version, last_version};
+use promised::{NEWER, PROMISED, every_version, last_version};
 use tree::Tree;
 
 mod fields;
@@ -43,11 +43,6 @@ fn their_key(key: ApiKey) -> TheirKey {
 
 fn assert_same(ours: &impl std::fmt::Debug, theirs: &impl std::fmt::Debug, context: &str) {
     Tree::of(ours).assert_in(&Tree::of(theirs), later::FIELDS, context);
-}
-
-fn sorted<const N: usize>(mut versions: [(ApiKey, i16, i16); N]) -> [(ApiKey, i16, i16); N] {
-    versions.sort_by_key(|(key, ..)| key.number());
-    versions
 }
 
 fn check_request(key: ApiKey, version: i16, entropy: &[u8]) {
@@ -236,7 +231,7 @@ fn for_every_version<V: std::fmt::Debug>(
         })
         .unwrap_or_else(|e| panic!("{e}"));
     let counts = counts.into_inner();
-    assert_eq!(counts.len(), VERSIONS);
+    assert_eq!(counts.len(), every_version().count());
     assert!(counts.values().all(|&count| count >= CASES), "{counts:?}");
 }
 
@@ -250,8 +245,9 @@ fn codec_covers_exactly_the_promised_versions() {
         api::codec_versions(key).map(|v| (key, v.min, v.max - i16::from(NEWER.contains(&key))))
     };
     let codec: Vec<_> = ApiKey::ALL.iter().filter_map(|&key| has(key)).collect();
-    assert_eq!(codec, sorted(PROMISED));
-    assert_eq!(every_version().count(), VERSIONS);
+    let mut promised = PROMISED.to_vec();
+    promised.sort_by_key(|(key, ..)| key.number());
+    assert_eq!(codec, promised);
     for range in laminarmq_kafka::supported_apis() {
         for version in range.min_served..=range.max - i16::from(NEWER.contains(&range.api)) {
             let promised = every_version().any(|one| one == (range.api, version));

@@ -433,7 +433,7 @@ fn each_refusal_by_name() {
     };
     let unknown = |what, value| Err(CodecError::Unknown { what, value });
     assert_eq!(with(4, 99), unknown("message", 99));
-    assert_eq!(with(41, 9), unknown("kind of entry", 9));
+    assert_eq!(with(41, 99), unknown("kind of entry", 99));
     // Two entries, but the bytes of only one.
     assert_eq!(with(25, 2), Err(CodecError::Short));
     assert_eq!(with(26, 5), Err(CodecError::Entries(5 * 256 + 1)));

@@ -3,7 +3,7 @@ use laminarmq::{LogOptions, MemEnv, poll_ready};
 use super::*;
 use crate::state::LogStart;
 use crate::terms::TermRuns;
-use crate::{GroupId, MemberStep};
+use crate::{ELECTION_TICKS, GroupId, MemberStep};
 
 fn open(members: &Membership) -> Consensus<MemEnv> {
     let config = ReplicaConfig::new(GroupId(1), ReplicaId(9), members.clone());
@@ -116,10 +116,11 @@ fn election_timeouts_are_ours_and_spread() {
             consensus.role() != Role::Follower
         })
     };
+    let least = u64::from(ELECTION_TICKS);
     // From `election_ticks` to one less than twice as many, whatever the crate draws.
     for _ in 0..20 {
-        assert_eq!(ticks_to_campaign(0), Some(8));
-        assert_eq!(ticks_to_campaign(4), Some(12));
-        assert_eq!(ticks_to_campaign(15), Some(15));
+        assert_eq!(ticks_to_campaign(0), Some(least));
+        assert_eq!(ticks_to_campaign(least / 2), Some(least + least / 2));
+        assert_eq!(ticks_to_campaign(2 * least - 1), Some(2 * least - 1));
     }
 }

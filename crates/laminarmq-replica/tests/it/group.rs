@@ -4,9 +4,9 @@ use crate::common::{Group, Node, batch, config, run};
 use bytes::Bytes;
 use laminarmq::Part;
 use laminarmq_replica::{
-    EntryKind, LogIndex, LogPoint, MemberStep, Membership, MembershipChange, Offset, Payload,
-    PeerBody, PeerEntry, PeerError, PeerMessage, ProposeError, ReplicaConfig, ReplicaId, Role,
-    Term, Token,
+    ELECTION_TICKS, EntryKind, LogIndex, LogPoint, MemberStep, Membership, MembershipChange,
+    Offset, Payload, PeerBody, PeerEntry, PeerError, PeerMessage, ProposeError, ReplicaConfig,
+    ReplicaId, Role, Term, Token,
 };
 
 #[test]
@@ -88,10 +88,11 @@ fn first_campaigner_stops_after_one_election_timeout() {
         node.replica.tick();
         !node.settle().is_empty()
     };
-    let asked: Vec<_> = (0..16).map(|_| asks(&mut group)).collect();
-    // The first tick persists the initial state. The election timeout is 8 to 16 ticks.
-    assert!(asked[1..=8].iter().all(|asks| *asks), "{asked:?}");
-    assert!(!asked[9..].contains(&true), "{asked:?}");
+    let timeout = ELECTION_TICKS as usize;
+    let asked: Vec<_> = (0..2 * timeout).map(|_| asks(&mut group)).collect();
+    // The first tick persists the initial state.
+    assert!(asked[1..=timeout].iter().all(|asks| *asks), "{asked:?}");
+    assert!(!asked[timeout + 1..].contains(&true), "{asked:?}");
 }
 
 #[test]

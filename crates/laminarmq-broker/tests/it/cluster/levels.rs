@@ -5,13 +5,14 @@ use super::{NODES, Trio, pause};
 use crate::common::{Client, config, in_time, start, stop};
 use laminarmq::{Append, Log, poll_ready};
 use laminarmq_broker::Broker;
+use laminarmq_core::features::FeatureLevel;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::update_features::FeatureUpdateKey;
 use laminarmq_kafka::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use laminarmq_replica::EntryKind;
 
 const LEVEL: &str = "laminarmq.level";
-const HIGHEST: i16 = 12;
+const HIGHEST: i16 = FeatureLevel::SUPPORTED.0.cast_signed();
 
 async fn finalized(client: &mut Client) -> i16 {
     let answer = client.ask(3, &ApiVersionsRequest::default()).await;

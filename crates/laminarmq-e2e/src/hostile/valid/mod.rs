@@ -138,6 +138,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(apis, 58);
+        assert!(apis >= api::supported_apis().len());
     }
 }

@@ -4,7 +4,7 @@
 use laminarmq_kafka::ApiKey::{self, *};
 
 /// Every API, with its first and its last version.
-pub(crate) const PROMISED: [(ApiKey, i16, i16); 58] = [
+pub(crate) const PROMISED: &[(ApiKey, i16, i16)] = &[
     (Produce, 3, 13),
     (Fetch, 4, 18),
     (ListOffsets, 1, 10),
@@ -64,9 +64,6 @@ pub(crate) const PROMISED: [(ApiKey, i16, i16); 58] = [
     (ConsumerGroupHeartbeat, 0, 1),
     (ConsumerGroupDescribe, 0, 1),
 ];
-
-/// Total number of versions.
-pub(crate) const VERSIONS: usize = 245;
 
 /// APIs with one more version, which the other implementation does not have. The tests `newer_versions_*` check it.
 pub(crate) const NEWER: [ApiKey; 5] = [
