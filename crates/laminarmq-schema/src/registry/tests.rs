@@ -207,10 +207,12 @@ fn nodes_agree_and_keep_ids_references_and_compatibility() {
         },
         |it| it.parse().map(|it| it..it + 1).unwrap(),
     );
+    let is_replay = seeds.end - seeds.start == 1;
     let (ids, trims) = seeds
         .map(simulate)
         .fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-    assert!(ids > 0 && trims > 0);
+    // A single seed need not have both.
+    assert!(is_replay || (ids > 0 && trims > 0));
 }
 
 /// Returns the id.
