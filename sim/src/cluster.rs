@@ -22,6 +22,7 @@ use crate::node::Node;
 use crate::random::Random;
 use crate::report::Counts;
 use crate::scenario::{Ended, Plan};
+use crate::script::Progress;
 use crate::trace::Trace;
 use crate::workload::Workload;
 
@@ -80,6 +81,7 @@ pub(crate) struct Cluster {
     /// The duration of operations without faults.
     pub(crate) timing: Random,
     pub(crate) faults: Random,
+    pub(crate) script: Progress,
     disks: Random,
     pub(crate) starts: Random,
     pub(crate) compactions: Random,
@@ -119,6 +121,7 @@ impl Cluster {
             network: Network::new(random.fork(), plan.network_faults),
             timing: random.fork(),
             faults: Random::new(random.next(), plan.variant),
+            script: Progress::default(),
             trace: Trace::new(plan.keep_all),
             clock: Clock::new(),
             counts: Counts::default(),
@@ -185,6 +188,7 @@ impl Cluster {
                 .values()
                 .for_each(|node| node.disk.set_now_ms(now.millis()));
             self.handle(event)?;
+            self.advance_script()?;
             if self.settled {
                 return Ok(());
             }

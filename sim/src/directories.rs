@@ -53,7 +53,7 @@ pub(crate) struct Copy {
 }
 
 impl Cluster {
-    fn copy_of(&self, id: u64, origin: DirectoryOrigin) -> Copy {
+    pub(crate) fn copy_of(&self, id: u64, origin: DirectoryOrigin) -> Copy {
         let node = &self.nodes[&id];
         Copy {
             disk: node.disk.copy(),

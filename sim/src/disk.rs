@@ -442,7 +442,7 @@ mod tests {
         StateFs::sync_names(&mut disk).unwrap();
         StateFs::append(&mut disk, "a", b" and new").unwrap();
         let mut seen = BTreeSet::new();
-        for _ in 0..40 {
+        for _ in 0..200 {
             let mut copy = Disk::new(DiskFaults::default());
             {
                 let from = lock(&disk.state);

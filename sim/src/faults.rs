@@ -31,9 +31,7 @@ impl Cluster {
         match self.faults.below(100) {
             // With `flush=os` a host crash removes acknowledged entries.
             0..20 if is_up && self.forgets() && self.all_others_know_the_members(id) => {
-                self.counts.os_crashes += 1;
-                self.nodes.get_mut(&id).expect("is up").in_doubt = true;
-                self.power_cut(id, "the host crashes");
+                self.crash_host(id);
             }
             0..20 | 35..57 if self.forgets() => {}
             0..20 if is_up => self.power_cut(id, "power loss"),
@@ -54,7 +52,7 @@ impl Cluster {
                     }
                 }
             }
-            57..70 => self.partition(|from, to| from == id || to == id, &format!("{id} alone")),
+            57..70 => self.isolate(id),
             70..78 => {
                 let to = self.faults.pick(&ids);
                 let before = self.counts.partitions;
@@ -64,17 +62,7 @@ impl Cluster {
             78..92 if self.network.heal() => self.note("partitions heal"),
             92..100 if is_up => {
                 let to = self.faults.pick(&ids);
-                let up = self
-                    .nodes
-                    .get_mut(&id)
-                    .and_then(|node| node.up.as_mut())
-                    .expect("is up");
-                if up.replica.is_leader() {
-                    self.counts.transfers += 1;
-                    up.replica.transfer_leadership(ReplicaId(to));
-                    self.note(format_args!("{id} transfers the leadership to {to}"));
-                    return self.pump(id);
-                }
+                return self.transfer_leadership(id, to);
             }
             _ => {}
         }
@@ -85,10 +73,7 @@ impl Cluster {
     fn inject_rare(&mut self, id: u64) -> Result<(), Broken> {
         let is_up = self.nodes[&id].up.is_some();
         match self.faults.below(100) {
-            0..14 if self.all_know_the_members() => {
-                self.counts.wipes += 1;
-                self.lose(id, "its disk is empty");
-            }
+            0..14 if self.all_know_the_members() => self.wipe(id),
             14..20 if self.all_know_the_members() => {
                 self.counts.absent_directories += 1;
                 self.replaced_disks.clear();
@@ -115,15 +100,45 @@ impl Cluster {
                 self.clock.in_micros(full, Event::FreeSpace(id));
             }
             75..100 if is_up => {
-                self.counts.clock_skews += 1;
                 let tick = self.faults.between(3_000, SLOWEST_TICK_MICROS);
-                let node = self.nodes.get_mut(&id).expect("is up");
-                node.tick = tick;
-                self.note(format_args!("{id}'s clock ticks every {tick} us"));
+                self.set_tick(id, tick);
             }
             _ => {}
         }
         Ok(())
+    }
+
+    pub(crate) fn crash_host(&mut self, id: u64) {
+        self.counts.os_crashes += 1;
+        self.nodes.get_mut(&id).expect("is up").in_doubt = true;
+        self.power_cut(id, "the host crashes");
+    }
+
+    pub(crate) fn set_tick(&mut self, id: u64, micros: u64) {
+        self.counts.clock_skews += 1;
+        self.nodes.get_mut(&id).expect("is up").tick = micros;
+        self.note(format_args!("{id}'s clock ticks every {micros} us"));
+    }
+
+    pub(crate) fn wipe(&mut self, id: u64) {
+        self.counts.wipes += 1;
+        self.lose(id, "its disk is empty");
+    }
+
+    /// Has no effect unless node `id` is a leader.
+    pub(crate) fn transfer_leadership(&mut self, id: u64, to: u64) -> Result<(), Broken> {
+        let up = self.nodes.get_mut(&id).and_then(|node| node.up.as_mut());
+        let Some(up) = up.filter(|up| up.replica.is_leader()) else {
+            return Ok(());
+        };
+        self.counts.transfers += 1;
+        up.replica.transfer_leadership(ReplicaId(to));
+        self.note(format_args!("{id} transfers the leadership to {to}"));
+        self.pump(id)
+    }
+
+    pub(crate) fn isolate(&mut self, id: u64) {
+        self.partition(|from, to| from == id || to == id, &format!("{id} alone"));
     }
 
     fn partition(&mut self, blocks: impl Fn(u64, u64) -> bool, words: &str) {

@@ -11,6 +11,7 @@
 //! nodes       runs whole nodes: metadata, partitions, consumer groups, and their clients
 //! invariants  checks during a run and at its end
 //! faults      selects and injects the faults
+//! script      fixed sequences of faults
 //! corruption  damages logs, and scrubs them
 //! directories data directories that are copies
 //! membership  replaces lost replicas; deletes records
@@ -86,6 +87,7 @@ mod random;
 mod report;
 mod scale;
 mod scenario;
+mod script;
 mod sending;
 mod trace;
 mod workload;
@@ -93,3 +95,4 @@ mod workload;
 pub use report::{Counts, Outcome};
 pub use scale::scale;
 pub use scenario::{Canary, Options, Scenario, run};
+pub use script::Script;

@@ -24,7 +24,8 @@ struct Arguments {
     /// membership: whole nodes that join and leave, and partitions that move. corruption: trio with many corrupt files.
     /// disks: nodes with corrupt files and disks that hang. journal: nodes with many partitions, whose logs are checked after each
     /// crash. journal-syncs: the same with a power loss at every sync of one node. transactions: nodes with transactional producers.
-    /// groups: nodes with a group of the consumer protocol.
+    /// groups: nodes with a group of the consumer protocol. docs/simulator.md describes further ones with scripted faults; an unknown name
+    /// prints the list.
     #[arg(long, default_value_t = Scenario::Trio)]
     scenario: Scenario,
     /// A fault outside of the model, which must be detected; an unknown name prints the list.
@@ -97,18 +98,7 @@ fn simulate(arguments: &Arguments, out: &mut impl Write) -> io::Result<u64> {
     )?;
     write!(out, "{counts}")?;
     if arguments.require_all {
-        let missing = match arguments.scenario {
-            Scenario::Nodes => counts.missing_with_nodes(),
-            Scenario::Membership => counts.missing_with_membership(),
-            Scenario::Corruption | Scenario::Disks => {
-                counts.missing_with_damage(arguments.scenario)
-            }
-            Scenario::Transactions => counts.missing_with_transactions(),
-            Scenario::Groups => counts.missing_with_groups(),
-            Scenario::Journal | Scenario::JournalSyncs => counts.missing_with_journal(),
-            _ => counts.missing(),
-        };
-        for words in missing {
+        for words in counts.missing_in(arguments.scenario) {
             writeln!(out, "missing: {words}")?;
             failures += 1;
         }

@@ -227,7 +227,7 @@ impl Cluster {
         Token(OWN_TOKENS + self.own_tokens)
     }
 
-    fn leaders(&self) -> Vec<u64> {
+    pub(crate) fn leaders(&self) -> Vec<u64> {
         let is_leader = |node: &&Node| node.up.as_ref().is_some_and(|up| up.replica.is_leader());
         let leaders = self.nodes.values().filter(is_leader);
         leaders.map(|node| node.id).collect()

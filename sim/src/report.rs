@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::scenario::{Canary, Scenario};
+use crate::script::Script;
 
 macro_rules! counts {
     ($($(#[$doc:meta])* $name:ident: $words:literal,)*) => {
@@ -29,6 +30,8 @@ macro_rules! counts {
 }
 
 counts! {
+    /// Scripts whose last step was performed.
+    scripts: "scripts completed",
     /// Power losses.
     power_cuts: "power losses",
     /// Power losses exactly at a sync.
@@ -236,6 +239,45 @@ counts! {
 }
 
 impl Counts {
+    /// The kinds of events that a series of runs of the scenario must have, and that did not occur.
+    #[must_use]
+    pub fn missing_in(&self, scenario: Scenario) -> Vec<&'static str> {
+        match scenario {
+            Scenario::Single => absent(&[
+                (self.cuts_at_sync, "power losses at a sync"),
+                (self.power_cuts - self.cuts_at_sync, "other power losses"),
+                (self.kills, "killed processes"),
+                (self.unsynced_lost, "unsynced data lost"),
+                (self.unsynced_kept, "unsynced data kept"),
+                (self.acknowledged, "acknowledged requests"),
+                (self.unacknowledged, "records without an acknowledgement"),
+            ]),
+            Scenario::Trio => self.missing(),
+            Scenario::Nodes => self.missing_with_nodes(),
+            Scenario::Membership => self.missing_with_membership(),
+            Scenario::Corruption | Scenario::Disks => self.missing_with_damage(scenario),
+            Scenario::Transactions => self.missing_with_transactions(),
+            Scenario::Groups => self.missing_with_groups(),
+            Scenario::Journal | Scenario::JournalSyncs => self.missing_with_journal(),
+            Scenario::Pair => absent(&[(
+                self.absent_directories + self.older_copies,
+                "lost directories",
+            )]),
+            Scenario::ClockJumps => absent(&[
+                (self.clock_jumps, "clock jumps"),
+                (self.offset_checks, "offset checks"),
+            ]),
+            Scenario::GroupJoins => absent(&[(self.granted_partitions, "granted partitions")]),
+            Scenario::Scripted(Script::StaleLeader) => {
+                absent(&[(self.views_stale, "reads of a replaced leader")])
+            }
+            Scenario::Scripted(Script::ReturnedDisk) => {
+                absent(&[(self.returned_disks, "disks that returned")])
+            }
+            Scenario::Scripted(_) => absent(&[(self.scripts, "completed scripts")]),
+        }
+    }
+
     /// The kinds of events that runs of [`Scenario::Journal`] must have, and that did not occur.
     #[must_use]
     pub fn missing_with_journal(&self) -> Vec<&'static str> {
@@ -248,9 +290,7 @@ impl Counts {
             (self.moved_replicas, "moves"),
             (self.cuts_at_sync, "power losses at a sync"),
         ];
-        all.into_iter()
-            .filter_map(|(count, words)| (count == 0).then_some(words))
-            .collect()
+        absent(&all)
     }
 
     /// As [`Self::missing`], for [`Scenario::Transactions`].
@@ -268,7 +308,7 @@ impl Counts {
             (self.forwards_lost, "lost forwarded requests"),
             (self.forwards_repeated, "duplicated forwarded requests"),
         ];
-        all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
+        absent(&all)
     }
 
     /// The events that the scenario `groups` must have, and that did not happen.
@@ -283,7 +323,7 @@ impl Counts {
             (self.power_cuts, "power losses"),
             (self.removed_partitions, "deleted topics"),
         ];
-        all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
+        absent(&all)
     }
 
     /// As [`Self::missing`], for [`Scenario::Nodes`].
@@ -291,6 +331,7 @@ impl Counts {
     pub fn missing_with_nodes(&self) -> Vec<&'static str> {
         let all = [
             (self.cuts_at_sync, "cuts at sync"),
+            (self.power_cuts, "power losses"),
             (self.kills, "kills"),
             (self.resets, "connection resets"),
             (self.full_disks, "full disks"),
@@ -307,7 +348,7 @@ impl Counts {
             (self.duplicates, "duplicates"),
             (self.views_newest, "views newest"),
         ];
-        all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
+        absent(&all)
     }
 
     /// The same for the scenarios with corrupt files, of which only that of whole nodes has hung disks.
@@ -323,7 +364,7 @@ impl Counts {
                 _ => (self.damaged_reads, "reads of damaged replicas"),
             },
         ];
-        all.iter().filter(|it| it.0 == 0).map(|it| it.1).collect()
+        absent(&all)
     }
 
     /// As [`Self::missing`], for [`Scenario::Membership`].
@@ -342,14 +383,10 @@ impl Counts {
             (self.replaced_moves, "replaced moves"),
             (self.losses_during_moves, "losses during moves"),
         ];
-        all.iter()
-            .filter(|it| it.0 == 0)
-            .map(|it| it.1)
-            .chain(self.missing_with_nodes())
-            .collect()
+        [absent(&all), self.missing_with_nodes()].concat()
     }
 
-    /// The kinds of events that every series of runs must have, but that did not occur.
+    /// The kinds of events that a series of [`Scenario::Trio`] must have, but that did not occur. Rarer ones have scripts.
     #[must_use]
     pub fn missing(&self) -> Vec<&'static str> {
         let all = [
@@ -358,6 +395,7 @@ impl Counts {
             (self.kills, "killed processes"),
             (self.failed_syncs, "failed syncs"),
             (self.lost, "messages lost"),
+            (self.blocked, "messages dropped by a partition"),
             (self.repeated, "messages duplicated"),
             (self.late, "messages very late"),
             (self.reordered, "messages reordered"),
@@ -369,7 +407,6 @@ impl Counts {
             (self.full_disks, "full disks"),
             (self.ticks_on_full_disk, "replicas that wait for free space"),
             (self.wipes, "wiped disks"),
-            (self.returned_disks, "disks that returned"),
             (self.absent_directories, "starts without the data directory"),
             (self.moved_directories, "directories continued by a copy"),
             (self.older_copies, "directories put back from an older copy"),
@@ -389,6 +426,7 @@ impl Counts {
             ),
             (self.trims, "deletions of records"),
             (self.acknowledged, "acknowledged requests"),
+            (self.unknown, "requests without a response"),
             (self.sent_again, "idempotent requests retried"),
             (self.duplicates, "duplicates recognised"),
             (
@@ -403,14 +441,16 @@ impl Counts {
             (self.given_up, "idempotent requests aborted"),
             (self.reads, "reads"),
             (self.views_newest, "reads of the latest leader"),
-            (self.views_stale, "reads of a replaced leader"),
             (self.views_followers, "reads of followers"),
         ];
-        all.iter()
-            .filter(|(count, _)| *count == 0)
-            .map(|(_, words)| *words)
-            .collect()
+        absent(&all)
     }
+}
+
+/// The names of the events whose count is 0.
+fn absent(events: &[(u64, &'static str)]) -> Vec<&'static str> {
+    let absent = events.iter().filter(|(count, _)| *count == 0);
+    absent.map(|(_, name)| *name).collect()
 }
 
 /// The result of a run.
@@ -443,7 +483,7 @@ impl Outcome {
             .map_or(String::new(), |canary| format!(" --canary {canary}"));
         let compaction = if self.compaction { " --compaction" } else { "" };
         format!(
-            "cargo run -p laminarmq-sim -- --scenario {} --seed {}{canary}{compaction} --trace",
+            "cargo run --profile sim -p laminarmq-sim -- --scenario {} --seed {}{canary}{compaction} --trace",
             self.scenario, self.seed
         )
     }

@@ -10,6 +10,7 @@ use crate::liveness::NODE_TIMEOUT_TICKS;
 use crate::network::NetworkFaults;
 use crate::random::Random;
 use crate::report::{Counts, Outcome};
+use crate::script::Script;
 use crate::trace::Hash;
 use crate::workload::Defects;
 use laminarmq_replica::{ELECTION_TICKS, Flush};
@@ -42,7 +43,55 @@ pub enum Scenario {
     Groups,
     /// A short run of [`Self::Journal`], repeated with a power loss at every sync of the first node.
     JournalSyncs,
+    /// Two whole nodes, of which the one without a vote loses its directories. Some seeds of [`Self::Membership`] are the same.
+    Pair,
+    /// As [`Self::Nodes`], but at each fault all wall clocks jump a month ahead.
+    ClockJumps,
+    /// Members of the consumer protocol join one after another, and wait for partitions. No fault causes a further rebalance, which
+    /// would hide a member that is stuck.
+    GroupJoins,
+    /// Three replicas of one group, with the faults of a script.
+    Scripted(Script),
 }
+
+const SCENARIOS: &[(Scenario, &str)] = &[
+    (Scenario::Single, "single"),
+    (Scenario::Trio, "trio"),
+    (Scenario::Nodes, "nodes"),
+    (Scenario::Membership, "membership"),
+    (Scenario::Corruption, "corruption"),
+    (Scenario::Disks, "disks"),
+    (Scenario::Journal, "journal"),
+    (Scenario::JournalSyncs, "journal-syncs"),
+    (Scenario::Transactions, "transactions"),
+    (Scenario::Groups, "groups"),
+    (Scenario::Pair, "pair"),
+    (Scenario::ClockJumps, "clock-jumps"),
+    (Scenario::GroupJoins, "group-joins"),
+    (
+        Scenario::Scripted(Script::WipeAfterCommit),
+        "wipe-after-commit",
+    ),
+    (
+        Scenario::Scripted(Script::RestoreAfterCommit),
+        "restore-after-commit",
+    ),
+    (
+        Scenario::Scripted(Script::CrashAfterCommit),
+        "crash-after-commit",
+    ),
+    (
+        Scenario::Scripted(Script::CrashAfterVote),
+        "crash-after-vote",
+    ),
+    (Scenario::Scripted(Script::HostCrash), "host-crash"),
+    (
+        Scenario::Scripted(Script::OverwrittenRetry),
+        "overwritten-retry",
+    ),
+    (Scenario::Scripted(Script::StaleLeader), "stale-leader"),
+    (Scenario::Scripted(Script::ReturnedDisk), "returned-disk"),
+];
 
 /// A fault outside of the model, which the checkers must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +127,7 @@ pub enum Canary {
 }
 
 /// All canaries.
-const CANARIES: [(Canary, &str); 14] = [
+const CANARIES: &[(Canary, &str)] = &[
     (Canary::EarlyAck, "early-ack"),
     (Canary::LyingSync, "lying-sync"),
     (Canary::ForgottenVote, "forgotten-vote"),
@@ -124,6 +173,7 @@ pub(crate) struct Plan {
     pub(crate) faults_millis: u64,
     /// Average time between faults.
     pub(crate) fault_every_millis: Option<u64>,
+    pub(crate) script: Option<Script>,
     /// Maximum downtime of a node.
     pub(crate) away_millis: u64,
     /// Number of acknowledged requests after the last fault, until the producers stop.
@@ -195,6 +245,7 @@ impl Plan {
                 // Canaries are detected by the basic faults, and sooner if there are more of them.
                 &[60, 200, 600]
             })),
+            script: None,
             away_millis: 900,
             calm_requests: 50,
             // A complete log may have to be copied, with one round trip per entry.
@@ -268,17 +319,47 @@ pub(crate) struct Ended {
 /// Runs a seed.
 #[must_use]
 pub fn run(options: &Options) -> Outcome {
-    let plan = Plan::new(options);
     let Ended {
         counts,
         trace_hash,
         trace,
         failure,
-    } = match options.scenario {
+    } = run_scenario(options);
+    let Options {
+        seed,
+        scenario,
+        canary,
+        compaction,
+        ..
+    } = *options;
+    Outcome {
+        seed,
+        scenario,
+        canary,
+        compaction,
+        counts,
+        trace_hash,
+        failure,
+        trace,
+    }
+}
+
+fn run_scenario(options: &Options) -> Ended {
+    let plan = Plan::new(options);
+    match options.scenario {
         Scenario::Trio | Scenario::Corruption => Cluster::new(plan).run(),
-        Scenario::Nodes | Scenario::Membership | Scenario::Disks => {
+        Scenario::Scripted(script) => Cluster::new(script.plan(plan)).run(),
+        Scenario::Nodes | Scenario::Membership | Scenario::Disks | Scenario::Pair => {
             crate::nodes::run(&plan, options)
         }
+        // Short, because suspensions that add up to a day confirm the new time.
+        Scenario::ClockJumps => crate::nodes::run(
+            &Plan {
+                faults_millis: 15_000,
+                ..plan
+            },
+            options,
+        ),
         Scenario::Single => single(&plan),
         Scenario::Transactions => crate::nodes::run(
             &Plan {
@@ -292,6 +373,13 @@ pub fn run(options: &Options) -> Outcome {
             &Plan {
                 faults_millis: 45_000,
                 corrupts: options.seed % 4 == 3,
+                ..plan
+            },
+            options,
+        ),
+        Scenario::GroupJoins => crate::nodes::run(
+            &Plan {
+                faults_millis: 1,
                 ..plan
             },
             options,
@@ -310,23 +398,6 @@ pub fn run(options: &Options) -> Outcome {
             },
             |plan| crate::nodes::run(&plan, options),
         ),
-    };
-    let Options {
-        seed,
-        scenario,
-        canary,
-        compaction,
-        ..
-    } = *options;
-    Outcome {
-        seed,
-        scenario,
-        canary,
-        compaction,
-        counts,
-        trace_hash,
-        failure,
-        trace,
     }
 }
 
@@ -402,18 +473,7 @@ fn at_every_sync(plan: &Plan, run: impl Fn(Plan) -> Ended) -> Ended {
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Single => "single",
-            Self::Trio => "trio",
-            Self::Nodes => "nodes",
-            Self::Membership => "membership",
-            Self::Corruption => "corruption",
-            Self::Disks => "disks",
-            Self::Journal => "journal",
-            Self::Transactions => "transactions",
-            Self::Groups => "groups",
-            Self::JournalSyncs => "journal-syncs",
-        })
+        f.write_str(name_of(SCENARIOS, self))
     }
 }
 
@@ -421,31 +481,14 @@ impl FromStr for Scenario {
     type Err = String;
 
     fn from_str(words: &str) -> Result<Self, String> {
-        match words {
-            "single" => Ok(Self::Single),
-            "trio" => Ok(Self::Trio),
-            "nodes" => Ok(Self::Nodes),
-            "membership" => Ok(Self::Membership),
-            "corruption" => Ok(Self::Corruption),
-            "disks" => Ok(Self::Disks),
-            "journal" => Ok(Self::Journal),
-            "transactions" => Ok(Self::Transactions),
-            "groups" => Ok(Self::Groups),
-            "journal-syncs" => Ok(Self::JournalSyncs),
-            other => Err(format!(
-                "unknown scenario {other:?}; the scenarios are single, trio, nodes, membership, corruption, disks, journal, journal-syncs, transactions and groups"
-            )),
-        }
+        parse(SCENARIOS, words)
+            .map_err(|names| format!("unknown scenario {words:?}; the scenarios are {names}"))
     }
 }
 
 impl fmt::Display for Canary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = CANARIES
-            .iter()
-            .find(|(canary, _)| canary == self)
-            .map_or("", |(_, name)| name);
-        f.write_str(name)
+        f.write_str(name_of(CANARIES, self))
     }
 }
 
@@ -453,11 +496,23 @@ impl FromStr for Canary {
     type Err = String;
 
     fn from_str(words: &str) -> Result<Self, String> {
-        let found = CANARIES.iter().find(|(_, name)| *name == words);
-        let names: Vec<_> = CANARIES.iter().map(|(_, name)| *name).collect();
-        found.map(|(canary, _)| *canary).ok_or(format!(
-            "unknown canary {words:?}; the canaries are {}",
-            names.join(", ")
-        ))
+        parse(CANARIES, words)
+            .map_err(|names| format!("unknown canary {words:?}; the canaries are {names}"))
     }
+}
+
+fn name_of<T: PartialEq>(table: &[(T, &'static str)], wanted: &T) -> &'static str {
+    let found = table.iter().find(|(value, _)| value == wanted);
+    found
+        .map(|(_, name)| *name)
+        .expect("the table has every value")
+}
+
+/// The error lists the known names.
+fn parse<T: Copy>(table: &[(T, &str)], wanted: &str) -> Result<T, String> {
+    let found = table.iter().find(|(_, name)| *name == wanted);
+    found.map(|(value, _)| *value).ok_or_else(|| {
+        let names: Vec<_> = table.iter().map(|(_, name)| *name).collect();
+        names.join(", ")
+    })
 }

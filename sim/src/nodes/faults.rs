@@ -17,6 +17,9 @@ impl World {
             return;
         }
         self.within(2 * self.fault_every_millis, Event::Fault);
+        if self.only_jumps_clocks {
+            return self.jump_all_clocks();
+        }
         let (id, other) = (self.random.pick(&self.ids), self.random.pick(&self.ids));
         if self.has_bad_disks && self.random.per_mille(500) {
             return self.inject_disk_fault(id);
@@ -94,13 +97,25 @@ impl World {
 
     /// The wall clock jumps by up to a month. Sometimes the host was suspended, too, so that the expiry of offsets is due.
     fn jump_clock(&mut self, id: NodeId) {
-        self.counts.clock_jumps += 1;
         let jump = self
             .random
             .pick(&[-30 * DAY_MS, -3_600_000, 5_000, 2 * DAY_MS, 30 * DAY_MS]);
         let suspended = self
             .random
             .pick(&[0, millis(GROUP_EXPIRY_INTERVAL).cast_signed()]);
+        self.shift_clock(id, jump, suspended);
+    }
+
+    /// Whichever nodes lead, their expiry is due, and all data seems older than its retention.
+    fn jump_all_clocks(&mut self) {
+        for id in self.ids.clone() {
+            self.shift_clock(id, 30 * DAY_MS, millis(GROUP_EXPIRY_INTERVAL).cast_signed());
+        }
+    }
+
+    /// Both durations are in milliseconds.
+    fn shift_clock(&mut self, id: NodeId, jump: i64, suspended: i64) {
+        self.counts.clock_jumps += 1;
         let offset = &mut self.node(id).offset;
         offset.wall_ms = (offset.wall_ms + jump + suspended).max(0);
         offset.steady_ms += suspended;

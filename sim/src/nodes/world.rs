@@ -112,6 +112,8 @@ pub(super) struct World {
     pub(super) disk_faults: DiskFaults,
     /// Whether disks corrupt files and hang.
     pub(super) has_bad_disks: bool,
+    /// Whether the faults are those of [`Scenario::ClockJumps`].
+    pub(super) only_jumps_clocks: bool,
     /// Whether each log is checked against its [promises](super::promises).
     pub(super) checks_logs: bool,
     pub(super) last_hang: LastHang,
@@ -172,6 +174,7 @@ impl Node {
 pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     let mut random = Random::new(plan.seed, 3);
     let (changes, founders) = match options.scenario {
+        Scenario::Pair => (Changes::Pair, 2),
         Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
         Scenario::Membership => random.pick(&[
             (Changes::Any, 1),
@@ -187,6 +190,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     };
     let mut world = World::new(plan, changes, founders, random);
     world.canary = options.canary;
+    world.only_jumps_clocks = options.scenario == Scenario::ClockJumps;
     if matches!(options.scenario, Scenario::Journal | Scenario::JournalSyncs) {
         world.checks_logs = true;
         world.topics = TopicClients::new(6, &[2, 2, 2, 2, 24]);
@@ -195,8 +199,10 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     if options.scenario == Scenario::Transactions {
         world.transactions = TransactionClients::new();
     }
-    if options.scenario == Scenario::Groups {
-        world.consumers = Consumers::new(!plan.seed.is_multiple_of(3));
+    if matches!(options.scenario, Scenario::Groups | Scenario::GroupJoins) {
+        let has_classic_members =
+            options.scenario == Scenario::Groups && !plan.seed.is_multiple_of(3);
+        world.consumers = Consumers::new(has_classic_members);
         world.topics = TopicClients::new(consumers::PARTITIONS, &[2]);
     }
     let first = world.nodes[&world.ids[0]].directory.root.clone();
@@ -223,6 +229,7 @@ impl World {
         };
         Self {
             canary: None,
+            only_jumps_clocks: false,
             checks_logs: false,
             traffic: BTreeMap::new(),
             changes,
