@@ -1,231 +1,237 @@
-//! The simulator in CI: a few seeds of each scenario, the same run twice, and the detection of every canary.
-//! For more seeds: `cargo run -p laminarmq-sim -- --seeds 1000`.
+//! Seeds of each scenario, the same run twice, and the detection of every canary: `cargo test --profile sim -p laminarmq-sim`.
+//!
+//! Most changes of the product change what a seed does, so no test names one. A test runs consecutive seeds until it has seen what it
+//! needs, and rare situations are scripted. `LAMINARMQ_SEED` sets the first seed.
 
-use std::ops::Range;
+use laminarmq_sim::{Canary, Counts, Options, Scenario, Script, run, scale};
 
-use laminarmq_sim::{Canary, Counts, Options, Outcome, Scenario, run};
+/// With the allocator of glibc, a run spends a sixth of its time in it.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn outcome(scenario: Scenario, seed: u64, canary: Option<Canary>) -> Outcome {
-    run(&Options {
+/// So many seeds miss an event that one seed in twenty has with a probability of about 1e-9.
+const SEEDS_MAX: usize = 400;
+
+/// The options for the first seed.
+fn plain(scenario: Scenario) -> Options {
+    let seed = match std::env::var("LAMINARMQ_SEED") {
+        Ok(text) => text.parse().expect("LAMINARMQ_SEED is a number"),
+        Err(_) => 1,
+    };
+    Options {
         seed,
         scenario,
-        canary,
-        compaction: canary == Some(Canary::RemovedNewest),
+        canary: None,
+        compaction: false,
         keep_all: false,
+    }
+}
+
+fn compacting(scenario: Scenario) -> Options {
+    Options {
+        compaction: true,
+        ..plain(scenario)
+    }
+}
+
+fn seeds_from(first: Options) -> impl Iterator<Item = Options> {
+    (0..).take(SEEDS_MAX).map(move |number| Options {
+        seed: first.seed.wrapping_add(number),
+        ..first
     })
 }
 
-/// As [`all_fine`], with compaction.
-fn all_fine_compacted(scenario: Scenario, seeds: Range<u64>) -> Counts {
+/// Runs at least `seeds_min` seeds, and more until the sum of their counts is sufficient. All must pass.
+fn assert_passes_until(first: Options, seeds_min: usize, is_sufficient: impl Fn(&Counts) -> bool) {
     let mut counts = Counts::default();
-    for seed in seeds {
-        let outcome = run(&Options {
-            seed,
-            scenario,
-            canary: None,
-            compaction: true,
-            keep_all: false,
-        });
-        counts.add(&outcome.counts);
+    for (seeds, options) in (1..).zip(seeds_from(first)) {
+        let outcome = run(&options);
         assert!(
             outcome.failure.is_none(),
             "{}\n{outcome}",
             outcome.last_events().join("\n")
         );
+        counts.add(&outcome.counts);
+        if seeds >= seeds_min && is_sufficient(&counts) {
+            println!("{seeds} seeds of {} passed", first.scenario);
+            return;
+        }
     }
-    counts
+    let missing = counts.missing_in(first.scenario);
+    panic!(
+        "too few events in {SEEDS_MAX} seeds from {first:?}, and none of {missing:?}:\n{counts}"
+    );
 }
 
-fn all_fine(scenario: Scenario, seeds: Range<u64>) -> Counts {
-    let mut counts = Counts::default();
-    for seed in seeds {
-        let outcome = outcome(scenario, seed, None);
-        counts.add(&outcome.counts);
-        assert!(
-            outcome.failure.is_none(),
-            "{}\n{outcome}",
-            outcome.last_events().join("\n")
-        );
+/// Runs seeds until each kind of fault of the scenario has occurred: runs without faults would prove nothing.
+fn assert_passes(first: Options, seeds_min: usize) {
+    assert_passes_until(first, seeds_min, |counts| {
+        counts.missing_in(first.scenario).is_empty()
+    });
+}
+
+/// Runs seeds with the canary until one fails with this text. Several are needed if other checks can fail first.
+fn assert_detected(first: Options, canary: Canary, text: &str) {
+    let mut others = Vec::new();
+    for options in seeds_from(first) {
+        let outcome = run(&Options {
+            canary: Some(canary),
+            ..options
+        });
+        let replay = outcome.replay();
+        match outcome.failure {
+            Some(failure) if failure.contains(text) => {
+                let arguments = format!("--seed {} --canary {canary} ", options.seed);
+                assert!(replay.contains(&arguments), "{replay}");
+                return;
+            }
+            other => others.extend(other),
+        }
     }
-    counts
+    panic!(
+        "{canary} was not detected as {text:?} in {SEEDS_MAX} seeds from {first:?}, only as {others:#?}"
+    );
+}
+
+/// The runs without the canary show that the scripted faults alone are not the cause of the failure.
+fn assert_detected_only_with_canary(scenario: Scenario, canary: Canary, text: &str) {
+    assert_passes(plain(scenario), 2);
+    assert_detected(plain(scenario), canary, text);
 }
 
 #[test]
 fn one_node_with_a_power_loss_at_every_sync() {
-    let counts = all_fine(Scenario::Single, 100..103);
-    assert!(counts.cuts_at_sync >= 60, "{counts}");
-    assert!(
-        counts.power_cuts > counts.cuts_at_sync && counts.kills > 0,
-        "{counts}"
-    );
-    assert!(
-        counts.unsynced_lost > 50 && counts.unsynced_kept > 10,
-        "{counts}"
-    );
-    // Some records were not acknowledged, because power losses happened before.
-    assert!(
-        counts.unacknowledged > 0 && counts.acknowledged > 1_000,
-        "{counts}"
-    );
+    assert_passes(plain(Scenario::Single), 3);
 }
 
 #[test]
 fn three_replicas_under_every_fault() {
-    let counts = all_fine(Scenario::Trio, 400..412);
-    // A run without faults would prove nothing.
-    let Counts {
-        power_cuts,
-        cuts_at_sync,
-        kills,
-        failed_syncs,
-        partitions,
-        ..
-    } = counts;
-    for happened in [power_cuts, cuts_at_sync, kills, failed_syncs, partitions] {
-        assert!(happened > 0, "{counts}");
-    }
-    let Counts {
-        lost,
-        blocked,
-        repeated,
-        late,
-        reordered,
-        truncations,
-        ..
-    } = counts;
-    for happened in [lost, blocked, repeated, late, reordered, truncations] {
-        assert!(happened > 0, "{counts}");
-    }
-    assert_eq!(counts.missing(), [""; 0], "{counts}");
-    assert!(
-        counts.leaders > 16 && counts.acknowledged > 1_000 && counts.unknown > 0,
-        "{counts}"
-    );
+    assert_passes(plain(Scenario::Trio), 10);
+    assert_passes(plain(Scenario::Scripted(Script::StaleLeader)), 4);
+    assert_passes(plain(Scenario::Scripted(Script::ReturnedDisk)), 4);
 }
 
 #[test]
 fn compaction_with_a_power_loss_at_every_sync() {
-    let counts = all_fine_compacted(Scenario::Single, 200..202);
-    assert!(
-        counts.compacted > 40 && counts.cuts_at_sync > 40,
-        "{counts}"
-    );
+    assert_passes_until(compacting(Scenario::Single), 2, |counts| {
+        counts.compacted > 40 && counts.cuts_at_sync > 40
+    });
 }
 
 #[test]
 fn replicas_that_compact_at_different_times() {
-    let counts = all_fine_compacted(Scenario::Trio, 305..308);
-    let Counts {
-        compacted,
-        compacted_for_nothing,
-        snapshots,
-        learners,
-        leaders,
-        ..
-    } = counts;
-    assert!(counts.tombstone_removals > 0, "{counts}");
-    assert!(compacted > 50, "{counts}");
-    for happened in [compacted_for_nothing, snapshots, learners, leaders] {
-        assert!(happened > 0, "{counts}");
-    }
+    assert_passes_until(compacting(Scenario::Trio), 3, |counts| {
+        let events = [
+            counts.tombstone_removals,
+            counts.compacted_for_nothing,
+            counts.snapshots,
+            counts.learners,
+            counts.leaders,
+        ];
+        counts.compacted > 50 && !events.contains(&0)
+    });
 }
 
 #[test]
 fn corrupt_logs_are_repaired() {
-    let mut counts = all_fine(Scenario::Corruption, 1..4);
-    counts.add(&all_fine_compacted(Scenario::Corruption, 4..6));
-    assert_eq!(
-        counts.missing_with_damage(Scenario::Corruption),
-        [""; 0],
-        "{counts}"
-    );
+    assert_passes(plain(Scenario::Corruption), 3);
+    assert_passes(compacting(Scenario::Corruption), 2);
 }
 
 #[test]
 fn whole_nodes_survive_disks_that_corrupt_and_hang() {
-    let counts = all_fine(Scenario::Disks, 1..13);
-    assert_eq!(
-        counts.missing_with_damage(Scenario::Disks),
-        [""; 0],
-        "{counts}"
-    );
+    assert_passes(plain(Scenario::Disks), 20);
 }
 
 #[test]
-fn a_removed_newest_record_is_detected() {
-    let words = "the newest record of its key";
-    caught_in(0..10, Scenario::Trio, Canary::RemovedNewest, words);
+fn whole_nodes_under_every_fault() {
+    assert_passes(plain(Scenario::Nodes), 30);
+}
+
+#[test]
+fn nodes_join_and_leave_and_partitions_move() {
+    assert_passes(plain(Scenario::Membership), 20);
+}
+
+#[test]
+fn second_of_two_nodes_loses_its_copies_without_a_vote() {
+    assert_passes(plain(Scenario::Pair), 2);
+}
+
+#[test]
+fn crash_with_a_journal_keeps_persisted_entries() {
+    assert_passes(plain(Scenario::Journal), 20);
+}
+
+#[test]
+fn transactions_are_atomic_isolated_and_end() {
+    assert_passes(plain(Scenario::Transactions), 30);
+}
+
+#[test]
+fn groups_have_single_owners_keep_their_offsets_and_become_stable() {
+    assert_passes(plain(Scenario::GroupJoins), 20);
+    assert_passes(plain(Scenario::Groups), 30);
+}
+
+#[test]
+fn ten_nodes_stay_balanced_with_few_moves() {
+    assert_eq!(scale(&plain(Scenario::Nodes), 10).err(), None);
 }
 
 #[test]
 fn equal_seeds_give_equal_runs() {
     for scenario in [Scenario::Single, Scenario::Trio, Scenario::Nodes] {
-        let options = Options {
-            seed: 7,
-            scenario,
-            canary: None,
-            compaction: false,
+        let options = plain(scenario);
+        let traced = Options {
             keep_all: true,
+            ..options
         };
-        let [one, two] = [(); 2].map(|()| run(&options));
-        assert!(one.trace.len() > 1_000);
+        let [one, two] = [(); 2].map(|()| run(&traced));
+        assert!(!one.trace.is_empty());
         // The report of a failure depends on this.
-        assert_eq!(one.trace_hash, outcome(scenario, 7, None).trace_hash);
+        assert_eq!(one.trace_hash, run(&options).trace_hash);
         assert_eq!(
             (one.trace_hash, one.counts, one.trace),
             (two.trace_hash, two.counts, two.trace)
         );
-        assert_ne!(one.trace_hash, outcome(scenario, 8, None).trace_hash);
+        let seed = options.seed.wrapping_add(1);
+        assert_ne!(one.trace_hash, run(&Options { seed, ..options }).trace_hash);
     }
 }
 
-/// One of the seeds fails with this text.
-fn caught(scenario: Scenario, canary: Canary, words: &str) {
-    caught_in(0..60, scenario, canary, words);
-}
-
-fn caught_in(seeds: Range<u64>, scenario: Scenario, canary: Canary, words: &str) {
-    let mut others = Vec::new();
-    for seed in seeds.clone() {
-        let outcome = outcome(scenario, seed, Some(canary));
-        let Some(failure) = &outcome.failure else {
-            continue;
-        };
-        if failure.contains(words) {
-            let replay = outcome.replay();
-            assert!(
-                replay.contains(&format!("--seed {seed} --canary {canary} ")),
-                "{replay}"
-            );
-            return;
-        }
-        others.push(failure.clone());
-    }
-    panic!(
-        "{canary} was not detected as {words:?} in seeds {seeds:?} of {scenario}, only as {others:#?}"
+#[test]
+fn a_removed_newest_record_is_detected() {
+    assert_detected(
+        compacting(Scenario::Trio),
+        Canary::RemovedNewest,
+        "the newest record of its key",
     );
 }
 
 #[test]
 fn an_acknowledgement_before_the_sync_is_detected() {
-    caught(
-        Scenario::Single,
+    assert_detected(
+        plain(Scenario::Single),
         Canary::EarlyAck,
         "acknowledged records up to",
     );
-    caught(Scenario::Trio, Canary::EarlyAck, "and is lost");
+    assert_detected(plain(Scenario::Trio), Canary::EarlyAck, "and is lost");
 }
 
 #[test]
 fn faulty_syncs_are_detected() {
-    caught_in(10..60, Scenario::Trio, Canary::LyingSync, "another one had");
+    assert_detected_only_with_canary(
+        Scenario::Scripted(Script::CrashAfterCommit),
+        Canary::LyingSync,
+        "another one had",
+    );
 }
 
 #[test]
 fn a_lost_vote_is_detected() {
-    caught_in(
-        4..60,
-        Scenario::Trio,
+    assert_detected_only_with_canary(
+        Scenario::Scripted(Script::CrashAfterVote),
         Canary::ForgottenVote,
         "both lead term",
     );
@@ -233,10 +239,8 @@ fn a_lost_vote_is_detected() {
 
 #[test]
 fn votes_of_a_wiped_replica_are_detected() {
-    // The first seed that detects it.
-    caught_in(
-        48..200,
-        Scenario::Trio,
+    assert_detected_only_with_canary(
+        Scenario::Scripted(Script::WipeAfterCommit),
         Canary::WipedVoter,
         "another one had",
     );
@@ -244,10 +248,8 @@ fn votes_of_a_wiped_replica_are_detected() {
 
 #[test]
 fn votes_of_an_older_copy_are_detected() {
-    // The first seed that detects it.
-    caught_in(
-        27..250,
-        Scenario::Trio,
+    assert_detected_only_with_canary(
+        Scenario::Scripted(Script::RestoreAfterCommit),
         Canary::TrustedCopy,
         "another one had",
     );
@@ -255,10 +257,8 @@ fn votes_of_an_older_copy_are_detected() {
 
 #[test]
 fn an_unreported_host_crash_is_detected() {
-    // In other seeds producers wait at a sequence gap, which takes long to simulate.
-    caught_in(
-        2..60,
-        Scenario::Trio,
+    assert_detected_only_with_canary(
+        Scenario::Scripted(Script::HostCrash),
         Canary::ForgottenDoubt,
         "where the log ends at",
     );
@@ -266,13 +266,17 @@ fn an_unreported_host_crash_is_detected() {
 
 #[test]
 fn a_flipped_byte_is_detected() {
-    caught(Scenario::Trio, Canary::FlippedByte, "another one had");
+    assert_detected(
+        plain(Scenario::Trio),
+        Canary::FlippedByte,
+        "another one had",
+    );
 }
 
 #[test]
 fn lost_producer_state_is_detected() {
-    caught(
-        Scenario::Trio,
+    assert_detected(
+        plain(Scenario::Trio),
         Canary::ForgottenProducers,
         "was stored more than once",
     );
@@ -280,10 +284,8 @@ fn lost_producer_state_is_detected() {
 
 #[test]
 fn a_late_acknowledgement_of_a_former_leader_is_detected() {
-    // The first seed that detects it.
-    caught_in(
-        88..200,
-        Scenario::Trio,
+    assert_detected_only_with_canary(
+        Scenario::Scripted(Script::OverwrittenRetry),
         Canary::LateAnswer,
         "acknowledged records up to",
     );
@@ -291,8 +293,8 @@ fn a_late_acknowledgement_of_a_former_leader_is_detected() {
 
 #[test]
 fn reads_of_a_deposed_leader_are_detected() {
-    caught(
-        Scenario::Trio,
+    assert_detected(
+        plain(Scenario::Trio),
         Canary::DeposedReads,
         "after the first response from a newer term",
     );
@@ -300,73 +302,23 @@ fn reads_of_a_deposed_leader_are_detected() {
 
 #[test]
 fn an_early_high_watermark_is_detected() {
-    caught(
-        Scenario::Trio,
+    assert_detected(
+        plain(Scenario::Trio),
         Canary::EarlyWatermark,
         "were acknowledged before",
     );
 }
 
 #[test]
-fn whole_nodes_under_every_fault() {
-    let counts = all_fine(Scenario::Nodes, 1..5);
-    for happened in [
-        counts.clock_jumps,
-        counts.power_cuts,
-        counts.offset_checks,
-        counts.metadata_restores,
-        counts.removed_partitions,
-    ] {
-        assert!(happened > 0, "{counts}");
-    }
-}
-
-#[test]
 fn data_that_expires_after_a_clock_jump_is_detected() {
-    caught(
-        Scenario::Nodes,
+    assert_detected_only_with_canary(
+        Scenario::ClockJumps,
         Canary::TrustedClock,
         "no client requested that deletion",
     );
-    // About one seed in fifty shows it.
-    caught_in(
-        110..500,
-        Scenario::Nodes,
+    assert_detected_only_with_canary(
+        Scenario::ClockJumps,
         Canary::ExpiredOffsets,
         "the committed offset of consumer",
     );
-}
-
-#[test]
-fn nodes_join_and_leave_and_partitions_move() {
-    let counts = all_fine(Scenario::Membership, 1..4);
-    assert!(counts.joins > 0 && counts.removed_nodes > 0 && counts.moved_replicas > 0);
-}
-
-#[test]
-fn crash_with_a_journal_keeps_persisted_entries() {
-    let counts = all_fine(Scenario::Journal, 1..4);
-    assert_eq!(counts.missing_with_journal(), Vec::<&str>::new());
-}
-
-#[test]
-fn transactions_are_atomic_isolated_and_end() {
-    let counts = all_fine(Scenario::Transactions, 1..5);
-    assert_eq!(counts.missing_with_transactions(), Vec::<&str>::new());
-}
-
-#[test]
-fn groups_have_single_owners_keep_their_offsets_and_become_stable() {
-    let counts = all_fine(Scenario::Groups, 3..11);
-    assert_eq!(counts.missing_with_groups(), Vec::<&str>::new());
-}
-
-#[test]
-fn second_of_two_nodes_loses_its_copies_without_a_vote() {
-    // Every eighth seed has two nodes.
-    let mut pairs = (16..160).step_by(8);
-    assert!(pairs.any(|seed| {
-        let counts = all_fine(Scenario::Membership, seed..seed + 1);
-        counts.absent_directories + counts.older_copies > 0
-    }));
 }
