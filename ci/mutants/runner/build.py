@@ -7,10 +7,18 @@ import shutil
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from . import MutantError
 from .catalog import Test
 from .workspace import Package, Target, Workspace
+
+SIMULATOR = "laminarmq-sim"
+# With --workspace, the dependencies have the same features as in ci/test, whose artifacts are then reused.
+# Optimization takes longer than it saves, because only a few tests run.
+WORKSPACE_ARGUMENTS = ["--workspace", "--exclude", SIMULATOR, "--config", "profile.dev.package.laminarmq.opt-level=0"]
+# Without optimization, the tests of the simulator come close to the time limit.
+SIMULATOR_ARGUMENTS = ["--package", SIMULATOR, "--profile", "sim"]
 
 
 @dataclass(frozen=True)
@@ -38,7 +46,8 @@ class Builder:
         # Two runs would overwrite each other's tree. The lock ends with the process.
         self._lock = (directory / "lock").open("w")
         fcntl.flock(self._lock, fcntl.LOCK_EX)
-        self._copy_dependencies()
+        for profile_directory in ("debug", "sim"):
+            self._copy_dependencies(profile_directory)
 
     def build(self, changed: dict[Path, str], tests: set[Test]) -> Build:
         """Compiles the programs that contain the tests. The result is valid until the next build."""
@@ -46,16 +55,11 @@ class Builder:
         # LAMINARMQ_BIN would point the tests at a binary without the defects.
         environment = {name: value for name, value in os.environ.items() if name != "LAMINARMQ_BIN"}
         environment["CARGO_TARGET_DIR"] = str(self.target)
-        # With --workspace, the dependencies have the same features as in ci/test, whose artifacts are then reused.
-        command = ["cargo", "test", "--workspace", "--tests", "--no-run", "--locked", "--message-format=json"]
-        # Optimization takes longer than it saves, because only a few tests run.
-        command += ["--config", "profile.dev.package.laminarmq.opt-level=0"]
-        done = subprocess.run(command, cwd=self.tree, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True)
-        messages = [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
-        if done.returncode != 0:
-            diagnostics = [each["message"] for each in messages if each["reason"] == "compiler-message"]
-            errors = "".join(each["rendered"] for each in diagnostics if each["level"] == "error")
-            raise MutantError(f"the code in {self.tree} does not compile:\n{errors or done.stderr}")
+        messages = []
+        if any(test.package != SIMULATOR for test in tests):
+            messages += self._compile(WORKSPACE_ARGUMENTS, environment)
+        if any(test.package == SIMULATOR for test in tests):
+            messages += self._compile(SIMULATOR_ARGUMENTS, environment)
 
         packages = {self.tree / target.main_file: package for target, package in targets.items()}
         programs = []
@@ -66,6 +70,17 @@ class Builder:
             elif not artifact["profile"]["test"] and artifact["target"]["name"] == "laminarmq":
                 environment["LAMINARMQ_BIN"] = artifact["executable"]
         return Build(self.tree, programs, environment)
+
+    def _compile(self, arguments: list[str], environment: dict[str, str]) -> list[dict[str, Any]]:
+        """Returns the messages of cargo."""
+        command = ["cargo", "test", "--tests", "--no-run", "--locked", "--message-format=json", *arguments]
+        done = subprocess.run(command, cwd=self.tree, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        messages = [json.loads(line) for line in done.stdout.splitlines() if line.startswith("{")]
+        if done.returncode != 0:
+            diagnostics = [each["message"] for each in messages if each["reason"] == "compiler-message"]
+            errors = "".join(each["rendered"] for each in diagnostics if each["level"] == "error")
+            raise MutantError(f"the code in {self.tree} does not compile:\n{errors or done.stderr}")
+        return messages
 
     def prepare(self, changed: dict[Path, str], tests: set[Test]) -> dict[Target, Package]:
         """Updates the copy, without the code that the tests do not need. Returns their programs."""
@@ -104,9 +119,10 @@ class Builder:
                 copy.write_bytes(content)
                 shutil.copymode(self.workspace.root / file, copy)
 
-    def _copy_dependencies(self) -> None:
+    def _copy_dependencies(self, profile_directory: str) -> None:
         """Copies the compiled dependencies of the workspace. Cargo checks their fingerprints, so a stale one only costs time."""
-        source, destination = self.workspace.target_directory / "debug", self.target / "debug"
+        source = self.workspace.target_directory / profile_directory
+        destination = self.target / profile_directory
         if not (source / ".fingerprint").is_dir():
             return
         # Cargo holds this lock while it writes artifacts.
