@@ -31,7 +31,7 @@ class System(Servers):
     # Another product, which gets a full warm-up.
     is_peer = False
 
-    def __init__(self, directory, load):
+    def __init__(self, directory: str, load: Load) -> None:
         super().__init__(directory)
         self.load, self.address = load, None
         self.warm_paths: set[tuple[str, bool, bool]] = set()

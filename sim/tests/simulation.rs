@@ -9,7 +9,7 @@ use laminarmq_sim::{Canary, Counts, Options, Scenario, Script, run, scale};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// So many seeds miss an event that one seed in twenty has with a probability of about 1e-9.
+/// This number of seeds misses an event that one seed in twenty has with a probability of about 1e-9.
 const SEEDS_MAX: usize = 400;
 
 /// The options for the first seed.

@@ -234,7 +234,6 @@ fn the_answer_about_versions_never_has_header_tags() {
 }
 
 #[test]
-#[expect(clippy::too_many_lines, reason = "older than the limit")]
 fn api_versions_lists_the_supported_ranges() {
     let (answer, _) = api::api_versions_answer(4);
     assert_eq!(answer.error_code, ErrorCode::NONE);

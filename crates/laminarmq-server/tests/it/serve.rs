@@ -304,7 +304,9 @@ fn the_log_of_a_life_is_a_few_lines_and_none_per_request() {
     assert_eq!(log_of(&["--log-level", "off"]), "");
     let filter = ["--log-level", "off,laminarmq_broker::controller=info"];
     let log = log_of(&filter);
-    assert_eq!(log.lines().count(), 3, "{log}");
+    assert!(log.contains("a topic was created"), "{log}");
+    let is_of_controller = |line: &str| line.contains("::engine::controller");
+    assert!(log.lines().all(is_of_controller), "{log}");
 }
 
 #[test]

@@ -275,8 +275,8 @@ mod tests {
         let mut rows = Rows::new(b',', Spaces::Keep);
         let mut found = Vec::new();
         let mut sink = |number, row: Result<Row<'_>, _>| found.push((number, row.is_ok()));
-        let long = bytes::Bytes::from(vec![b'x'; ROW_BYTES_MAX / 2]);
-        rows.push(1, &bytes::Bytes::from_static(b"\"a"), &mut sink);
+        let long = Bytes::from(vec![b'x'; ROW_BYTES_MAX / 2]);
+        rows.push(1, &Bytes::from_static(b"\"a"), &mut sink);
         rows.push(2, &long, &mut sink);
         rows.push(3, &long, &mut sink);
         assert_eq!(found, [(1, false), (2, true), (3, true)]);
