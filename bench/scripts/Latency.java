@@ -18,7 +18,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * Writes at a fixed rate, round robin over all partitions, with the default settings of Kafka's clients, and reads every record back.
  *
- * <p>Arguments: ADDRESS TOPIC produce|tail RATE SIZE. Each line of the input is the duration of a round in seconds. A latency counts from
+ * <p>Arguments: ADDRESS TOPIC produce|tail RATE SIZE. Each line of the input is the duration of a round in seconds, and its topic. A latency counts from
  * the time at which a record was due, to its acknowledgement (produce) or to the consumer (tail).
  */
 public final class Latency {
@@ -31,11 +31,11 @@ public final class Latency {
     private final byte[] template;
     private final int partitions;
 
-    private Latency(String[] arguments) {
+    private Latency(String[] arguments, String topic) {
         Map<String, Object> settings = Map.of("bootstrap.servers", arguments[0]);
         producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
         consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
-        topic = arguments[1];
+        this.topic = topic;
         tails = arguments[2].equals("tail");
         intervalNanos = 1_000_000_000L / Long.parseLong(arguments[3]);
         template = new byte[Integer.parseInt(arguments[4])];
@@ -47,9 +47,16 @@ public final class Latency {
     }
 
     public static void main(String[] arguments) {
-        Latency latency = new Latency(arguments);
-        for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
-            latency.round((int) (Double.parseDouble(input.nextLine()) * 1e9 / latency.intervalNanos));
+        Latency latency = new Latency(arguments, arguments[1]);
+        for (Scanner input = new Scanner(System.in); input.hasNext(); ) {
+            double seconds = Double.parseDouble(input.next());
+            String topic = input.next();
+            if (!topic.equals(latency.topic)) {
+                latency.producer.close();
+                latency.consumer.close();
+                latency = new Latency(arguments, topic);
+            }
+            latency.round((int) (seconds * 1e9 / latency.intervalNanos));
         }
     }
 

@@ -20,7 +20,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  * it reads every record back with read_committed.
  *
  * <p>Arguments: ADDRESS TOPIC COMMIT_MS SIZE. A transaction takes records for COMMIT_MS milliseconds, and at least one. Each line of the
- * input is the duration of a round in seconds. A latency is that of a commit, which includes sending the records that are still buffered.
+ * input is the duration of a round in seconds, and its topic. A latency is that of a commit, which includes sending the records that are still buffered.
  */
 public final class Transactions {
     private static final long READ_NANOS_MAX = 120_000_000_000L;
@@ -34,8 +34,8 @@ public final class Transactions {
     private final long[] expected;
     private long written;
 
-    private Transactions(String[] arguments) {
-        topic = arguments[1];
+    private Transactions(String[] arguments, String topic) {
+        this.topic = topic;
         producer = new KafkaProducer<>(Map.of("bootstrap.servers", arguments[0], "transactional.id", topic),
                 new ByteArraySerializer(), new ByteArraySerializer());
         consumer = new KafkaConsumer<>(Map.of("bootstrap.servers", arguments[0], "isolation.level", "read_committed"),
@@ -53,9 +53,16 @@ public final class Transactions {
 
     public static void main(String[] arguments) {
         try {
-            Transactions transactions = new Transactions(arguments);
-            for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
-                transactions.round((long) (Double.parseDouble(input.nextLine()) * 1e9));
+            Transactions transactions = new Transactions(arguments, arguments[1]);
+            for (Scanner input = new Scanner(System.in); input.hasNext(); ) {
+                double seconds = Double.parseDouble(input.next());
+                String topic = input.next();
+                if (!topic.equals(transactions.topic)) {
+                    transactions.producer.close();
+                    transactions.consumer.close();
+                    transactions = new Transactions(arguments, topic);
+                }
+                transactions.round((long) (seconds * 1e9));
             }
         } catch (RuntimeException error) {
             // Java 17 fails to print the exceptions of other threads for a program that runs from its source.

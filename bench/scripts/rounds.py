@@ -52,7 +52,7 @@ def fill(measure: Callable[[float], Figures], seconds: float) -> Figures:
     """Repeats a load that ends early, such as the read of a whole topic. Latencies are the medians of the passes."""
     passes = [measure(seconds)]
     while (elapsed := sum(figures["seconds"] for figures in passes)) < seconds:
-        passes.append(measure(seconds))
+        passes.append(measure(seconds - elapsed))
     records = [figures["rate"] * figures["seconds"] for figures in passes]
     cpu = sum(figures["cpu"] * count for figures, count in zip(passes, records, strict=True))
     medians = {name: statistics.median(figures[name] for figures in passes) for name in passes[0]}

@@ -119,12 +119,13 @@ class KafkaProtocol(System):
             command = [*JAVA, *self.java_program()]
             self.java = subprocess.Popen(list(map(str, command)), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         before = self.cpu_seconds()
-        print(seconds, file=self.java.stdin, flush=True)
+        print(seconds, self.topic, file=self.java.stdin, flush=True)
         for line in self.java.stdout:
             if line == "measured\n":
                 cpu = self.cpu_seconds() - before
             elif line.startswith("{"):
                 report = json.loads(line)
+                self.limit_topic(report["records"])
                 return self.figures(report["records"], report["seconds"], cpu, report)
         raise Failed("the Java clients failed")
 
@@ -168,20 +169,28 @@ class KafkaProtocol(System):
                                    ("produce", "produced", "latency_us"))
             report, cpu = self.generate(*common, "--mode", mode, "--duration", f"{seconds * 1000:.0f}ms", *self.shape())
             part = report[name]
-            self.topic_bytes += part["records"] * load.size * load.replicas
-            if load.is_large or self.topic_bytes > TOPIC_BYTES_MAX:
-                self.delete()
+            self.limit_topic(part["records"])
         return self.figures(part["records"], part["seconds"], cpu, part[latency])
+
+    def limit_topic(self, new_records: int) -> None:
+        load = self.load
+        self.topic_bytes += new_records * load.size * load.replicas
+        if load.is_large or self.topic_bytes > TOPIC_BYTES_MAX:
+            self.delete()
 
     def delete(self):
         """Deletes the topic, so that the kernel does not write it back while another system is measured."""
-        self.command("topic", "delete", self.topic)
+        topic, self.topic, self.topic_bytes = self.topic, None, 0
+        if self.java:
+            # Its clients would create the topic again, so they move to the next one first.
+            self.create()
+            self.measure_java(1)
+        self.command("topic", "delete", topic)
 
         def is_deleted():
-            if any(f"/{self.topic}-" in parent for parent, _, _ in os.walk(self.directory)):
-                raise Failed(f"the files of {self.topic} were not deleted")
+            if any(f"/{topic}-" in parent for parent, _, _ in os.walk(self.directory)):
+                raise Failed(f"the files of {topic} were not deleted")
         eventually(is_deleted)
-        self.topic, self.topic_bytes = None, 0
 
 
 class Laminarmq(KafkaProtocol):
@@ -356,6 +365,10 @@ class Nats(System):
     def round(self, seconds: float) -> rounds.Figures:
         return rounds.fill(self.measure, seconds)
 
+    def warm_up(self, title: str) -> list[rounds.Figures]:
+        # Each read from the disk has a new process.
+        return [self.round(rounds.ROUND_SECONDS_MIN)] if self.load.mode == "cold" else super().warm_up(title)
+
     def client(self, *arguments):
         return run(f"{PEERS}/nats", "--no-context", "--timeout", "20s", "-s", self.address, *arguments)
 
@@ -392,6 +405,7 @@ class Nats(System):
         load = self.load
         step = load.connections * load.batch
         records = max(1, round(min(self.last_rate, load.rate or self.last_rate) * seconds / step)) * step
+        records = min(records, TOPIC_BYTES_MAX // (load.size * step) * step)
         if load.reads_only:
             if not self.is_filled:
                 self.publish(STORED_RECORDS)
