@@ -17,6 +17,8 @@ use serde::{Deserialize, Serialize};
 use crate::data_dirs;
 use crate::values::address::KAFKA_PORT;
 
+/// Only `serve` logs here, and filters of `--log-level` name its modules.
+const LOG_TARGET: &str = "laminarmq::serve::local_login";
 const IN_DATA_DIR: &str = "running.json";
 const PREFIX: &str = "broker-";
 const SUFFIX: &str = ".json";
@@ -73,7 +75,7 @@ pub fn publish(pointer: &Pointer, data_dir: &Path, security_dir: &Path) -> Publi
         match pointer.write(&path) {
             Ok(lock) => published.0.push((path, lock)),
             Err(error) => {
-                tracing::debug!(%error, path = %path.display(), "cannot publish the login of local commands");
+                tracing::debug!(target: LOG_TARGET, %error, path = %path.display(), "cannot publish the login of local commands");
             }
         }
     }

@@ -10,6 +10,8 @@ use std::io::{self, BufRead, BufReader};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 
+/// Only a broker logs here, and filters of `--log-level` name its modules.
+const LOG_TARGET: &str = "laminarmq_broker::net::local_brokers";
 const ADDRESS_PREFIX: &str = "laminarmq/kafka/";
 const STARTING_PREFIX: &str = "laminarmq/starting/";
 
@@ -39,7 +41,7 @@ impl LocalName {
     fn bind(name: &str) -> Option<Self> {
         bind_abstract(name)
             .inspect_err(
-                |error| tracing::debug!(%error, "cannot publish the broker for local commands"),
+                |error| tracing::debug!(target: LOG_TARGET, %error, "cannot publish the broker for local commands"),
             )
             .ok()
             .map(|socket| Self { _socket: socket })
