@@ -49,7 +49,10 @@ cargo doc --workspace --lib --no-deps --locked
 # than fast code.
 FUZZ = """
 export FUZZ_TARGET_DIR="$CARGO_TARGET_DIR/fuzz" CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_DEBUG=0
-fuzz/run --same 60000
+fuzz/run --same 60000 || {
+    cp -r fuzz/target/failures "$FUZZ_TARGET_DIR" && echo "the failing inputs are kept in $FUZZ_TARGET_DIR/failures"
+    exit 1
+}
 """
 
 # The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
@@ -114,7 +117,7 @@ SHORT = [
     computes("clippy", CLIPPY),
     computes("rustdoc", RUSTDOC, "clippy"),
     # The longest step starts first.
-    waits("test", "ci/test", "tools", "test-programs", weight=2),
+    waits("test", "ci/test", "tools", "test-programs", "simulator-program", weight=2),
     waits("drills", "ci/drills/run", "tools", weight=2),
     waits("clients", "ci/clients/run", "tools"),
     waits("security", "ci/security/run clients", "tools", "clients"),
@@ -146,6 +149,7 @@ LONG = [
         "bench-scripts",
         "bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
         " defaults-java-consume-r1; bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100",
+        "tools",
     ),
     waits(
         "upgrade-090c0b5",
@@ -154,7 +158,7 @@ LONG = [
         "release-090c0b5",
     ),
     waits("upgrade-bab95ba", FROM_BAB95BA, "tools", "release-bab95ba"),
-    waits("upgrade-25664db", FROM_25664DB, "tools", "release-25664db"),
+    waits("upgrade-25664db", FROM_25664DB, "tools", "console", "release-25664db"),
     # Their tests have deadlines, and must run with the binaries of the mutants.
     waits("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", "tools", "test-programs", weight=2),
     computes("fuzz", FUZZ),

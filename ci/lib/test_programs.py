@@ -1,4 +1,4 @@
-"""Runs the test programs of the workspace, several at a time, which cargo cannot. Most of their time is spent waiting."""
+"""Runs the test programs of the workspace, several at a time, which cargo cannot."""
 
 import json
 import os
@@ -15,6 +15,8 @@ from .scheduler import Lane, Step
 CORES = os.cpu_count() or 1
 PROGRAMS_AT_ONCE = 2
 THREADS = max(3, CORES)
+# Their tests start no broker and have no deadlines, so they use the processor time that the others leave.
+COMPUTING_PACKAGES = {"laminarmq", "laminarmq-kafka", "laminarmq-replica", "laminarmq-core", "laminarmq-schema"}
 # Enough for the long forms on two cores.
 LIMIT_SECONDS = 4 * 3600
 SUMMARY = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
@@ -36,7 +38,8 @@ def programs() -> list[Step]:
             package, target = Path(message["manifest_path"]).parent, message["target"]
             name = f"{package.name} {target['kind'][0]} {target['name']}"
             script = f"CARGO_MANIFEST_DIR=$PWD exec {shlex.quote(message['executable'])}"
-            steps.append(Step(name, script, Lane.WAITS, directory=package, limit_seconds=LIMIT_SECONDS))
+            lane = Lane.COMPUTES if package.name in COMPUTING_PACKAGES else Lane.WAITS
+            steps.append(Step(name, script, lane, directory=package, limit_seconds=LIMIT_SECONDS))
     return sorted(steps, key=lambda step: (not step.name.endswith(" it"), step.name))
 
 
@@ -54,8 +57,8 @@ def main() -> int:
     os.environ.setdefault("RUST_TEST_THREADS", str(THREADS))
     steps = [
         Step("HTTP API and schema registry", "ci/http/run", Lane.WAITS),
-        *programs(),
         Step("simulator", f"{SIMULATOR_TESTS} --no-fail-fast", Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
+        *programs(),
         Step("documentation", f"cargo test {WORKSPACE} --doc --no-fail-fast", Lane.COMPUTES),
     ]
     results = scheduler.run(steps, {Lane.WAITS: PROGRAMS_AT_ONCE, Lane.COMPUTES: 2})
