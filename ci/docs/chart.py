@@ -15,23 +15,16 @@ from pathlib import Path
 PAGE = Path(__file__).resolve().parents[2] / "docs/benchmarks.md"
 CHART = PAGE.with_suffix(".svg")
 COLUMN = "times Kafka"
-TITLE = "Throughput of laminarmq as a multiple of Apache Kafka's, on two cores"
+TITLE = "Throughput of laminarmq as a multiple of a warm Apache Kafka's, on two cores"
 MANY_PARTITIONS = {
     "100-small": "100 partitions, batches of 10 × 100 bytes",
     "1000-small": "1000 partitions, batches of 10 × 100 bytes",
     "100-medium": "100 partitions, batches of 16 × 1 KiB",
 }
-# By heading: the first cell of each row in the page, and the label of its bar.
+# By heading: the first cell of each row in the page, and the label of its bar. Only loads with a warm Kafka belong here.
 GROUPS = {
     "Writes with default settings, one replica: laminarmq syncs, Kafka does not": {
         f"{load}-r1": label for load, label in MANY_PARTITIONS.items()
-    },
-    "The same with three replicas": {f"{load}-r3": label for load, label in MANY_PARTITIONS.items()},
-    "One partition, batches of 1000 × 1 KiB": {
-        "large-sync": "writes, both synced (Kafka: flush.messages=1)",
-        "large-os": "writes, neither synced (laminarmq: flush=os)",
-        "consume-cached": "reads from the page cache",
-        "consume-cold": "reads from the disk",
     },
 }
 
@@ -64,7 +57,7 @@ def bar(y: int, label: str, ratio: float, unit: float) -> Iterator[str]:
     yield text(MARGIN + 12, y, label)
     yield f'<rect x="{BARS_LEFT}" y="{top}" width="{ratio * unit:.0f}" height="{BAR_HEIGHT}" fill="{color}"/>'
     yield f'<path d="M{BARS_LEFT + unit:.0f} {top - (ROW_HEIGHT - BAR_HEIGHT) // 2}v{ROW_HEIGHT}" stroke="{TEXT}"/>'
-    yield text(BARS_LEFT + max(ratio, 1) * unit + 8, y, f"{ratio:.1f} ×", f'fill="{color}" font-weight="bold"')
+    yield text(BARS_LEFT + max(ratio, 1) * unit + 8, y, f"{ratio:.2f} ×", f'fill="{color}" font-weight="bold"')
 
 
 def draw(values: dict[str, float]) -> str:

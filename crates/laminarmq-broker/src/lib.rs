@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `startup` | Starts and stops a node, with its threads and background tasks. |
 //! | `kafka` | Speaks Kafka's protocol: connections, the table of requests, and a handler for each API. |
-//! | `http` | Serves the HTTP port: metrics and probes. It and `kafka` do not import each other. |
+//! | `http` | Serves the HTTP port: the API, the schema registry, the console, metrics and probes. It and `kafka` do not import each other. |
 //! | `tasks` | Does the periodic work, such as retention, compaction and scrubbing. |
 //! | `services` | Implements what a request can do, for any protocol. |
 //! | `engine` | Runs the core on threads: shards, flusher, controller and group coordinators. |

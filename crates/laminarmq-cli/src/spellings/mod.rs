@@ -2,10 +2,10 @@
 //!
 //! | typed after `laminarmq` | read as | |
 //! |---|---|---|
-//! | `consume --topic orders --from-beginning` | `consume orders -o start` | flags at the place of ours: [`flags`] |
-//! | `kafka-topics --create --topic orders` | `topic create orders` | whole commands of Kafka: [`kafka`] |
-//! | `-C -t orders -e`, `kcat -C -t orders -e` | `consume orders -o start -e` | whole commands of kcat: [`kcat`] |
-//! | `rpk topic consume orders` | `consume orders -o start --json` | whole commands of `rpk`: [`rpk`] |
+//! | `consume --topic orders --from-beginning` | `consume orders -o start` | flags at the place of ours: `flags` |
+//! | `kafka-topics --create --topic orders` | `topic create orders` | whole commands of Kafka: `kafka` |
+//! | `-C -t orders -e`, `kcat -C -t orders -e` | `consume orders -o start -e` | whole commands of kcat: `kcat` |
+//! | `rpk topic consume orders` | `consume orders -o start --json` | whole commands of `rpk`: `rpk` |
 //! | `kafka-topics --list` | itself | commands with the output of the original: [`native`] |
 //! | `describe orders`, `describe topic orders` | `topic describe orders` | the noun is missing, or after the verb |
 //!
