@@ -263,6 +263,10 @@ impl SegmentEnv for Disk {
         self.segments.remove(base_index, files).await
     }
 
+    async fn remove_index(&mut self, base_index: u64) -> io::Result<()> {
+        self.segments.remove_index(base_index).await
+    }
+
     async fn prepare_replace(
         &mut self,
         base_index: u64,

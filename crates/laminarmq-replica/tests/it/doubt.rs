@@ -2,6 +2,7 @@
 //! them.
 
 use crate::common::{self, Group, Node, config};
+use laminarmq::{Log, MemEnv, poll_ready};
 use laminarmq_replica::{
     EntryKind, Flush, LogIndex, LogPoint, Offset, Payload, PeerBody, PeerEntry, PeerError,
     PeerMessage, ReplicaConfig, ReplicaId, Role, Term, Token, TrimProposed, TrimTo, Tuning,
@@ -206,7 +207,7 @@ fn a_saved_log_that_lost_committed_entries_is_in_doubt_until_it_has_them_saved()
     group.settle();
     assert!(group.node(loser).saved.as_ref().unwrap().commit >= LogIndex(4));
     let node = group.node(loser);
-    node.disk = laminarmq::MemEnv::new();
+    node.disk = MemEnv::new();
     node.restart(false);
     assert!(node.replica.is_in_doubt());
     // A new leader is known, but has sent no entries. The state that is persisted now must not hide the missing
@@ -382,7 +383,7 @@ fn doubt_ends_only_when_recovered_entries_are_durable() {
     ticks(&mut group, 4);
     let mut node = group.nodes.remove(&loser).unwrap();
     node.saved.as_mut().unwrap().commit = LogIndex(2);
-    node.disk = laminarmq::MemEnv::new();
+    node.disk = MemEnv::new();
     node.restart(false);
     let nonce = nonce_of(&node.settle());
     let term = node.saved.as_ref().unwrap().term;
@@ -439,7 +440,7 @@ fn log_lost_after_a_trim_restarts_at_the_start_of_the_leader() {
     ticks(&mut group, 4);
     assert!(group.node(loser).replica.log().start_index() > 1);
     // The state with the new start is persisted before the log is truncated, and truncation syncs the log.
-    group.node(loser).disk = laminarmq::MemEnv::new();
+    group.node(loser).disk = MemEnv::new();
     lose(group.node(loser), true);
     assert!(group.node(loser).replica.is_in_doubt());
     ticks(&mut group, 20);
@@ -470,4 +471,42 @@ fn doubt_survives_a_restart() {
     ticks(&mut group, 4);
     group.node(id).restart(false);
     assert!(!group.node(id).replica.is_in_doubt());
+}
+
+#[test]
+fn an_interrupted_truncation_does_not_look_like_a_missing_segment() {
+    let mut node = Node::new(ReplicaConfig {
+        segment_bytes: 1_024,
+        ..config(1, &[1])
+    });
+    for token in 0..28 {
+        node.propose(token, 2);
+        node.settle();
+    }
+    poll_ready(node.replica.close().0.close()).unwrap();
+    for fail in [MemEnv::fail_sync, MemEnv::fail_call] {
+        for step in 0.. {
+            let disk = node.disk.copy();
+            let mut log = common::log(&disk);
+            assert!(log.segments().len() > 3);
+            fail(&disk, Some(step));
+            let result = poll_ready(log.truncate_suffix(3));
+            // The power loss keeps any of the first three changes that are not synced.
+            for mut kept in 0..8_u8 {
+                let crashed = disk.crashed_copy(|_| {
+                    kept = kept.rotate_right(1);
+                    kept >= 128
+                });
+                let opened = Log::open_damaged(crashed, *log.options(), Some(1));
+                let opened = poll_ready(opened).unwrap();
+                assert!(!opened.recovery().lacks_last_segment, "step {step}");
+                assert_eq!(opened.recovery().segments_dropped, 0);
+                assert_eq!(opened.damaged_segments().count(), 0);
+                assert!(opened.end_index() >= 3);
+            }
+            if result.is_ok() {
+                break;
+            }
+        }
+    }
 }

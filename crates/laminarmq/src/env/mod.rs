@@ -192,6 +192,13 @@ pub trait SegmentEnv {
     /// Removes a segment's files: the store first, because a segment exists as long as its store exists.
     async fn remove(&mut self, base_index: u64, files: SegmentFiles<Self::File>) -> io::Result<()>;
 
+    /// Removes the name of a sealed segment's index, before the segment is replaced or removed. Durable after
+    /// [`SegmentEnv::sync_names`]. By default it does nothing; an interrupted truncation can then cause
+    /// [`Recovery::lacks_last_segment`](crate::Recovery::lacks_last_segment).
+    async fn remove_index(&mut self, _base_index: u64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Allocates the space for a [`SegmentEnv::replace`] with the same arguments, before anything is changed: after
     /// an error the files are unchanged.
     async fn prepare_replace(

@@ -3,7 +3,8 @@
 //! The order of the steps makes a crash in between harmless:
 //!
 //! 1. Later segments are removed, the last one first, and each removal is synced, so that there is never a gap
-//!    between segments.
+//!    between segments. Before that, the sealed ones from the point of truncation on lose their indexes: a sealed
+//!    last segment would mean that the next one is missing.
 //! 2. The index is truncated too, and synced if its footer may be on disk: a footer must never cover records that
 //!    the store is about to lose.
 //! 3. The store is truncated, and synced if durable records were removed. The removed chunks prove that earlier
@@ -194,6 +195,25 @@ impl<E: SegmentEnv> Log<E> {
         }
     }
 
+    /// Durably removes the footers of the sealed segments from number `first` on.
+    async fn unseal_from(&mut self, first: usize) -> Result<(), (u64, io::Error)> {
+        let mut removed = None;
+        for segment in self.segments.range(first..) {
+            if segment.footer == SegmentEnd::Sealed {
+                let base = segment.base();
+                self.env
+                    .remove_index(base)
+                    .await
+                    .map_err(|error| (base, error))?;
+                removed = Some(base);
+            }
+        }
+        match removed {
+            Some(base) => self.env.sync_names().await.map_err(|error| (base, error)),
+            None => Ok(()),
+        }
+    }
+
     async fn cut_files(
         &mut self,
         target: usize,
@@ -207,6 +227,7 @@ impl<E: SegmentEnv> Log<E> {
             self.env.sync_names().await.map_err(|error| (base, error))?;
             self.names_changed_at = 0;
         }
+        self.unseal_from(target).await?;
         while self.segments.len() - 1 > target {
             let segment = self.segments.pop_back().expect("more than one segment");
             let base = segment.base();

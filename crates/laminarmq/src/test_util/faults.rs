@@ -287,6 +287,12 @@ impl<E: LogEnv> SegmentEnv for FaultEnv<E> {
             .change(|| poll_ready(inner.remove(base_index, files)))
     }
 
+    async fn remove_index(&mut self, base_index: u64) -> io::Result<()> {
+        let inner = &mut self.inner;
+        self.faults
+            .change(|| poll_ready(inner.remove_index(base_index)))
+    }
+
     /// Counts as one change and one sync. If the change fails or takes effect partially, or if the sync fails, the
     /// old store remains without its index.
     async fn replace(

@@ -342,8 +342,8 @@ fn a_truncation_that_was_interrupted_does_not_come_back_after_opening() {
     poll_ready(log.roll()).unwrap();
     append(&mut log, &recs(3..6, 30)).unwrap();
     poll_ready(log.sync()).unwrap();
-    // The process ends between the removal of the second segment and the sync of the directory.
-    disk.fail_sync(Some(0));
+    // The process ends between the removal of the second segment and the sync of the directory. An earlier sync unseals the first.
+    disk.fail_sync(Some(1));
     poll_ready(log.truncate_suffix(2)).unwrap_err();
     drop(log);
     let mut log = open(disk.clone(), small(1 << 20));

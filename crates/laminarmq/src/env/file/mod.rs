@@ -277,6 +277,11 @@ impl<C: Calls> SegmentEnv for DirEnv<C> {
         names::remove_if_there(&names::new_name(&index))
     }
 
+    async fn remove_index(&mut self, base_index: u64) -> io::Result<()> {
+        let index = self.path(base_index, Part::Index);
+        self.change_names(|| names::remove_if_there(&index))
+    }
+
     /// Copies the part of the store that is kept.
     async fn prepare_replace(
         &mut self,

@@ -223,6 +223,13 @@ impl SegmentEnv for MemEnv {
         Ok(())
     }
 
+    async fn remove_index(&mut self, base_index: u64) -> io::Result<()> {
+        let mut disk = lock(&self.disk);
+        disk.call()?;
+        disk.remove_name((base_index, Part::Index));
+        Ok(())
+    }
+
     async fn prepare_replace(
         &mut self,
         _base_index: u64,
