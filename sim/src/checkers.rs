@@ -171,6 +171,8 @@ pub(crate) fn compacted_part(
         .iter()
         .map(|record| (key_of(&record.value), record.offset))
         .collect();
+    let by_key = records.iter().rev().map(|it| (key_of(&it.value), it));
+    let oldest_kept: BTreeMap<u64, &Read> = by_key.collect();
     let mut found = records.iter().peekable();
     for record in want {
         match found.next_if(|found| found.offset <= record.offset) {
@@ -184,8 +186,7 @@ pub(crate) fn compacted_part(
             None if newest[&key_of(&record.value)] == record.offset
                 && is_tombstone(&record.value) =>
             {
-                let is_deleted = |it: &&Read| key_of(&it.value) == key_of(&record.value);
-                if let Some(old) = records.iter().find(is_deleted) {
+                if let Some(old) = oldest_kept.get(&key_of(&record.value)) {
                     return Err(format!(
                         "node {node} has {:?} without its tombstone at offset {}",
                         old.value, record.offset

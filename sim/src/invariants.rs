@@ -9,6 +9,9 @@ use crate::cluster::{Cluster, Event};
 use crate::consumer::{read_all, records_of};
 use crate::history::Read;
 
+/// While a log lacks more entries than this, the run is far from its end, and the logs are compared as rarely as during the faults.
+const NEAR_ENTRIES: u64 = 1_000;
+
 /// The state of the checkers.
 #[derive(Default)]
 pub(crate) struct Invariants {
@@ -103,8 +106,10 @@ impl Cluster {
         let ends = logs
             .iter()
             .map(|(_, start, log)| start - 1 + log.len() as u64);
+        let committed = self.invariants.committed.len();
+        let is_near = ends.clone().all(|end| end + NEAR_ENTRIES >= committed);
         self.settled = self.is_settled(ends);
-        let pause = if self.calm {
+        let pause = if self.calm && is_near {
             300_000
         } else {
             self.plan.look_micros

@@ -286,3 +286,16 @@ fn a_compacted_part_has_the_newest_record_of_each_key() {
             .contains("was committed at 2")
     );
 }
+
+/// A search of the log for each removed tombstone would take 10^9 steps.
+#[test]
+fn a_long_log_with_many_removed_tombstones_can_be_checked() {
+    // Each has its own key, and is a tombstone.
+    let values: Vec<_> = (0..64_000).map(|it| format!("{}.0", it * 60 + 4)).collect();
+    let committed = records(&values.iter().map(String::as_str).collect::<Vec<_>>());
+    compacted_part(1, 0..64_000, &committed[32_000..], &committed).unwrap();
+
+    let deleted = records(&["2.0", "14.0"]);
+    let broken = compacted_part(1, 0..2, &deleted[..1], &deleted).unwrap_err();
+    assert!(broken.contains("without its tombstone"), "{broken}");
+}
