@@ -31,8 +31,8 @@ pub enum Flush {
     /// Once it is synced to disk: it survives a power loss. This is what acks=all guarantees.
     #[default]
     Sync,
-    /// Once it is in the page cache: it survives a killed process, but not a host crash. Votes are
-    /// always synced.
+    /// Once it is in the page cache: it survives a killed process, but not a host crash. Votes and the markers of
+    /// transactions are always synced.
     Os,
 }
 

@@ -11,8 +11,8 @@ use crate::replica::{Answered, Replica, Tracked};
 use crate::tail_cache::Cached;
 use crate::unwritten::Placed;
 use crate::{
-    DropReason, Effects, EntryKind, FLAG_PRODUCER, FLAG_ROLL, FLAG_TRANSACTION, Fatal, LogIndex,
-    LogPoint, Offset, Payload, Token,
+    DropReason, Effects, EntryKind, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, FLAG_TRANSACTION, Fatal,
+    LogIndex, LogPoint, Offset, Payload, Token,
 };
 
 /// Approximate size in bytes of a record in a segment without its value. Only the leader's decision
@@ -271,6 +271,7 @@ impl<E: LogEnv> Replica<E> {
                 }
                 appended => appended?,
             };
+            self.persisting.marker |= run.iter().any(|record| record.flags & FLAG_MARKER != 0);
             rest = after;
         }
         Ok((records.len() - rest.len(), no_room))

@@ -28,6 +28,8 @@ pub(super) struct Persisting {
     out: Option<Out>,
     /// Whether a `Ready` in `(out or done, seen]` appended entries.
     pub(super) log: bool,
+    /// Whether a marker is among them. It is synced also with [`Flush::Os`]: once it is confirmed, its coordinator may forget the outcome.
+    pub(super) marker: bool,
     /// Whether the state must be saved: one of these changed it, or a save is useful for
     /// another reason.
     pub(super) state: bool,
@@ -247,11 +249,12 @@ impl<E: LogEnv> Replica<E> {
             return false;
         }
         let want_log = std::mem::take(&mut self.persisting.log) && self.config.flush == Flush::Sync;
+        let has_marker = std::mem::take(&mut self.persisting.marker);
         let want_state =
             std::mem::take(&mut self.persisting.state) || self.uninitialized || installs;
         // Only durable entries can be deleted without waiting for the disk.
         let trims_unsynced = want_state && self.start.index.get() > self.log().durable_index();
-        let ticket = if want_log || trims_unsynced || revokes {
+        let ticket = if want_log || has_marker || trims_unsynced || revokes {
             self.consensus.store_mut().log_mut().sync_ticket()
         } else {
             None

@@ -1,13 +1,15 @@
 //! Open and aborted transactions over restarts, truncations, trims, snapshots and compaction.
 
-use crate::common::{Group, Node, config};
+use crate::common::{Group, Node, config, run};
 use crate::fillers::compact;
 use bytes::Bytes;
 use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, Compression, NewRecord, Outcome, ProducerStamp, batches,
     validate_transactional,
 };
-use laminarmq_replica::{Ending, Offset, ProposeError, ReplicaConfig, Token, Transaction, TrimTo};
+use laminarmq_replica::{
+    Ending, Flush, Offset, ProposeError, ReplicaConfig, Token, Transaction, TrimTo,
+};
 use std::collections::BTreeSet;
 
 fn group(voters: &[u64]) -> (Group, u64) {
@@ -258,4 +260,32 @@ fn compaction_removes_aborted_records_then_markers_and_stops_at_an_open_transact
     node.restart(false);
     node.settle();
     assert_eq!(committed(node, 200), ["k297", "other", &kept[0]]);
+}
+
+#[test]
+fn a_marker_is_synced_before_it_is_confirmed_also_with_flush_os() {
+    for voters in [&[1][..], &[1, 2, 3]] {
+        let mut group = Group::new(voters.iter().map(|id| {
+            Node::new(ReplicaConfig {
+                flush: Flush::Os,
+                ..config(*id, voters)
+            })
+        }));
+        let leader = group.elect();
+        let is_synced =
+            |node: &Node| node.replica.log().durable_index() == node.replica.log().end_index();
+        for epoch in 0..2 {
+            open(group.node(leader), 1, epoch, "a");
+            group.settle();
+            assert!(!group.nodes.values().any(is_synced));
+            let node = group.node(leader);
+            end(node, 1, Outcome::Commit);
+            let effects = node.replica.advance().unwrap();
+            assert!(effects.committed.is_empty());
+            let done = run(effects.persist.unwrap(), &mut node.saved);
+            node.replica.on_persisted(done).unwrap();
+            (0..5).for_each(|_| group.tick());
+            assert!(group.nodes.values().all(is_synced));
+        }
+    }
 }
