@@ -173,6 +173,24 @@ impl Producers {
         }
     }
 
+    /// `last` is the last entry of the log. Of the producers, only the one that wrote last is checked.
+    pub(crate) fn assert_invariants(&self, last: LogIndex) {
+        let Table { known, by_age } = &self.table;
+        assert!(known.len() == by_age.len() && known.len() <= PRODUCERS_MAX);
+        if let Some((index, id)) = by_age.last_key_value() {
+            let producer = &known[id];
+            assert!(
+                producer.newest().index == *index && *index <= last,
+                "the batches of producer {id} are in the log"
+            );
+            let is_ordered = producer
+                .batches
+                .iter()
+                .is_sorted_by(|a, b| a.index < b.index && a.base_offset < b.base_offset);
+            assert!(is_ordered, "the batches of producer {id} are in order");
+        }
+    }
+
     /// Whether there is any state for a producer.
     pub(crate) fn knows(&self, id: i64) -> bool {
         self.table.known.contains_key(&id) || self.proposed.contains_key(&id)

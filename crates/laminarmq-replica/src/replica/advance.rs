@@ -50,7 +50,11 @@ impl<E: LogEnv> Replica<E> {
     pub fn advance(&mut self) -> Result<Effects<E>, Fatal> {
         self.must_not_have_ended()?;
         let mut effects = Effects::default();
+        let before = self.own_progress();
         let result = self.run_all(&mut effects);
+        if cfg!(debug_assertions) && result.is_ok() {
+            self.assert_invariants(before, &effects);
+        }
         self.ended |= result.is_err();
         result.map(|()| effects)
     }

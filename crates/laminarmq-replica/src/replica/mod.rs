@@ -26,6 +26,7 @@ mod doubt;
 mod failover;
 mod fetch;
 mod inspection;
+mod invariants;
 mod log_facts;
 mod offsets;
 mod open;

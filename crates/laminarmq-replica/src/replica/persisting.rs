@@ -82,6 +82,18 @@ impl Persisting {
         }
     }
 
+    pub(super) fn assert_invariants(&self) {
+        assert!(
+            self.done <= self.vote_states && self.vote_states <= self.seen,
+            "`Ready`s are persisted in order"
+        );
+        let waits = |(ready, _): &(u64, Messages)| self.done < *ready && *ready <= self.seen;
+        assert!(
+            self.held.front().is_none_or(waits),
+            "messages wait only for a `Ready` that is not persisted"
+        );
+    }
+
     pub(super) fn is_out(&self) -> bool {
         self.out.is_some()
     }

@@ -62,6 +62,10 @@ impl RecentAborts {
         self.searches = Some(Searches::default());
     }
 
+    pub(super) fn last(&self) -> Option<(LogIndex, AbortedTransaction)> {
+        self.newest.back().copied()
+    }
+
     pub(super) fn truncate(&mut self, from: LogIndex) {
         self.newest.retain(|(index, _)| *index < from);
     }

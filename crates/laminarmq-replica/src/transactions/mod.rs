@@ -154,6 +154,40 @@ impl Transactions {
         }
     }
 
+    /// `last` is the last entry of the log. Only the ends of the collections are checked, which each element passes.
+    pub(crate) fn assert_invariants(&self, visible: LogIndex, last: LogIndex) {
+        let Table {
+            open, by_offset, ..
+        } = &self.table;
+        assert_eq!(open.len(), by_offset.len());
+        assert!(
+            self.table.is_used || open.is_empty(),
+            "checkpoints have the open transactions"
+        );
+        for (first_offset, id) in by_offset.first().into_iter().chain(by_offset.last()) {
+            assert_eq!(
+                (open[id].first_offset, open[id].transaction.producer_id),
+                (*first_offset, *id)
+            );
+        }
+        for (index, _) in self.undo.front().into_iter().chain(self.undo.back()) {
+            assert!(
+                visible < *index && *index <= last,
+                "only entries that may be truncated can be undone"
+            );
+        }
+        assert!(
+            self.read_up_to.is_none_or(|read| visible < read),
+            "visible entries do not hold back the last stable offset"
+        );
+        if let Some((index, aborted)) = self.aborts.last() {
+            assert!(
+                index <= last && aborted.first_offset <= aborted.marker_offset,
+                "the marker of {aborted:?} is in the log"
+            );
+        }
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.table.open.len() + self.proposed.len() >= OPEN_TRANSACTIONS_MAX
     }

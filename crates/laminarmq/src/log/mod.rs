@@ -279,6 +279,12 @@ impl<E: SegmentEnv> Log<E> {
 
     /// Publishes the segments to readers. Call it after segments were added, removed or replaced.
     fn segments_changed(&mut self) {
+        debug_assert!(
+            self.segments
+                .iter()
+                .is_sorted_by(|a, b| a.end() == b.base()),
+            "each segment begins where the previous one ends"
+        );
         if self.shared.has_readers() {
             self.shared.set(&self.segments);
         }
