@@ -315,6 +315,11 @@ pub enum DiscardError {
         "the lost entries include the state of the cluster or of groups; restore the segment's files from a backup"
     )]
     NotRecords,
+    /// More transactions may have ended among the lost entries than these can hold markers.
+    #[error(
+        "the records of a transaction whose marker is lost cannot be marked as aborted; delete the records before offset {0}, or restore the segment's files from a backup"
+    )]
+    CannotAbort(Offset),
 }
 
 /// Why a fetch or an offset lookup failed.

@@ -6,6 +6,9 @@ use laminarmq::{Log, LogEnv, LostRecords, ReadError};
 
 use crate::{EntryKind, LogIndex, LogPoint, Offset};
 
+/// The offsets that are skipped after lost entries at the end of a log if nothing is known about them, so that none is used twice.
+pub(crate) const UNKNOWN_OFFSETS: u64 = 1 << 30;
+
 /// A place where a read has found corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Corruption {

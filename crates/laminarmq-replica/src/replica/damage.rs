@@ -6,7 +6,8 @@
 //! - It *stalls* before a lost entry that it may have to apply: it applies nothing from there on, and does not campaign.
 //! - As leader it accepts no records while lost batches may be missing in its producer state, unless no replica has them.
 //! - It takes no appends among its lost entries, and does not compact its log.
-//! - Only the offsets of lost entries are unreadable.
+//! - Only the offsets of lost entries are unreadable, and with `read_committed` those of a transaction that a lost marker may abort.
+//! - It accepts no records or markers while a transaction is [ambiguous](super::lost_markers).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,11 +16,12 @@ use laminarmq::{EntryInfo, LogEnv, poll_ready};
 
 use crate::jobs::{Outcome, Work};
 use crate::replica::Replica;
+use crate::replica::lost_markers::{LostAbort, LostMarkers};
 use crate::replica::reopen::Change;
 use crate::replica::repair::Repair;
 use crate::{
-    DiskJob, Effects, EntryKind, Fatal, FetchError, JobDone, LogIndex, Offset, PeerBody,
-    PeerMessage, ReplicaId, Role, Term,
+    DiskJob, Effects, EntryKind, Fatal, FetchError, JobDone, LogIndex, Offset, OpenTransaction,
+    PeerBody, PeerMessage, ReplicaId, Role, Term,
 };
 
 /// A reluctant replica campaigns after this many minimum election timeouts, which is twice the longest one.
@@ -36,6 +38,8 @@ pub struct Damage {
     pub has_no_copy: bool,
     /// Whether the replica cannot apply entries, and so cannot lead, until it is repaired.
     pub is_stalled: bool,
+    /// The number of transactions that a discard treats as aborted, because their outcome is lost.
+    pub undecided_transactions: u32,
 }
 
 /// The state of inspections and repairs, also those of other replicas.
@@ -53,6 +57,8 @@ pub(super) struct DamageState<E: LogEnv> {
     pub(super) successor: Option<(Term, ReplicaId)>,
     /// Whether the end offset was known when the replica was reopened.
     pub(super) knows_end: bool,
+    /// As of the time when the replica was opened.
+    pub(super) markers: LostMarkers,
     /// For the next effects.
     pub(super) jobs: Vec<Work<E>>,
     pub(super) messages: Vec<(ReplicaId, PeerBody)>,
@@ -61,9 +67,10 @@ pub(super) struct DamageState<E: LogEnv> {
 }
 
 impl<E: LogEnv> DamageState<E> {
-    pub(super) fn new(nonce: u64) -> Self {
+    pub(super) fn new(nonce: u64, markers: LostMarkers) -> Self {
         Self {
             nonce,
+            markers,
             is_inspecting: false,
             repair: None,
             peers: BTreeMap::new(),
@@ -104,7 +111,47 @@ impl<E: LogEnv> Replica<E> {
             lost: ranges.map(|it| readable(&it.offsets)).collect(),
             has_no_copy: repair.has_no_copy,
             is_stalled: self.stall().is_some(),
+            undecided_transactions: self.undecided_transactions(),
         })
+    }
+
+    fn undecided_transactions(&self) -> u32 {
+        let ended = self.lost_aborts().filter(|it| it.is_undecided).count();
+        u32::try_from(ended + self.ambiguous_transactions().count()).unwrap_or(u32::MAX)
+    }
+
+    /// Those that still have records.
+    pub(super) fn lost_aborts(&self) -> impl Iterator<Item = &LostAbort> {
+        let all = self.damage.markers.aborts.iter();
+        all.filter(|it| it.offsets.start.max(self.start.offset) < it.offsets.end)
+    }
+
+    /// Those that no visible marker has ended since the replica was opened.
+    pub(super) fn ambiguous_transactions(&self) -> impl Iterator<Item = &OpenTransaction> {
+        let all = self.damage.markers.ambiguous.iter();
+        all.filter(|it| self.is_damaged() && self.producers.transactions.is_unstable(it))
+    }
+
+    /// Shortens a read of the intact entries from `first` to `end`. A consumer cannot skip a transaction without its marker.
+    pub(super) fn end_before_lost_abort(
+        &self,
+        first: &EntryInfo,
+        end: u64,
+    ) -> Result<u64, FetchError> {
+        let ahead = self
+            .lost_aborts()
+            .filter(|it| first.key < it.offsets.end.get());
+        let Some(next) = ahead.min_by_key(|it| it.offsets.start) else {
+            return Ok(end);
+        };
+        if next.offsets.start.get() <= first.key {
+            return Err(FetchError::Lost(next.offsets.clone()));
+        }
+        let last = poll_ready(
+            self.log()
+                .last_with_key_at_most(next.offsets.start.get() - 1),
+        )?;
+        Ok(end.min(last.map_or(first.index, |it| it.index) + 1))
     }
 
     /// Whether the group has no other member, not even a learner.

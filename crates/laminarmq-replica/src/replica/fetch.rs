@@ -364,7 +364,13 @@ impl<E: LogEnv> Replica<E> {
     ) -> Result<Option<(EntryInfo, ReadPlan<E>)>, FetchError> {
         let (log, end) = (self.log(), self.readable_entries_end(query.isolation)?);
         let found = if self.is_damaged() {
-            self.batch_among_lost(query.offset)?
+            let found = self.batch_among_lost(query.offset)?;
+            match (found, query.isolation) {
+                (Some((first, limit)), Isolation::ReadCommitted) => {
+                    Some((first, self.end_before_lost_abort(&first, limit)?))
+                }
+                _ => found,
+            }
         } else {
             match poll_ready(log.plan_from_key(query.offset.get(), end, query.max_bytes))? {
                 Some((first, range)) if is_data(&first) => return Ok(Some((first, range))),

@@ -9,16 +9,15 @@ use std::ops::Range;
 use laminarmq::{Log, LogEnv, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
 
-use crate::losses::{Losses, LostRange};
+use crate::losses::{Losses, LostRange, UNKNOWN_OFFSETS};
 use crate::producers::Producers;
+use crate::replica::lost_markers::LostMarkers;
 use crate::replica::producer_state::{SinceCheckpoint, read_producers};
 use crate::state::LogStart;
 use crate::terms::TermRuns;
-use crate::{EntryKind, LogIndex, LogPoint, Offset, OpenError, Term};
+use crate::{EntryKind, FLAG_MARKER, LogIndex, LogPoint, Offset, OpenError, Term};
 
-/// The offsets that are skipped after lost entries at the end of a log if nothing is known about them, so that none is used twice.
-const UNKNOWN_OFFSETS: u64 = 1 << 30;
-/// The same per byte of a batch whose size is known. No codec stores a record in less than a bit.
+/// As [`UNKNOWN_OFFSETS`], per byte of a batch whose size is known. No codec stores a record in less than a bit.
 const OFFSETS_PER_BYTE: u64 = 8;
 
 pub(super) struct LogFacts {
@@ -28,6 +27,7 @@ pub(super) struct LogFacts {
     pub(super) checkpoint: SinceCheckpoint,
     pub(super) implied_commit: LogIndex,
     pub(super) losses: Losses,
+    pub(super) markers: LostMarkers,
 }
 
 impl LogFacts {
@@ -49,7 +49,8 @@ impl LogFacts {
         }
         let terms = reader.term_runs(start.prev_term)?;
         let end_offset = end_offset.map_or_else(|| reader.end_offset(), Ok)?;
-        let (producers, checkpoint) = read_producers(log, &losses, LogIndex(log.end_index()))?;
+        let end = LogIndex(log.end_index());
+        let (mut producers, checkpoint) = read_producers(log, &losses, &[], end)?;
         let implied_commit = reader.implied_commit(commit)?;
         let describe = |entries| reader.describe(entries, &terms, end_offset);
         losses.ranges = losses
@@ -57,6 +58,17 @@ impl LogFacts {
             .into_iter()
             .map(describe)
             .collect::<Result<_, _>>()?;
+        let markers = match producers.transactions.table().is_used() {
+            true => LostMarkers::find(log, &losses)?,
+            false => LostMarkers::default(),
+        };
+        if markers
+            .replacements
+            .last()
+            .is_some_and(|it| it.index > checkpoint.last.get())
+        {
+            (producers, _) = read_producers(log, &losses, &markers.replacements, end)?;
+        }
         Ok(Self {
             terms,
             end_offset,
@@ -64,6 +76,7 @@ impl LogFacts {
             checkpoint,
             implied_commit,
             losses,
+            markers,
         })
     }
 }
@@ -167,6 +180,7 @@ impl<E: LogEnv> Reader<'_, E> {
             .filter(is_sound);
         let records = match (lost.kind, header) {
             (Some(kind), _) if !EntryKind::stored_has_offsets(kind) => 0,
+            (Some(_), _) if entry.flags & FLAG_MARKER != 0 => 1,
             (Some(_), Some(header)) => header.record_count.unsigned_abs().into(),
             (Some(_), None) if entry.length > 0 => {
                 UNKNOWN_OFFSETS.min(entry.length * OFFSETS_PER_BYTE)

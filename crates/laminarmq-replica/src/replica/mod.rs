@@ -28,6 +28,7 @@ mod fetch;
 mod inspection;
 mod invariants;
 mod log_facts;
+mod lost_markers;
 mod offsets;
 mod open;
 mod peers;
@@ -191,7 +192,7 @@ impl<E: LogEnv> Replica<E> {
 
     fn may_propose(&self, bytes: u64) -> Result<(), ProposeError> {
         self.may_append(bytes)?;
-        if self.awaits_producers() {
+        if self.awaits_producers() || self.ambiguous_transactions().next().is_some() {
             return Err(ProposeError::HandingOver);
         }
         Ok(())

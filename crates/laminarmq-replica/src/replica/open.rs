@@ -125,7 +125,7 @@ impl<E: LogEnv> Replica<E> {
             tail_cache: TailCache::new(config.tail_cache_bytes),
             first_campaign_ticks: config.election_ticks * u32::from(config.campaigns_first),
             doubt: in_doubt.then(|| Doubt::new(consensus.draw())),
-            damage: DamageState::new(consensus.draw()),
+            damage: DamageState::new(consensus.draw(), facts.markers),
             config,
             consensus,
             members: state.membership,

@@ -15,6 +15,7 @@ use crate::producers::{
 };
 use crate::replica::Replica;
 use crate::replica::append::parse_head;
+use crate::replica::lost_markers::LostMarker;
 use crate::unwritten::Unwritten;
 use crate::{
     EntryKind, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, Fatal, LogIndex, Offset, OpenError, Payload,
@@ -273,7 +274,12 @@ impl<E: LogEnv> Replica<E> {
             // These entries were in the log when it was opened, so their changes cannot be undone.
             let store = self.consensus.store();
             let end = store.written_end().min(from);
-            (self.producers, self.checkpoint) = read_producers(store.log(), &store.losses, end)?;
+            (self.producers, self.checkpoint) = read_producers(
+                store.log(),
+                &store.losses,
+                &self.damage.markers.replacements,
+                end,
+            )?;
             self.producers.settle(self.visible);
             let unwritten = store.unwritten().into_iter().flat_map(Unwritten::iter);
             let unwritten: Vec<_> = unwritten.map(|entry| entry.cached.clone()).collect();
@@ -384,6 +390,7 @@ impl From<ProducersUnread> for Fatal {
 pub(super) fn read_producers<E: LogEnv>(
     log: &Log<E>,
     losses: &Losses,
+    lost_markers: &[LostMarker],
     end: LogIndex,
 ) -> Result<(Producers, SinceCheckpoint), ProducersUnread> {
     let mut producers = Producers::default();
@@ -398,12 +405,29 @@ pub(super) fn read_producers<E: LogEnv>(
                 at,
                 checkpoint.map_err(|_| ProducersUnread::Entry(at, NO_CHECKPOINT))?,
             );
+            if producers.transactions.table().is_used() {
+                // A discard may have added aborts of which the checkpoint does not know.
+                producers
+                    .transactions
+                    .aborts
+                    .forget_before(Offset(record.key));
+            }
             since.written(LogIndex(index));
             first = index + 1;
             break;
         }
     }
+    let is_replayed = |it: &&LostMarker| it.index >= first && losses.run_at(it.index).is_some();
+    let mut lost_markers = lost_markers.iter().filter(is_replayed).peekable();
+    let mut replay_lost = |producers: &mut Producers, before: u64| {
+        while let Some(lost) = lost_markers.next_if(|it| it.index < before) {
+            producers
+                .transactions
+                .end(LogIndex(lost.index), lost.ending.producer_id, None);
+        }
+    };
     for index in losses.intact(first..end.get()) {
+        replay_lost(&mut producers, index);
         let entry = poll_ready(log.entry(index))?;
         since.count(entry.flags, entry.length);
         let kind = EntryKind::from_u8(entry.kind).filter(|kind| match kind {
@@ -420,6 +444,7 @@ pub(super) fn read_producers<E: LogEnv>(
             )?;
         }
     }
+    replay_lost(&mut producers, end.get());
     let last = LogIndex(end.get() - 1);
     producers.settle(last);
     producers.transactions.was_read(last);

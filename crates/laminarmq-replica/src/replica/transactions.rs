@@ -116,11 +116,19 @@ impl<E: LogEnv> Replica<E> {
         if !transactions.table().is_used() {
             return Aborted::Known(Vec::new());
         }
+        if self.is_damaged() {
+            // The fetch has ended before the transactions that lost markers abort.
+            let search = AbortSearch {
+                searches: Default::default(),
+                skipped: self.consensus.store().losses.joined(),
+                ..self.abort_search()
+            };
+            return Aborted::Search(search, entries);
+        }
         let known = transactions
             .aborts
             .overlapping(&(from..self.last_stable_offset()));
-        // A marker may be among the lost entries. The search fails there.
-        match known.filter(|_| !self.is_damaged()) {
+        match known {
             Some(known) => Aborted::Known(known),
             None => Aborted::Search(self.abort_search(), entries),
         }
@@ -132,6 +140,7 @@ impl<E: LogEnv> Replica<E> {
             log: self.log().reader(),
             end: self.visible.get() + 1,
             searches: self.producers.transactions.aborts.searches(),
+            skipped: Vec::new(),
         }
     }
 }

@@ -131,6 +131,8 @@ pub struct AbortSearch<E: LogEnv> {
     /// The end of the visible entries.
     pub(crate) end: u64,
     pub(crate) searches: Searches,
+    /// Lost entries, in order, which are known to abort nothing that is searched for. Any other one that may be a marker is an error.
+    pub(crate) skipped: Vec<Range<u64>>,
 }
 
 impl<E: LogEnv> fmt::Debug for AbortSearch<E> {
@@ -147,6 +149,7 @@ impl<E: LogEnv> AbortSearch<E> {
             log: log.reader(),
             end: log.end_index(),
             searches: Searches::default(),
+            skipped: Vec::new(),
         }
     }
 
@@ -157,9 +160,14 @@ impl<E: LogEnv> AbortSearch<E> {
         };
         let mut searched = self.searches.take(entries.start);
         while searched.stable_end.get() <= last.key && searched.entries.end < self.end {
+            if let Some(lost) = self.skipped_at(searched.entries.end) {
+                searched.entries.end = lost.end;
+                continue;
+            }
             let entry = self.log.entry(searched.entries.end)?;
+            let is_unknown = EntryKind::from_u8(entry.kind).is_none();
             let is_abort = entry.flags & FLAG_ABORT != 0;
-            if is_marker(&entry) && (is_abort || entry.index > last.index) {
+            if is_unknown || (is_marker(&entry) && (is_abort || entry.index > last.index)) {
                 let note = self.note(&entry)?;
                 searched.stable_end = searched.stable_end.max(note.stable_end);
                 searched
@@ -172,6 +180,11 @@ impl<E: LogEnv> AbortSearch<E> {
         let found = all.filter(|it| it.first_offset.get() <= last.key).collect();
         self.searches.keep(searched);
         Ok(found)
+    }
+
+    fn skipped_at(&self, index: u64) -> Option<&Range<u64>> {
+        let at = self.skipped.partition_point(|it| it.end <= index);
+        self.skipped.get(at).filter(|it| it.start <= index)
     }
 
     /// The last batch of a transaction among the entries.
@@ -193,7 +206,9 @@ impl<E: LogEnv> AbortSearch<E> {
             return Ok(entry.index + 1);
         }
         let last = self.log.last_with_key_at_most(entry.key)?;
+        // A lost entry whose key is unknown has that of the batch before it.
         Ok(last
+            .filter(|it| EntryKind::from_u8(it.kind).is_some())
             .map_or(0, |it| it.index.min(self.end))
             .max(entry.index + 1))
     }

@@ -12,6 +12,10 @@ const BEGIN_VERSION: u8 = 1;
 pub(crate) const OPEN_BYTES: usize = 8 + 2 + 8 + 4 + 8 + 8;
 /// The key of the record header that has the [`MarkerNote`].
 const NOTE_KEY: &str = "laminarmq";
+/// Size of the note, with which a marker ends.
+const NOTE_BYTES: usize = 3 * 8;
+/// Position of the producer id in the header of a batch.
+const PRODUCER_ID_AT: usize = 43;
 
 impl OpenTransaction {
     fn encode(&self, out: &mut Vec<u8>) {
@@ -37,6 +41,20 @@ impl OpenTransaction {
             transaction,
             first_offset,
         })
+    }
+
+    /// Whether a corrupt marker was that of this transaction: it has its producer and its first offset, or gets its `checksum` back
+    /// with them.
+    pub(crate) fn is_named_in(&self, remains: &[u8], checksum: u64) -> bool {
+        if remains.len() < batch::HEAD_BYTES + NOTE_BYTES {
+            return false;
+        }
+        let mut restored = remains.to_vec();
+        restored[PRODUCER_ID_AT..][..8]
+            .copy_from_slice(&self.transaction.producer_id.to_be_bytes());
+        restored[remains.len() - NOTE_BYTES..][..8]
+            .copy_from_slice(&self.first_offset.get().to_le_bytes());
+        restored == remains || u64::from(crc32c::crc32c(&restored)) == checksum
     }
 
     /// The payload of its begin entry.
@@ -86,12 +104,19 @@ impl Table {
         let other = self.by_offset.iter().find(|(_, other)| *other != id);
         let first = self.open.get(&id).map_or(offset, |it| it.first_offset);
         let stable_end = other.map_or(offset.get() + 1, |it| it.0.get());
-        let note = [first.get(), stable_end, ending.number].map(u64::to_le_bytes);
+        ending.marker(first, Offset(stable_end))
+    }
+}
+
+impl Ending {
+    /// Its marker with this [`MarkerNote`], without an offset and a leader epoch.
+    pub(crate) fn marker(&self, first_offset: Offset, stable_end: Offset) -> Bytes {
+        let note = [first_offset.get(), stable_end.get(), self.number].map(u64::to_le_bytes);
         let marker = Marker {
-            producer_id: id,
-            producer_epoch: ending.producer_epoch,
-            outcome: ending.outcome,
-            timestamp: ending.decided_ms,
+            producer_id: self.producer_id,
+            producer_epoch: self.producer_epoch,
+            outcome: self.outcome,
+            timestamp: self.decided_ms,
         };
         marker.build(&[(NOTE_KEY, Some(note.as_flattened()))])
     }
@@ -103,9 +128,11 @@ pub(crate) struct MarkerNote {
     pub(crate) producer_id: i64,
     offset: Offset,
     /// The first offset of the transaction that it ends.
-    first_offset: Offset,
+    pub(crate) first_offset: Offset,
     /// Every transaction with a record below this offset ends with this marker or an earlier one.
     pub(crate) stable_end: Offset,
+    /// See [`Transaction::number`].
+    pub(crate) number: u64,
 }
 
 impl MarkerNote {
@@ -123,6 +150,7 @@ impl MarkerNote {
             offset: Offset(u64::try_from(header.base_offset).ok()?),
             first_offset: Offset(cursor.u64().ok()?),
             stable_end: Offset(cursor.u64().ok()?),
+            number: cursor.u64().ok()?,
         })
     }
 

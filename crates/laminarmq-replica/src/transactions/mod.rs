@@ -85,6 +85,10 @@ impl Table {
         self.is_used
     }
 
+    pub(crate) fn open(&self) -> impl Iterator<Item = &OpenTransaction> {
+        self.open.values()
+    }
+
     /// Sets the open transaction of a producer, and returns the previous one.
     fn set(&mut self, id: i64, open: Option<OpenTransaction>) -> Option<OpenTransaction> {
         let before = match open {
@@ -186,6 +190,18 @@ impl Transactions {
                 "the marker of {aborted:?} is in the log"
             );
         }
+    }
+
+    /// Whether the producer of `open` has a transaction that began no later, and has no visible marker.
+    pub(crate) fn is_unstable(&self, open: &OpenTransaction) -> bool {
+        let id = open.transaction.producer_id;
+        let ending = self.undo.iter().filter_map(|(_, before)| match before {
+            Before::Producer(producer, ended) if *producer == id => ended.as_ref(),
+            _ => None,
+        });
+        ending
+            .chain(self.open_of(id))
+            .any(|it| it.first_offset <= open.first_offset)
     }
 
     pub(crate) fn is_full(&self) -> bool {

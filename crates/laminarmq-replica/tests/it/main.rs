@@ -10,6 +10,7 @@ mod doubt;
 mod fillers;
 mod group;
 mod hostile;
+mod lost_markers;
 mod no_room;
 mod producers;
 mod quiesce;

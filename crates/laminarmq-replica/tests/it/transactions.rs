@@ -8,7 +8,7 @@ use laminarmq_kafka::batch::{
     validate_transactional,
 };
 use laminarmq_replica::{
-    Ending, Flush, Offset, ProposeError, ReplicaConfig, Token, Transaction, TrimTo,
+    Ending, FetchError, Flush, Offset, ProposeError, ReplicaConfig, Token, Transaction, TrimTo,
 };
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ fn group(voters: &[u64]) -> (Group, u64) {
 }
 
 /// Each producer has one transaction at a time, and a new epoch for each.
-fn begin(node: &mut Node, producer_id: i64, producer_epoch: i16) {
+pub(crate) fn begin(node: &mut Node, producer_id: i64, producer_epoch: i16) {
     let transaction = Transaction {
         producer_id,
         producer_epoch,
@@ -36,7 +36,7 @@ fn begin(node: &mut Node, producer_id: i64, producer_epoch: i16) {
     node.replica.propose_begin(transaction).unwrap();
 }
 
-fn try_write(
+pub(crate) fn try_write(
     node: &mut Node,
     (id, epoch, base_sequence): (i64, i16, i32),
     key: &str,
@@ -66,7 +66,7 @@ fn open(node: &mut Node, id: i64, epoch: i16, value: &str) {
     try_write(node, (id, epoch, 0), &value[..1], value).unwrap();
 }
 
-fn end(node: &mut Node, producer_id: i64, outcome: Outcome) {
+pub(crate) fn end(node: &mut Node, producer_id: i64, outcome: Outcome) {
     let ending = Ending {
         producer_id,
         producer_epoch: 0,
@@ -78,10 +78,24 @@ fn end(node: &mut Node, producer_id: i64, outcome: Outcome) {
 }
 
 /// What a client with `read_committed` returns, with fetches of this size.
-fn committed(node: &Node, max_bytes: u64) -> Vec<String> {
-    let (mut values, mut next) = (Vec::new(), Some(node.replica.start_offset().get()));
+pub(crate) fn committed(node: &Node, max_bytes: u64) -> Vec<String> {
+    let (values, error) = read_committed(node, node.replica.start_offset().get(), max_bytes);
+    assert!(error.is_none(), "{error:?}");
+    values
+}
+
+/// The same from an offset, up to the first fetch that fails.
+pub(crate) fn read_committed(
+    node: &Node,
+    from: u64,
+    max_bytes: u64,
+) -> (Vec<String>, Option<FetchError>) {
+    let (mut values, mut next) = (Vec::new(), Some(from));
     while let Some(offset) = next.take() {
-        let plan = node.replica.fetch(node.query(offset, max_bytes)).unwrap();
+        let plan = match node.replica.fetch(node.query(offset, max_bytes)) {
+            Ok(plan) => plan,
+            Err(error) => return (values, Some(error)),
+        };
         let (mut announced, mut aborting) = (plan.aborted.resolve().unwrap(), BTreeSet::new());
         for batch in batches(Bytes::from(plan.read().unwrap().concat())).map(Result::unwrap) {
             let header = *batch.header();
@@ -104,7 +118,7 @@ fn committed(node: &Node, max_bytes: u64) -> Vec<String> {
             next = Some(header.next_offset().unsigned_abs());
         }
     }
-    values
+    (values, None)
 }
 
 /// Runs transactions of producer 1, of which every third one commits. Returns the committed values.
