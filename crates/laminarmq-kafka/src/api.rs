@@ -203,9 +203,10 @@ macro_rules! apis {
                 }
             }
 
-            /// Decodes the body after this header, to the end of the frame. Bytes after the last field are an
-            /// error, except those that a known client appends. The caller checks whether the broker supports the
-            /// API and version.
+            /// Decodes the body after this header. The caller checks whether the broker supports the API and version.
+            ///
+            /// Bytes after the last field stay in the reader. Kafka ignores them, and clients rely on that: librdkafka
+            /// sends some after AlterUserScramCredentials, and after Metadata for all topics.
             pub fn decode(header: &RequestHeader, r: &mut Reader) -> Result<Self, DecodeError> {
                 let version = header.api_version;
                 let request = match header.api_key {
@@ -216,9 +217,6 @@ macro_rules! apis {
                             .or_at("RequestHeader", "api_key"));
                     }
                 };
-                if !is_known_rest(header, r.remaining()) {
-                    r.finish().map_err(|e| e.or_at(header.api_key.name(), "end"))?;
-                }
                 Ok(request)
             }
 
@@ -295,15 +293,6 @@ macro_rules! apis {
             max: $max,
         })
     };
-}
-
-/// Whether this number of extra bytes after a request comes from a known client bug.
-///
-/// To request all topics, librdkafka 2.16 sends a null list, which is one byte in flexible versions, but writes
-/// four bytes. The three extra zeros shift the flags after the list. The flags are then read as zeros, which is
-/// correct: no topic is created by a request for all topics. Other brokers ignore bytes after a request.
-const fn is_known_rest(header: &RequestHeader, rest: usize) -> bool {
-    matches!(header.api_key, ApiKey::Metadata) && header.api_version >= 9 && rest == 3
 }
 
 /// For an API without a flexible version.

@@ -4,7 +4,7 @@
 //! - A decoder never panics, whatever the input, and never allocates more than a constant factor times
 //!   the input size. In addition, the array elements of one message are limited by the budget of the
 //!   [`Reader`].
-//! - A request is decoded completely or not at all: bytes after its last field are an error.
+//! - A request is decoded completely or not at all. Bytes after its last field are ignored, as in Kafka.
 //! - Record batches are never copied: decoded values are slices of the frame, and encoded frames are
 //!   lists of buffers that reference them.
 //!

@@ -102,7 +102,6 @@ impl SingleProduce {
         for _ in 0..3 {
             skip_tags(r)?;
         }
-        r.finish()?;
         Ok(Some(Self {
             to: ResponseTo {
                 api_version,

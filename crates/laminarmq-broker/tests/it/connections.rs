@@ -306,10 +306,6 @@ async fn invalid_requests_close_only_their_connection() {
             "metadata with a wrong count",
             request(3, 1, 1, &[0x7f, 0xff, 0xff, 0xff]),
         ),
-        (
-            "metadata with bytes too many",
-            request(3, 1, 1, &[0xff, 0xff, 0xff, 0xff, 1]),
-        ),
         ("http", b"GET / HTTP/1.1\r\n\r\n".to_vec()),
         ("tls", b"\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03".to_vec()),
     ];

@@ -159,14 +159,10 @@ fn metadata_request_of_librdkafka_for_all_topics_is_decoded() {
     };
     assert_eq!(request.topics, None);
     assert!(!request.allow_auto_topic_creation);
-    for (version, body) in [(12, &[0; 6][..]), (12, &[0; 8]), (8, &[0xff; 10])] {
-        let error = decode(version, body).unwrap_err().to_string();
-        assert!(error.contains("follow the end of the message"), "{error}");
-    }
 }
 
 #[test]
-fn trailing_bytes_are_rejected() {
+fn only_exact_decoding_rejects_bytes_after_a_request() {
     let header = RequestHeader {
         api_key: ApiKey::ApiVersions,
         api_version: 0,
@@ -176,10 +172,7 @@ fn trailing_bytes_are_rejected() {
     let decode = |b: &'static [u8]| AnyRequest::decode(&header, &mut Reader::new(b.into()));
     assert!(decode(&[]).is_ok());
     let reason = DecodeReason::TrailingBytes(2);
-    assert_eq!(
-        decode(&[1, 2]),
-        Err(error(("ApiVersions", "end"), 0, reason))
-    );
+    assert_eq!(decode(&[1, 2]), decode(&[]));
     assert_eq!(
         ApiVersionsRequest::decode_exact(bytes(&[&[1, 2]]), 0),
         Err(error(("ApiVersionsRequest", "end"), 0, reason))

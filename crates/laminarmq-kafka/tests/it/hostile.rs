@@ -57,7 +57,9 @@ fn no_part_of_a_message_is_a_message() {
                 assert!(result.is_err(), "{body:?} {len} of {bytes:?}");
             }
             let longer = [&bytes[..], &[0]].concat();
-            assert!(body.decode(longer.into()).is_err(), "{body:?} {bytes:?}");
+            // Bytes after the end are ignored only in requests.
+            let expected = body.decode(bytes).ok().filter(|_| !body.is_response);
+            assert_eq!(body.decode(longer.into()).ok(), expected, "{body:?}");
         }
     }
 }

@@ -160,6 +160,6 @@ fn damaged_requests_are_read_by_both_or_by_neither() {
             }
         }
         let longer = [&whole[..], &[0]].concat();
-        assert!(!agree(&longer.into()));
+        assert!(agree(&longer.into()));
     }
 }

@@ -16,7 +16,7 @@ pub(super) fn answer(header: &RequestHeader, body: &Reader) -> Option<Vec<Bytes>
     }
     let mut bytes = BytesMut::from(&NULL_STRING[..]);
     bytes.extend_from_slice(&body.rest());
-    let request = ProduceRequest::decode_exact(bytes.freeze(), 3).ok()?;
+    let request = ProduceRequest::decode(&mut Reader::new(bytes.freeze()), 3).ok()?;
     if request.acks == 0 {
         return None;
     }
