@@ -12,20 +12,29 @@ const state = (name) => badge(name, name === "Stable" ? "good" : "muted");
 /** @param {number[]} nodes */
 const silent = (nodes) => nodes.length > 0 && problem(`The list may be incomplete. These nodes do not respond: ${nodes.join(", ")}.`);
 
+/** @type {(topic: string, partitions: number[]) => ReturnType<typeof silent>} */
+const leaderless = (topic, partitions) => partitions.length > 0
+  && problem(`The list is incomplete. These partitions of ${topic} have no leader: ${partitions.join(", ")}.`);
+
 /** @param {Visit} visit */
 export function groups(visit) {
-  /** @type {(query: Query) => Promise<{groups: GroupSummary[], next: string | null, silent_nodes: number[]}>} */
+  /** @type {(query: Query) => Promise<{groups: GroupSummary[], next: string | null, silent_nodes: number[], leaderless_partitions: number[]}>} */
   const load = (query) => get(withQuery("groups", query), visit.signal);
   update(visit.root,
     h("h1", {}, "Groups"),
     searchable(visit, "Search groups", load, (page, search) => [silent(page.silent_nodes),
+      leaderless("__consumer_offsets", page.leaderless_partitions),
       table("Groups", page.groups, search ? "No group has such a name." : "There are no groups yet. A consumer with a group id creates one.", [
         ["Name", (it) => h("a", { href: path`#/groups/${it.name}` }, it.name || "(empty)"), "wrap"],
         ["State", (it) => state(it.state)],
         ["Members", (it) => it.members, "number"],
         ["Lag", (it) => count(it.lag), "number"],
       ])]),
-    card("Open transactions", live(visit.signal, () => get("transactions", visit.signal), (it) => [silent(it.silent_nodes), transactions(it.transactions)])));
+    card("Open transactions", live(visit.signal, () => get("transactions", visit.signal), (it) => [
+      silent(it.silent_nodes),
+      leaderless("__transaction_state", it.leaderless_partitions),
+      transactions(it.transactions),
+    ])));
 }
 
 /** @param {Transaction[]} rows */

@@ -22,7 +22,7 @@ pub enum ClientCommand {
     /// List, describe, reset and delete consumer groups
     #[command(subcommand, visible_alias = "groups")]
     Group(group::GroupCommand),
-    /// List the open transactions
+    /// List, describe and abort transactions
     #[command(subcommand, alias = "transactions")]
     Transaction(transaction::TransactionCommand),
     /// Show the nodes of the cluster, its health, disks and clients

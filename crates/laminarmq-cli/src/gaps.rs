@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use laminarmq_client::ClientError;
+use laminarmq_client::{ClientError, Coverage};
 use laminarmq_text::failure::Failure;
 use serde_json::{Value, json};
+
+const NO_COORDINATOR: &str = "no coordinator";
 
 /// The missing parts of a result.
 #[derive(Debug, Default)]
@@ -18,6 +20,19 @@ pub(super) struct Gaps {
 }
 
 impl Gaps {
+    /// Those of a list of groups or transactions.
+    pub(super) fn of_list(coverage: &Coverage) -> Self {
+        let mut gaps = Self::default();
+        for (node, error) in &coverage.silent {
+            gaps.node(*node, error);
+        }
+        if let Some(partitions) = coverage.uncoordinated.clone().filter(|it| !it.is_empty()) {
+            let key = (coverage.topic.to_owned(), String::from(NO_COORDINATOR));
+            gaps.partitions.insert(key, partitions);
+        }
+        gaps
+    }
+
     pub(super) fn partitions(&mut self, topic: &str, missing: BTreeMap<i32, ClientError>) {
         for (partition, error) in missing {
             let reason = match error {
@@ -73,7 +88,12 @@ impl Gaps {
             return Ok(());
         }
         let failure = Failure::failed(format_args!("{what}, without {}", self.names()));
-        let hint = "start the nodes that are down; `laminarmq cluster health` names them";
+        let mut reasons = self.partitions.keys().map(|(_, reason)| reason);
+        let hint = if self.nodes.is_empty() && reasons.all(|reason| reason == NO_COORDINATOR) {
+            "`laminarmq cluster health` says why there is no leader"
+        } else {
+            "start the nodes that are down; `laminarmq cluster health` names them"
+        };
         Err(failure.hint(hint).detail("missing", self.json()))
     }
 }

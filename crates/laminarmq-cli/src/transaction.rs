@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use laminarmq_client::clock;
+use laminarmq_client::{Abort, TransactionCoordinator, TransactionPhase, clock};
 use laminarmq_kafka::messages::describe_transactions::TransactionState;
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
+use super::confirm::ConfirmArgs;
 use super::gaps::Gaps;
 use super::{BrokerArgs, JsonArgs};
 
@@ -21,6 +23,22 @@ Examples:
 Consumers with read_committed wait at the oldest open transaction of a partition. A transaction is
 aborted when its age reaches its timeout, or when a producer with its transactional id starts.";
 
+const DESCRIBE_EXAMPLES: &str = "\
+Examples:
+  laminarmq transaction describe billing-1
+  laminarmq transaction describe billing-1 --json | jq -r '.partitions[]'
+
+An id without an open transaction has no age and no partitions.";
+
+const ABORT_EXAMPLES: &str = "\
+Examples:
+  laminarmq transaction abort billing-1
+  laminarmq transaction abort billing-1 --yes
+
+Consumers with read_committed skip its records and continue. Its producer is fenced, and usually
+has to be restarted. A commit is never undone, even one that arrives at the same moment: if the
+producer still runs, the result of its commit is what counts.";
+
 /// A transaction that is open for this long after its timeout waits for a partition or a coordinator.
 const OVERDUE_AFTER: Duration = Duration::from_secs(30);
 /// Maximum number of partitions in a line of text.
@@ -31,6 +49,12 @@ pub(super) enum TransactionCommand {
     /// List the open transactions, the oldest first
     #[command(after_help = LIST_EXAMPLES, visible_alias = "ls")]
     List(ListArgs),
+    /// Show a transactional id: its producer, and the state and partitions of its transaction
+    #[command(after_help = DESCRIBE_EXAMPLES, aliases = ["info", "show"])]
+    Describe(IdArgs),
+    /// Abort the open transaction of a transactional id, and fence its producer
+    #[command(after_help = ABORT_EXAMPLES)]
+    Abort(AbortArgs),
 }
 
 #[derive(Debug, Args)]
@@ -41,14 +65,36 @@ pub(super) struct ListArgs {
     json: JsonArgs,
 }
 
+#[derive(Debug, Args)]
+pub(super) struct IdArgs {
+    /// The transactional id
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    id: String,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    json: JsonArgs,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct AbortArgs {
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    target: IdArgs,
+}
+
 impl TransactionCommand {
     pub(super) fn json(&self) -> bool {
-        let Self::List(args) = self;
-        args.json.json
+        match self {
+            Self::List(args) => args.json.json,
+            Self::Describe(args) => args.json.json,
+            Self::Abort(args) => args.target.json.json,
+        }
     }
 }
 
-/// An open transaction.
+/// A transactional id with its transaction, which only `describe` shows after it has ended.
 #[derive(Debug)]
 pub(super) struct Open {
     coordinator: i32,
@@ -58,13 +104,47 @@ pub(super) struct Open {
 
 impl Open {
     pub(super) fn all(found: Vec<(i32, TransactionState)>) -> Vec<Self> {
-        let now_ms = clock::wall_ms();
-        let open = |(coordinator, state): (i32, TransactionState)| Self {
-            coordinator,
-            age: millis(now_ms.saturating_sub(state.transaction_start_time_ms)),
-            state,
-        };
+        let open = |(coordinator, state)| Self::new(coordinator, state);
         found.into_iter().map(open).collect()
+    }
+
+    fn new(coordinator: i32, state: TransactionState) -> Self {
+        Self {
+            coordinator,
+            age: millis(clock::wall_ms().saturating_sub(state.transaction_start_time_ms)),
+            state,
+        }
+    }
+
+    async fn fetch(coordinator: &TransactionCoordinator) -> Result<Self, Failure> {
+        let state = coordinator.describe().await?;
+        Ok(Self::new(coordinator.node().await?.id, state))
+    }
+
+    /// `None` if no transaction is open.
+    fn age_seconds(&self) -> Option<u64> {
+        TransactionPhase::is_open(&self.state).then_some(self.age.as_secs())
+    }
+
+    fn page(&self) -> Page {
+        let partitions = Some(self.partitions().join(" ")).filter(|it| !it.is_empty());
+        let mut page = Page::default();
+        for (name, value) in [
+            ("transactional id", self.state.transactional_id.clone()),
+            ("state", self.state.transaction_state.clone()),
+            ("coordinator", self.coordinator.to_string()),
+            ("producer", self.state.producer_id.to_string()),
+            ("epoch", self.state.producer_epoch.to_string()),
+            (
+                "age",
+                human::or_dash(self.age_seconds().map(human::elapsed)),
+            ),
+            ("timeout", human::elapsed(self.timeout().as_secs())),
+            ("partitions", human::or_dash(partitions)),
+        ] {
+            page.line(format_args!("{name:18}{value}"));
+        }
+        page
     }
 
     fn timeout(&self) -> Duration {
@@ -118,9 +198,9 @@ impl Open {
             "producer_id": self.state.producer_id,
             "producer_epoch": self.state.producer_epoch,
             "coordinator": self.coordinator,
-            "age_seconds": self.age.as_secs(),
+            "age_seconds": self.age_seconds(),
             "timeout_ms": self.state.transaction_timeout_ms,
-            "overdue": self.is_overdue(),
+            "overdue": self.age_seconds().is_some() && self.is_overdue(),
             "partitions": self.partitions(),
         })
     }
@@ -130,23 +210,77 @@ fn millis(count: i64) -> Duration {
     Duration::from_millis(u64::try_from(count).unwrap_or(0))
 }
 
-pub(super) async fn run(TransactionCommand::List(args): TransactionCommand) -> Result<(), Failure> {
+pub(super) async fn run(command: TransactionCommand) -> Result<(), Failure> {
+    match command {
+        TransactionCommand::List(args) => list(&args).await,
+        TransactionCommand::Describe(args) => describe(&args).await,
+        TransactionCommand::Abort(args) => abort(&args.target, args.confirm).await,
+    }
+}
+
+async fn list(args: &ListArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
-    let found = client
-        .transactions(&client.cluster().await?.nodes, None)
-        .await;
-    let (all, mut out) = (Open::all(found.transactions), Out::stdout());
+    let (found, coverage) = client.all_transactions().await?;
+    let all = Open::all(found);
+    let mut out = Out::stdout();
     if args.json.json {
         out.json(&all.iter().map(Open::json).collect())?;
     } else {
         out.table(&table(&all))?;
     }
     out.flush()?;
-    let mut gaps = Gaps::default();
-    for (node, error) in &found.silent {
-        gaps.node(*node, error);
+    Gaps::of_list(&coverage).report("the list is incomplete")
+}
+
+async fn describe(args: &IdArgs) -> Result<(), Failure> {
+    let client = args.brokers.connect().await?;
+    let found = Open::fetch(&TransactionCoordinator::of(&client, &args.id)).await?;
+    let mut out = Out::stdout();
+    if args.json.json {
+        out.json(&found.json())?;
+    } else {
+        found.page().print(&mut out)?;
     }
-    gaps.report("the list is incomplete")
+    out.flush()
+}
+
+async fn abort(args: &IdArgs, confirm: ConfirmArgs) -> Result<(), Failure> {
+    let id = &args.id;
+    let client = args.brokers.connect().await?;
+    let coordinator = TransactionCoordinator::of(&client, id);
+    let found = Open::fetch(&coordinator).await?;
+    require_undecided(&found.state)?;
+    let mut out = Out::stdout();
+    let question = "Abort this transaction, and fence its producer?";
+    let decision = confirm.decide(&found.page(), question, args.json, &mut out)?;
+    if decision.applies() && coordinator.abort(&found.state).await? == Abort::TooLate {
+        let what = format_args!("the transaction of `{id}` has ended in the meantime");
+        return Err(Failure::failed(what).hint("`laminarmq transaction list` lists the open ones"));
+    }
+    if args.json.json {
+        let mut object = found.json();
+        object["aborted"] = json!(decision.applies());
+        out.json(&object)?;
+    } else if decision.applies() {
+        out.line("aborted the transaction, and fenced its producer")?;
+    }
+    decision.finish("abort the transaction", &mut out)
+}
+
+fn require_undecided(state: &TransactionState) -> Result<(), Failure> {
+    let reason = match TransactionPhase::of(state) {
+        TransactionPhase::Undecided => return Ok(()),
+        TransactionPhase::Idle => "has no open transaction",
+        TransactionPhase::Committed => "has committed its last transaction",
+        TransactionPhase::Aborted => "has aborted its last transaction",
+    };
+    let hint = if TransactionPhase::is_open(state) {
+        "it ends once all its partitions accept writes; see `laminarmq cluster health`"
+    } else {
+        "`laminarmq transaction list` lists the open ones"
+    };
+    let what = format_args!("nothing to abort: `{}` {reason}", state.transactional_id);
+    Err(Failure::failed(what).hint(hint))
 }
 
 fn table(all: &[Open]) -> Table {

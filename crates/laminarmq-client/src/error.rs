@@ -261,7 +261,9 @@ fn refusal(code: ErrorCode, message: Option<&str>) -> String {
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "members of the group subscribe to it",
         ErrorCode::TOPIC_AUTHORIZATION_FAILED
         | ErrorCode::GROUP_AUTHORIZATION_FAILED
+        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => "the ACLs do not allow it",
+        ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => "there is no such id",
         _ => "",
     };
     match (message.filter(|message| !message.is_empty()), words) {
@@ -277,6 +279,9 @@ fn refusal_hint(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => "`laminarmq topic list` lists all topics",
         ErrorCode::MESSAGE_TOO_LARGE => {
             "send smaller records, or create the topic with -c max.message.bytes=BYTES"
+        }
+        ErrorCode::TRANSACTIONAL_ID_NOT_FOUND => {
+            "`laminarmq transaction list` lists the open transactions"
         }
         ErrorCode::KAFKA_STORAGE_ERROR => "check the log of the broker",
         ErrorCode::COORDINATOR_NOT_AVAILABLE

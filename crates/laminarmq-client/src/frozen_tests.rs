@@ -77,12 +77,15 @@ async fn groups_are_listed_without_the_node_that_hangs() {
     broker.freeze(2);
     let listed = client.groups().await.expect("listed");
     assert_eq!(listed.groups.len(), 1);
-    assert_eq!(listed.silent.keys().copied().collect::<Vec<_>>(), [2]);
+    assert_eq!(
+        listed.coverage.silent.keys().copied().collect::<Vec<_>>(),
+        [2]
+    );
     // Node 1 leads all partitions of the topic.
-    assert_eq!(listed.uncoordinated, 0);
+    assert!(listed.coverage.is_complete());
     broker.move_leader();
     let listed = client.groups().await.expect("listed");
-    assert_eq!(listed.uncoordinated, 1);
+    assert_eq!(listed.coverage.uncoordinated, Some(vec![0]));
 }
 
 #[tokio::test]

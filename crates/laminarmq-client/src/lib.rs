@@ -48,6 +48,7 @@ mod frames;
 mod frozen_tests;
 mod group;
 mod leaders;
+mod listing;
 mod nodes;
 mod offsets;
 
@@ -79,6 +80,7 @@ pub use group::{
     ListedGroup, Member, TopicOffsets,
 };
 pub use laminarmq_kafka::partitioner::by_key as partition_of_key;
+pub use listing::Coverage;
 pub use nodes::{Cluster, Node};
 pub use producer::{
     Acks, Identity, Producer, ProducerOptions, Refused, Sequences, Stopped, Summary, copied,
@@ -88,7 +90,7 @@ pub use producer::{Unwritten, Written};
 pub use reassignments::Moves;
 pub use security::{Login, SecretSource, Security, Tls};
 pub use throttle::Throttle;
-pub use transactions::OpenTransactions;
+pub use transactions::{Abort, OpenTransactions, TransactionCoordinator, TransactionPhase};
 pub use transport::{BrokerAddress, exchange_frame};
 
 /// The client id in requests.

@@ -91,11 +91,8 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
 /// All groups that match. Fails if one of them cannot be deleted, or may be missing.
 async fn matching(client: &Client, patterns: &Patterns) -> Result<Vec<ListedGroup>, Failure> {
     let mut listed = client.groups().await?;
-    if listed.uncoordinated > 0 {
-        let mut gaps = Gaps::default();
-        for (node, error) in &listed.silent {
-            gaps.node(*node, error);
-        }
+    if !listed.coverage.is_complete() {
+        let gaps = Gaps::of_list(&listed.coverage);
         gaps.report("nothing was deleted: the list of groups is incomplete")?;
     }
     listed.groups.retain(|group| patterns.matches(&group.name));

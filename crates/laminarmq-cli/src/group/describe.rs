@@ -86,9 +86,7 @@ impl Groups {
         let mut names = named.to_vec();
         if named.is_empty() {
             let listed = client.groups().await?;
-            for (node, error) in &listed.silent {
-                gaps.node(*node, error);
-            }
+            gaps = Gaps::of_list(&listed.coverage);
             names.extend(listed.groups.into_iter().map(|group| group.name));
         }
         let (mut found, mut errors) = (Vec::new(), Vec::new());

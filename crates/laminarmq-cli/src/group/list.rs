@@ -36,10 +36,7 @@ pub(crate) struct ListArgs {
 pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let listed = client.groups().await?;
-    let mut gaps = Gaps::default();
-    for (node, error) in &listed.silent {
-        gaps.node(*node, error);
-    }
+    let gaps = Gaps::of_list(&listed.coverage);
     let mut groups = listed.groups;
     groups.retain(|group| {
         let state = group.state.to_string();
@@ -60,7 +57,7 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
         });
         out.json(&Value::Array(groups.collect()))?;
         out.flush()?;
-        return missing(gaps, listed.uncoordinated);
+        return missing(gaps, listed.coverage.is_complete());
     }
     if groups.is_empty() && gaps.is_empty() && args.state.is_empty() && out.is_terminal() {
         output::note("no groups yet: `laminarmq consume TOPIC -g NAME` creates one");
@@ -86,7 +83,7 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     }
     out.table(&table)?;
     out.flush()?;
-    missing(gaps, listed.uncoordinated)
+    missing(gaps, listed.coverage.is_complete())
 }
 
 /// The lag of each group whose coordinator and partition leaders respond.
@@ -125,8 +122,8 @@ async fn lags(
 
 /// Another node takes over the groups of a failed coordinator. After that the list is complete, and only
 /// the node is missing.
-fn missing(gaps: Gaps, uncoordinated: usize) -> Result<(), Failure> {
-    if uncoordinated > 0 {
+fn missing(gaps: Gaps, is_complete: bool) -> Result<(), Failure> {
+    if !is_complete {
         return gaps.report("the list is incomplete");
     }
     if !gaps.is_empty() {

@@ -17,6 +17,7 @@ pub enum Right<'a> {
     /// An operation as `acl create` spells it, and the name of a topic.
     OnTopic(&'a str, &'a str),
     OnGroup(&'a str, &'a str),
+    OnTransactionalId(&'a str, &'a str),
     OnCluster(&'a str),
 }
 
@@ -27,6 +28,9 @@ impl Right<'_> {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED => Some(Self::OnTopic("OPERATION", "TOPIC")),
             ErrorCode::GROUP_AUTHORIZATION_FAILED => Some(Self::OnGroup("OPERATION", "GROUP")),
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Some(Self::OnCluster("OPERATION")),
+            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {
+                Some(Self::OnTransactionalId("OPERATION", "ID"))
+            }
             _ => None,
         }
     }
@@ -43,6 +47,9 @@ impl Right<'_> {
             }
             Self::OnGroup(operation, name) => {
                 format!("--operation {operation} --group {}", word(name))
+            }
+            Self::OnTransactionalId(operation, id) => {
+                format!("--operation {operation} --transactional-id {}", word(id))
             }
             Self::OnCluster(operation) => format!("--operation {operation} --cluster"),
         };

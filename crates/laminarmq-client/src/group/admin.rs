@@ -1,6 +1,5 @@
 //! Lists, describes and deletes groups.
 
-use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 use laminarmq_kafka::ErrorCode;
@@ -10,13 +9,10 @@ use laminarmq_kafka::messages::describe_groups::{
 use laminarmq_kafka::messages::list_groups::ListedGroup as ReportedListing;
 use laminarmq_kafka::messages::{DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest};
 
-use tokio::task::JoinSet;
-
 use super::coordinator::Coordinator;
 use super::protocol::{TopicPartitions, decode_assignment};
 use crate::cluster::Purpose;
-use crate::retry::Attempts;
-use crate::{Client, ClientError, Missing, Node};
+use crate::{Client, ClientError, Coverage, Node};
 
 /// The protocol type of consumer groups.
 pub(super) const CONSUMER: &str = "consumer";
@@ -123,15 +119,11 @@ pub struct DescribedMember {
 }
 
 /// The groups of a cluster, from all nodes that responded.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct ListedGroups {
     /// By name.
     pub groups: Vec<ListedGroup>,
-    /// Nodes that did not respond, with the error.
-    pub silent: BTreeMap<i32, ClientError>,
-    /// Number of partitions of the offsets topic that are led by none of the nodes that responded. The
-    /// groups of these partitions are missing.
-    pub uncoordinated: usize,
+    pub coverage: Coverage,
 }
 
 /// The leader of a partition of this topic coordinates the groups that are stored in it.
@@ -140,81 +132,19 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 impl Client {
     /// Lists the groups of all nodes.
     pub async fn groups(&self) -> Result<ListedGroups, ClientError> {
-        let mut attempts = Attempts::quietly_within(self.options().election_timeout);
-        loop {
-            let listed = self.list_groups().await?;
-            let no_leader = ClientError::NoLeader {
-                topic: String::from(OFFSETS_TOPIC),
-                partition: 0,
-            };
-            // Retried, since a coordinator may still be loading its groups, and another node takes over for
-            // a failed one.
-            let mut errors = listed.silent.values();
-            let loading = errors.any(|error| error.code().is_some_and(ErrorCode::retriable));
-            let whole = listed.uncoordinated == 0 && !loading;
-            if whole || attempts.again(no_leader).await.is_err() {
-                return Ok(listed);
-            }
-        }
-    }
-
-    /// Queries all nodes, and determines whether the groups of those that do not respond are missing.
-    async fn list_groups(&self) -> Result<ListedGroups, ClientError> {
-        let mut nodes = self.cluster().await?.nodes;
-        let first = self.groups_of_all(&nodes).await;
-        if first.silent.is_empty() {
-            return Ok(first);
-        }
-        // A node may have become a coordinator after it responded. So the nodes are queried again, between two lookups.
-        nodes.retain(|node| !first.silent.contains_key(&node.id));
-        let before = self.coordinators().await?;
-        let mut listed = self.groups_of_all(&nodes).await;
-        let after = self.coordinators().await?;
-        listed.silent.extend(first.silent);
-        let has_responded = |id| !listed.silent.contains_key(&id);
-        listed.uncoordinated = uncoordinated(&before, &after, has_responded);
-        Ok(listed)
-    }
-
-    /// The leader of each partition of the offsets topic.
-    async fn coordinators(&self) -> Result<Vec<Option<i32>>, ClientError> {
-        match self.topic(OFFSETS_TOPIC, Missing::Refuse).await {
-            Ok(topic) => Ok(topic.partitions.iter().map(|it| it.leader).collect()),
-            // There are no groups before this topic exists.
-            Err(ClientError::NoSuchTopic(_)) => Ok(Vec::new()),
-            // Few users may describe this topic. For the others, any group may be missing.
-            Err(error) if error.is_denied() => Ok(vec![None]),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Queries these nodes once, concurrently.
-    async fn groups_of_all(&self, nodes: &[Node]) -> ListedGroups {
-        let mut asking = JoinSet::new();
-        for node in nodes {
-            let (client, node) = (self.clone(), node.clone());
-            asking.spawn(async move { (node.id, client.groups_of(&node).await) });
-        }
-        let mut listed = ListedGroups::default();
-        for (coordinator, reported) in asking.join_all().await {
-            match reported {
-                Ok(reported) => {
-                    listed
-                        .groups
-                        .extend(reported.into_iter().map(|reported| ListedGroup {
-                            name: reported.group_id,
-                            state: GroupState::of(&reported.group_state),
-                            protocol_type: reported.protocol_type,
-                            coordinator,
-                        }));
-                }
-                Err(error) => {
-                    listed.silent.insert(coordinator, error);
-                }
-            }
-        }
-        listed.groups.sort_by(|a, b| a.name.cmp(&b.name));
-        listed
+        let ask = |client: Self, node| async move { client.groups_of(&node).await };
+        let (reported, coverage) = self.list_coordinated(OFFSETS_TOPIC, ask).await?;
+        let groups = reported
+            .into_iter()
+            .map(|(coordinator, group)| ListedGroup {
+                name: group.group_id,
+                state: GroupState::of(&group.group_state),
+                protocol_type: group.protocol_type,
+                coordinator,
+            });
+        let mut groups: Vec<_> = groups.collect();
+        groups.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(ListedGroups { groups, coverage })
     }
 
     /// Lists the groups that a node coordinates.
@@ -227,18 +157,6 @@ impl Client {
         let what = format!("node {} does not list its groups", node.id);
         Err(ClientError::refused(what, response.error_code, None))
     }
-}
-
-/// Counts the partitions that did not have the same leader before and after a query, or whose leader did not respond to it.
-fn uncoordinated(
-    before: &[Option<i32>],
-    after: &[Option<i32>],
-    has_responded: impl Fn(i32) -> bool,
-) -> usize {
-    let is_listed = |(partition, leader): &(usize, &Option<i32>)| {
-        before.get(*partition) == Some(leader) && leader.is_some_and(&has_responded)
-    };
-    after.len() - after.iter().enumerate().filter(is_listed).count()
 }
 
 impl Coordinator {
@@ -323,22 +241,5 @@ fn described_member(member: ReportedMember, consumers: bool) -> DescribedMember 
         client: member.client_id,
         host: member.client_host.trim_start_matches('/').to_owned(),
         assignment,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_coordinator_that_takes_over_during_the_query_does_not_count() {
-        let count =
-            |before, after| uncoordinated(&[Some(1), before], &[Some(1), after], |id| id != 2);
-        assert_eq!(count(Some(3), Some(3)), 0);
-        assert_eq!(count(Some(2), Some(3)), 1);
-        assert_eq!(count(None, Some(3)), 1);
-        assert_eq!(count(Some(2), Some(2)), 1);
-        assert_eq!(count(None, None), 1);
-        assert_eq!(uncoordinated(&[], &[Some(1)], |_| true), 1);
     }
 }

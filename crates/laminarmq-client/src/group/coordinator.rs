@@ -1,4 +1,4 @@
-//! Finds the coordinator of a group and sends requests to it.
+//! Finds the coordinator of a group or a transactional id, and sends requests to it.
 //!
 //! The address of the coordinator is cached. An error response or a lost connection invalidates it, and
 //! the next attempt looks it up again.
@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use crate::BrokerAddress;
 use crate::Right;
-use laminarmq_kafka::messages::find_coordinator::{Coordinator as Told, KEY_TYPE_GROUP};
+use laminarmq_kafka::messages::find_coordinator::{
+    Coordinator as Told, KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION,
+};
 use laminarmq_kafka::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use laminarmq_kafka::{ApiKey, ErrorCode, Request};
 
@@ -19,7 +21,9 @@ use crate::{Client, ClientError, ClientOptions, Node};
 #[derive(Debug)]
 pub struct Coordinator {
     client: Client,
-    group: String,
+    /// The name of the group, or the transactional id.
+    key: String,
+    key_type: i8,
     options: ClientOptions,
     /// Not shared, because a fetch that waits for records would delay heartbeats. Locked while
     /// connecting, so that concurrent callers share one connection.
@@ -31,7 +35,8 @@ impl Coordinator {
     pub fn new(client: &Client, group: &str, options: ClientOptions) -> Self {
         Self {
             client: client.clone(),
-            group: group.to_owned(),
+            key: group.to_owned(),
+            key_type: KEY_TYPE_GROUP,
             options,
             connection: tokio::sync::Mutex::default(),
         }
@@ -42,8 +47,15 @@ impl Coordinator {
         Self::new(client, group, client.options().clone())
     }
 
+    pub(crate) fn of_transactional_id(client: &Client, id: &str) -> Self {
+        Self {
+            key_type: KEY_TYPE_TRANSACTION,
+            ..Self::of(client, id)
+        }
+    }
+
     pub fn group(&self) -> &str {
-        &self.group
+        &self.key
     }
 
     /// Looks up the node of the coordinator, and retries while that may help.
@@ -59,7 +71,7 @@ impl Coordinator {
 
     /// Sends a request until `read` accepts the response, or a retry would not help. `request` creates
     /// the request for a version.
-    pub(super) async fn ask<R: Request, T>(
+    pub(crate) async fn ask<R: Request, T>(
         &self,
         request: impl Fn(i16) -> R,
         read: impl Fn(R::Response) -> Result<T, ClientError>,
@@ -81,22 +93,31 @@ impl Coordinator {
     fn name_right(&self, api: ApiKey, error: ClientError) -> ClientError {
         let operation = match api {
             ApiKey::DeleteGroups | ApiKey::OffsetDelete => "delete",
-            ApiKey::DescribeGroups | ApiKey::OffsetFetch => "describe",
+            ApiKey::DescribeGroups | ApiKey::OffsetFetch | ApiKey::DescribeTransactions => {
+                "describe"
+            }
             _ => "read",
         };
         let right = match error.code() {
             Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => Right::OnTopic("read", "TOPIC"),
-            _ => Right::OnGroup(operation, &self.group),
+            _ => self.right(operation),
         };
         error.needing(right, &self.options)
     }
 
-    pub(super) fn options(&self) -> &ClientOptions {
+    fn right(&self, operation: &'static str) -> Right<'_> {
+        match self.key_type {
+            KEY_TYPE_GROUP => Right::OnGroup(operation, &self.key),
+            _ => Right::OnTransactionalId(operation, &self.key),
+        }
+    }
+
+    pub(crate) fn options(&self) -> &ClientOptions {
         &self.options
     }
 
     /// Sends a request once.
-    pub(super) async fn call<R: Request>(
+    pub(crate) async fn call<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
     ) -> Result<R::Response, ClientError> {
@@ -126,15 +147,21 @@ impl Coordinator {
         let version = connection
             .versions()
             .pick::<FindCoordinatorRequest>(connection.broker())?;
-        let response = connection.call(&find_request(&self.group, version)).await?;
-        let what = || format!("cannot find the coordinator of group `{}`", self.group);
+        let response = connection
+            .call(&find_request(&self.key, self.key_type, version))
+            .await?;
+        let kind = match self.key_type {
+            KEY_TYPE_GROUP => "group",
+            _ => "transactional id",
+        };
+        let what = || format!("cannot find the coordinator of {kind} `{}`", self.key);
         let reported = find_answer(response, version).ok_or_else(|| {
             let message = String::from("the response of the broker does not contain it");
             ClientError::refused(what(), ErrorCode::UNKNOWN_SERVER_ERROR, Some(message))
         })?;
         if !reported.error_code.is_none() {
             let error = ClientError::refused(what(), reported.error_code, reported.error_message);
-            return Err(error.needing(Right::OnGroup("describe", &self.group), &self.options));
+            return Err(error.needing(self.right("describe"), &self.options));
         }
         let Ok(port) = u16::try_from(reported.port) else {
             let message = format!("{} is not a valid port", reported.port);
@@ -152,15 +179,15 @@ impl Coordinator {
     }
 }
 
-fn find_request(group: &str, version: i16) -> FindCoordinatorRequest {
+fn find_request(key: &str, key_type: i8, version: i16) -> FindCoordinatorRequest {
     let (key, coordinator_keys) = if version >= 4 {
-        (String::new(), vec![group.to_owned()])
+        (String::new(), vec![key.to_owned()])
     } else {
-        (group.to_owned(), Vec::new())
+        (key.to_owned(), Vec::new())
     };
     FindCoordinatorRequest {
         key,
-        key_type: KEY_TYPE_GROUP,
+        key_type,
         coordinator_keys,
     }
 }

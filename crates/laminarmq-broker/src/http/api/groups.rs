@@ -8,6 +8,7 @@ use super::{Call, Problem};
 use crate::cluster::control::Request;
 use crate::cluster::control::usage::{GroupUsage, LagHistory, UsageRequest};
 use laminarmq_core::groups::assigned_partitions;
+use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_kafka::messages::describe_groups::DescribedGroup;
 use laminarmq_kafka::messages::{DeleteGroupsRequest, DescribeGroupsRequest};
 use schemars::JsonSchema;
@@ -26,6 +27,8 @@ pub(super) struct GroupPage {
     next: Option<String>,
     /// The nodes that have not responded. Their groups may be missing.
     silent_nodes: Vec<i32>,
+    /// The partitions of `__consumer_offsets` that have no leader. Their groups are missing.
+    leaderless_partitions: Vec<i32>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -78,7 +81,20 @@ pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<Gr
         groups: groups.collect(),
         next,
         silent_nodes,
+        leaderless_partitions: leaderless_partitions(&call, GROUPS_TOPIC),
     }))
+}
+
+/// A node lists only what it coordinates, so no response shows that these partitions of an internal topic are missing.
+pub(super) fn leaderless_partitions(call: &Call, topic: &str) -> Vec<i32> {
+    let image = call.context().node.image();
+    let Some(topic) = image.topic(topic) else {
+        return Vec::new();
+    };
+    let numbers = (0..).take(topic.topic.partitions.len());
+    numbers
+        .filter(|number| call.leader(topic, *number).is_none())
+        .collect()
 }
 
 #[derive(Serialize, JsonSchema)]

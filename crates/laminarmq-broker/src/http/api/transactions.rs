@@ -1,7 +1,9 @@
 //! Lists the open transactions.
 
+use super::groups::leaderless_partitions;
 use super::operation::{Json, NoParameters};
 use super::{Call, Problem};
+use laminarmq_core::topics::TRANSACTIONS_TOPIC;
 use laminarmq_kafka::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -13,7 +15,10 @@ const PER_NODE_MAX: usize = 1000;
 pub(super) struct Transactions {
     /// The oldest first, and at most 1000 of each node.
     pub(super) transactions: Vec<Transaction>,
+    /// The nodes that have not responded. Their transactions may be missing.
     silent_nodes: Vec<i32>,
+    /// The partitions of `__transaction_state` that have no leader. Their transactions are missing.
+    leaderless_partitions: Vec<i32>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -46,6 +51,7 @@ pub(super) async fn open(call: &Call, age_ms: i64) -> Transactions {
     Transactions {
         transactions,
         silent_nodes,
+        leaderless_partitions: leaderless_partitions(call, TRANSACTIONS_TOPIC),
     }
 }
 

@@ -30,16 +30,7 @@ pub(super) async fn list(args: &ListArgs) -> Result<(), Failure> {
         out.line(&group.name)?;
     }
     out.flush()?;
-    let mut gaps = Gaps::default();
-    for (node, error) in &listed.silent {
-        gaps.node(*node, error);
-    }
-    gaps.report("the list is incomplete")?;
-    if listed.uncoordinated > 0 {
-        let failure = Failure::failed("the list is incomplete: some groups have no coordinator");
-        return Err(failure.hint("`laminarmq cluster health` names the nodes that are down"));
-    }
-    Ok(())
+    Gaps::of_list(&listed.coverage).report("the list is incomplete")
 }
 
 /// Runs [`KCAT_GROUP`]: moves the committed offsets of the group to the position, then reads.
