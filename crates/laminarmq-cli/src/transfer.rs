@@ -16,7 +16,9 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use laminarmq_client::clock;
-use laminarmq_client::{Acks, Client, Producer, ProducerOptions, Stopped, Summary, Topic};
+use laminarmq_client::{
+    Acks, Client, Landmark, Producer, ProducerOptions, Stopped, Summary, Topic,
+};
 use laminarmq_kafka::batch::{Compression, NewRecord};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, human};
@@ -184,6 +186,34 @@ impl Transfer {
     /// The position after the last processed record of `partition`, if the transfer has positions.
     pub(super) fn position(&self, partition: i32) -> Option<i64> {
         Some(self.positions.as_ref()?.parts.get(&partition)?.position)
+    }
+
+    /// What earlier runs have read last of each partition.
+    pub(super) fn landmarks(&self) -> BTreeMap<i32, Landmark> {
+        let positions = self.positions.as_ref();
+        positions.map(|it| it.landmarks.clone()).unwrap_or_default()
+    }
+
+    /// Sets the landmark that is stored with the position of `partition`.
+    pub(super) fn set_landmark(&mut self, partition: i32, landmark: Option<Landmark>) {
+        if let (Some(positions), Some(landmark)) = (&mut self.positions, landmark) {
+            positions.landmarks.insert(partition, landmark);
+        }
+    }
+
+    /// The number of records after the position of `partition` that earlier runs have written.
+    pub(super) fn written(&self, partition: i32) -> u64 {
+        let part = self
+            .positions
+            .as_ref()
+            .and_then(|it| it.parts.get(&partition));
+        part.map_or(0, |part| part.written)
+    }
+
+    /// The digest that the next record of `partition` must have, if it is the last that earlier runs have written.
+    pub(super) fn expected_digest(&self, partition: i32) -> Option<u64> {
+        let digest = self.positions.as_ref()?.last_written.get(&partition)?;
+        (self.written(partition) == 1).then_some(*digest)
     }
 
     /// Moves the position of `partition` past offsets without records.

@@ -7,6 +7,7 @@
 //! tried again for a while.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -107,6 +108,7 @@ struct Inner {
     connections: Mutex<HashMap<(BrokerAddress, Purpose), Slot>>,
     /// Never locked across an await.
     routes: Mutex<Routes>,
+    connections_opened: AtomicU64,
 }
 
 impl Client {
@@ -125,6 +127,7 @@ impl Client {
                 options,
                 connections: Mutex::default(),
                 routes: Mutex::default(),
+                connections_opened: AtomicU64::new(0),
             }),
         };
         client.any().await?;
@@ -209,13 +212,21 @@ impl Client {
         let opened = Connection::open(broker, options).await.map(Arc::new);
         let end = clock::now();
         *dialled = match &opened {
-            Ok(connection) => Dialled::Open(Arc::clone(connection)),
+            Ok(connection) => {
+                self.inner.connections_opened.fetch_add(1, Ordering::SeqCst);
+                Dialled::Open(Arc::clone(connection))
+            }
             Err(error) if end >= start + options.connect_timeout => {
                 Dialled::Silent(end, error.clone())
             }
             Err(_) => Dialled::Never,
         };
         opened
+    }
+
+    /// While this number stays the same, no response comes from a broker that has restarted.
+    pub(super) fn connections_opened(&self) -> u64 {
+        self.inner.connections_opened.load(Ordering::SeqCst)
     }
 
     fn slot(&self, broker: &BrokerAddress, purpose: Purpose) -> Slot {

@@ -79,6 +79,15 @@ pub enum ClientError {
     /// The partition has no leader.
     #[error("partition {partition} of topic `{topic}` has no leader")]
     NoLeader { topic: String, partition: i32 },
+    /// The partition ends before an offset that was read, or has another record there.
+    #[error(
+        "partition {partition} of `{topic}` has another history, as after a restore: what was read up to offset {offset} is no longer the same"
+    )]
+    OtherHistory {
+        topic: String,
+        partition: i32,
+        offset: i64,
+    },
     /// The broker returned an error.
     #[error("{what}: {}", refusal(*.code, .message.as_deref()))]
     Refused {
@@ -160,6 +169,7 @@ impl ClientError {
             | Self::NoSuchPartition { .. }
             | Self::NoSuchGroup(_)
             | Self::GroupInUse(_)
+            | Self::OtherHistory { .. }
             | Self::NoRecord(_)
             | Self::RecordTooLarge { .. } => false,
         }
@@ -227,7 +237,11 @@ impl ClientError {
                 Some(right) => right.hint(&ClientOptions::default()),
                 None => refusal_hint(*code)?.to_owned(),
             },
-            Self::Encode(_) | Self::Decode { .. } | Self::Batch { .. } | Self::NoRecord(_) => {
+            Self::Encode(_)
+            | Self::Decode { .. }
+            | Self::Batch { .. }
+            | Self::NoRecord(_)
+            | Self::OtherHistory { .. } => {
                 return None;
             }
         })

@@ -192,6 +192,12 @@ impl FakeBroker {
         });
     }
 
+    /// Keeps the first batches of a partition, and closes the connection of the next fetch, as a restore does.
+    pub(crate) fn restore(&self, topic: &str, partition: usize, batches: usize) {
+        self.with(|state| state.topics.get_mut(topic).expect("known")[partition].truncate(batches));
+        self.fault(ApiKey::Fetch, Fault::DropAnswer);
+    }
+
     fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
         work(&mut self.state.lock().expect("no test panics in here"))
     }

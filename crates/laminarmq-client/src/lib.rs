@@ -71,7 +71,9 @@ use std::time::Duration;
 pub use admin::NewTopic;
 pub use cluster::{Client, Missing, Topic};
 pub use configs::{Setting, SettingChange, SettingSource};
-pub use consumer::{Assignment, Consumer, Delivery, Isolation};
+pub use consumer::{
+    Assignment, CheckedConsumer, Consumer, Delivery, Isolation, Landmark, record_digest,
+};
 pub use disk_usage::{DiskSpace, DiskUsage};
 pub use error::{ClientError, Right, SecurityError};
 pub use features::FeatureLevels;
@@ -83,7 +85,7 @@ pub use laminarmq_kafka::partitioner::by_key as partition_of_key;
 pub use listing::Coverage;
 pub use nodes::{Cluster, Node};
 pub use producer::{
-    Acks, Identity, Producer, ProducerOptions, Refused, Sequences, Stopped, Summary, copied,
+    Acks, Identity, Producer, ProducerOptions, Refused, Sequences, Stopped, Summary, Trace, copied,
     identity, written_by,
 };
 pub use producer::{Unwritten, Written};

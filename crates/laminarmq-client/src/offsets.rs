@@ -103,6 +103,23 @@ impl Client {
         Ok(ranges.collect())
     }
 
+    /// The ends of `partitions`, including open transactions.
+    pub(crate) async fn high_watermarks(
+        &self,
+        topic: &str,
+        partitions: &[i32],
+    ) -> Result<BTreeMap<i32, i64>, ClientError> {
+        let query = Query {
+            timestamp: LATEST_TIMESTAMP,
+            isolation: Isolation::ReadUncommitted,
+        };
+        let ends = self.offsets(topic, partitions, query, Patience::Full).await;
+        let ends = ends.complete()?.into_iter();
+        Ok(ends
+            .filter_map(|(partition, end)| Some((partition, end?)))
+            .collect())
+    }
+
     fn query(&self, timestamp: i64) -> Query {
         Query {
             timestamp,

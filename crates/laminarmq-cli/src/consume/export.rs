@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use laminarmq_client::clock;
-use laminarmq_client::{Assignment, Consumer, Delivery, Missing};
+use laminarmq_client::{Assignment, CheckedConsumer, ClientError, Delivery, Missing};
 use laminarmq_kafka::batch::Compression;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
@@ -34,7 +34,8 @@ records to a topic again.
 
 After Ctrl-C or any failure, run the same command again to continue: the records so far are in
 FILE.part. If FILE is complete, the records that are new since then are added to it. Exports to
-standard output cannot be continued.";
+standard output cannot be continued. The command fails if the topic has another history than the
+file, as after a restore.";
 
 /// Size at which the output buffer is written.
 const OUTPUT_BYTES: usize = 256 * 1024;
@@ -60,6 +61,15 @@ pub(crate) struct ExportArgs {
 enum Sink {
     Stdout(Out),
     File(ExportFile),
+}
+
+impl Sink {
+    fn abandon(self) -> Result<(), Failure> {
+        match self {
+            Self::Stdout(_) => Ok(()),
+            Self::File(file) => file.abandon(),
+        }
+    }
 }
 
 /// An export in progress.
@@ -107,14 +117,18 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     let bounds = client.bounds(&topic.name, &topic.numbers()).await?;
     config.start_offsets = bounds.values().map(|(start, _)| *start).collect();
     let mut export = Export::new(sink, &topic.name, config, &earlier);
-    let assignments = export.assign(bounds, &earlier)?;
+    let assignments = export.assign(bounds, &earlier);
+    let opening = CheckedConsumer::open(&client, &topic.name, &assignments, &earlier.landmarks);
+    let consumer = match opening.await {
+        Ok(consumer) => consumer,
+        Err(error) => return export.sink.abandon().and(Err(unread(error))),
+    };
     let total = assignments.iter().map(|a| a.to.unwrap_or(a.from) - a.from);
     let progress = Progress::new(
         "exporting",
         Unit::Records,
-        total.sum::<i64>().unsigned_abs(),
+        total.filter(|count| *count > 0).sum::<i64>().unsigned_abs(),
     );
-    let consumer = Consumer::open(&client, &topic.name, &assignments);
     let end = export.write_all(consumer, &mut stop, &progress).await;
     // After an interruption too: all records that were read are kept.
     let end = end.and(export.flush());
@@ -134,6 +148,9 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
     };
     let part = file.part().display().to_string();
     end.and_then(|()| file.finish()).map_err(|failure| {
+        if matches!(failure.cause(), Some(ClientError::OtherHistory { .. })) {
+            return failure.also(format_args!("{part} has {all}"));
+        }
         let again = "run the same command again to continue";
         failure.also(format_args!("{part} has {all}; {again}"))
     })?;
@@ -145,6 +162,15 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<(), Failure> {
         open_transactions,
     };
     report(args, path, &exported, clock::now() - start)
+}
+
+fn unread(error: ClientError) -> Failure {
+    let hint =
+        "export to another file, and keep this export: it may have records that the topic has lost";
+    match error {
+        ClientError::OtherHistory { .. } => Failure::from(error).hint(hint),
+        _ => Failure::from(error),
+    }
 }
 
 fn report(
@@ -206,21 +232,10 @@ impl Export {
     }
 
     /// The records within these `bounds` that the file does not have.
-    fn assign(
-        &mut self,
-        bounds: BTreeMap<i32, (i64, i64)>,
-        earlier: &Content,
-    ) -> Result<Vec<Assignment>, Failure> {
+    fn assign(&mut self, bounds: BTreeMap<i32, (i64, i64)>, earlier: &Content) -> Vec<Assignment> {
         let mut assignments = Vec::new();
         for (partition, (start, end)) in bounds {
             let next = earlier.next.get(&partition).copied().unwrap_or(start);
-            if next > end {
-                let what = format_args!(
-                    "partition {partition} of `{}` has fewer records than the file",
-                    self.topic
-                );
-                return Err(Failure::failed(what).hint("export to another file"));
-            }
             if next < start {
                 self.losses.gap(partition, next..start);
             }
@@ -230,12 +245,12 @@ impl Export {
                 to: Some(end),
             });
         }
-        Ok(assignments)
+        assignments
     }
 
     async fn write_all(
         &mut self,
-        mut consumer: Consumer,
+        mut consumer: CheckedConsumer,
         stop: &mut StopSignal,
         progress: &Progress,
     ) -> Result<(), Failure> {
@@ -255,7 +270,7 @@ impl Export {
             let Some(delivery) = delivery else {
                 return Ok(());
             };
-            self.write(&delivery?)?;
+            self.write(&delivery.map_err(unread)?)?;
             progress.set(self.records);
             progress.message(human::bytes(self.bytes));
         }

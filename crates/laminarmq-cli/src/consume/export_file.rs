@@ -11,10 +11,12 @@ use std::io::{self, BufRead, BufReader, Read as _, Seek as _, SeekFrom, Write as
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use laminarmq_client::Landmark;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use super::export_format::ExportFormat;
+use super::export_line;
 use crate::topic_config::TopicConfig;
 
 const BUFFER_BYTES: usize = 1 << 20;
@@ -24,11 +26,20 @@ const BUFFER_BYTES: usize = 1 << 20;
 pub(super) struct Content {
     /// The offset after the last record of each partition, or the offset at which its export began.
     pub(super) next: BTreeMap<i32, i64>,
+    /// The last record of each partition.
+    pub(super) landmarks: BTreeMap<i32, Landmark>,
     pub(super) records: u64,
     /// The size of all complete lines or members.
     pub(super) bytes: u64,
     /// The time of the last write, in milliseconds since the epoch.
     pub(super) modified_ms: i64,
+}
+
+impl Content {
+    fn set_landmark(&mut self, partition: Option<i32>, line: &[u8]) {
+        self.landmarks
+            .extend(partition.zip(export_line::landmark(line)));
+    }
 }
 
 /// An export that is being written.
@@ -38,6 +49,7 @@ pub(super) struct ExportFile {
     part: PathBuf,
     file: File,
     format: ExportFormat,
+    was_complete: bool,
 }
 
 impl ExportFile {
@@ -105,6 +117,7 @@ impl ExportFile {
                 part,
                 file,
                 format,
+                was_complete: is_complete,
             },
             content,
         ))
@@ -122,6 +135,15 @@ impl ExportFile {
     /// The name of the incomplete file.
     pub(super) fn part(&self) -> &Path {
         &self.part
+    }
+
+    /// Leaves a file to which nothing was written as it was found.
+    pub(super) fn abandon(self) -> Result<(), Failure> {
+        if self.was_complete {
+            self.finish()
+        } else {
+            Ok(())
+        }
     }
 
     /// Syncs the complete file, and gives it its name.
@@ -232,23 +254,26 @@ fn scan_lines(
     content: &mut Content,
 ) -> Result<Ending, Unusable> {
     let mut line = Vec::new();
-    loop {
+    // The lines of a partition come in long runs, and only the last of each run is parsed.
+    let mut previous_line = Vec::new();
+    let mut previous_partition = None;
+    let ending = loop {
         line.clear();
         let read = reader.read_until(b'\n', &mut line);
         let length = read.map_err(Unusable::Read)?;
         if length == 0 {
-            return Ok(Ending::Line);
+            break Ending::Line;
         }
         // After a power failure the end of a file may consist of zeros.
         if line[0] == 0 {
-            return Ok(Ending::Partial);
+            break Ending::Partial;
         }
         let position = position(&line, start.as_bytes());
         let Some((partition, offset)) = position.filter(|_| line.ends_with(b"}\n")) else {
             let common = line.len().min(start.len());
             let is_partial = !line.ends_with(b"\n") && line[..common] == start.as_bytes()[..common];
             if is_partial {
-                return Ok(Ending::Partial);
+                break Ending::Partial;
             }
             return Err(Unusable::Line(content.records + 1));
         };
@@ -271,7 +296,14 @@ fn scan_lines(
         *next = offset + 1;
         content.records += 1;
         content.bytes += length as u64;
-    }
+        if previous_partition != Some(partition) {
+            content.set_landmark(previous_partition, &previous_line);
+        }
+        previous_partition = Some(partition);
+        std::mem::swap(&mut line, &mut previous_line);
+    };
+    content.set_landmark(previous_partition, &previous_line);
+    Ok(ending)
 }
 
 /// Warns if a topic that is created with the `first` configs would remove records that the topic retains `now`.

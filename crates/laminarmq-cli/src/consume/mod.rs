@@ -4,6 +4,7 @@ mod decoding;
 pub(super) mod export;
 mod export_file;
 mod export_format;
+mod export_line;
 mod group;
 mod last_per_key;
 mod newest;

@@ -2,7 +2,8 @@
 
 use clap::Args;
 use laminarmq_client::{
-    Assignment, Client, ClientError, Consumer, Delivery, Isolation, Missing, Stopped, copied,
+    Assignment, CheckedConsumer, Client, ClientError, Delivery, Isolation, Missing, Stopped,
+    copied, record_digest,
 };
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
@@ -30,7 +31,8 @@ end.
 
 Run the same command again to continue after an interruption, or to copy the records that are new
 since then: none is lost or repeated. This needs the same number of partitions. From a compacted
-topic, records may be repeated after a crash.";
+topic, records may be repeated after a crash. The command fails if the source has another history
+than the copy, as after a restore.";
 
 #[derive(Debug, Args)]
 pub(crate) struct CopyArgs {
@@ -66,6 +68,8 @@ enum End {
 
 /// A copy in progress.
 struct Copier {
+    /// The source.
+    topic: String,
     transfer: Transfer,
     losses: Losses,
     /// Number of records that were read.
@@ -95,7 +99,7 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
         client: &target,
         topic: &to,
         source: Source {
-            group: format!("laminarmq-copy-{}", from.name),
+            group: group(&from.name),
             id: crc_fast::crc32_iscsi(&from.id.0),
             starts: bounds.iter().map(|(p, (start, _))| (*p, *start)).collect(),
             reading: reading(&source, &config),
@@ -114,8 +118,9 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     let total = total.filter(|count| *count > 0).sum::<i64>();
     let mut copier = Copier::new(transfer, &from.name, &config);
     let progress = Progress::new("copying", Unit::Records, total.unsigned_abs());
-    let consumer = Consumer::open(&source, &from.name, &assignments);
-    let end = copier.copy_all(consumer, &mut interrupt, &progress).await;
+    let end = copier
+        .copy_all(&source, &assignments, &mut interrupt, &progress)
+        .await;
     let is_resumable = copier.transfer.is_resumable();
     let is_read = matches!(end, End::Source);
     let outcome = copier.transfer.finish(is_read).await;
@@ -133,6 +138,11 @@ pub(super) async fn run(args: &CopyArgs) -> Result<(), Failure> {
     failure(args, outcome, end, is_resumable).map_or(Ok(()), Err)
 }
 
+/// The group that stores the positions of all copies of `topic`.
+fn group(topic: &str) -> String {
+    format!("laminarmq-copy-{topic}")
+}
+
 fn reading(source: &Client, config: &TopicConfig) -> Reading {
     match source.options().isolation {
         _ if config.cleanup().compacts => Reading::Compacted,
@@ -148,6 +158,7 @@ impl Copier {
             losses.gap(partition, offsets);
         }
         Self {
+            topic: topic.to_owned(),
             transfer,
             losses,
             records: 0,
@@ -156,26 +167,62 @@ impl Copier {
 
     async fn copy_all(
         &mut self,
-        mut consumer: Consumer,
+        source: &Client,
+        assignments: &[Assignment],
         interrupt: &mut Interrupt,
         progress: &Progress,
     ) -> End {
+        let landmarks = self.transfer.landmarks();
+        let opened = tokio::select! {
+            () = interrupt.wait() => return End::Interrupted,
+            opened = CheckedConsumer::open(source, &self.topic, assignments, &landmarks) => opened,
+        };
+        let mut consumer = match opened {
+            Ok(consumer) => consumer,
+            Err(error) => return End::Unread(error),
+        };
+        // Positions of earlier versions get their landmarks even if there are no new records.
+        for &Assignment { partition, .. } in assignments {
+            self.transfer
+                .set_landmark(partition, consumer.landmark(partition));
+        }
         loop {
             let delivery = tokio::select! {
                 biased;
                 () = interrupt.wait() => return End::Interrupted,
                 delivery = consumer.next() => delivery,
             };
-            let written = match delivery {
-                None => Err(End::Source),
-                Some(Err(error)) => Err(End::Unread(error)),
-                Some(Ok(delivery)) => self.write(&delivery).await,
+            let delivery = match delivery {
+                None => return self.end_of_source(assignments),
+                Some(Err(error)) => return End::Unread(error),
+                Some(Ok(delivery)) => delivery,
             };
-            if let Err(end) = written {
+            if let Err(end) = self.write(&delivery).await {
                 return end;
             }
+            let landmark = consumer.landmark(delivery.partition);
+            self.transfer.set_landmark(delivery.partition, landmark);
             progress.set(self.records);
         }
+    }
+
+    /// The source must have had all records that a killed run has written.
+    fn end_of_source(&self, assignments: &[Assignment]) -> End {
+        match assignments
+            .iter()
+            .find(|it| self.transfer.written(it.partition) > 0)
+        {
+            Some(short) => self.other_history(short.partition, short.to.unwrap_or(short.from)),
+            None => End::Source,
+        }
+    }
+
+    fn other_history(&self, partition: i32, offset: i64) -> End {
+        End::Unread(ClientError::OtherHistory {
+            topic: self.topic.clone(),
+            partition,
+            offset,
+        })
     }
 
     async fn write(&mut self, delivery: &Delivery) -> Result<(), End> {
@@ -183,6 +230,10 @@ impl Copier {
         self.losses.check(delivery);
         for record in delivery.records_with_codec() {
             let (record, codec) = record.map_err(End::Unread)?;
+            let expected = self.transfer.expected_digest(delivery.partition);
+            if expected.is_some_and(|digest| digest != record_digest(&record)) {
+                return Err(self.other_history(delivery.partition, record.offset));
+            }
             self.losses.check_headers(&record);
             self.records += 1;
             let names = copied::header_names(&record);
@@ -246,6 +297,15 @@ fn failure(args: &CopyArgs, outcome: Outcome, end: End, is_resumable: bool) -> O
     let what = match end {
         End::Source => return None,
         End::Interrupted => String::from("interrupted: the copy is incomplete"),
+        End::Unread(error @ ClientError::OtherHistory { .. }) if is_resumable => {
+            return Some(Failure::failed(error).hint(format_args!(
+                "copy to a new topic, since `{to}` may have records that the source has lost; or, to add all records \
+                 again, run `laminarmq group delete {group} --topic {to}` at the destination, then this command \
+                 with --append",
+                to = args.to,
+                group = group(&args.from),
+            )));
+        }
         End::Unread(error) => format!("the copy is incomplete: {error}"),
         End::Unwritten => String::from("the copy is incomplete"),
     };

@@ -13,8 +13,8 @@ use std::ops::Range;
 
 use laminarmq_client::clock;
 use laminarmq_client::{
-    AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Identity, Sequences, Topic,
-    identity, written_by,
+    AnnotatedOffsets, Client, ClientError, Committer, Coordinator, Identity, Landmark, Sequences,
+    Topic, Trace, identity, written_by,
 };
 use laminarmq_text::failure::Failure;
 use serde::{Deserialize, Serialize};
@@ -66,6 +66,9 @@ struct Saved {
     /// the epoch.
     #[serde(default)]
     read_ms: i64,
+    /// The offset, digest and leader epoch of the last record of the source before the position.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    landmark: Option<(i64, u64, Option<i32>)>,
 }
 
 /// The progress of one partition.
@@ -112,6 +115,9 @@ pub(super) struct Positions {
     pub(super) parts: BTreeMap<i32, Part>,
     /// The offsets that the source lost before they were read.
     pub(super) gaps: BTreeMap<i32, Range<i64>>,
+    pub(super) landmarks: BTreeMap<i32, Landmark>,
+    /// The digest of the last of the records that [`Part::written`] counts.
+    pub(super) last_written: BTreeMap<i32, u64>,
 }
 
 impl Positions {
@@ -130,6 +136,7 @@ impl Positions {
             ahead: 0,
             reading: Some(source.reading),
             read_ms: clock::wall_ms(),
+            landmark: None,
         };
         let coordinator = Coordinator::of(client, &source.group);
         let mut offsets = coordinator.committed_with_metadata(None).await?;
@@ -139,10 +146,24 @@ impl Positions {
             let is_same = (&saved.topic, saved.source) == (&new.topic, new.source);
             is_same.then_some((partition, (position, saved)))
         });
+        let known: BTreeMap<_, _> = known.collect();
+        let landmarks = known.iter().filter_map(|(partition, (_, saved))| {
+            let (offset, digest, leader_epoch) = saved.landmark?;
+            Some((
+                *partition,
+                Landmark {
+                    offset,
+                    digest,
+                    leader_epoch,
+                },
+            ))
+        });
         Ok(Self {
             coordinator,
             topic: topic.name.clone(),
-            known: known.collect(),
+            landmarks: landmarks.collect(),
+            last_written: BTreeMap::new(),
+            known,
             new,
             parts: BTreeMap::new(),
             gaps: BTreeMap::new(),
@@ -178,7 +199,7 @@ impl Positions {
             let (first, end) = bounds.get(&partition).copied().unwrap_or_default();
             let sequence = earlier
                 .as_ref()
-                .and_then(|(_, sequences)| sequences.get(&partition));
+                .and_then(|(_, trace)| trace.sequences.get(&partition));
             let count = sequence.map_or(0, |sequence| records_before(*sequence, end - saved.since));
             // If retention has deleted all batches of the producer, its next sequence number is unknown.
             is_usable &= sequence.is_some() || first <= saved.since;
@@ -189,8 +210,11 @@ impl Positions {
             };
             self.continue_with(partition, part.resume(start, saved.reading, source.reading));
         }
+        if let Some((_, trace)) = &earlier {
+            self.last_written.clone_from(&trace.digests);
+        }
         let (producer, sequences) = match earlier.filter(|_| is_usable) {
-            Some(earlier) => earlier,
+            Some((producer, trace)) => (producer, trace.sequences),
             None => {
                 counts.clear();
                 (new_producer(client).await?, Sequences::new())
@@ -218,11 +242,11 @@ impl Positions {
         }
     }
 
-    /// The producer of a run that did not store its final positions, with its next sequence numbers.
+    /// The producer of a run that did not store its final positions, with what it has written.
     async fn earlier_producer(
         &self,
         client: &Client,
-    ) -> Result<Option<(Identity, Sequences)>, ClientError> {
+    ) -> Result<Option<(Identity, Trace)>, ClientError> {
         let all = self.known.values().map(|(_, saved)| saved);
         let newest = all
             .filter(|saved| saved.producer >= 0)
@@ -236,8 +260,8 @@ impl Positions {
         };
         let since = self.known.iter();
         let since = since.map(|(partition, (_, saved))| (*partition, saved.since));
-        let sequences = written_by(client, &self.topic, producer, &since.collect()).await?;
-        Ok(Some((producer, sequences)))
+        let trace = written_by(client, &self.topic, producer, &since.collect()).await?;
+        Ok(Some((producer, trace)))
     }
 
     /// The metadata for a run that has not reached the end of the source.
@@ -264,7 +288,11 @@ impl Positions {
 
     async fn save(&self, saved: impl Fn(i32, &Part) -> Saved) -> Result<(), ClientError> {
         let positions = self.parts.iter().map(|(&partition, part)| {
-            let text = serde_json::to_string(&saved(partition, part));
+            let landmark = self.landmarks.get(&partition);
+            let text = serde_json::to_string(&Saved {
+                landmark: landmark.map(|it| (it.offset, it.digest, it.leader_epoch)),
+                ..saved(partition, part)
+            });
             (
                 partition,
                 (part.position, text.expect("numbers and text become JSON")),

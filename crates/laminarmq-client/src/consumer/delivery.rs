@@ -10,7 +10,7 @@ use laminarmq_kafka::batch::AbortFilter;
 
 /// Limit of the decompressed size of a batch: higher than any broker accepts, and low enough for
 /// the memory.
-const LIMITS: BatchLimits = BatchLimits {
+pub(super) const LIMITS: BatchLimits = BatchLimits {
     batch_bytes_max: crate::FRAME_BYTES_MAX,
     decompressed_bytes_max: 512 << 20,
 };
@@ -27,6 +27,8 @@ pub struct Delivery {
     /// The next offset to fetch. It is after the last record if the batch ends with offsets that
     /// have none.
     pub next: i64,
+    /// The number of connections that the client had opened before the request.
+    pub(super) connections: u64,
 }
 
 impl Delivery {
@@ -186,6 +188,7 @@ mod tests {
             from,
             to,
             next: 0,
+            connections: 0,
         };
         let mut offsets = Vec::new();
         for record in delivery.records() {
@@ -237,6 +240,7 @@ mod tests {
                 from,
                 to: Some(next),
                 next,
+                connections: 0,
             };
             assert_eq!(delivery.has_holes(), has_holes, "{from}..{next}");
         }

@@ -39,6 +39,8 @@ struct Slot {
     position: i64,
     to: Option<i64>,
     in_flight: bool,
+    /// [`Client::connections_opened`] before the last request.
+    connections: u64,
     /// Set while the partition is temporarily unavailable.
     trouble: Option<Trouble>,
 }
@@ -79,6 +81,7 @@ impl Fetcher {
                     position: assignment.from,
                     to: assignment.to,
                     in_flight: false,
+                    connections: 0,
                     trouble: None,
                 };
                 (assignment.partition, slot)
@@ -151,6 +154,7 @@ impl Fetcher {
             self.busy.insert(node);
             for partition in &partitions {
                 self.slot(*partition).in_flight = true;
+                self.slot(*partition).connections = self.client.connections_opened();
             }
             let (client, topic) = (self.client.clone(), self.topic.clone());
             requests.spawn(async move {
@@ -290,6 +294,7 @@ impl Fetcher {
             from: slot.position,
             to: slot.to,
             next: slot.to.map_or(next, |to| next.min(to)),
+            connections: slot.connections,
         };
         slot.position = next;
         let done = slot.is_done();

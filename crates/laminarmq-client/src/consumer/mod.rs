@@ -1,16 +1,20 @@
 //! Reads records: a fetcher prefetches a few responses, which the caller consumes one by one.
 
+mod checked;
 mod delivery;
 mod fetcher;
 mod isolation;
+mod landmark;
 mod trouble;
 
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+pub use self::checked::CheckedConsumer;
 pub use self::delivery::Delivery;
 use self::fetcher::Fetcher;
 pub use self::isolation::Isolation;
+pub use self::landmark::{Landmark, record_digest};
 use super::{Client, ClientError};
 
 /// Number of prefetched responses.

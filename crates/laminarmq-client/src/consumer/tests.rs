@@ -1,4 +1,4 @@
-use laminarmq_kafka::batch::{Compression, NewRecord};
+use laminarmq_kafka::batch::{Compression, Header, NewRecord, Record};
 use laminarmq_kafka::{ApiKey, ErrorCode};
 
 use super::super::fake_broker::{FakeBroker, Fault};
@@ -248,4 +248,66 @@ async fn open_transactions_are_found() {
     let client = with_transactions(Isolation::default(), 1).await;
     let unstable = client.unstable_offsets(TOPIC, &[0, 1]).await;
     assert_eq!(Vec::from_iter(unstable.expect("offsets")), [(0, 13..15)]);
+}
+
+/// Reads 30 batches. After 6 of them, the partition is cut to `kept` batches, and gets `new` others.
+async fn read_across_restore(kept: usize, new: usize) -> Result<(), ClientError> {
+    let broker = FakeBroker::start(&[(TOPIC, 1)]).await;
+    for _ in 0..6 {
+        let batches = [
+            plain(-1, "old"),
+            data(1, "a"),
+            commit(1),
+            data(1, "b"),
+            abort(1),
+        ];
+        broker.store(TOPIC, 0, &batches, 1);
+    }
+    let client = Client::connect(&[broker.address()], ClientOptions::default()).await?;
+    let all = [Assignment {
+        to: Some(30),
+        ..whole(0)
+    }];
+    let mut consumer = CheckedConsumer::open(&client, TOPIC, &all, &[].into()).await?;
+    while let Some(delivery) = consumer.next().await {
+        if delivery?.next == 6 {
+            broker.restore(TOPIC, 0, kept);
+            broker.store(TOPIC, 0, &vec![plain(-1, "new"); new], 1);
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_restore_during_a_read_is_noticed_if_it_replaces_delivered_records() {
+    read_across_restore(30, 0).await.expect("only a restart");
+    read_across_restore(20, 10)
+        .await
+        .expect("only unread records differ");
+    for new in [0, 40] {
+        let read = read_across_restore(3, new).await;
+        assert!(
+            matches!(read, Err(ClientError::OtherHistory { .. })),
+            "{read:?}"
+        );
+    }
+    let short = read_across_restore(20, 0)
+        .await
+        .expect_err("the end is gone");
+    assert_eq!(short.code(), Some(ErrorCode::OFFSET_OUT_OF_RANGE));
+}
+
+#[test]
+fn the_digest_of_a_record_never_changes() {
+    let record = Record {
+        offset: 1,
+        timestamp: 2,
+        key: None,
+        value: Some("v".into()),
+        headers: vec![Header {
+            key: "h".into(),
+            value: Some("".into()),
+        }],
+    };
+    assert_eq!(record_digest(&record), 0x06bd_3122);
 }

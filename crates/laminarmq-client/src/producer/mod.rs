@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 
 use self::partition_queue::{PartitionQueue, QueueReport, Target};
 pub use self::refused::Refused;
-pub use self::resume::written_by;
+pub use self::resume::{Trace, written_by};
 use super::{Client, ClientError, Topic};
 use crate::Right;
 use crate::retry::Attempts;

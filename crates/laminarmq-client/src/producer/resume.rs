@@ -5,18 +5,29 @@
 
 use std::collections::BTreeMap;
 
+use laminarmq_kafka::batch::Batch;
+
 use super::partition_queue::sequence_after;
 use super::{Identity, Sequences};
-use crate::{Assignment, Client, ClientError, Consumer};
+use crate::{Assignment, Client, ClientError, Consumer, Landmark};
 
-/// Returns the sequence number after the last record that `producer` has written to each partition of `topic`.
+/// What a producer has left in the partitions of a topic.
+#[derive(Debug, Default)]
+pub struct Trace {
+    /// The sequence number after its last record.
+    pub sequences: Sequences,
+    /// The digest of that record, if the partition still has it as it was sent.
+    pub digests: BTreeMap<i32, u64>,
+}
+
+/// Finds the last record that `producer` has written to each partition of `topic`.
 /// `since` has the offset in each partition before which it has written nothing.
 pub async fn written_by(
     client: &Client,
     topic: &str,
     producer: Identity,
     since: &BTreeMap<i32, i64>,
-) -> Result<Sequences, ClientError> {
+) -> Result<Trace, ClientError> {
     let partitions: Vec<i32> = since.keys().copied().collect();
     let bounds = client.bounds(topic, &partitions).await?;
     let ranges = bounds.into_iter().map(|(partition, (start, end))| {
@@ -24,7 +35,7 @@ pub async fn written_by(
         (partition, start, end)
     });
     let ranges: Vec<_> = ranges.filter(|(_, start, end)| start < end).collect();
-    let mut found = Sequences::new();
+    let mut found = Trace::default();
     // Usually no other producer has written to the partition, and the newest batch is sufficient.
     let newest = ranges.iter().map(|&(partition, _, end)| Assignment {
         partition,
@@ -34,7 +45,7 @@ pub async fn written_by(
     read(client, topic, producer, newest.collect(), &mut found).await?;
     let others = ranges
         .iter()
-        .filter(|(partition, ..)| !found.contains_key(partition));
+        .filter(|(partition, ..)| !found.sequences.contains_key(partition));
     let others = others.map(|&(partition, from, end)| Assignment {
         partition,
         from,
@@ -50,12 +61,13 @@ async fn read(
     topic: &str,
     producer: Identity,
     ranges: Vec<Assignment>,
-    found: &mut Sequences,
+    found: &mut Trace,
 ) -> Result<(), ClientError> {
     let mut consumer = Consumer::open(client, topic, &ranges);
     while let Some(delivery) = consumer.next().await {
         let delivery = delivery?;
         let partition = delivery.partition;
+        let mut last = None;
         for batch in delivery.batches() {
             let batch = batch.map_err(|source| ClientError::Batch { partition, source })?;
             let header = batch.header();
@@ -63,9 +75,25 @@ async fn read(
                 // Compaction may have removed some of its records.
                 let count = usize::try_from(header.next_offset() - header.base_offset);
                 let count = count.unwrap_or(0);
-                found.insert(partition, sequence_after(header.base_sequence, count));
+                found
+                    .sequences
+                    .insert(partition, sequence_after(header.base_sequence, count));
+                last = Some(batch);
             }
+        }
+        if let Some(batch) = last {
+            match last_digest(&batch) {
+                Some(digest) => found.digests.insert(partition, digest),
+                None => found.digests.remove(&partition),
+            };
         }
     }
     Ok(())
+}
+
+fn last_digest(batch: &Batch) -> Option<u64> {
+    let header = batch.header();
+    let last = Landmark::in_batch(header.next_offset(), batch).ok()??;
+    let is_as_sent = !header.attributes.is_log_append_time();
+    (is_as_sent && last.offset == header.last_offset()).then_some(last.digest)
 }
