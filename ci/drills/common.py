@@ -73,11 +73,12 @@ class Node:
         self.data, self.arguments, self.binary = data, list(arguments), binary
         self.address = f"127.0.0.1:{port or free_ports(1)[0]}"
         self.process, self.log_path = None, f"{data}.log"
+        self.http = "off"
 
     def launch(self):
         """Starts the process without waiting for it."""
         log = open(self.log_path, "a", encoding="utf-8")
-        self.process = subprocess.Popen([self.binary, "serve", "--listen", self.address, "--http", "off", "--data-dir",
+        self.process = subprocess.Popen([self.binary, "serve", "--listen", self.address, "--http", self.http, "--data-dir",
                                          self.data, *self.arguments], stdout=subprocess.PIPE, stderr=log, text=True)
         Node.started.append(self.process)
 

@@ -12,13 +12,14 @@ import journal
 import membership
 import migration
 import recover
+import restore
 import transfer
 import upgrade
 
 DRILLS = {"transfer": transfer.main, "backup": backup.main, "recover": recover.main, "upgrade": upgrade.main,
-          "membership": membership.main, "journal": journal.main, "migration": migration.main}
-# The migration needs a Kafka.
-DEFAULT = [name for name in DRILLS if name != "migration"]
+          "membership": membership.main, "journal": journal.main, "migration": migration.main, "restore": restore.main}
+# The migration needs a Kafka, and the restores take minutes.
+DEFAULT = [name for name in DRILLS if name not in ("migration", "restore")]
 
 
 def drill(task):
@@ -37,14 +38,15 @@ def drill(task):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but migration]")
+    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but the last two]")
     parser.add_argument("--records", type=int, help="records of the transfer")
     parser.add_argument("--faults", type=int, help="changes of the membership, each with a fault")
-    parser.add_argument("--seed", type=int, help="chooses these faults")
+    parser.add_argument("--backups", type=int, help="backups to restore, with each method in turn")
+    parser.add_argument("--seed", type=int, help="chooses these faults, and the pauses before backups and restores")
     arguments = parser.parse_args()
     if unknown := set(arguments.drills) - set(DRILLS):
         parser.error(f"no drill is called {', '.join(unknown)}")
-    options = {"transfer": ["records"], "membership": ["faults", "seed"]}
+    options = {"transfer": ["records"], "membership": ["faults", "seed"], "restore": ["backups", "seed"]}
     tasks = [(name, {key: value for key in options.get(name, []) if (value := getattr(arguments, key))})
              for name in arguments.drills or DEFAULT]
     all_passed = True

@@ -1,5 +1,6 @@
-"""Upgrades a cluster of three nodes one by one under load, as in the section "Upgrades" of docs/operations.md. Everything
-that was there before, and everything that is acknowledged meanwhile, must be there afterwards, once and in order.
+"""Upgrades a cluster of three nodes one by one under load, as in the section "Upgrades" of docs/operations.md, and with OLD_BIN a
+single node too. Everything that was there before, and everything that is acknowledged meanwhile, must be there afterwards,
+once and in order.
 
 The data was written by the first released version (see crates/laminarmq-e2e/tests/it/released_data.rs). With OLD_BIN, a
 binary of an earlier version, the nodes run it before the upgrade, return to it, and are upgraded again and finalized. With
@@ -76,7 +77,29 @@ def compress_and_kill(nodes, load):
             raise Failed(f"node {node} has compression.type={found} instead of {codec}")
 
 
+def single_node(directory):
+    """The default `serve`, with a directory that the earlier version has created."""
+    node = common.Node(f"{directory}/single", binary=OLD)
+    node.start()
+    load = Load(node.address)
+    reader = Reader(node.address)
+    for binary in (BINARY, OLD, BINARY):
+        load.more()
+        node.stop()
+        node.binary = binary
+        node.start()
+    common.run(node.address, "cluster", "finalize-upgrade")
+    load.more()
+    node.stop(signal.SIGKILL)
+    node.start()
+    load.more()
+    reader.finish(load.finish(node.address))
+    node.stop()
+
+
 def main(directory):
+    if OLD:
+        single_node(directory)
     nodes = common.cluster(directory, binary=OLD or BINARY, arguments=["--cluster-id", "fixture"])
     shutil.unpack_archive(FIXTURE, f"{directory}/fixture")
     for number, node in enumerate(nodes, 1):

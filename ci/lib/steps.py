@@ -138,6 +138,8 @@ LONG = [
     Step("advisories", "ci/audit advisories", Lane.WAITS, needs=("licences",), needs_internet=True),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
     waits("exactly-once", "ci/ecosystem/run exactly-once", "tools", "ecosystem", weight=2),
+    waits("exactly-once-single", "ci/ecosystem/run exactly-once --nodes 1 --kills 2", "tools", "exactly-once", weight=2),
+    waits("restore", "ci/drills/run restore", "tools", weight=2),
     waits("group-stress", GROUP_STRESS, "tools", "ecosystem", weight=2),
     waits("security-long", "ci/security/run flood rotation adoption kafka applications", "tools", "ecosystem", weight=2),
     waits("test-long", LONG_TESTS, "tools", "test-programs"),

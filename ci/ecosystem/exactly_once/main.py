@@ -131,18 +131,22 @@ class Drill:
                 print(f"    {remark}", file=sys.stderr)
 
 
-def start_brokers(broker: str, processes: Processes) -> list[common.Node]:
+def start_brokers(broker: str, count: int, processes: Processes) -> list[common.Node]:
     if broker == "Kafka":
         return [KafkaNode(processes)]
-    nodes: list[common.Node] = common.cluster(processes.directory, arguments=["--group-initial-rebalance-delay", "0"])
+    arguments = ["--group-initial-rebalance-delay", "0"]
+    if count == 1:
+        nodes = [common.Node(f"{processes.directory}/node", arguments=arguments)]
+    else:
+        nodes = common.cluster(processes.directory, arguments=arguments)
     common.start_all(nodes)
     return nodes
 
 
-def findings_of(name: str, broker: str, kills: int, directory: str) -> list[str]:
+def findings_of(name: str, broker: str, count: int, kills: int, directory: str) -> list[str]:
     bed = Testbed(directory, "", 0)
     try:
-        nodes = start_brokers(broker, bed)
+        nodes = start_brokers(broker, count, bed)
         bed.address, bed.replicas = common.addresses(nodes), len(nodes)
         return Drill(nodes, PROGRAMS[name](bed)).run(kills)
     except Failed as error:
@@ -152,10 +156,10 @@ def findings_of(name: str, broker: str, kills: int, directory: str) -> list[str]
         common.kill_all()
 
 
-def passes(name: str, broker: str, kills: int) -> bool:
+def passes(name: str, broker: str, count: int, kills: int) -> bool:
     directory, started = tempfile.mkdtemp(prefix=f"exactly-once-{name}-"), time.monotonic()
     print(f"{name} at {broker}, in {directory}", file=sys.stderr)
-    findings = findings_of(name, broker, kills, directory)
+    findings = findings_of(name, broker, count, kills, directory)
     for finding in findings:
         print(f"{name}: {finding}")
     print(f"{name}: {'FAILED' if findings else 'passed'} in {time.monotonic() - started:.0f} s", flush=True)
@@ -172,7 +176,8 @@ def parse_arguments() -> argparse.Namespace:
         epilog="programs:\n" + "\n".join(f"  {name:15}{program.__doc__}" for name, program in PROGRAMS.items()),
     )
     parser.add_argument("--kills", type=int, default=10, help="kills of brokers, and as many of the program (default: 10)")
-    parser.add_argument("--at", choices=("laminarmq", "Kafka"), default="laminarmq", help="three nodes, or one Kafka broker")
+    parser.add_argument("--at", choices=("laminarmq", "Kafka"), default="laminarmq", help="Kafka has one broker")
+    parser.add_argument("--nodes", type=int, default=3, choices=(1, 3), help="nodes of this broker (default: 3)")
     parser.add_argument("program", nargs="*", help="default: all")
     arguments = parser.parse_args()
     if unknown := set(arguments.program) - set(PROGRAMS):
@@ -186,7 +191,7 @@ def main() -> int:
     os.environ.setdefault("ECOSYSTEM_LOG", "warn")
     # The programs have process groups of their own, so only the cleanup ends them.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    passed = [passes(name, arguments.at, arguments.kills) for name in arguments.program or PROGRAMS]
+    passed = [passes(name, arguments.at, arguments.nodes, arguments.kills) for name in arguments.program or PROGRAMS]
     return 0 if all(passed) else 1
 
 

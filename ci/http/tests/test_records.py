@@ -79,21 +79,24 @@ def test_keys_go_to_the_partitions_of_the_java_client(node):
     assert [it["partition"] for it in node.append(path, numbered(50))] == [chosen[it["key"]] for it in numbered(50)]
 
 
-def test_only_committed_records_are_read_by_default(trio):
-    path = trio[0].create("transactional")
-    known_to_all(trio, "transactional")
-    streams = [node.events(path, offset="end") for node in trio]
-    producer = Producer({"bootstrap.servers": trio[0].kafka, "transactional.id": "http"})
+@pytest.mark.parametrize("is_single", [True, False])
+def test_only_committed_records_are_read_by_default(node, trio, is_single):
+    nodes = [node] if is_single else trio
+    path = nodes[0].create("transactional")
+    known_to_all(nodes, "transactional")
+    streams = [node.events(path, offset="end") for node in nodes]
+    producer = Producer({"bootstrap.servers": nodes[0].kafka, "transactional.id": "http"})
     producer.init_transactions(30)
     for value, end in [("first", producer.commit_transaction), ("aborted", producer.abort_transaction), ("open", lambda _: None)]:
         producer.begin_transaction()
         producer.produce("transactional", value)
         producer.flush(30)
         end(30)
-    for node in trio:
+    for node in nodes:
         assert values(node.read(path)) == values(node.read(path, order="newest")) == ["first"]
         assert values(node.read(path, isolation="read_uncommitted")) == ["first", "aborted", "open"]
         assert [it["topics"] for it in node.get("transactions")["transactions"]] == [["transactional"]]
+        assert node.get("transactions")["leaderless_partitions"] == node.get("groups")["leaderless_partitions"] == []
     producer.commit_transaction(30)
     for stream in streams:
         assert values(next_records(stream, 2)) == ["first", "open"]
