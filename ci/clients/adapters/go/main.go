@@ -56,10 +56,14 @@ func respond(client calls, name string, given args) (response map[string]any) {
 }
 
 func main() {
+	if len(os.Args) == 3 && os.Args[1] == "kadm" {
+		kadmCalls(os.Args[2])
+		return
+	}
 	clients := map[string]func(string, *inbox) calls{"kafka-go": kafkaGo, "franz-go": franzGo, "sarama": saramaCalls,
 		"franz-go-sr": franzRegistry}
 	if len(os.Args) != 3 || clients[os.Args[1]] == nil {
-		log.Fatal("usage: adapter kafka-go|franz-go|sarama BROKER, or adapter franz-go-sr URL")
+		log.Fatal("usage: adapter kafka-go|franz-go|sarama|kadm BROKER, or adapter franz-go-sr URL")
 	}
 	// Sarama connects at once. Its error is clearer without a stack trace.
 	defer func() {

@@ -43,7 +43,7 @@ pub(in crate::kafka) async fn handle(
                 ..DescribedGroup::default()
             },
         };
-        let asked = request.include_authorized_operations;
+        let asked = request.include_authorized_operations && described.error_code.is_none();
         described.authorized_operations = operations(context, asked, &Group(&group));
         described.group_id = group;
         groups.push(described);
