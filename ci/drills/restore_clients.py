@@ -149,17 +149,21 @@ class Member(Client):
     def open(self) -> None:
         # A static member replaces the one that a backup remembers, without waiting for its session to end.
         group = {"group.id": self.name, "group.instance.id": self.name, "heartbeat.interval.ms": 500}
-        reading = {"auto.offset.reset": "earliest", "auto.commit.interval.ms": 10, "fetch.wait.max.ms": 50}
+        reading = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "fetch.wait.max.ms": 50}
         self.consumer = Consumer({"bootstrap.servers": self.address, "log_level": 0, **RECONNECT, **group, **reading})
         self.consumer.subscribe(TOPICS)
 
     def step(self) -> None:
-        for message in self.consumer.consume(1000, 0.01):
+        messages = self.consumer.consume(1000, 0.01)
+        for message in messages:
             if message.error():
                 self.last_error = str(message.error())
             else:
                 self.received.add((message.value() or b"").decode())
-                self.successes += 1
+        if messages:
+            # At once, so that a live copy is likely to have offsets of records that it lacks.
+            self.consumer.commit(asynchronous=False)
+            self.successes += 1
 
     def close(self) -> None:
         self.consumer.close()
