@@ -93,6 +93,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario disks --seed {first_seed} --seeds {seeds // 2}
 {run} --scenario journal --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario transactions --seed {first_seed} --seeds {seeds // 2} --require-all
+{run} --scenario restores --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario groups --seed {first_seed} --seeds {seeds // 4} --require-all
 {run} --scale {nodes}
 """

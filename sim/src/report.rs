@@ -64,6 +64,16 @@ counts! {
     aborts: "transactions aborted",
     /// Transactions whose id another producer took before their commit.
     fenced_transactions: "transactions fenced",
+    /// Restores of one node from logs of different ages.
+    node_restores: "restores of one node",
+    /// The same for three nodes.
+    cluster_restores: "restores of three nodes",
+    /// Restores that the node takes for a crash.
+    unnoticed_restores: "unnoticed restores",
+    /// Restores of a backup that was restored before.
+    repeated_restores: "repeated restores",
+    /// Restores after which a group was ahead of its partition.
+    groups_ahead: "groups ahead of a partition",
     /// Producers that got a new id because their epochs were used up.
     rotations: "producer ids rotated",
     /// Requests of transactional producers that were delayed by up to two seconds.
@@ -258,6 +268,13 @@ impl Counts {
             Scenario::Corruption | Scenario::Disks => self.missing_with_damage(scenario),
             Scenario::Transactions => self.missing_with_transactions(),
             Scenario::Groups => self.missing_with_groups(),
+            Scenario::Restores => absent(&[
+                (self.node_restores, "restores of one node"),
+                (self.cluster_restores, "restores of three nodes"),
+                (self.unnoticed_restores, "unnoticed restores"),
+                (self.repeated_restores, "repeated restores"),
+                (self.groups_ahead, "groups ahead of a partition"),
+            ]),
             Scenario::Journal | Scenario::JournalSyncs => self.missing_with_journal(),
             Scenario::Pair => absent(&[(
                 self.absent_directories + self.older_copies,

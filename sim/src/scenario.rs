@@ -41,6 +41,8 @@ pub enum Scenario {
     /// Whole nodes with a group whose members use the consumer protocol, and in two of three seeds also the classic one. The faults are
     /// those of [`Self::Transactions`].
     Groups,
+    /// One or three whole nodes with transactional producers, which are restored from logs of different ages or from a snapshot.
+    Restores,
     /// A short run of [`Self::Journal`], repeated with a power loss at every sync of the first node.
     JournalSyncs,
     /// Two whole nodes, of which the one without a vote loses its directories. Some seeds of [`Self::Membership`] are the same.
@@ -65,6 +67,7 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::JournalSyncs, "journal-syncs"),
     (Scenario::Transactions, "transactions"),
     (Scenario::Groups, "groups"),
+    (Scenario::Restores, "restores"),
     (Scenario::Pair, "pair"),
     (Scenario::ClockJumps, "clock-jumps"),
     (Scenario::GroupJoins, "group-joins"),
@@ -361,6 +364,13 @@ fn run_scenario(options: &Options) -> Ended {
             options,
         ),
         Scenario::Single => single(&plan),
+        Scenario::Restores => crate::nodes::run(
+            &Plan {
+                faults_millis: 40_000,
+                ..plan
+            },
+            options,
+        ),
         Scenario::Transactions => crate::nodes::run(
             &Plan {
                 faults_millis: 30_000,

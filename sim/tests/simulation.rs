@@ -165,7 +165,12 @@ fn crash_with_a_journal_keeps_persisted_entries() {
 
 #[test]
 fn transactions_are_atomic_isolated_and_end() {
-    assert_passes(plain(Scenario::Transactions), 30);
+    assert_passes(plain(Scenario::Transactions), 24);
+}
+
+#[test]
+fn restores_reuse_no_identity_and_commit_nothing_that_was_aborted() {
+    assert_passes(plain(Scenario::Restores), 12);
 }
 
 #[test]

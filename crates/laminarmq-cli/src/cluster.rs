@@ -1,6 +1,7 @@
 //! The commands of `laminarmq cluster`, and `cluster info`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use laminarmq_client::{ClientError, Cluster, DiskUsage, FeatureLevels, Node, Topic};
@@ -12,11 +13,15 @@ use serde_json::{Value, json};
 
 use super::demo::{self, DemoArgs};
 use super::finalize_upgrade::{self, FinalizeArgs};
-use super::health::{self, Silent};
+use super::health;
 use super::membership::{self, NodeArgs, RebalanceArgs};
 use super::recover::{self, RecoverArgs};
 use super::topic::replicas;
 use super::{BrokerArgs, JsonArgs, authority, connections, data_dirs, moves, token};
+use crate::values::quantity;
+
+/// Nodes that do not respond, with the error.
+type Silent = BTreeMap<i32, ClientError>;
 
 const INFO_EXAMPLES: &str = "\
 Examples:
@@ -31,6 +36,7 @@ const HEALTH_EXAMPLES: &str = "\
 Examples:
   laminarmq cluster health
   laminarmq cluster health --json && echo healthy
+  laminarmq cluster health --wait 2m
 
 Exit code 0 if the cluster is healthy, otherwise 1.";
 
@@ -39,9 +45,9 @@ pub(super) enum ClusterCommand {
     /// Show the nodes of the cluster, their addresses, partitions and disk space
     #[command(after_help = INFO_EXAMPLES, aliases = ["status", "metadata", "list", "nodes"])]
     Info(InfoArgs),
-    /// Check that all nodes respond, and that all partitions have a leader and in-sync replicas
+    /// Check that all nodes respond and accept writes, and that all partitions have a leader and in-sync replicas
     #[command(after_help = HEALTH_EXAMPLES)]
-    Health(ClusterArgs),
+    Health(HealthArgs),
     /// List the connections of clients to each node
     #[command(after_help = connections::EXAMPLES, alias = "clients")]
     Connections(ClusterArgs),
@@ -81,6 +87,15 @@ pub(super) struct InfoArgs {
 }
 
 #[derive(Debug, Args)]
+pub(super) struct HealthArgs {
+    /// Repeat the check until the cluster is healthy or this time has passed
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    wait: Option<Duration>,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+#[derive(Debug, Args)]
 pub(super) struct ClusterArgs {
     #[command(flatten)]
     brokers: BrokerArgs,
@@ -92,7 +107,8 @@ impl ClusterCommand {
     pub(super) fn json(&self) -> bool {
         match self {
             Self::Info(args) => args.cluster.json.json,
-            Self::Health(args) | Self::Connections(args) => args.json.json,
+            Self::Health(args) => args.cluster.json.json,
+            Self::Connections(args) => args.json.json,
             Self::FinalizeUpgrade(args) => args.json.json,
             Self::Recover(args) => args.json.json,
             Self::Drain(args) | Self::Remove(args) => args.common.json.json,
@@ -107,7 +123,14 @@ impl ClusterCommand {
 pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
     match command {
         ClusterCommand::Info(args) => info(&args).await,
-        ClusterCommand::Health(args) => health::run(&args.brokers, args.json.json).await,
+        ClusterCommand::Health(args) => {
+            health::run(
+                &args.cluster.brokers,
+                args.wait.unwrap_or_default(),
+                args.cluster.json.json,
+            )
+            .await
+        }
         ClusterCommand::Connections(args) => connections::run(&args.brokers, args.json).await,
         ClusterCommand::Drain(args) => membership::leave(&args, NodeState::Draining).await,
         ClusterCommand::Remove(args) => membership::leave(&args, NodeState::Leaving).await,

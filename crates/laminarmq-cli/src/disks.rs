@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use laminarmq_client::{Client, Node};
 use laminarmq_control::messages::{ControlError, DiskReport, Request};
+use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 use super::brokers::control;
@@ -12,14 +13,25 @@ use super::brokers::control;
 /// The response of each node. A node of an earlier version rejects the request.
 pub(super) type Reports = BTreeMap<i32, Result<DiskReport, ControlError>>;
 
-pub(super) async fn reports<'a>(
+pub(super) async fn reports(client: &Client, nodes: &[Node]) -> Reports {
+    ask_each(client, nodes, &Request::Disk).await
+}
+
+/// Sends a request to all of these nodes at the same time.
+pub(super) async fn ask_each<T: DeserializeOwned + Send + 'static>(
     client: &Client,
-    nodes: impl IntoIterator<Item = &'a Node>,
-) -> Reports {
+    nodes: &[Node],
+    request: &Request,
+) -> BTreeMap<i32, Result<T, ControlError>> {
     let mut asking = JoinSet::new();
     for node in nodes {
-        let (client, id, address) = (client.clone(), node.id, node.address.clone());
-        asking.spawn(async move { (id, control::call(&client, &address, &Request::Disk).await) });
+        let (client, node, request) = (client.clone(), node.clone(), request.clone());
+        asking.spawn(async move {
+            (
+                node.id,
+                control::call(&client, &node.address, &request).await,
+            )
+        });
     }
     asking.join_all().await.into_iter().collect()
 }

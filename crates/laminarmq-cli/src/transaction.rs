@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use laminarmq_client::{Abort, TransactionCoordinator, TransactionPhase, clock};
+use laminarmq_control::health::{self, TransactionView};
 use laminarmq_kafka::messages::describe_transactions::TransactionState;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
@@ -39,8 +40,6 @@ Consumers with read_committed skip its records and continue. Its producer is fen
 has to be restarted. A commit is never undone, even one that arrives at the same moment: if the
 producer still runs, the result of its commit is what counts.";
 
-/// A transaction that is open for this long after its timeout waits for a partition or a coordinator.
-const OVERDUE_AFTER: Duration = Duration::from_secs(30);
 /// Maximum number of partitions in a line of text.
 const PARTITIONS_SHOWN: usize = 8;
 
@@ -152,7 +151,15 @@ impl Open {
     }
 
     pub(super) fn is_overdue(&self) -> bool {
-        self.age > self.timeout() + OVERDUE_AFTER
+        health::is_overdue(self.age, self.timeout())
+    }
+
+    pub(super) fn view(&self) -> TransactionView {
+        TransactionView {
+            id: self.state.transactional_id.clone(),
+            age: self.age,
+            timeout: self.timeout(),
+        }
     }
 
     fn partitions(&self) -> Vec<String> {
@@ -229,6 +236,10 @@ async fn list(args: &ListArgs) -> Result<(), Failure> {
         out.table(&table(&all))?;
     }
     out.flush()?;
+    // Other nodes take over the transactions of one that is down.
+    if coverage.is_complete() {
+        return Ok(());
+    }
     Gaps::of_list(&coverage).report("the list is incomplete")
 }
 

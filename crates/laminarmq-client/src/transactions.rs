@@ -194,7 +194,7 @@ impl TransactionCoordinator {
             has_tried = true;
             match error.code() {
                 Some(ErrorCode::CONCURRENT_TRANSACTIONS | ErrorCode::PRODUCER_FENCED) => {
-                    attempts.again(error).await?
+                    attempts.again(error).await?;
                 }
                 _ => attempts.after(error).await?,
             }

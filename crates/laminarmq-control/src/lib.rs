@@ -8,6 +8,7 @@
 
 pub mod authorities;
 pub mod explain;
+pub mod health;
 mod host_port;
 pub mod limits;
 mod local_brokers;

@@ -118,11 +118,39 @@ pub struct ClientConnection {
     pub protocol: Option<String>,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// What is wrong on a node. Earlier versions report only `slow` and `corrupt`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct DiskReport {
     pub node: i32,
     pub slow: Option<SlowDisk>,
     pub corrupt: Vec<CorruptReplica>,
+    #[serde(default)]
+    pub full_shares: Vec<Share>,
+    #[serde(default)]
+    pub hidden: Hidden,
+}
+
+/// A share of the memory for state that clients leave behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Share {
+    Groups,
+    TransactionalIds,
+    Producers,
+    Schemas,
+    /// One of a later version.
+    #[serde(other)]
+    Other,
+}
+
+/// The numbers of the problems in topics and transactions that the caller may not describe.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hidden {
+    /// Partitions of the whole cluster.
+    pub leaderless: usize,
+    pub under_replicated: usize,
+    /// Transactions that the node coordinates.
+    pub overdue: usize,
 }
 
 /// A disk that hangs, or has hung a short time ago.
@@ -150,6 +178,9 @@ pub struct CorruptReplica {
     pub has_no_copy: bool,
     /// Whether it cannot lead until it is repaired.
     pub is_stalled: bool,
+    /// The transactions whose outcome is lost, and which a discard aborts.
+    #[serde(default)]
+    pub undecided_transactions: u32,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

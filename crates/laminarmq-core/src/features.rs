@@ -66,6 +66,10 @@ pub enum Feature {
     Relay,
     /// The topic of the schema registry, and the topic config `schema.validation`.
     Schemas,
+    /// Floors of producer ids, skipped schema ids, and the requests between nodes after a restore.
+    Restores,
+    /// The deletion of single offsets of an open transaction.
+    PendingDeletions,
 }
 
 impl Feature {
@@ -93,6 +97,7 @@ impl Feature {
             Self::ConsumerProtocol => FeatureLevel(10),
             Self::Relay => FeatureLevel(11),
             Self::Schemas => FeatureLevel(12),
+            Self::Restores | Self::PendingDeletions => FeatureLevel(13),
         }
     }
 }
@@ -101,7 +106,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(12);
+    pub const SUPPORTED: Self = Self(13);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

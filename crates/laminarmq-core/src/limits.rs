@@ -139,6 +139,13 @@ pub const GROUPS_WITH_CONFIGS_MAX: usize = 4096;
 /// Number of producer ids that are not allocated again, after the highest known one.
 pub const RECOVERED_PRODUCER_IDS: u64 = 1 << 32;
 
+/// Minimum distance between the highest known term and the first one of the recovered cluster.
+pub const RECOVERED_TERMS: u32 = 1 << 20;
+
+/// Number of producer ids that the metadata group allocates to a node at a time. Ids that are unused when
+/// the node stops are never used.
+pub const PRODUCER_ID_BLOCK: u64 = 1000;
+
 /// Maximum number of delayed appends per partition: batches that are in the log and wait for more replicas
 /// than a quorum, or for the commit of the batch that they duplicate. At the limit, appends that might be
 /// delayed are rejected.
@@ -220,8 +227,12 @@ pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 1024;
 /// Maximum of a producer's `transaction.timeout.ms`. It is the default of Flink.
 pub const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 
-/// A transactional id without an open transaction is forgotten after this time without a request. The same as in Kafka.
+/// A transactional id without an open transaction is forgotten, by default, after this time without a request. The same as in Kafka.
 pub const TRANSACTIONAL_ID_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Minimum time for which an id is idle before it is evicted for lack of memory. Flink repeats its last commit after a restart, and
+/// must be back within the timeout of its transactions anyway.
+pub const TRANSACTIONAL_ID_EVICTION_AGE: Duration = TRANSACTION_TIMEOUT_MAX;
 
 /// Maximum number of partitions in a transaction.
 pub const TRANSACTION_PARTITIONS_MAX: usize = 10_000;
@@ -250,3 +261,6 @@ pub const TRANSACTION_SWEEP_TICKS: u32 = 20;
 /// Number of sweeps after which a request no longer waits for the coordinator. It is also the interval at which a partition asks
 /// the coordinators about its open transactions.
 pub const TRANSACTION_SWEEPS_MAX: u32 = 3;
+
+/// Debug builds check this many entries of each table of a coordinator after a step. More would make large tests quadratic.
+pub(crate) const ASSERTED_ENTRIES_MAX: usize = 16;

@@ -34,5 +34,10 @@ pub const ENTRY_BYTES_MAX: usize = 2 << 20;
 pub const CHECKPOINT_BYTES_MIN: usize = 4 << 20;
 /// The ids that are skipped after a recovery of the cluster, because lost nodes may have assigned them.
 pub const RECOVERED_IDS: u32 = 100_000;
+
+/// A restore skips one more id for each step of this many milliseconds on the clock.
+pub const SKIPPED_ID_MS: u64 = 10;
+/// At this many, after 27 hours, the steps count from 0 again. It is no multiple of a day, so that daily restores differ.
+pub const SKIPPED_IDS_MAX: u32 = 9_999_991;
 /// The number of permanently deleted schemas that can be imported again with their ids.
 pub const RETIRED_MAX: usize = 10_000;

@@ -258,7 +258,7 @@ impl World {
     }
 
     /// Returns the reason unless every replica knows and has saved that the present ones are the members.
-    fn incomplete(&self) -> Option<String> {
+    pub(super) fn incomplete(&self) -> Option<String> {
         if let Some(reason) = self
             .ids
             .iter()
@@ -329,6 +329,7 @@ impl World {
 
     pub(super) fn finish(&mut self) -> Result<(), Broken> {
         self.check_transactions()?;
+        self.check_reader()?;
         let stale_ticks = u64::from(2 * ELECTION_TICKS + NODE_TIMEOUT_TICKS + 1);
         let stale_micros =
             stale_ticks * TICK_MICROS_MAX + self.network.network_faults.longest_delay();

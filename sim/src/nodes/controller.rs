@@ -7,6 +7,7 @@ use laminarmq_core::cluster::NodeLiveness;
 use laminarmq_core::groups::{Coordinator, CoordinatorConfig};
 use laminarmq_core::host::{self, LogEvent};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::limits::TRANSACTIONAL_ID_RETENTION;
 use laminarmq_core::metadata::{
     Applied, Command, DeletedGroups, Leftover, LocalChange, LocalReplicas, MetadataMachine,
     OpenReplicas, Outcome, Reassignment, StoredReplica, Topic, TopicPartition, local_changes,
@@ -21,6 +22,7 @@ use laminarmq_replica::{GroupId, GroupState, RaftStateFile, Replica, ReplicaConf
 use super::checks::check_guards;
 use super::directory::PartitionDirectory;
 use super::engine::{Engine, Requester, Simulated};
+use super::producer_ids::ProducerIds;
 use super::promises::Promises;
 use super::world::{START_MS, World};
 use crate::corruption::Marks;
@@ -35,6 +37,7 @@ const TRANSACTIONS: transactions::CoordinatorConfig = transactions::CoordinatorC
     state_bytes: 1 << 20,
     checkpoint_bytes: 4 * CHECKPOINT_BYTES,
     epoch_max: 3,
+    id_expiry: TRANSACTIONAL_ID_RETENTION,
 };
 
 fn settings_of(topic: &Topic) -> TopicSettings {
@@ -95,6 +98,7 @@ impl World {
             journal,
             coordinators: BTreeMap::new(),
             transactions: None,
+            producer_ids: ProducerIds::new(id, self.random.next()),
             liveness: NodeLiveness::new(id, self.nodes[&id].directory.book.registry.others(id)),
             confirmed: BTreeSet::new(),
             registered_at: None,
@@ -219,6 +223,12 @@ impl World {
             .on_event(event, &mut outputs)
             .map_err(|error| error.to_string())?;
         engine.submit(METADATA_GROUP, outputs);
+        if let Outcome::Applied(Applied::ProducerIds(ids)) = &outcome {
+            engine
+                .producer_ids
+                .allocated
+                .insert(engine.metadata.applied_index(), ids.clone());
+        }
         check_guards(engine.metadata.state())?;
         let (is_ready, registry) = (
             engine.is_ready,

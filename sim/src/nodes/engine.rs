@@ -19,6 +19,7 @@ use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
 use super::consumers::ConsumerCall;
 use super::forwarding::Body;
 use super::groups::GroupCall;
+use super::producer_ids::ProducerIds;
 use super::topics::Call;
 use super::transactions::Caller;
 use super::world::{Event, Local, World, number};
@@ -65,6 +66,7 @@ pub(super) enum Requester {
     Host(GroupId, ProposalToken),
     /// A process that registers its address.
     Controller(NodeId, u64),
+    ProducerIds(NodeId, u64),
     /// A process that registers its directory under an incarnation.
     Bootstrap(NodeId, u64, u32),
 }
@@ -77,6 +79,7 @@ pub(super) struct Engine {
     pub(super) metadata: MetadataMachine,
     pub(super) coordinators: BTreeMap<GroupId, Coordinator<GroupReply>>,
     pub(super) transactions: Option<(GroupId, transactions::Coordinator<Caller>)>,
+    pub(super) producer_ids: ProducerIds,
     pub(super) liveness: NodeLiveness,
     /// The nodes that have saved an epoch of this process.
     pub(super) confirmed: BTreeSet<NodeId>,
@@ -240,6 +243,10 @@ impl World {
         if self
             .engine(to)
             .is_some_and(|it| it.confirmed.contains(&from))
+            && self
+                .restores
+                .as_ref()
+                .is_none_or(|it| it.admits_messages(self.clock.now()))
             && !self.network.is_blocked(number(from), number(to))
         {
             self.note(std::fmt::from_fn(|f| {
@@ -382,7 +389,12 @@ impl World {
                     result,
                 },
             )?,
-            (Requester::Controller(node, _) | Requester::Bootstrap(node, ..), Ok(index)) => {
+            (
+                Requester::Controller(node, _)
+                | Requester::Bootstrap(node, ..)
+                | Requester::ProducerIds(node, _),
+                Ok(index),
+            ) => {
                 self.forward(id, node, &Body::Committed(requester, index));
             }
             _ => {}

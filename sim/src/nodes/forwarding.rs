@@ -101,6 +101,10 @@ impl World {
                 let bootstrap = self.node(to).bootstrap.iter_mut();
                 bootstrap.for_each(|it| it.registered(incarnation));
             }
+            Body::Committed(Requester::ProducerIds(_, asked), index) if asked == lifetime => {
+                let own = &mut self.running(to).producer_ids.own;
+                *own = (*own).max(Some(index));
+            }
             Body::Committed(..) => {}
             Body::Transaction(message) => self.on_message(from, to, message)?,
         }

@@ -128,7 +128,8 @@ impl World {
 
     fn next_command(&mut self, id: NodeId) -> Option<Command> {
         let (new_id, choice) = (Uuid(self.random_bytes()()), self.random.below(8));
-        let other = Some(self.random.pick(&["a", "b"])).filter(|_| !self.is_calm());
+        let other = Some(self.random.pick(&["a", "b"]))
+            .filter(|_| !self.is_calm() && self.restores.is_none());
         let state = self.engine(id)?.metadata.state();
         if state.level() < FeatureLevel::SUPPORTED {
             return Some(Command::FinalizeLevel {

@@ -18,6 +18,7 @@ use super::disks::{Hang, LastHang};
 use super::engine::Engine;
 use super::forwarding::Forwarded;
 use super::groups::GroupClients;
+use super::restores::Restores;
 use super::topics::TopicClients;
 use super::transactions::{Late, TransactionClients};
 use crate::checkers::{Broken, Leaders};
@@ -63,6 +64,7 @@ pub(super) enum Event {
     /// A delayed request of a transactional producer arrives.
     Late(Late),
     ConsumeCommitted,
+    Restore,
     Fault,
     CheckSettled,
 }
@@ -139,6 +141,8 @@ pub(super) struct World {
     pub(super) consumers: Consumers,
     /// Without producers, unless the scenario has transactions.
     pub(super) transactions: TransactionClients,
+    /// Set in the scenario of restores.
+    pub(super) restores: Option<Restores>,
     pub(super) fault_every_millis: u64,
     /// The end of the faults.
     pub(super) calm_at: Time,
@@ -175,6 +179,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     let mut random = Random::new(plan.seed, 3);
     let (changes, founders) = match options.scenario {
         Scenario::Pair => (Changes::Pair, 2),
+        Scenario::Restores => (Changes::Any, random.pick(&[1, 3])),
         Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
         Scenario::Membership => random.pick(&[
             (Changes::Any, 1),
@@ -204,6 +209,9 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
             options.scenario == Scenario::Groups && !plan.seed.is_multiple_of(3);
         world.consumers = Consumers::new(has_classic_members);
         world.topics = TopicClients::new(consumers::PARTITIONS, &[2]);
+    }
+    if options.scenario == Scenario::Restores {
+        world.prepare_restores();
     }
     let first = world.nodes[&world.ids[0]].directory.root.clone();
     first.plan_cut(plan.cut_at);
@@ -253,6 +261,7 @@ impl World {
             groups: GroupClients::default(),
             consumers: Consumers::default(),
             transactions: TransactionClients::default(),
+            restores: None,
             fault_every_millis: random.pick(if changes == Changes::None {
                 &[400, 900, 1_800]
             } else {
@@ -282,6 +291,9 @@ impl World {
                 }
             }
             Event::Administer => self.administer(),
+            Event::Restore => self.continue_restores()?,
+            // Their checks know one history.
+            Event::Operate | Event::Consume | Event::Member(_) if self.restores.is_some() => {}
             Event::Operate => self.operate(),
             Event::Produce(producer) => self.produce(producer),
             Event::Consume => self.consume(),
@@ -397,6 +409,13 @@ impl World {
 
     /// A node that serves clients: mostly one that claims to lead the group, which may be wrong.
     pub(super) fn pick_node(&mut self, group: GroupId) -> Option<NodeId> {
+        if self
+            .restores
+            .as_ref()
+            .is_some_and(|it| !it.admits_clients())
+        {
+            return None;
+        }
         let any = self.random.per_mille(100);
         let fits = |id: &NodeId| {
             self.engine(*id).is_some_and(|it| {

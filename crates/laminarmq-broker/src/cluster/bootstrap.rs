@@ -58,7 +58,21 @@ async fn query_all(cluster: &Cluster, name: &str) -> Replies {
 }
 
 /// Returns once the node may open its replicas.
-pub(super) async fn wait_for_nodes(
+pub(super) async fn run(
+    cluster: &Cluster,
+    dir: &mut DataDir,
+    env: &Env,
+) -> Result<(), BootstrapError> {
+    if cluster.has_port {
+        wait_for_nodes(cluster, dir, env).await?;
+    }
+    if let Err(error) = dir.epochs().begin(dir.meta().incarnation) {
+        epochs::warn_unsaved(&error);
+    }
+    Ok(())
+}
+
+async fn wait_for_nodes(
     cluster: &Cluster,
     dir: &mut DataDir,
     env: &Env,
@@ -127,9 +141,7 @@ pub(super) async fn wait_for_nodes(
             BootstrapStep::Start => break,
         }
     }
-    if let Err(error) = dir.epochs().begin(dir.meta().incarnation) {
-        epochs::warn_unsaved(&error);
-    }
+
     Ok(())
 }
 

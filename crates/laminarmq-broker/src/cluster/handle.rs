@@ -18,20 +18,40 @@ use crate::limits::MOVE_REPORTS_LEN;
 use crate::net::Sockets;
 use laminarmq_core::cluster::{AddressBook, DirectoryIds, NodeLiveness};
 use laminarmq_core::features::FeatureLevel;
+use laminarmq_core::ids::NodeId;
 use laminarmq_core::moves::MoveCommand;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::mpsc;
 
 /// What a node knows about the others at its start.
 #[derive(Debug)]
 pub(crate) struct StartingNodes {
+    pub(crate) me: NodeId,
+    /// Where the others reach this node; `None` if it has no port for them.
+    pub(crate) address: Option<HostPort>,
     pub(crate) book: AddressBook,
     /// `None`: the node has a list of nodes instead, which has their addresses.
     pub(crate) contacts: Option<Contacts>,
     pub(crate) trust: Arc<Trust>,
     pub(crate) key_files: KeyFiles,
+}
+
+impl StartingNodes {
+    /// Those of a node without a port for others. It needs no key.
+    pub(crate) fn alone(dir: &DataDir, security_dir: PathBuf, env: &Env) -> Result<Self, String> {
+        let trust = Arc::new(Trust::plain(env.clone()));
+        Ok(Self {
+            me: NodeId::ALONE,
+            address: None,
+            book: AddressBook::of_founders([NodeId::ALONE]),
+            contacts: None,
+            key_files: KeyFiles::create(security_dir, dir.meta().cluster_id.clone(), &trust)?,
+            trust,
+        })
+    }
 }
 
 /// The connections of a node to the others, and the tasks that need them.
@@ -71,7 +91,6 @@ fn fnv1a(bytes: &[u8]) -> u128 {
 
 /// Connects to the other nodes. `clients` has the addresses of this node for Kafka clients, by listener. A node with a new data directory waits until it has reached all of them.
 pub(crate) async fn join(
-    config: &ClusterConfig,
     starting: StartingNodes,
     clients: BTreeMap<String, HostPort>,
     (sockets, limits): (Sockets, PeerLimits),
@@ -79,13 +98,12 @@ pub(crate) async fn join(
     failure: &FailStop,
     dir: &mut DataDir,
 ) -> Result<ClusterHandle, BootstrapError> {
-    let (book, trust) = (starting.book, starting.trust);
+    let (me, book, trust) = (starting.me, starting.book, starting.trust);
     let directories = Arc::new(directory_ids(dir, &book));
-    let others = book.registry.others(config.node.0);
-    let liveness = Arc::new(NodeLiveness::new(config.node.0, others.clone()));
-    let (me, cluster_id) = (config.node.0, dir.meta().cluster_id.clone());
-    let address = config.own_address().expect("the settings were checked");
-    let nodes = KnownNodes::new(book, cluster_id, me, address.clone(), Arc::clone(&trust));
+    let others = book.registry.others(me);
+    let liveness = Arc::new(NodeLiveness::new(me, others.clone()));
+    let (cluster_id, address) = (dir.meta().cluster_id.clone(), starting.address.as_ref());
+    let nodes = KnownNodes::new(book, cluster_id, me, address, Arc::clone(&trust));
     let nodes = Arc::new(nodes);
     let (move_reports, reports) = mpsc::channel(MOVE_REPORTS_LEN);
     let inbox = Arc::new(PeerInbox {
@@ -101,6 +119,7 @@ pub(crate) async fn join(
         forwarded: Arc::default(),
         relayed: Arc::default(),
         transaction_requests: Arc::default(),
+        restore_requests: Arc::default(),
         client_addresses: Arc::new(ClientAddresses::new(me, clients)),
         budget: ReceiveBudget::new(limits.queue_bytes),
         time: dir.time(),
@@ -117,36 +136,49 @@ pub(crate) async fn join(
         limits,
         failure: failure.clone(),
     };
-    let cluster = Cluster {
-        me,
-        nodes: Arc::clone(&inbox.nodes),
-        move_reports,
-        slow_disks: Arc::clone(&inbox.slow_disks),
-        forwarded: Arc::clone(&inbox.forwarded),
-        relayed: Arc::clone(&inbox.relayed),
-        transaction_requests: Arc::clone(&inbox.transaction_requests),
-        peers: Peers::start(peer_config, env.clone(), Arc::clone(&inbox) as _),
-        trust,
-        key_files: Arc::new(starting.key_files),
-        leaders: Arc::clone(&inbox.leaders),
-        directories: Arc::clone(&inbox.directories),
-        epochs: Arc::clone(&inbox.epochs),
-        liveness: Arc::clone(&inbox.liveness),
-        rooms: Arc::clone(&inbox.rooms),
-        client_addresses: Arc::clone(&inbox.client_addresses),
-    };
-    let handle = ClusterHandle {
+    let peers = Peers::start(peer_config, env.clone(), Arc::clone(&inbox) as _);
+    let cluster = cluster_of(&inbox, peers, (trust, starting.key_files), move_reports);
+    let mut handle = ClusterHandle {
         tasks: follow_nodes(&cluster, starting.contacts, dir, env, failure),
         cluster,
         router: Arc::clone(&inbox.router),
         requests: Arc::clone(&inbox.requests),
         reports: Some(reports),
     };
-    if let Err(error) = bootstrap::wait_for_nodes(&handle.cluster, dir, env).await {
+    if let Err(error) = bootstrap::run(&handle.cluster, dir, env).await {
         handle.stop().await;
         return Err(error);
     }
     Ok(handle)
+}
+
+/// The state that the components of the node share with its inbox.
+fn cluster_of(
+    inbox: &PeerInbox,
+    peers: Peers,
+    (trust, key_files): (Arc<Trust>, KeyFiles),
+    move_reports: mpsc::Sender<MoveCommand>,
+) -> Cluster {
+    Cluster {
+        me: inbox.me,
+        has_port: !inbox.nodes.own_address.is_empty(),
+        nodes: Arc::clone(&inbox.nodes),
+        move_reports,
+        slow_disks: Arc::clone(&inbox.slow_disks),
+        forwarded: Arc::clone(&inbox.forwarded),
+        relayed: Arc::clone(&inbox.relayed),
+        transaction_requests: Arc::clone(&inbox.transaction_requests),
+        restore_requests: Arc::clone(&inbox.restore_requests),
+        peers,
+        trust,
+        key_files: Arc::new(key_files),
+        leaders: Arc::clone(&inbox.leaders),
+        directories: Arc::clone(&inbox.directories),
+        epochs: Arc::clone(&inbox.epochs),
+        liveness: Arc::clone(&inbox.liveness),
+        rooms: Arc::clone(&inbox.rooms),
+        client_addresses: Arc::clone(&inbox.client_addresses),
+    }
 }
 
 fn follow_nodes(
@@ -200,7 +232,7 @@ impl ClusterHandle {
     }
 
     /// Closes the connections.
-    pub(crate) async fn stop(mut self) {
+    pub(crate) async fn stop(&mut self) {
         // They write to the data directory, which is unlocked next.
         self.tasks.stop().await;
         self.cluster.peers.stop().await;

@@ -22,6 +22,7 @@ const _: () = assert!(4 + FIND_LEADERS_GROUPS_MAX * LED_BYTES <= PEER_CALL_BYTES
 /// Runs until the broker stops.
 pub(crate) async fn run(cluster: Cluster, router: Arc<Router>) {
     loop {
+        cluster.wait_for_others().await;
         pause(LEADER_UPDATE_RETRY).await;
         let unreachable = cluster.liveness.unreachable_nodes();
         if unreachable.is_empty() {

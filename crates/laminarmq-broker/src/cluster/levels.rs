@@ -5,10 +5,7 @@ use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::ids::NodeId;
 
 /// Returns the highest level that all nodes support, or a node that cannot be reached.
-pub(crate) fn common_level(cluster: Option<&Cluster>) -> Result<FeatureLevel, NodeId> {
-    let Some(cluster) = cluster else {
-        return Ok(FeatureLevel::SUPPORTED);
-    };
+pub(crate) fn common_level(cluster: &Cluster) -> Result<FeatureLevel, NodeId> {
     let unreachable = cluster.liveness.unreachable_nodes();
     let mut common = FeatureLevel::SUPPORTED;
     for node in cluster.others() {

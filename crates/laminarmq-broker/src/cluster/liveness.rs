@@ -2,6 +2,7 @@
 //!
 //! - All shards receive the same ticks. A shard whose queue is full misses the tick, and its election timers
 //!   run late.
+//! - A node that is alone has no elections, so its ticks are rare unless a transaction or a repair needs them.
 //! - A node sends a heartbeat to every other node at the heartbeat interval, as long as each of its shards
 //!   processes its ticks. This one heartbeat covers all quiesced (idle) groups.
 //! - A node is unreachable if no heartbeat was received from it for `NODE_TIMEOUT_TICKS`. Each tick carries the
@@ -9,21 +10,26 @@
 
 use super::Cluster;
 use crate::base::routing::Router;
-use crate::limits::{HEARTBEAT_TICKS, TICK};
+use crate::limits::{HEARTBEAT_TICKS, IDLE_TICK, TICK};
 use laminarmq_core::shard::Input;
 use std::sync::Arc;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// Sends ticks to the shards and heartbeats to the other nodes.
 pub(crate) async fn run(cluster: Cluster, router: Arc<Router>) {
     let Cluster {
         liveness, peers, ..
-    } = cluster;
+    } = &cluster;
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut sent = vec![0; router.shard_count()];
     loop {
         ticks.tick().await;
+        if cluster.is_alone() && !liveness.take_demand() {
+            let _ = timeout(IDLE_TICK, cluster.wait_for_others()).await;
+            // The shards get the time to process this tick before the next decision.
+            ticks.reset();
+        }
         let all_keep_up = liveness.all_keep_up(&sent);
         let now = liveness.advance();
         let unreachable = liveness.unreachable_nodes();

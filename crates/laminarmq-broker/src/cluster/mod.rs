@@ -1,6 +1,7 @@
 //! The cluster from the point of view of this node: its nodes, the connections to them, and the partition
 //! leaders.
 //!
+//! - A single node is a cluster of one, without a port for other nodes.
 //! - The metadata group has the registry of the nodes. Each node also registers its address for Kafka clients there.
 //! - Every node applies every command of the metadata group, in log order. Any node validates and proposes
 //!   changes; a proposal is forwarded to the leader of the group.
@@ -87,6 +88,8 @@ use tokio::sync::mpsc;
 #[derive(Debug, Clone)]
 pub(crate) struct Cluster {
     pub(crate) me: NodeId,
+    /// Whether it listens for other nodes. Without that, none can join.
+    pub(crate) has_port: bool,
     /// All nodes, including this one.
     pub(crate) nodes: Arc<KnownNodes>,
     /// Takes the reports of partitions about their moves.
@@ -107,6 +110,7 @@ pub(crate) struct Cluster {
     /// Serves the requests of the HTTP API of other nodes.
     pub(crate) relayed: Arc<ForwardedHandler>,
     pub(crate) transaction_requests: Arc<LeaderRequestHandler>,
+    pub(crate) restore_requests: Arc<LeaderRequestHandler>,
     /// The addresses of the nodes for Kafka clients, by listener.
     pub(crate) client_addresses: Arc<ClientAddresses>,
 }
@@ -115,6 +119,20 @@ impl Cluster {
     /// All nodes except this one.
     pub(crate) fn others(&self) -> std::vec::IntoIter<NodeId> {
         self.nodes.with(|it| it.others(self.me)).into_iter()
+    }
+
+    /// Whether the cluster has no other node.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.nodes
+            .with(|it| it.nodes.keys().all(|node| *node == self.me))
+    }
+
+    /// Returns once there is another node. Periodic work that needs one waits here, so that a single node stays quiet.
+    pub(crate) async fn wait_for_others(&self) {
+        let mut changes = self.nodes.changes();
+        while self.is_alone() {
+            changes.changed().await.expect("`self` has the sender");
+        }
     }
 
     /// Returns the nodes that should not lead because their disks are slow, this one included.

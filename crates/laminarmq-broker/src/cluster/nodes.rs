@@ -23,8 +23,8 @@ pub(crate) struct KnownNodes {
     book: watch::Sender<AddressBook>,
     /// It has no saved addresses, because all of them may be outdated.
     location: Mutex<Location>,
-    /// The address that this node reports.
-    pub(crate) own_address: HostPort,
+    /// The address that this node reports; empty if it has no port for other nodes.
+    pub(crate) own_address: String,
     me: NodeId,
     trust: Arc<Trust>,
 }
@@ -44,16 +44,16 @@ impl KnownNodes {
         book: AddressBook,
         cluster_id: String,
         me: NodeId,
-        own_address: HostPort,
+        own_address: Option<&HostPort>,
         trust: Arc<Trust>,
     ) -> Self {
         Self {
             location: Mutex::new(Location {
                 cluster_id,
-                addresses: BTreeMap::from([(me, own_address.to_string())]),
+                addresses: BTreeMap::from_iter(own_address.map(|it| (me, it.to_string()))),
             }),
             book: watch::Sender::new(book),
-            own_address,
+            own_address: own_address.map(HostPort::to_string).unwrap_or_default(),
             me,
             trust,
         }
@@ -95,7 +95,7 @@ impl KnownNodes {
 
     pub(super) fn message(&self, to: NodeId) -> Bytes {
         let message = Message {
-            address: self.own_address.to_string(),
+            address: self.own_address.clone(),
             registry: self.with(Registry::clone),
             keys: self
                 .trust

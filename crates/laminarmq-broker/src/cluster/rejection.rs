@@ -61,6 +61,9 @@ fn error(cluster: &Cluster, rejection: &Rejection) -> BootstrapError {
 
 /// Stops this process if another node has rejected it since its start.
 pub(crate) async fn run(cluster: Cluster, failure: FailStop) {
+    if !cluster.has_port {
+        return;
+    }
     let mut pace = interval(REJECTED_CHECK_EVERY);
     loop {
         pace.tick().await;

@@ -22,6 +22,7 @@
 //! SlowDisk     u8: 0 the sender's disk works, 1 it hangs, 2 it has hung recently    response  empty
 //! Forward, Relay   see `forwarded`
 //! AskCoordinator, Mark   see `laminarmq_core::participant`
+//! Reconcile    u64 group, u32 count, count x { id topic, i32 partition, i64 end offset }    response  u8 0 once it is committed
 //! ```
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
 //! can be sent to nodes of any version.
@@ -87,6 +88,8 @@ pub(crate) enum Rpc {
     Mark = 20,
     /// Passes on a request that the HTTP API makes for its client.
     Relay = 21,
+    /// Tells a coordinator that the sender was restored from a backup.
+    Reconcile = 22,
 }
 
 impl Rpc {
@@ -113,6 +116,7 @@ impl Rpc {
             Self::AskCoordinator,
             Self::Mark,
             Self::Relay,
+            Self::Reconcile,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }

@@ -2,6 +2,7 @@
 
 use crate::limits;
 use laminarmq_core::groups::CoordinatorConfig;
+use laminarmq_core::transactions;
 use std::time::Duration;
 
 /// Configuration of consumer groups.
@@ -26,6 +27,9 @@ pub struct GroupConfig {
     /// Memory limit for the transactional ids of one partition of `__transaction_state`, in bytes. At the limit, new ids are
     /// rejected. Default 128 MiB; a smaller share of the node's memory lowers it.
     pub transaction_bytes: u64,
+    /// How long a transactional id without a transaction is remembered. Default seven days, at most
+    /// [`limits::OFFSETS_RETENTION_MAX`].
+    pub transactional_id_expiry: Duration,
 }
 
 impl Default for GroupConfig {
@@ -37,6 +41,7 @@ impl Default for GroupConfig {
             offsets_retention: limits::OFFSETS_RETENTION_DEFAULT,
             state_bytes: limits::GROUP_STATE_BYTES_MAX,
             transaction_bytes: laminarmq_core::limits::TRANSACTION_STATE_BYTES_MAX,
+            transactional_id_expiry: laminarmq_core::limits::TRANSACTIONAL_ID_RETENTION,
         }
     }
 }
@@ -50,6 +55,14 @@ impl GroupConfig {
             offsets_retention: self.offsets_retention,
             state_bytes: self.state_bytes,
             ..CoordinatorConfig::default()
+        }
+    }
+
+    pub(crate) fn to_transactions(&self) -> transactions::CoordinatorConfig {
+        transactions::CoordinatorConfig {
+            state_bytes: self.transaction_bytes,
+            id_expiry: self.transactional_id_expiry,
+            ..transactions::CoordinatorConfig::default()
         }
     }
 }

@@ -312,6 +312,12 @@ impl BrokerConfig {
             millis(limits::OFFSETS_RETENTION_MAX),
         )?;
         check(
+            "groups.transactional_id_expiry, in milliseconds,",
+            millis(g.transactional_id_expiry),
+            1,
+            millis(limits::OFFSETS_RETENTION_MAX),
+        )?;
+        check(
             "retention_check, in milliseconds,",
             millis(self.retention_check),
             1,

@@ -7,6 +7,7 @@
 //! - A coordinator serves requests while this node leads its partition, once the partition is in the
 //!   [`Image`].
 
+use super::controller::ProducerIds;
 use super::errands::{Errand, Errands};
 use super::transactions::{Outbox, TransactionCoordinators, TransactionRequest};
 use crate::base::env::Env;
@@ -16,8 +17,9 @@ use crate::config::GroupConfig;
 use crate::disk::timekeeping::Timekeeper;
 use crate::limits::{GROUP_OUTBOX_LEN, GROUP_REQUESTS_LEN, SHARD_BATCH_LEN};
 use crate::metrics::Metrics;
+use laminarmq_control::messages::Share;
 use laminarmq_core::groups::{
-    Answer, Coordinator, GroupError, GroupOverview, GroupSummary, Now, Output, Request,
+    Answer, Coordinator, EndOffsets, GroupError, GroupOverview, GroupSummary, Now, Output, Request,
     partition_for,
 };
 use laminarmq_core::host::{LogEvent, ProposalToken};
@@ -52,6 +54,10 @@ pub(crate) enum ServiceRequest {
     /// The result of an [`Errand::OfGroups`].
     Verdict(GroupId, Ticket, Result<Verdict, TransactionError>),
     Transaction(TransactionRequest),
+    /// Lowers the offsets in a partition of `__consumer_offsets`, after a restore. The response is that of a commit.
+    Lower(GroupId, Arc<EndOffsets>, oneshot::Sender<Answer>),
+    /// Returns the shares of the memory in which a coordinator has no room.
+    FullShares(oneshot::Sender<Vec<Share>>),
     /// Stops the service.
     Stop,
 }
@@ -110,8 +116,7 @@ impl GroupsHandle {
 /// Dependencies of the service.
 pub(crate) struct GroupsWiring {
     pub(crate) config: GroupConfig,
-    /// Memory for the transactional ids of each partition, in bytes.
-    pub(crate) transaction_bytes: u64,
+    pub(crate) producer_ids: Arc<ProducerIds>,
     pub(crate) errands: Errands,
     pub(crate) env: Env,
     pub(crate) time: Arc<Timekeeper>,
@@ -151,7 +156,8 @@ impl GroupService {
         wiring.metrics.group_memory.set_limit(limit);
         Self {
             transactions: TransactionCoordinators::new(
-                wiring.transaction_bytes,
+                wiring.config.to_transactions(),
+                Arc::clone(&wiring.producer_ids),
                 wiring.env.clone(),
                 wiring.errands.clone(),
                 Arc::clone(&wiring.metrics),
@@ -413,8 +419,26 @@ impl GroupService {
                 self.transactions
                     .take_request(request, &self.wiring.router, now, &mut self.outbox);
             }
+            ServiceRequest::Lower(group, ends, reply) => {
+                self.coordinate(group, |it, _, out| it.lower_offsets(&ends, reply, out));
+            }
+            ServiceRequest::FullShares(reply) => drop(reply.send(self.full_shares())),
             ServiceRequest::Stop => unreachable!("the loop ends with it"),
         }
+    }
+
+    fn full_shares(&self) -> Vec<Share> {
+        let now = self.now();
+        let groups = self
+            .coordinators
+            .values()
+            .any(|it| it.is_full(now))
+            .then_some(Share::Groups);
+        let ids = self
+            .transactions
+            .is_full()
+            .then_some(Share::TransactionalIds);
+        groups.into_iter().chain(ids).collect()
     }
 
     fn of_all<T>(

@@ -1,12 +1,14 @@
 //! The transaction coordinators of a node. They share the thread of the [group coordinators](super::groups).
 
+use super::controller::ProducerIds;
 use super::errands::{Errand, Errands};
 use crate::base::env::Env;
 use crate::base::routing::{Router, ShardInput, host_input};
 use crate::metrics::Metrics;
+use laminarmq_core::groups::{EndOffsets, OffsetKey};
 use laminarmq_core::host::Now;
 use laminarmq_core::metadata::Image;
-use laminarmq_core::participant::{Question, TransactionError};
+use laminarmq_core::participant::{Participant, Question, TransactionError};
 use laminarmq_core::topics::TRANSACTIONS_TOPIC;
 use laminarmq_core::transactions::{
     Answer, Coordinator, CoordinatorConfig, Description, MarkerOrder, Output, Request,
@@ -28,6 +30,10 @@ pub(crate) enum TransactionRequest {
     Client(String, Request, Reply),
     Ask(Question, Reply),
     Marked(MarkerOrder),
+    /// Fences all producers of a partition, after a restore.
+    Fence(u32, Reply),
+    /// Aborts the transactions of a partition that have written to these restored ones. Returns how many are still open.
+    AbortIn(u32, Arc<EndOffsets>, Described<usize>),
     Describe(String, Described<Option<Description>>),
     /// The ids that the function accepts.
     List(
@@ -45,6 +51,7 @@ impl fmt::Debug for TransactionRequest {
 /// A request whose reply handle is dropped has failed with [`TransactionError::NotCoordinator`].
 pub(super) struct TransactionCoordinators {
     config: CoordinatorConfig,
+    producer_ids: Arc<ProducerIds>,
     env: Env,
     errands: Errands,
     metrics: Arc<Metrics>,
@@ -54,14 +61,17 @@ pub(super) struct TransactionCoordinators {
 }
 
 impl TransactionCoordinators {
-    /// `state_bytes` is the limit of each partition.
-    pub(super) fn new(state_bytes: u64, env: Env, errands: Errands, metrics: Arc<Metrics>) -> Self {
-        metrics.transaction_memory.set_limit(state_bytes);
+    pub(super) fn new(
+        config: CoordinatorConfig,
+        producer_ids: Arc<ProducerIds>,
+        env: Env,
+        errands: Errands,
+        metrics: Arc<Metrics>,
+    ) -> Self {
+        metrics.transaction_memory.set_limit(config.state_bytes);
         Self {
-            config: CoordinatorConfig {
-                state_bytes,
-                ..CoordinatorConfig::default()
-            },
+            config,
+            producer_ids,
             env,
             errands,
             metrics,
@@ -90,6 +100,9 @@ impl TransactionCoordinators {
             let env = self.env.clone();
             Coordinator::new(self.config, Box::new(move || env.next_bytes16()))
         });
+        if let Some(first) = self.producer_ids.first() {
+            coordinator.set_first_producer_id(first);
+        }
         let mut outputs = Vec::new();
         let result = work(coordinator, &mut outputs);
         self.errands
@@ -122,6 +135,8 @@ impl TransactionCoordinators {
             }
             TransactionRequest::Ask(question, _) => question.coordinator(),
             TransactionRequest::Marked(order) => coordinator_for(&order.transactional_id),
+            TransactionRequest::Fence(partition, _)
+            | TransactionRequest::AbortIn(partition, ..) => *partition,
             TransactionRequest::List(..) => 0,
         };
         let group = self.partitions.get(partition as usize).copied();
@@ -143,6 +158,16 @@ impl TransactionCoordinators {
             }
             (TransactionRequest::Ask(question, reply), Some(group)) => {
                 self.coordinate(group, outbox, |it, out| it.ask(question, reply, now, out));
+            }
+            (TransactionRequest::Fence(_, reply), Some(group)) => {
+                self.coordinate(group, outbox, |it, out| it.fence_all(reply, out));
+            }
+            (TransactionRequest::AbortIn(_, ends, reply), Some(group)) => {
+                let is_restored = |&Participant { topic, partition }: &Participant| {
+                    ends.contains_key(&OffsetKey { topic, partition })
+                };
+                let _ =
+                    reply.send(self.coordinate(group, outbox, |it, _| it.abort_in(is_restored)));
             }
             (TransactionRequest::Marked(order), Some(group)) => {
                 self.coordinate(group, outbox, |it, out| it.on_marked(&order, now, out));
@@ -173,6 +198,11 @@ impl TransactionCoordinators {
             }
         }
         Ok(all)
+    }
+
+    /// Whether a coordinator on this node rejects new ids.
+    pub(super) fn is_full(&self) -> bool {
+        self.coordinators.values().any(Coordinator::is_full)
     }
 
     pub(super) fn next_deadline(&self) -> Option<Duration> {

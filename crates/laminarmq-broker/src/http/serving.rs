@@ -54,8 +54,8 @@ impl Serving {
         self.storage(out);
         self.disk(out);
         self.disk_faults(out);
-        let cluster = self.context.cluster.as_ref();
-        let counts = cluster.map_or_else(Vec::new, |cluster| cluster.peers.counts());
+        let cluster = &self.context.cluster;
+        let counts = cluster.peers.counts();
         peers::write(&counts, out);
         self.partitions(out);
         out.family(
@@ -65,7 +65,7 @@ impl Serving {
         )
         .sample(
             &Labels::NONE,
-            cluster.map_or(0, |cluster| cluster.leaders.offline.own_count()),
+            cluster.leaders.offline.own_count(),
         );
         groups::write(groups, out);
     }

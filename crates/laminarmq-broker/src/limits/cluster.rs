@@ -19,6 +19,9 @@ pub const CLOCK_SET_FROM_MS: i64 = 1_577_836_800_000;
 /// Length of a tick, the time unit of elections and heartbeats. The same on all nodes of a cluster.
 pub const TICK: Duration = Duration::from_millis(100);
 
+/// The additional time between two ticks of a node that is alone and has nothing that waits for them.
+pub(crate) const IDLE_TICK: Duration = Duration::from_millis(900);
+
 const _: () = assert!(
     HEARTBEAT_TICKS * 3 <= ELECTION_TICKS,
     "two heartbeats may be lost"

@@ -27,7 +27,7 @@ pub use groups::*;
 pub use http::*;
 pub(crate) use monitoring::*;
 pub use peers::*;
-pub use recovery::*;
+pub(crate) use recovery::*;
 pub use renamed::*;
 pub use requests::*;
 pub use resources::*;

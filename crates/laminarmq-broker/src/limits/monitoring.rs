@@ -32,3 +32,6 @@ const _: () = assert!(
     CONNECTIONS_PER_PAGE * (6 * (CLIENT_ID_BYTES_KEPT + 2 * CLIENT_SOFTWARE_BYTES_KEPT) + 1024)
         <= super::CONTROL_RESPONSE_BYTES_MAX as usize
 );
+
+/// For this long after the start of a node, a check of the health waits until a new cluster has registered its nodes.
+pub(crate) const FOUNDING_WAIT_MAX: Duration = Duration::from_secs(10);

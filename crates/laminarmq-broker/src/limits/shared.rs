@@ -11,6 +11,8 @@ macro_rules! shared {
 
 shared! {
     BATCH_OVERHEAD_BYTES: u32,
+    PRODUCER_ID_BLOCK: u64,
+    RECOVERED_TERMS: u32,
     BATCH_BYTES_DEFAULT: u32,
     BATCH_BYTES_MAX: u32,
     TIMESTAMP_AFTER_MAX_MS: i64,

@@ -57,7 +57,3 @@ pub const RETENTION_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Default interval of the retention check.
 pub const RETENTION_CHECK_DEFAULT: Duration = Duration::from_secs(30);
-
-/// Number of producer ids that the metadata group allocates to a node at a time. Ids that are unused when
-/// the node stops are never used.
-pub const PRODUCER_ID_BLOCK: u64 = 1000;

@@ -234,8 +234,8 @@ fn listen(socket: TcpSocket, address: SocketAddr, backlog: u32) -> io::Result<Tc
         .or_else(|_| bind(address, v6_only)?.listen(backlog))
 }
 
-/// The listening sockets of one port, or of several.
-#[derive(Debug)]
+/// The listening sockets of one port, of several, or of none.
+#[derive(Debug, Default)]
 pub(crate) struct Sockets {
     listeners: Vec<TcpListener>,
     /// The addresses of the listeners, in the same order.
@@ -247,11 +247,7 @@ pub(crate) struct Sockets {
 impl Sockets {
     /// Starts to listen on all ports.
     pub(crate) fn open(ports: Vec<Port>, backlog: u32) -> Result<Self, ListenError> {
-        let mut all = Self {
-            listeners: Vec::new(),
-            addresses: Vec::new(),
-            next: AtomicUsize::new(0),
-        };
+        let mut all = Self::default();
         for port in ports {
             let one = port.open(backlog)?;
             all.listeners.extend(one.listeners);
@@ -263,7 +259,7 @@ impl Sockets {
     /// Accepts a connection on any of the addresses. Cancel-safe.
     pub(crate) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         poll_fn(|context| {
-            let first = self.next.fetch_add(1, Ordering::Relaxed) % self.listeners.len();
+            let first = self.next.fetch_add(1, Ordering::Relaxed) % self.listeners.len().max(1);
             let (after, before) = self.listeners.split_at(first);
             for listener in after.iter().chain(before) {
                 if let Poll::Ready(accepted) = listener.poll_accept(context) {

@@ -9,6 +9,7 @@ use crate::base::routing::{Router, ShardInput};
 use crate::cluster::{Cluster, RelayError};
 use crate::config::BrokerConfig;
 use crate::config::Memory;
+use crate::disk::data_dir::Restore;
 use crate::disk::space::Space;
 use crate::disk::timekeeping::Timekeeper;
 use crate::engine::controller::{ControllerHandle, ProducerIds};
@@ -44,9 +45,9 @@ pub(crate) struct NodeContext {
     pub(crate) router: Arc<Router>,
     pub(crate) controller: ControllerHandle,
     pub(crate) groups: GroupsHandle,
-    pub(crate) producer_ids: ProducerIds,
-    /// The connections to the other nodes. `None` for a single-node broker.
-    pub(crate) cluster: Option<Cluster>,
+    pub(crate) producer_ids: Arc<ProducerIds>,
+    pub(crate) restore: Arc<Restore>,
+    pub(crate) cluster: Cluster,
     pub(crate) listeners: Listeners,
     pub(crate) security: Security,
     /// The connections of clients.
@@ -73,10 +74,10 @@ pub(crate) struct NodeContext {
 impl NodeContext {
     /// The error for a partition that is in the metadata but not open on this node.
     pub(crate) fn elsewhere(&self) -> ShardError {
-        match self.cluster {
-            Some(_) => ShardError::NotLeader,
+        match self.cluster.is_alone() {
+            false => ShardError::NotLeader,
             // The partition is being deleted.
-            None => ShardError::NoPartition,
+            true => ShardError::NoPartition,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Describes a slow disk and corrupt segments, and discards lost records.
 
 use super::security::access::{Cluster, Permit, Topic, op};
-use super::{NodeContext, RequestContext};
+use super::{NodeContext, RequestContext, health};
 use crate::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
 use crate::limits::DISK_REPORT_WAIT_MAX;
 use laminarmq_core::cluster::DiskState;
@@ -12,9 +12,9 @@ use laminarmq_core::topics::{METADATA_TOPIC, is_internal};
 use laminarmq_replica::{Damage, DiscardError, GroupId};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
-/// Describes the disk of this node. It waits only briefly for shards, which may be blocked.
+/// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
 pub(crate) async fn report(
     context: RequestContext<'_>,
     _: Permit<op::Describe, Cluster>,
@@ -49,13 +49,25 @@ pub(crate) async fn report(
             replica.is_leader = described.is_leader;
             replica.has_no_copy = it.has_no_copy;
             replica.is_stalled = it.is_stalled;
+            replica.undecided_transactions = it.undecided_transactions;
         }
         corrupt.push(replica);
     }
+    let coordinators = async {
+        (
+            health::full_shares(node).await,
+            health::hidden(context).await,
+        )
+    };
+    let (full_shares, hidden) = timeout(DISK_REPORT_WAIT_MAX, coordinators)
+        .await
+        .unwrap_or_default();
     DiskReport {
         node: node.node_id,
         slow: slow_disk(node),
         corrupt,
+        full_shares,
+        hidden,
     }
 }
 
@@ -105,9 +117,9 @@ pub(crate) async fn discard(
             tracing::debug!(caller = %context.caller, topic, partition, lost = ?damage.lost, "asked to discard lost records");
             Ok(())
         }
-        Err(error @ ShardError::Discard(DiscardError::NotRecords)) => {
-            Err(ControlError::refused(error))
-        }
+        Err(
+            error @ ShardError::Discard(DiscardError::NotRecords | DiscardError::CannotAbort(_)),
+        ) => Err(ControlError::refused(error)),
         // All other reasons can end with an election or a repair.
         Err(error) => Err(ControlError::unavailable(error)),
     }

@@ -35,9 +35,7 @@ pub(crate) async fn elect(
     _: Permit<op::Alter, access::Cluster>,
     partitions: &[&TopicPartition],
 ) {
-    let Some(cluster) = &context.node.cluster else {
-        return;
-    };
+    let cluster = &context.node.cluster;
     let mut by_leader = BTreeMap::<_, BTreeSet<_>>::new();
     for partition in partitions {
         if let Some((leader, transfer)) = possible_transfer(cluster, partition) {

@@ -28,11 +28,12 @@ type MayAlter = Permit<op::Alter, access::Cluster>;
 type MayDescribe = Permit<op::Describe, access::Cluster>;
 
 fn founded_cluster(context: RequestContext<'_>) -> Handled<&Cluster> {
-    let Some(cluster) = &context.node.cluster else {
+    let cluster = &context.node.cluster;
+    if !cluster.has_port {
         return Err(ControlError::refused(
             "the broker is a single node; restart it with --cluster-listen HOST:PORT, so that others can join it",
         ));
-    };
+    }
     if !context.node.image().registry().is_founded() {
         return Err(ControlError::unavailable(
             "the cluster is starting, or its upgrade is not finalized; after an upgrade, run `laminarmq cluster finalize-upgrade`",
@@ -42,12 +43,7 @@ fn founded_cluster(context: RequestContext<'_>) -> Handled<&Cluster> {
 }
 
 fn locate(context: RequestContext<'_>, _: MayDescribe) -> Location {
-    let alone = || Location {
-        cluster_id: context.node.cluster_id.clone(),
-        addresses: BTreeMap::new(),
-    };
-    let cluster = context.node.cluster.as_ref();
-    cluster.map_or_else(alone, |it| it.nodes.location())
+    context.node.cluster.nodes.location()
 }
 
 fn describe(context: RequestContext<'_>, _: MayDescribe) -> Handled<Description> {
@@ -99,7 +95,7 @@ async fn join(
             "the address or the directory id of the node is invalid",
         ));
     }
-    if address == cluster.nodes.own_address.to_string() {
+    if address == cluster.nodes.own_address {
         return Err(ControlError::refused(format_args!(
             "{address} is the address of node {}; set --cluster-advertise",
             cluster.me

@@ -2,7 +2,7 @@
 
 use super::security::access::{Permit, Topic, op};
 use super::{Origin, RequestContext};
-use crate::cluster::{Cluster, PartitionLeader};
+use crate::cluster::PartitionLeader;
 use crate::config::HostPort;
 use crate::net::is_neighbour;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
@@ -25,7 +25,7 @@ pub(crate) fn brokers(context: RequestContext<'_>) -> Vec<Broker> {
     let image = context.node.image();
     let listener = &context.listener().name;
     let of_listener = |id| {
-        let cluster = context.node.cluster.as_ref()?;
+        let cluster = &context.node.cluster;
         cluster.client_addresses.of(NodeId::new(id)?, listener)
     };
     let others = image.nodes().iter().map(|(node, registered)| {
@@ -56,8 +56,8 @@ pub(crate) fn brokers(context: RequestContext<'_>) -> Vec<Broker> {
 /// vain.
 pub(crate) fn brokers_for_clients(context: RequestContext<'_>) -> Vec<Broker> {
     let mut brokers = brokers(context);
-    let cluster = context.node.cluster.as_ref();
-    if brokers.len() > 1 && cluster.is_some_and(Cluster::has_lost_quorum) {
+
+    if brokers.len() > 1 && context.node.cluster.has_lost_quorum() {
         brokers.retain(|broker| broker.id != context.node.node_id);
     }
     brokers
@@ -66,20 +66,19 @@ pub(crate) fn brokers_for_clients(context: RequestContext<'_>) -> Vec<Broker> {
 /// The leader of a group and its term, if this node knows both. Returns this node only if it is the leader
 /// now: a former leader that has not learned of its successor returns `None`.
 pub(crate) fn leader(context: RequestContext<'_>, group: GroupId) -> Option<(i32, Term)> {
-    if let Some(cluster) = &context.node.cluster {
-        if !cluster
-            .leaders
-            .offline
-            .nodes_of(group, cluster.me)
-            .is_empty()
-        {
-            return None;
-        }
-        let leading = cluster.leaders.of(group)?;
-        let node = leading.node?.get();
-        if node != context.node.node_id {
-            return Some((node, leading.term));
-        }
+    let cluster = &context.node.cluster;
+    if !cluster
+        .leaders
+        .offline
+        .nodes_of(group, cluster.me)
+        .is_empty()
+    {
+        return None;
+    }
+    let leading = cluster.leaders.of(group)?;
+    let node = leading.node?.get();
+    if node != context.node.node_id {
+        return Some((node, leading.term));
     }
     let status = context.node.router.route(group)?.watch.status();
     status.leads.then_some((context.node.node_id, status.epoch))
@@ -95,8 +94,8 @@ pub(crate) fn in_sync(
         term: leader.1,
         node: NodeId::new(leader.0),
     };
-    let cluster = context.node.cluster.as_ref();
-    let reported = cluster.and_then(|cluster| cluster.leaders.isr(group, leader));
+
+    let reported = context.node.cluster.leaders.isr(group, leader);
     reported.unwrap_or_else(|| leader.node.into_iter().collect())
 }
 
@@ -127,10 +126,13 @@ pub(crate) fn describe_partitions<'a>(
     let unreachable = unreachable_nodes(context);
     partitions.iter().map(move |partition| {
         let replicas: Vec<_> = partition.nodes.iter().map(|it| it.cast_signed()).collect();
-        let (leader, in_sync, offline) = match leader(context, partition.group) {
+        let down = among(&replicas, &unreachable);
+        // No replica is left to report that the last leader is gone.
+        let known = leader(context, partition.group).filter(|_| down.len() < replicas.len());
+        let (leader, in_sync, offline) = match known {
             Some(leader) => {
                 let in_sync = among(&replicas, &in_sync(context, partition.group, leader));
-                (Ok(leader), in_sync, among(&replicas, &unreachable))
+                (Ok(leader), in_sync, down)
             }
             None => match &offline(context, partition.group)[..] {
                 [] => (Err(NoLeader::Unknown), Vec::new(), replicas.clone()),
@@ -148,16 +150,13 @@ pub(crate) fn describe_partitions<'a>(
 
 /// The nodes from which this one receives no heartbeats.
 pub(crate) fn unreachable_nodes(context: RequestContext<'_>) -> Arc<[NodeId]> {
-    let cluster = context.node.cluster.as_ref();
-    cluster.map_or_else(Arc::default, |it| it.liveness.unreachable_nodes())
+    context.node.cluster.liveness.unreachable_nodes()
 }
 
 /// The nodes that are missing the data directory of their replica, without which the partition has no leader.
 fn offline(context: RequestContext<'_>, group: GroupId) -> Vec<NodeId> {
-    let cluster = context.node.cluster.as_ref();
-    cluster.map_or_else(Vec::new, |cluster| {
-        cluster.leaders.offline.nodes_of(group, cluster.me)
-    })
+    let cluster = &context.node.cluster;
+    cluster.leaders.offline.nodes_of(group, cluster.me)
 }
 
 /// Those of `replicas` that are in `named`, which other nodes reported and which may contain any node.
@@ -168,8 +167,7 @@ fn among(replicas: &[i32], named: &[NodeId]) -> Vec<i32> {
 
 /// The leader of the metadata group. If it is unknown, this node: every node accepts metadata requests.
 pub(crate) fn controller(context: RequestContext<'_>) -> i32 {
-    let cluster = context.node.cluster.as_ref();
-    let leader = cluster.and_then(|cluster| cluster.leaders.node(METADATA_GROUP));
+    let leader = context.node.cluster.leaders.node(METADATA_GROUP);
     leader.map_or(context.node.node_id, NodeId::get)
 }
 

@@ -26,7 +26,7 @@ pub(crate) async fn describe(
 
 /// Retries during an election. `None`: no leader is to be expected.
 async fn from_leader(context: RequestContext<'_>) -> Option<Quorum> {
-    let cluster = context.node.cluster.as_ref()?;
+    let cluster = &context.node.cluster;
     loop {
         let own = Quorum::of(&context.node.describe_replica(METADATA_GROUP).await.ok()?);
         if let Some(leader) = own.leader {

@@ -36,7 +36,8 @@ pub(crate) async fn redirections(
     };
     let now = context.node.env.monotonic();
     let may_wait = *patience.0.lock().expect("no holder panics") <= now;
-    if let Some(cluster) = context.node.cluster.as_ref().filter(|_| may_wait) {
+    let cluster = &context.node.cluster;
+    if may_wait && !cluster.is_alone() {
         let mut changes = cluster.leaders.changes();
         let elected = async {
             for partition in partitions {

@@ -15,7 +15,7 @@ impl RequestContext<'_> {
     /// Takes a frame with its length, and returns the response without.
     pub(crate) async fn exchange(self, node: i32, frame: Bytes) -> Result<Bytes, RelayError> {
         let (own, frame) = (self.node, frame.slice(PREFIX..));
-        let response = match (&own.cluster, NodeId::new(node)) {
+        let response = match NodeId::new(node) {
             _ if node == own.node_id => timeout(
                 RESPONSE_WAIT_MAX,
                 (own.serve)(own, self.caller.clone(), frame),
@@ -23,15 +23,15 @@ impl RequestContext<'_> {
             .await
             .map_err(|_| RelayError::Unconfirmed)?,
             // Boxed, so that a local request stays small.
-            (Some(cluster), Some(node)) => {
-                Box::pin(cluster.relay(
+            Some(node) => {
+                Box::pin(own.cluster.relay(
                     node,
                     &self.to_forward(frame).ok_or(RelayError::NotServed)?,
                     RESPONSE_WAIT_MAX,
                 ))
                 .await
             }
-            _ => Err(RelayError::NotServed),
+            None => Err(RelayError::NotServed),
         }?;
         Ok(response.slice(PREFIX.min(response.len())..))
     }

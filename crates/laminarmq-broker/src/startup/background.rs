@@ -1,4 +1,4 @@
-//! The list of the background tasks of a node. The [`Supervisor`] watches and stops them.
+//! The list of the background tasks of a node, the same with and without other nodes. The [`Supervisor`] watches and stops them.
 
 use crate::base::failure::FailStop;
 use crate::base::routing::Router;
@@ -13,7 +13,7 @@ use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::Sockets;
 
 use crate::services::transactions::delivery;
-use crate::services::{NodeContext, RequestContext, node_port, schemas};
+use crate::services::{NodeContext, RequestContext, node_port, restore, schemas};
 use crate::tasks::{
     balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
     retention, scrub, watchdog,
@@ -56,7 +56,7 @@ pub(super) fn start_disk_checks(
     tasks: &mut Supervisor,
     dir: &DataDir,
     router: Arc<Router>,
-    cluster: Option<Cluster>,
+    cluster: Cluster,
 ) {
     let watching = watchdog::run(dir.root().to_owned(), Arc::clone(&router), cluster.clone());
     tasks.spawn("watchdog", watching);
@@ -64,15 +64,17 @@ pub(super) fn start_disk_checks(
     tasks.spawn("free space", free_space::run(space, router, cluster));
 }
 
-/// Starts to carry markers and questions between partitions and transaction coordinators, and serves those of other nodes.
+/// Starts to carry markers and questions between partitions and transaction coordinators, and serves the requests of other nodes
+/// to the coordinators here.
 pub(super) fn start_transactions(
     tasks: &mut Supervisor,
     node: &Arc<NodeContext>,
     errands: mpsc::Receiver<Errand>,
 ) {
-    if let Some(cluster) = &node.cluster {
-        cluster.transaction_requests.set(delivery::responder(node));
-    }
+    node.cluster
+        .transaction_requests
+        .set(delivery::responder(node));
+    node.cluster.restore_requests.set(restore::responder(node));
     tasks.spawn(
         "transactions",
         crate::tasks::errands::run(Arc::clone(node), errands),
@@ -106,13 +108,13 @@ pub(super) fn start_periodic(
 
 /// Starts to collect what the metrics and the probes need from the other nodes.
 pub(super) fn start_monitoring(tasks: &mut Supervisor, node: &Arc<NodeContext>) {
-    if let (Some(cluster), Some(_)) = (node.cluster.clone(), &node.config.http) {
+    if node.config.http.is_some() {
         let node = Arc::clone(node);
         tasks.spawn("monitoring", async move {
             let (context, it) = (RequestContext::internal(&node), &node.monitoring);
             tokio::join!(
-                it.catch_up.follow(context, &cluster),
-                it.end_offsets.follow(context, &cluster)
+                it.catch_up.follow(context, &node.cluster),
+                it.end_offsets.follow(context, &node.cluster)
             );
         });
     }
@@ -135,27 +137,23 @@ pub(super) async fn start_membership(
     tasks: &mut Supervisor,
     node: &Arc<NodeContext>,
     handle: &mut ClusterHandle,
-    dir: &DataDir,
 ) {
-    let (cluster, space) = (handle.cluster.clone(), Arc::clone(dir.space()));
-    if let Some(command) = balancer::describe(node, &cluster, &space) {
+    if let Some(command) = balancer::describe(node) {
         // A node that has joined takes partitions once it is ready. After a failure, the balancer retries.
         let _ = node.controller.propose(command).await;
     }
-    cluster.forwarded.set(forwarded_responder(node));
+    node.cluster.forwarded.set(forwarded_responder(node));
     let reports = handle.serve(node_port::responder(node));
     tasks.spawn(
         "move reports",
         balancer::forward_reports(Arc::clone(node), reports),
     );
-    tasks.spawn("balancer", balancer::run(Arc::clone(node), cluster, space));
+    tasks.spawn("balancer", balancer::run(Arc::clone(node)));
 }
 
 /// Starts to accept Kafka clients, and the requests of the HTTP API of other nodes.
 pub(super) fn start_listener(tasks: &mut Supervisor, node: &Arc<NodeContext>, sockets: Sockets) {
-    if let Some(cluster) = &node.cluster {
-        cluster.relayed.set(relay::responder(node));
-    }
+    node.cluster.relayed.set(relay::responder(node));
     tasks.spawn("idle connections", Arc::clone(&node.admission).watch());
     let listener = Listener::new(sockets, Arc::clone(node));
     tasks.spawn_graceful("Kafka port", listener.run(DRAIN_WAIT_MAX));

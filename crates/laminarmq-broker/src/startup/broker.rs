@@ -12,24 +12,24 @@ use crate::base::failure::{BrokerFailure, FailStop};
 use crate::base::log_levels::LogLevels;
 use crate::base::supervisor::Supervisor;
 use crate::cluster::peer::PeerLimits;
-use crate::cluster::{self, Cluster, ClusterHandle};
+use crate::cluster::{self, Cluster, ClusterHandle, StartingNodes};
 use crate::config::{BrokerConfig, Memory};
 use crate::disk::data_dir::{DataDir, Owner};
-use crate::engine::controller::ProducerIds;
 use crate::http::{AppState, Health, HttpServer, Phase, Serving};
 use crate::kafka::relay;
 use crate::metrics::Metrics;
 use crate::net::listeners::Listeners;
 use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
-use crate::services::NodeContext;
 use crate::services::Schemas;
 use crate::services::security::Security;
+use crate::services::{NodeContext, restore};
 use futures_util::future::BoxFuture;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::time::millis;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -91,6 +91,7 @@ impl Broker {
         let (dir, cluster) = announce_during(moved, &kafka, opening).await?;
         let mut workers = Workers {
             tasks: Supervisor::new(start.failure.clone()),
+            carriers: Supervisor::new(start.failure.clone()),
             engine: None,
             cluster,
             _local_name: local_name,
@@ -188,38 +189,33 @@ impl Start {
         })
     }
 
-    /// Opens the data directory and, in a cluster, connects to the other nodes.
+    /// Opens the data directory and connects to the other nodes.
     async fn open_directory(
         &self,
         peers: Option<(Discovery, Port)>,
         listeners: &Listeners,
-    ) -> Result<(Arc<DataDir>, Option<ClusterHandle>), StartError> {
+    ) -> Result<(Arc<DataDir>, ClusterHandle), StartError> {
         let (root, env) = (self.config.data_dir.clone(), self.env.clone());
-        let (Some(cluster), Some((discovery, peers))) = (&self.config.cluster, peers) else {
-            let dir = blocking(move || Ok(DataDir::open(&root, &env, &Owner::alone())?)).await?;
-            return Ok((Arc::new(dir), None));
+        let keys = self.config.security_dir();
+        let ((mut dir, nodes), sockets) = match self.config.cluster.clone().zip(peers) {
+            Some((settings, (discovery, port))) => (
+                blocking(move || discovery.open((&root, keys), &settings, &env)).await?,
+                port.open(LISTEN_BACKLOG).map_err(StartError::peers)?,
+            ),
+            None => (
+                blocking(move || open_alone(&root, keys, &env)).await?,
+                Sockets::default(),
+            ),
         };
-        let (settings, keys) = (cluster.clone(), self.config.security_dir());
-        let (mut dir, book) =
-            blocking(move || discovery.open((&root, keys), &settings, &env)).await?;
-        let sockets = peers.open(LISTEN_BACKLOG).map_err(StartError::peers)?;
         let limits = PeerLimits {
             handshakes: self.descriptors.handshakes,
             queue_bytes: self.memory.peer_queue_bytes,
             ..PeerLimits::default()
         };
         let (clients, port) = (listeners.by_name(), (sockets, limits));
-        let handle = cluster::join(
-            cluster,
-            book,
-            clients,
-            port,
-            &self.env,
-            &self.failure,
-            &mut dir,
-        )
-        .await?;
-        Ok((Arc::new(dir), Some(handle)))
+        let handle =
+            cluster::join(nodes, clients, port, &self.env, &self.failure, &mut dir).await?;
+        Ok((Arc::new(dir), handle))
     }
 
     /// Opens the partitions and starts to serve. Returns the addresses for Kafka clients. After an error, the caller stops
@@ -231,13 +227,11 @@ impl Start {
         listeners: Listeners,
         kafka: Vec<Port>,
     ) -> Result<(Arc<NodeContext>, Vec<SocketAddr>), StartError> {
-        let cluster = workers.cluster.as_ref().map(|it| it.cluster.clone());
+        let cluster = workers.cluster.cluster.clone();
         let (engine, started) = self.start_engine(dir, cluster.clone(), &listeners).await?;
         let (engine, tasks) = (workers.engine.insert(engine), &mut workers.tasks);
-        if let Some(handle) = &workers.cluster {
-            handle.begin(engine.router());
-            background::start_cluster(tasks, &handle.cluster, &engine.router(), &self.failure);
-        }
+        workers.cluster.begin(engine.router());
+        background::start_cluster(tasks, &cluster, &engine.router(), &self.failure);
         background::start_disk_checks(tasks, dir, engine.router(), cluster.clone());
         let image = started.await.map_err(|_| BrokerFailure {
             reason: "the controller stopped".to_owned(),
@@ -245,6 +239,9 @@ impl Start {
         let sockets = Sockets::open(kafka, LISTEN_BACKLOG)
             .map_err(|ListenError { address, source }| StartError::Listen { address, source })?;
         let node = self.context(dir, engine, image, cluster, listeners, tasks)?;
+        background::start_transactions(&mut workers.carriers, &node, engine.take_errands());
+        // Before any client can write, also over HTTP.
+        restore::reconcile(&node).await;
         background::start_monitoring(tasks, &node);
         self.http.serve(Serving {
             context: Arc::clone(&node),
@@ -256,11 +253,9 @@ impl Start {
             files: engine.files(),
             descriptors: self.descriptors,
         });
-        background::start_transactions(tasks, &node, engine.take_errands());
+
         background::start_periodic(tasks, &node, dir).map_err(StartError::Thread)?;
-        if let Some(handle) = &mut workers.cluster {
-            background::start_membership(tasks, &node, handle, dir).await;
-        }
+        background::start_membership(tasks, &node, &mut workers.cluster).await;
         security::prepare(tasks, &node, dir).await?;
         let addresses = sockets.addresses().to_vec();
         background::start_listener(tasks, &node, sockets);
@@ -270,11 +265,11 @@ impl Start {
     async fn start_engine(
         &self,
         dir: &Arc<DataDir>,
-        cluster: Option<Cluster>,
+        cluster: Cluster,
         listeners: &Listeners,
     ) -> Result<(Engine, Started), StartError> {
         let clients = listeners.all()[0].for_other_nodes.clone();
-        let joined = cluster.map(|cluster| Joined { cluster, clients });
+        let joined = Joined { cluster, clients };
         let (it, dir) = (self.clone(), Arc::clone(dir));
         self.health.enter(Phase::Recovering);
         blocking(move || {
@@ -297,7 +292,7 @@ impl Start {
         dir: &DataDir,
         engine: &Engine,
         image: watch::Receiver<Arc<Image>>,
-        cluster: Option<Cluster>,
+        cluster: Cluster,
         listeners: Listeners,
         tasks: &Supervisor,
     ) -> Result<Arc<NodeContext>, StartError> {
@@ -318,7 +313,8 @@ impl Start {
             router: engine.router(),
             controller: engine.controller(),
             groups: engine.groups(),
-            producer_ids: ProducerIds::default(),
+            producer_ids: engine.producer_ids(),
+            restore: Arc::clone(dir.restore()),
             cluster,
             listeners,
             admission: Admission::with_lobby(
@@ -370,4 +366,15 @@ impl Start {
             workers,
         }
     }
+}
+
+/// Opens the data directory of a node without a port for others. Blocks.
+fn open_alone(
+    root: &Path,
+    security_dir: PathBuf,
+    env: &Env,
+) -> Result<(DataDir, StartingNodes), StartError> {
+    let dir = DataDir::open(root, env, &Owner::alone())?;
+    let nodes = StartingNodes::alone(&dir, security_dir, env).map_err(StartError::Security)?;
+    Ok((dir, nodes))
 }

@@ -33,21 +33,22 @@ pub struct Running {
 #[derive(Debug)]
 pub(super) struct Workers {
     pub(super) tasks: Supervisor,
+    /// The tasks without which the requests in progress could not end.
+    pub(super) carriers: Supervisor,
     /// `None` before its start and after its stop.
     pub(super) engine: Option<Engine>,
-    pub(super) cluster: Option<ClusterHandle>,
+    pub(super) cluster: ClusterHandle,
     pub(super) _local_name: Option<LocalName>,
 }
 
 impl Workers {
     pub(super) async fn stop(&mut self) {
         self.tasks.stop().await;
+        self.carriers.stop().await;
         if let Some(engine) = self.engine.take() {
             engine.stop().await;
         }
-        if let Some(cluster) = self.cluster.take() {
-            cluster.stop().await;
-        }
+        self.cluster.stop().await;
     }
 }
 

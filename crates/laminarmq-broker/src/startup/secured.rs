@@ -2,13 +2,16 @@
 
 use super::blocking::blocking;
 use crate::base::supervisor::{self, Supervisor};
-use crate::config::{BrokerConfig, Certificates, ConfigError, SecurityProtocol};
+use crate::config::{
+    AclMode, BrokerConfig, Certificates, ConfigError, SecurityConfig, SecurityProtocol,
+};
 use crate::disk::data_dir::{DataDir, FirstStart, Secured};
 use crate::services::NodeContext;
 use crate::startup::StartError;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::Image;
 use laminarmq_security::Secret;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -156,5 +159,65 @@ fn flags(config: &BrokerConfig) -> String {
             .iter()
             .map(|it| format!("--tls-client-ca {it:?}")),
     );
+    flags.extend(login_flags(security));
     flags.join(" ")
+}
+
+/// The flags that decide who logs in, as whom and with which rights, unless they have their defaults.
+fn login_flags(security: &SecurityConfig) -> Vec<String> {
+    let (default, mut flags) = (SecurityConfig::default(), Vec::new());
+    let mut add = |name: &str, value: &str| flags.push(format!("--{name} {}", quoted(value)));
+    let list = |names: &BTreeSet<String>, separator| {
+        Vec::from_iter(names.iter().map(String::as_str)).join(separator)
+    };
+    if security.principal_rules != default.principal_rules {
+        add("tls-principal-rules", &security.principal_rules);
+    }
+    if !security.certificate_names.is_empty() {
+        add("certificate-names", &list(&security.certificate_names, ","));
+    }
+    if security.super_users != default.super_users {
+        // The names of users with certificates have commas.
+        let users = security
+            .super_users
+            .iter()
+            .map(|it| format!("User:{it}"))
+            .collect();
+        add("super-users", &list(&users, ";"));
+    }
+    if security.acl_mode == AclMode::Log {
+        add("acl-mode", "log");
+    }
+    if let Some(oauth) = &security.oauth {
+        // The file is readable for all, and a URL may have a password or a key.
+        add(
+            "oauth-jwks",
+            if oauth.jwks.contains(['@', '?']) {
+                "URL"
+            } else {
+                &oauth.jwks
+            },
+        );
+        add("oauth-issuer", &oauth.issuer);
+        add("oauth-audience", &oauth.audience);
+        add("oauth-user-claim", &oauth.user_claim);
+        oauth
+            .ca
+            .iter()
+            .for_each(|it| add("oauth-ca", &it.to_string_lossy()));
+    }
+    security
+        .audit_log
+        .iter()
+        .for_each(|it| add("audit-log", &it.to_string_lossy()));
+    flags
+}
+
+/// Makes one word for a shell.
+fn quoted(text: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./:,".contains(it);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
 }

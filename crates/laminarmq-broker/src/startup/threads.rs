@@ -10,7 +10,7 @@ use crate::config::{BrokerConfig, HostPort};
 use crate::disk::data_dir::{DataDir, JournalDir};
 use crate::engine::controller::{
     Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
-    Opener, Request,
+    Opener, ProducerIds, Request,
 };
 use crate::engine::errands::{Errand, Errands};
 use crate::engine::flusher::{FlushThreads, Flusher, NodeJournal};
@@ -24,7 +24,6 @@ use crate::metrics::Metrics;
 use crate::startup::error::StartError;
 use laminarmq::OpenFiles;
 use laminarmq_core::host::LogEvent;
-use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{CreatePolicy, Image, Registry};
 use laminarmq_core::shard::Input;
 use laminarmq_replica::journal::JournalLimits;
@@ -52,6 +51,7 @@ pub(crate) struct Engine {
     controller_thread: JoinHandle<()>,
     groups: GroupsHandle,
     groups_thread: JoinHandle<()>,
+    producer_ids: Arc<ProducerIds>,
     storage: Storage,
     /// Keeps the data directory locked until all threads have stopped.
     _dir: Arc<DataDir>,
@@ -67,39 +67,32 @@ impl Engine {
         failure: &FailStop,
         metrics: &Arc<Metrics>,
         files: OpenFiles,
-        joined: Option<Joined>,
+        Joined { cluster, clients }: Joined,
     ) -> Result<(Self, Started), StartError> {
         let shared = SharedFiles::open(config, env, dir)?;
-        let cluster = joined.as_ref().map(|joined| joined.cluster.clone());
-        let policy = policy(config, dir, cluster.as_ref());
+
+        let policy = policy(config, &cluster);
         let saved = shared.states.groups().cloned().collect();
         let cache_bytes = config.limits.tail_cache_bytes;
         let opener = Opener::new(
             Arc::clone(dir),
             env.clone(),
             policy.node,
-            registry(policy.node, cluster.as_ref()),
+            cluster.nodes.with(Registry::clone),
             saved,
             cache_bytes,
             files.clone(),
         );
         // An error below means that the process cannot start threads. Those already started stop with it.
-        let storage = Storage::start(
-            config,
-            dir,
-            shared,
-            failure,
-            metrics,
-            files,
-            cluster.as_ref(),
-        );
+        let storage = Storage::start(config, dir, shared, failure, metrics, files, &cluster);
         let (storage, applied, events) = storage.map_err(StartError::Thread)?;
         let (image_sender, image) = watch::channel(Arc::new(Image::default()));
+        let producer_ids = Arc::default();
         // Started before the controller, because it receives the committed commands while the partitions
         // are opened.
         let wiring = GroupsWiring {
             config: config.groups.clone(),
-            transaction_bytes: config.groups.transaction_bytes,
+            producer_ids: Arc::clone(&producer_ids),
             errands: storage.errands.clone(),
             env: env.clone(),
             time: dir.time(),
@@ -119,16 +112,17 @@ impl Engine {
                 flusher: storage.flusher.clone(),
                 node: policy.node,
                 replicas: Mutex::default(),
-                leaders: cluster.map(|cluster| cluster.leaders),
+                leaders: Arc::clone(&cluster.leaders),
             },
             policy,
             env: env.clone(),
             events: applied,
             image: image_sender,
             failure: failure.clone(),
-            cluster: joined.map(|Joined { cluster, clients }| (cluster, clients)),
+            clients: cluster.has_port.then_some(clients),
+            cluster,
         };
-        let (controller, requests) = Controller::channel(wiring.cluster.as_ref().map(|it| &it.0));
+        let (controller, requests) = Controller::channel(&wiring.cluster);
         let (started_sender, started) = oneshot::channel();
         let run = Box::pin(run_controller(wiring, requests, started_sender));
         let engine = Self {
@@ -138,6 +132,7 @@ impl Engine {
             groups,
             groups_thread,
             storage,
+            producer_ids,
             _dir: Arc::clone(dir),
         };
         Ok((engine, started))
@@ -153,6 +148,10 @@ impl Engine {
 
     pub(crate) fn groups(&self) -> GroupsHandle {
         self.groups.clone()
+    }
+
+    pub(crate) fn producer_ids(&self) -> Arc<ProducerIds> {
+        Arc::clone(&self.producer_ids)
     }
 
     pub(crate) fn take_errands(&mut self) -> mpsc::Receiver<Errand> {
@@ -204,6 +203,7 @@ impl SharedFiles {
     fn open(config: &BrokerConfig, env: &Env, dir: &DataDir) -> Result<Self, StartError> {
         let mut states = RaftStateFile::open(StateDir::new(dir.root()))?;
         dir.replay_journal(&mut states)?;
+        dir.restore().raise_terms(&mut states, env.now_ms())?;
         let limits = JournalLimits {
             part_bytes: part_bytes(dir.space().numbers().measure.total, config.limits.memory),
             copy_bytes: COPY_BYTES_MAX,
@@ -246,7 +246,7 @@ impl Storage {
         failure: &FailStop,
         metrics: &Arc<Metrics>,
         files: OpenFiles,
-        cluster: Option<&Cluster>,
+        cluster: &Cluster,
     ) -> io::Result<(Self, Events, mpsc::Receiver<LogEvent>)> {
         let (mailboxes, receivers): (Vec<_>, Vec<_>) = (0..shard_count(config))
             .map(|_| mpsc::channel(MAILBOX_LEN))
@@ -276,7 +276,7 @@ impl Storage {
                 groups: events_sender.clone(),
                 errands: errands.clone(),
                 failure: failure.clone(),
-                cluster: cluster.cloned(),
+                cluster: cluster.clone(),
                 space: Arc::clone(dir.space()),
             })
         };
@@ -373,21 +373,11 @@ fn shard_count(config: &BrokerConfig) -> usize {
     }
 }
 
-fn registry(node: NodeId, joined: Option<&Cluster>) -> Registry {
-    match joined {
-        Some(cluster) => cluster.nodes.with(Registry::clone),
-        None => Registry::of_founders([node]),
-    }
-}
-
-fn policy(config: &BrokerConfig, dir: &DataDir, joined: Option<&Cluster>) -> CreatePolicy {
-    let node = NodeId::new(dir.meta().node_id).expect("the directory is this node's");
+fn policy(config: &BrokerConfig, joined: &Cluster) -> CreatePolicy {
     let cluster = config.cluster.as_ref();
     CreatePolicy {
-        node,
-        nodes: joined.map_or(vec![node], |it| {
-            it.nodes.with(|registry| registry.founders.clone())
-        }),
+        node: joined.me,
+        nodes: joined.nodes.with(|registry| registry.founders.clone()),
         registry: Default::default(),
         without_directory: Vec::new(),
         default_replication: cluster.map_or(1, |cluster| cluster.default_replication.into()),

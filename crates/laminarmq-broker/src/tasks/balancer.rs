@@ -2,8 +2,6 @@
 //! decides. A proposal that fails is derived again, and one that is outdated has no effect.
 
 use crate::base::supervisor::blocking;
-use crate::cluster::Cluster;
-use crate::disk::space::Space;
 use crate::engine::controller::Proposer;
 use crate::limits::{BALANCE_INTERVAL, MOVES_PER_COMMAND_MAX};
 use crate::services::NodeContext;
@@ -23,7 +21,7 @@ async fn propose(context: &NodeContext, command: Command) {
     let command = command.guarded(context.image().level());
     let proposer = Proposer {
         router: &context.router,
-        cluster: context.cluster.as_ref(),
+        cluster: &context.cluster,
     };
     let result: Result<_, ShardError> =
         async { proposer.propose(command.encode().into()).await?.await }.await;
@@ -44,11 +42,12 @@ pub(crate) async fn forward_reports(
 }
 
 /// Returns the command that reports the profile of this node, unless the registry has it.
-pub(crate) fn describe(context: &NodeContext, cluster: &Cluster, space: &Space) -> Option<Command> {
+pub(crate) fn describe(context: &NodeContext) -> Option<Command> {
+    let cluster = &context.cluster;
     let profile = NodeProfile {
-        address: cluster.nodes.own_address.to_string(),
+        address: cluster.nodes.own_address.clone(),
         rack: context.config.placement.rack.clone().unwrap_or_default(),
-        disk_bytes: space.numbers().measure.total,
+        disk_bytes: context.space.numbers().measure.total,
     };
     context
         .image()
@@ -57,8 +56,12 @@ pub(crate) fn describe(context: &NodeContext, cluster: &Cluster, space: &Space) 
         .map(Command::Nodes)
 }
 
-pub(crate) async fn run(context: Arc<NodeContext>, cluster: Cluster, space: Arc<Space>) {
-    let (context, cluster, space) = (&*context, &cluster, &*space);
+pub(crate) async fn run(context: Arc<NodeContext>) {
+    let (context, cluster) = (&*context, &context.cluster);
+    // The registry of the nodes is founded once this node has an address for it.
+    if !cluster.has_port {
+        return;
+    }
     let placement = &context.config.placement;
     let settings = BalanceSettings {
         delay: placement.rebalance_delay,
@@ -73,7 +76,7 @@ pub(crate) async fn run(context: Arc<NodeContext>, cluster: Cluster, space: Arc<
             .router
             .route(METADATA_GROUP)
             .is_some_and(|it| it.watch.status().leads);
-        if let Some(command) = describe(context, cluster, space) {
+        if let Some(command) = describe(context) {
             propose(context, command).await;
         } else if !leads || !image.level().has(Feature::Membership) {
             balancer = Balancer::new(settings);

@@ -26,8 +26,8 @@ pub(crate) async fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) {
     loop {
         ticks.tick().await;
         context.time.now();
-        if let Some(cluster) = &context.cluster {
-            asking.step(&context.time, cluster).await;
+        if !context.cluster.is_alone() {
+            asking.step(&context.time, &context.cluster).await;
         }
         unsaved += CLOCK_CHECK_INTERVAL;
         if context.time.has_changed() || unsaved >= CLOCK_SAVE_EVERY {

@@ -40,7 +40,7 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while context.image().level() < FeatureLevel::SUPPORTED {
         pace.tick().await;
-        let common = common_level(context.cluster.as_ref()).ok();
+        let common = common_level(&context.cluster).ok();
         let common = common.filter(|level| *level > context.image().level());
         let due = upgrade.due(common, context.env.monotonic());
         let Some(level) = common else { continue };

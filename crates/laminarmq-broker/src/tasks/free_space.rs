@@ -7,39 +7,29 @@ use crate::disk::space::Space;
 use crate::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
 use laminarmq_core::shard::Input;
 use laminarmq_core::space::{DiskSpace, Level};
-use std::future::pending;
 use std::sync::Arc;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// Runs until the broker stops.
-pub(crate) async fn run(space: Arc<Space>, router: Arc<Router>, cluster: Option<Cluster>) {
+pub(crate) async fn run(space: Arc<Space>, router: Arc<Router>, cluster: Cluster) {
     // Minimum time between two checks, regardless of the number of requests for one.
     let mut pace = interval(SPACE_RETRY_EVERY);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         pace.tick().await;
-        let reported = async {
-            match &cluster {
-                Some(cluster) => cluster.rooms.reported.notified().await,
-                None => pending().await,
-            }
-        };
+
         tokio::select! {
             _ = timeout(SPACE_CHECK_INTERVAL, space.wake.notified()) => {}
-            () = reported => {}
+            () = cluster.rooms.reported.notified() => {}
         }
-        if let Some(cluster) = &cluster {
-            space.set_full_nodes(cluster.rooms.full(cluster.liveness.ticks()));
-        }
+        space.set_full_nodes(cluster.rooms.full(cluster.liveness.ticks()));
         let looking = Arc::clone(&space);
         // Runs on the pool for blocking work, because it may write the reserve.
         let Some(retry) = blocking(move || looking.check_free_space()).await else {
             return;
         };
         let is_full = space.level() != Level::Open;
-        if let Some(cluster) = &cluster {
-            cluster.rooms.set_own(is_full);
-        }
+        cluster.rooms.set_own(is_full);
         if !retry && !is_full {
             continue;
         }

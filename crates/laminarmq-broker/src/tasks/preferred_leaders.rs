@@ -40,14 +40,15 @@ impl Candidates {
 
 /// Returns leaderships of this node periodically, until the broker stops.
 pub(crate) async fn run(context: Arc<NodeContext>) {
-    let (Some(cluster), Some(delay)) = (&context.cluster, context.config.leader_rebalance_delay)
-    else {
+    let cluster = &context.cluster;
+    let Some(delay) = context.config.leader_rebalance_delay else {
         return;
     };
     let mut candidates = Candidates::default();
     let mut ticks = interval(LEADER_REBALANCE_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        cluster.wait_for_others().await;
         ticks.tick().await;
         let image = context.image();
         let partitions = image.topics().flat_map(|topic| &topic.topic.partitions);

@@ -5,6 +5,7 @@ use crate::limits::{PRODUCER_MEMORY_BYTES, PRODUCERS_CHECK_INTERVAL, PRODUCERS_L
 use crate::services::NodeContext;
 use laminarmq_core::shard::{Input, ProducerShare};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -21,6 +22,10 @@ pub(crate) async fn run(context: Arc<NodeContext>) {
         ticks.tick().await;
         check_shards(&context, &share).await;
         let (usage, now) = (share.take_usage(), context.env.monotonic());
+        context
+            .monitoring
+            .rejects_producers
+            .store(share.is_pool_full(), Ordering::Relaxed);
         let bytes = usage.producers * PRODUCER_MEMORY_BYTES;
         metrics.record(bytes, usage.evictions, usage.rejections);
         if let Some(producers) = evictions.add(usage.evictions, now) {

@@ -35,14 +35,44 @@ impl Ages {
 }
 
 /// Watches the data directory `root` until the broker stops.
-pub(crate) async fn run(root: PathBuf, router: Arc<Router>, cluster: Option<Cluster>) {
+pub(crate) async fn run(root: PathBuf, router: Arc<Router>, cluster: Cluster) {
+    let mut sent = vec![Arc::default(); router.shard_count()];
+    sample(&root, &router, |state, age, disk, ages| {
+        let is_reminder = age > 0 && age.is_multiple_of(HUNG_DISK_WARNING_TICKS);
+        if state != router.disk.state() || is_reminder {
+            log(&root, state, &router.disk.hang(), disk, !cluster.is_alone());
+        }
+        // Clients that have no other node to turn to wait for the disk, and get no errors.
+        let has_others = !cluster.is_alone();
+        cluster.slow_disks.set_own(if has_others {
+            state
+        } else {
+            DiskState::Working
+        });
+        for shard in 0..router.shard_count() {
+            router.set_blocked(
+                shard,
+                has_others && ages.hung().any(|(it, _)| it.shard == Some(shard)),
+            );
+        }
+        inform_shards(&router, &cluster.slow_nodes(), &mut sent);
+    })
+    .await;
+}
+
+/// Calls `report` at each tick, before the router has the new state. Its second argument is the age of the oldest operation, in ticks.
+async fn sample(
+    root: &Path,
+    router: &Router,
+    mut report: impl FnMut(DiskState, u32, &SlowDisk, &Ages),
+) {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut ages, mut disk) = (Ages::default(), SlowDisk::default());
-    let mut sent = vec![Arc::default(); router.shard_count()];
+
     loop {
         ticks.tick().await;
-        ages.update(router.disk.sample(&root));
+        ages.update(router.disk.sample(root));
         let oldest = ages.hung().max_by_key(|(_, age)| *age);
         if let Some((operation, age)) = oldest {
             let (operation, duration) = (operation.to_string(), TICK * age);
@@ -53,17 +83,9 @@ pub(crate) async fn run(root: PathBuf, router: Arc<Router>, cluster: Option<Clus
         }
         let age = oldest.map_or(0, |(_, age)| age);
         let state = disk.tick(age);
-        let is_reminder = age > 0 && age.is_multiple_of(HUNG_DISK_WARNING_TICKS);
-        if state != router.disk.state() || is_reminder {
-            log(&root, state, &router.disk.hang(), &disk, cluster.is_some());
+        report(state, age, &disk, &ages);
+        if state != router.disk.state() {
             router.disk.set_state(state);
-        }
-        if let Some(cluster) = &cluster {
-            cluster.slow_disks.set_own(state);
-            for shard in 0..router.shard_count() {
-                router.set_blocked(shard, ages.hung().any(|(it, _)| it.shard == Some(shard)));
-            }
-            inform_shards(&router, &cluster.slow_nodes(), &mut sent);
         }
     }
 }
@@ -128,7 +150,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn small_file_of_the_own_directory_hangs_and_recovers() {
         let router = Arc::new(Router::new(vec![mpsc::channel(1).0]));
-        tokio::spawn(run("/own".into(), Arc::clone(&router), None));
+        let sampled = Arc::clone(&router);
+        tokio::spawn(async move { sample(Path::new("/own"), &sampled, |_, _, _, _| {}).await });
         let _other = on_path("writing", Path::new("/other/epoch.json"));
         pause(TICK * 2 * SLOW_AFTER_TICKS).await;
         assert_eq!(router.disk.state(), DiskState::Working);

@@ -14,7 +14,7 @@ mod listeners;
 mod lost_files;
 mod membership;
 mod monitoring;
-mod older_copies;
+pub(crate) mod older_copies;
 mod preferred_leaders;
 
 use crate::common::{self, Client, batch, config, in_time, stop};

@@ -406,7 +406,8 @@ async fn producer_ids_are_unique() {
         }
         if round == 0 {
             // A block of ids is used up before the next one is allocated.
-            assert!(seen.iter().copied().eq(0..1500));
+            let first = *seen.first().unwrap();
+            assert!(seen.iter().copied().eq(first..first + 1500));
             stop(fixture.broker).await;
             fixture.broker = start(fixture.dir.path()).await;
         }

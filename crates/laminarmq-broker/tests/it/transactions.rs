@@ -1,5 +1,7 @@
 //! Transactions over the wire, in both protocols.
 
+mod restores;
+
 use crate::common::*;
 use bytes::Bytes;
 use laminarmq_kafka::ErrorCode;

@@ -93,7 +93,8 @@ impl ExportFile {
             Unusable::Line(line) => {
                 let existing = existing.display();
                 let what = format_args!("line {line} of {existing} is not an export of `{topic}`");
-                Failure::failed(what).hint("use another file, or delete this one")
+                Failure::failed(what)
+                    .hint("use another file; this one may have an earlier topic with that name")
             }
             Unusable::Partitions(count) => {
                 let now = config.partitions;

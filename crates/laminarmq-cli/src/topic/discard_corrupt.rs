@@ -46,8 +46,8 @@ pub(crate) struct DiscardArgs {
     pub(crate) json: JsonArgs,
 }
 
-/// The lost offsets by partition.
-type Listed = BTreeMap<i32, Vec<Range<u64>>>;
+/// The leader's replica, by partition.
+type Listed = BTreeMap<i32, CorruptReplica>;
 
 /// The chosen partitions of the topic, and the nodes that have their replicas.
 struct Subject {
@@ -85,8 +85,13 @@ pub(super) async fn run(args: &DiscardArgs) -> Result<(), Failure> {
         subject.discard(&listed).await?;
     }
     if args.json.json {
-        let partition =
-            |(it, lost): (_, &Vec<_>)| json!({ "partition": it, "lost": disks::lost_json(lost) });
+        let partition = |(number, it): (_, &CorruptReplica)| {
+            json!({
+                "partition": number,
+                "lost": disks::lost_json(&it.lost),
+                "undecided_transactions": it.undecided_transactions,
+            })
+        };
         let partitions: Vec<_> = listed.iter().map(partition).collect();
         out.json(
             &json!({ "topic": args.name, "discarded": is_confirmed, "partitions": partitions }),
@@ -94,7 +99,7 @@ pub(super) async fn run(args: &DiscardArgs) -> Result<(), Failure> {
     } else if is_confirmed {
         let offsets = listed
             .values()
-            .flatten()
+            .flat_map(|it| &it.lost)
             .map(|it| it.end.saturating_sub(it.start));
         let offsets = human::plural(offsets.sum(), "offset");
         out.line(format_args!("discarded {offsets} of topic `{}`", args.name))?;
@@ -124,11 +129,18 @@ async fn check_level(client: &Client) -> Result<(), Failure> {
 }
 
 fn lines(topic: &str, listed: &Listed) -> impl Iterator<Item = String> {
-    listed.iter().map(move |(partition, lost)| {
-        format!(
+    listed.iter().map(move |(partition, replica)| {
+        let lost = format!(
             "partition {partition} of `{topic}` has lost {}",
-            disks::lost_text(lost)
-        )
+            disks::lost_text(&replica.lost)
+        );
+        match replica.undecided_transactions {
+            0 => lost,
+            count => format!(
+                "{lost}, and the outcome of {}, whose records here will count as aborted",
+                human::plural(count.into(), "transaction")
+            ),
+        }
     })
 }
 
@@ -208,7 +220,7 @@ impl Subject {
         loop {
             let (corrupt, silent) = self.look().await;
             let lost = |(partition, replicas): (&i32, _)| match without_copy(replicas) {
-                Ok((_, leader)) => Ok((*partition, leader.lost.clone())),
+                Ok((_, leader)) => Ok((*partition, leader.clone())),
                 Err(reason) => Err(format!("partition {partition}: {reason}")),
             };
             match silent.map_or_else(|| corrupt.iter().map(lost).collect(), Err) {
@@ -235,7 +247,8 @@ impl Subject {
                 return Ok(());
             }
             for (partition, replicas) in &corrupt {
-                let waits = discard_segment(&self.client, replicas, &listed[partition]).await?;
+                let waits =
+                    discard_segment(&self.client, replicas, &listed[partition].lost).await?;
                 obstacle = obstacle.or(waits.map(|it| format!("partition {partition}: {it}")));
             }
             let segments = corrupt

@@ -12,7 +12,7 @@ pub struct EpochState {
     pub version: u32,
     /// The incarnation of the node to which `epoch` and `reported` belong.
     pub incarnation: u32,
-    /// 0: the directory has not been used in a cluster.
+    /// 0: the directory has not been used.
     pub epoch: u64,
     /// The node has closed the directory, and has not used it since.
     pub closed: bool,
@@ -98,7 +98,7 @@ impl EpochState {
         self.lost.raft_state = true;
     }
 
-    /// Whether there is nothing that a clean shutdown would have to record, as on a single node.
+    /// Whether there is nothing that a clean shutdown would have to record.
     pub fn is_unused(&self) -> bool {
         self.epoch == 0 && !self.lost.raft_state
     }

@@ -3,7 +3,7 @@
 use crate::ids::NodeId;
 use crate::limits::{NODE_TIMEOUT_TICKS, SHARDS_MAX};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 /// See the module's documentation.
@@ -15,12 +15,15 @@ pub struct NodeLiveness {
     heartbeats: RwLock<BTreeMap<NodeId, AtomicU64>>,
     /// Number of ticks that each shard has processed.
     processed: [AtomicU64; SHARDS_MAX],
+    /// See [`Self::take_demand`].
+    has_demand: AtomicBool,
 }
 
 impl NodeLiveness {
     pub fn new(me: NodeId, nodes: impl IntoIterator<Item = NodeId>) -> Self {
         let liveness = Self {
             now: AtomicU64::new(0),
+            has_demand: AtomicBool::new(false),
             heartbeats: RwLock::default(),
             processed: [const { AtomicU64::new(0) }; SHARDS_MAX],
         };
@@ -59,6 +62,16 @@ impl NodeLiveness {
     /// Records that a shard has processed a tick.
     pub fn record_tick(&self, shard: usize) {
         self.processed[shard].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Records that a shard has reported [`Output::NeedsTicks`](crate::shard::Output::NeedsTicks).
+    pub fn record_demand(&self) {
+        self.has_demand.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a shard has needed ticks since the last call.
+    pub fn take_demand(&self) -> bool {
+        self.has_demand.swap(false, Ordering::Relaxed)
     }
 
     /// Ticks since the broker started.

@@ -30,6 +30,7 @@ const PENDING_OFFSETS: u8 = 11;
 const REMOVE_PENDING: u8 = 12;
 const CONSUMERS: u8 = 13;
 const RECOVERED: u8 = 14;
+const DELETE_PENDING: u8 = 15;
 
 /// A command in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,6 +92,11 @@ pub(super) enum Change {
     RemovePending {
         producer_id: i64,
         number: u64,
+    },
+    /// Removes offsets of a group from all open transactions.
+    DeletePending {
+        group: String,
+        keys: Vec<OffsetKey>,
     },
     /// Changes a group with the consumer protocol. It replaces the record of a classic group.
     Consumers {
@@ -189,6 +195,12 @@ fn encode_offsets(out: &mut Encoder, group: &str, offsets: &[(OffsetKey, Committ
     });
 }
 
+fn encode_keys(out: &mut Encoder, kind: u8, group: &str, keys: &[OffsetKey]) {
+    out.u8(kind);
+    out.text(group);
+    out.list(keys.iter(), |out, key| key.encode(out));
+}
+
 impl Change {
     fn encode(&self, out: &mut Encoder) {
         match self {
@@ -238,11 +250,8 @@ impl Change {
                 out.u8(REMOVE_GROUP);
                 out.text(group);
             }
-            Change::RemoveOffsets { group, keys } => {
-                out.u8(REMOVE_OFFSETS);
-                out.text(group);
-                out.list(keys.iter(), |out, key| key.encode(out));
-            }
+            Change::RemoveOffsets { group, keys } => encode_keys(out, REMOVE_OFFSETS, group, keys),
+            Change::DeletePending { group, keys } => encode_keys(out, DELETE_PENDING, group, keys),
             Change::RemoveTopics { topics } => {
                 out.u8(REMOVE_TOPICS);
                 out.list(topics.iter(), |out, topic| out.raw(&topic.0));
@@ -294,6 +303,10 @@ impl Change {
                 group: input.text()?,
                 keys: input.list(OffsetKey::decode)?,
             },
+            DELETE_PENDING => Change::DeletePending {
+                group: input.text()?,
+                keys: input.list(OffsetKey::decode)?,
+            },
             REMOVE_TOPICS => Change::RemoveTopics {
                 topics: input.list(|input| Ok(Uuid(input.array()?)))?,
             },
@@ -313,6 +326,7 @@ impl Change {
             Change::RemoveTopics { .. }
             | Change::PendingOffsets { .. }
             | Change::Recovered { .. }
+            | Change::DeletePending { .. }
             | Change::RemovePending { .. } => None,
         }
     }

@@ -13,6 +13,7 @@ use super::record::OffsetKey;
 use super::request::GroupStateName;
 use super::timing::GroupTiming;
 use crate::host::ProposalToken;
+use crate::limits::ASSERTED_ENTRIES_MAX;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -242,6 +243,43 @@ impl ConsumerGroup {
             removed: removed.into_iter().collect(),
             members: members.into_values().collect(),
         })
+    }
+
+    /// Checks what the module's documentation says, and that responses without a barrier grant only what is `committed`.
+    pub(super) fn assert_invariants(&self, committed: Option<&ConsumerRecord>) {
+        let Header {
+            epoch,
+            assignment_epoch,
+            ..
+        } = self.header();
+        assert!(
+            assignment_epoch <= epoch,
+            "an assignment is ahead of its group"
+        );
+        let (mut held, mut targets) = (BTreeSet::new(), BTreeSet::new());
+        for (id, member) in self.members().iter().take(ASSERTED_ENTRIES_MAX) {
+            assert!(
+                member.current.epoch <= assignment_epoch,
+                "{id} is ahead of the assignment"
+            );
+            for key in member.current.held().take(ASSERTED_ENTRIES_MAX) {
+                assert!(
+                    held.insert(key) && self.held.contains(key),
+                    "{key:?} is held twice, or counts as free"
+                );
+            }
+            for key in member.target.iter().take(ASSERTED_ENTRIES_MAX) {
+                assert!(targets.insert(key), "{key:?} is in two targets");
+            }
+            if self.barrier.is_none() {
+                let stored = committed.and_then(|it| it.members().get(id));
+                assert_eq!(
+                    stored.map(|it| &it.current),
+                    Some(&member.current),
+                    "the assignment of {id} is not committed"
+                );
+            }
+        }
     }
 
     fn change(&mut self, delta: MemberDelta) {

@@ -69,6 +69,7 @@ fn items(index: u64, changes: &[Change]) -> impl Iterator<Item = (Offset, Item<'
             | Change::Generation { .. }
             | Change::RemoveTopics { .. }
             | Change::PendingOffsets { .. }
+            | Change::DeletePending { .. }
             | Change::RemovePending { .. } => {}
         }
     }

@@ -36,6 +36,7 @@ mod partitioner;
 mod pending;
 mod record;
 mod request;
+mod restored;
 mod state;
 mod state_machine;
 mod subscription;
@@ -64,6 +65,7 @@ pub use request::{
     GroupSummary, GroupType, Join, JoinRefused, Joined, MemberDescription, MemberRef, NewOffset,
     Request, Sync,
 };
+pub use restored::{EndOffsets, LoweredOffset, RecoveredGroups};
 pub use subscription::assigned_partitions;
 pub use timing::GroupTiming;
 

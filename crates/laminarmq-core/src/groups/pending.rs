@@ -3,18 +3,28 @@
 use super::record::{CommittedOffset, OffsetKey};
 use crate::participant::TransactionRef;
 use laminarmq_kafka::Uuid;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 /// A transaction, a group and a partition.
 pub(super) type PendingKey = (TransactionRef, Arc<str>, OffsetKey);
 
-#[derive(Debug, Default, PartialEq)]
+const FIRST_KEY: OffsetKey = OffsetKey {
+    topic: Uuid([0; 16]),
+    partition: i32::MIN,
+};
+const FIRST_TRANSACTION: TransactionRef = TransactionRef {
+    producer_id: i64::MIN,
+    number: 0,
+    coordinator: 0,
+};
+
+#[derive(Debug, Default, Clone, PartialEq)]
 pub(super) struct PendingOffsets {
     offsets: BTreeMap<PendingKey, CommittedOffset>,
-    /// The number of transactions that have an offset of the group and the partition.
-    counts: BTreeMap<(Arc<str>, OffsetKey), u32>,
+    /// The same keys, ordered by group and partition.
+    by_group: BTreeSet<(Arc<str>, OffsetKey, TransactionRef)>,
     bytes: u64,
 }
 
@@ -46,7 +56,7 @@ impl PendingOffsets {
                 .insert((transaction, Arc::clone(&name), key), offset)
             {
                 Some(before) => self.bytes -= pending_size(group, before.metadata.as_deref()),
-                None => *self.counts.entry((Arc::clone(&name), key)).or_default() += 1,
+                None => _ = self.by_group.insert((Arc::clone(&name), key, transaction)),
             }
         }
     }
@@ -56,17 +66,23 @@ impl PendingOffsets {
             .of(producer_id, number)
             .map(|(key, _)| key.clone())
             .collect();
-        for key in keys {
-            let offset = self.offsets.remove(&key).expect("it was just found");
-            self.bytes -= pending_size(&key.1, offset.metadata.as_deref());
-            let counted = (key.1, key.2);
-            let count = self
-                .counts
-                .remove(&counted)
-                .expect("each offset is counted");
-            self.counts
-                .extend((count > 1).then_some((counted, count - 1)));
+        keys.into_iter().for_each(|key| self.remove_one(key));
+    }
+
+    /// Removes the offsets of these partitions from all transactions.
+    pub(super) fn delete(&mut self, group: &str, keys: &[OffsetKey]) {
+        let group: Arc<str> = group.into();
+        for &key in keys {
+            for transaction in Vec::from_iter(self.at(&group, key).map(|(it, _)| it)) {
+                self.remove_one((transaction, Arc::clone(&group), key));
+            }
         }
+    }
+
+    fn remove_one(&mut self, key: PendingKey) {
+        let offset = self.offsets.remove(&key).expect("it was just found");
+        self.bytes -= pending_size(&key.1, offset.metadata.as_deref());
+        self.by_group.remove(&(key.1, key.2, key.0));
     }
 
     /// The offsets of one transaction, ordered by group.
@@ -80,11 +96,10 @@ impl PendingOffsets {
             number,
             coordinator: 0,
         };
-        let first = OffsetKey {
-            topic: Uuid([0; 16]),
-            partition: i32::MIN,
-        };
-        let from = self.offsets.range((transaction, Arc::from(""), first)..);
+
+        let from = self
+            .offsets
+            .range((transaction, Arc::from(""), FIRST_KEY)..);
         from.take_while(move |((it, ..), _)| (it.producer_id, it.number) == (producer_id, number))
     }
 
@@ -98,7 +113,32 @@ impl PendingOffsets {
             .range::<PendingKey, _>((from, Bound::Unbounded))
     }
 
+    /// The offsets that transactions have for one partition of a group.
+    pub(super) fn at(
+        &self,
+        group: &Arc<str>,
+        key: OffsetKey,
+    ) -> impl Iterator<Item = (TransactionRef, &CommittedOffset)> {
+        let from = self
+            .by_group
+            .range((Arc::clone(group), key, FIRST_TRANSACTION)..);
+        from.take_while(move |it| (&it.0, it.1) == (group, key))
+            .map(|(group, key, it)| (*it, &self.offsets[&(*it, Arc::clone(group), *key)]))
+    }
+
     pub(super) fn has(&self, group: &Arc<str>, key: OffsetKey) -> bool {
-        self.counts.contains_key(&(Arc::clone(group), key))
+        self.at(group, key).next().is_some()
+    }
+
+    /// The partitions for which a group has pending offsets, once for each transaction.
+    pub(super) fn keys_of(&self, group: &str) -> impl Iterator<Item = OffsetKey> {
+        let from = self
+            .by_group
+            .range((Arc::from(group), FIRST_KEY, FIRST_TRANSACTION)..);
+        from.take_while(move |it| *it.0 == *group).map(|it| it.1)
+    }
+
+    pub(super) fn has_group(&self, group: &str) -> bool {
+        !self.is_empty() && self.keys_of(group).next().is_some()
     }
 }

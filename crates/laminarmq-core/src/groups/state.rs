@@ -182,6 +182,7 @@ impl State {
                 producer_id,
                 number,
             } => self.pending.remove(producer_id, number),
+            Change::DeletePending { group, keys } => self.pending.delete(&group, &keys),
         }
     }
 

@@ -71,6 +71,9 @@ pub(crate) trait LifeCycle<M: StateMachine + Default, R> {
     /// Called when a proposal that changes `subject` is committed; see [`StateMachine::encode`].
     fn on_committed(&mut self, subject: &str, token: ProposalToken, now: Now);
 
+    /// Panics if an invariant is broken. Only debug builds call it, after each step.
+    fn assert_invariants(&self);
+
     /// Processes an event of the partition. After an error, the state is incomplete and the node must stop.
     fn on_log_event(
         &mut self,
@@ -175,6 +178,10 @@ pub(crate) trait LifeCycle<M: StateMachine + Default, R> {
         let parts = self.parts();
         if parts.progress.phase == Phase::Active {
             parts.host.advance(parts.state, parts.random, out);
+        }
+        if cfg!(debug_assertions) {
+            parts.host.assert_invariants();
+            self.assert_invariants();
         }
     }
 }

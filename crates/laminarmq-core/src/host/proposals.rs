@@ -275,6 +275,15 @@ impl<M: StateMachine, R> Host<M, R> {
             .collect()
     }
 
+    pub(super) fn assert_invariants(&self) {
+        assert_eq!(self.queued.is_empty(), self.queued_bytes == 0);
+        assert_eq!(self.uncommitted.is_empty(), self.uncommitted_bytes == 0);
+        assert!(
+            self.waiting.len() <= self.queued.len() + self.uncommitted.len(),
+            "a response waits for no proposal"
+        );
+    }
+
     fn next(&mut self) -> ProposalToken {
         self.last += 1;
         ProposalToken(self.last)

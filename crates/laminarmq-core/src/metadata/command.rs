@@ -35,6 +35,7 @@ const NODES: u8 = 15;
 const MOVES: u8 = 16;
 const GUARDED: u8 = 17;
 const SECURITY: u8 = 18;
+const ALLOCATE_PRODUCER_IDS_FROM: u8 = 19;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +46,8 @@ pub enum Command {
     DeleteTopic { topic_id: Uuid },
     /// Allocates the next `count` producer ids to `node`.
     AllocateProducerIds { node: u32, count: u64 },
+    /// Allocates the next `count` producer ids that are at least `floor`. It needs [`Feature::Restores`].
+    AllocateProducerIdsFrom { floor: u64, count: u64 },
     /// Replaces all configs of the topic with this id.
     AlterTopic {
         topic_id: Uuid,
@@ -156,6 +159,10 @@ impl Command {
                 out.u32(*node);
                 out.0.extend_from_slice(&count.to_le_bytes());
             }
+            Command::AllocateProducerIdsFrom { floor, count } => {
+                out.kind(ALLOCATE_PRODUCER_IDS_FROM).u64(*floor);
+                out.u64(*count);
+            }
             Command::AlterTopic { topic_id, settings } => {
                 out.0.push(ALTER_TOPIC);
                 out.0.extend_from_slice(&topic_id.0);
@@ -172,8 +179,7 @@ impl Command {
                 out.replicas(replicas);
             }
             Command::RegisterNode { node, host, port } => {
-                out.0.push(REGISTER_NODE);
-                out.u32(*node);
+                out.kind(REGISTER_NODE).u32(*node);
                 out.text(host);
                 out.0.extend_from_slice(&port.to_le_bytes());
             }
@@ -182,8 +188,7 @@ impl Command {
                 incarnation,
                 directory,
             } => {
-                out.0.push(REPLACE_NODE);
-                out.u32(*node);
+                out.kind(REPLACE_NODE).u32(*node);
                 out.u32(*incarnation);
                 out.text(directory);
             }
@@ -192,12 +197,10 @@ impl Command {
                 out.settings(settings);
             }
             Command::Nodes(command) => {
-                out.0.push(NODES);
-                out.node_command(command);
+                out.kind(NODES).node_command(command);
             }
             Command::Moves(moves) => {
-                out.0.push(MOVES);
-                out.count(moves.len());
+                out.kind(MOVES).count(moves.len());
                 moves.iter().for_each(|it| out.move_command(it));
             }
             Command::Security(command) => command.encode(out.kind(SECURITY)),
@@ -244,6 +247,10 @@ impl Command {
             },
             ALLOCATE_PRODUCER_IDS => Command::AllocateProducerIds {
                 node: input.u32()?,
+                count: input.u64()?,
+            },
+            ALLOCATE_PRODUCER_IDS_FROM => Command::AllocateProducerIdsFrom {
+                floor: input.u64()?,
                 count: input.u64()?,
             },
             ALTER_TOPIC => Command::AlterTopic {

@@ -209,6 +209,11 @@ impl MetadataState {
         self.level
     }
 
+    /// Returns a producer id above all that were allocated.
+    pub fn next_producer_id(&self) -> u64 {
+        self.next_producer_id
+    }
+
     /// Returns how often nodes were started.
     pub fn registrations(&self) -> usize {
         self.registrations
@@ -262,11 +267,9 @@ impl MetadataState {
         match command {
             Command::CreateTopic(create) => self.create_topic(create),
             Command::DeleteTopic { topic_id } => self.delete_topic(topic_id),
-            Command::AllocateProducerIds { node: _, count } => {
-                let first = self.next_producer_id;
-                // The protocol allows 2^63 ids, which is enough for the lifetime of any cluster.
-                self.next_producer_id = first.saturating_add(count).min(i64::MAX.unsigned_abs());
-                Applied::ProducerIds(first..self.next_producer_id)
+            Command::AllocateProducerIds { node: _, count } => self.allocate_producer_ids(0, count),
+            Command::AllocateProducerIdsFrom { floor, count } => {
+                self.allocate_producer_ids(floor, count)
             }
             Command::AlterTopic { topic_id, settings } => self.alter_topic(topic_id, settings),
             Command::RegisterNode { node, .. } if self.was_removed(node) => Applied::NodesUnchanged,
@@ -303,6 +306,14 @@ impl MetadataState {
                 Applied::LevelFinalized(self.level)
             }
         }
+    }
+
+    fn allocate_producer_ids(&mut self, floor: u64, count: u64) -> Applied {
+        // The protocol allows 2^63 ids, which is enough for the lifetime of any cluster.
+        let end = i64::MAX.unsigned_abs();
+        let first = self.next_producer_id.max(floor).min(end);
+        self.next_producer_id = first.saturating_add(count).min(end);
+        Applied::ProducerIds(first..self.next_producer_id)
     }
 
     fn change_security(&mut self, command: SecurityCommand) -> Result<(), SecurityRejection> {

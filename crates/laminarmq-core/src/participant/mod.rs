@@ -117,7 +117,9 @@ pub enum TransactionError {
     Timeout,
     #[error("a transactional id must have 1 to {max} bytes", max = crate::limits::TRANSACTIONAL_ID_BYTES_MAX)]
     Id,
-    #[error("the memory for transactional ids is full; reuse ids, or raise --memory")]
+    #[error(
+        "the memory for transactional ids is full; reuse ids, lower --transactional-id-expiry, or raise --memory"
+    )]
     TooManyIds,
     #[error("a transaction can have at most {max} partitions", max = crate::limits::TRANSACTION_PARTITIONS_MAX)]
     TooManyPartitions,
@@ -129,6 +131,19 @@ impl From<&Transaction> for TransactionRef {
             producer_id: it.producer_id,
             number: it.number,
             coordinator: it.coordinator,
+        }
+    }
+}
+
+impl TransactionRef {
+    /// The end of a transaction of which its coordinator knows nothing. The partition has the epoch.
+    pub(crate) fn aborted(self, now_ms: i64) -> Ending {
+        Ending {
+            producer_id: self.producer_id,
+            producer_epoch: 0,
+            number: self.number,
+            outcome: Outcome::Abort,
+            decided_ms: now_ms,
         }
     }
 }

@@ -183,6 +183,8 @@ pub enum Output<O: ShardTypeConfig> {
     Inquire(GroupId, Box<Inquiry>),
     /// A tick was processed.
     Ticked,
+    /// At that tick, a partition had work that needs further ticks even without other nodes.
+    NeedsTicks,
     /// The data directory failed and must not be used any longer.
     Failed {
         /// Human-readable reason.

@@ -69,7 +69,8 @@ impl ProducerShare {
         self.producers.load(Relaxed) > self.half
     }
 
-    pub(super) fn is_pool_full(&self) -> bool {
+    /// Whether partitions that have used their part reject new producers.
+    pub fn is_pool_full(&self) -> bool {
         self.pooled.load(Relaxed) >= self.half
     }
 

@@ -429,8 +429,9 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     fn tick(&mut self, unreachable: &[NodeId], out: &mut Vec<Output<O>>) {
-        let mut token = self.token;
+        let (mut token, mut needs_ticks) = (self.token, false);
         self.each_partition(|partition| {
+            needs_ticks |= partition.has_transactions() || partition.replica().is_damaged();
             // The transfer is first, because each change of the members would delay it.
             partition.hand_over_if_full()
                 | partition.hand_over_if_slow()
@@ -439,6 +440,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 | partition.tend_transactions(&mut token, out)
         });
         self.token = token;
+        out.extend(needs_ticks.then_some(Output::NeedsTicks));
     }
 
     fn reader(&self, group: GroupId) -> Result<&Partition<O>, ShardError> {

@@ -187,6 +187,7 @@ impl Bench {
             }
             Output::Move(_)
             | Output::Ticked
+            | Output::NeedsTicks
             | Output::Inquire(..)
             | Output::Send(_)
             | Output::Misbehaved { .. }

@@ -83,6 +83,28 @@ impl Record {
         }
     }
 
+    /// Panics unless a coordinator may replace `before` with this record.
+    pub(super) fn assert_follows(&self, before: &Self) {
+        let decided = |it: &Self| it.number - u64::from(it.is_ongoing());
+        assert!(
+            decided(self) >= decided(before),
+            "{before:?} is reopened as {self:?}"
+        );
+        if decided(self) - decided(before) < u64::BITS.into() {
+            let outcome = |it: &Self| it.ending(decided(before)).outcome;
+            assert_eq!(outcome(self), outcome(before), "a decision is revoked");
+        }
+        let (now, then) = (self.producer, before.producer);
+        assert!(
+            now.id != then.id || now.epoch >= then.epoch,
+            "{now:?} follows {then:?}"
+        );
+        assert!(
+            self.number > before.number || self.writer == before.writer,
+            "a transaction has two writers"
+        );
+    }
+
     /// The open transaction.
     pub(super) fn transaction(&self, coordinator: u32) -> Transaction {
         Transaction {

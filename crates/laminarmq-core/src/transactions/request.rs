@@ -25,7 +25,8 @@ pub enum Request {
         producer: Producer,
         outcome: Outcome,
         protocol: Protocol,
-        /// A producer id that was never used. Needed with [`Protocol::Version2`] in the last epoch.
+        /// A producer id that was never used. Needed with [`Protocol::Version2`] in the last epoch, and for a producer id
+        /// below the [first one](super::Coordinator::set_first_producer_id) of this process.
         spare_id: Option<i64>,
     },
 }
@@ -36,6 +37,8 @@ pub enum Response {
     Producer(Producer),
     /// To `Add`, and to the question of a participant.
     Verdict(Verdict),
+    /// To [`fence_all`](super::Coordinator::fence_all): the number of transactions that were open.
+    Aborted(usize),
 }
 
 pub type Answer = Result<Response, TransactionError>;

@@ -4,7 +4,9 @@ use super::record::{Record, Status};
 use super::request::{Answer, Request, Response};
 use super::state::{PARTICIPANT_BYTES, Stored};
 use crate::limits::TRANSACTION_PARTITIONS_MAX;
-use crate::participant::{Outcome, Participant, Producer, Protocol, TransactionError, Verdict};
+use crate::participant::{
+    Ending, Outcome, Participant, Producer, Protocol, TransactionError, TransactionRef, Verdict,
+};
 use std::collections::BTreeSet;
 
 /// What a client or a participant wants of a transactional id.
@@ -13,8 +15,8 @@ pub(super) enum Operation {
     Client(Request),
     /// Confirms that a client has added the partition.
     Verify(Producer, Participant),
-    /// Returns the end of the transaction with this number, and aborts it first if it is open.
-    Abort(u64),
+    /// Returns the end of the transaction, and aborts it first if it is open.
+    Abort(TransactionRef),
 }
 
 /// The next record of an id.
@@ -27,6 +29,8 @@ pub(super) struct Draft<'a> {
     pub(super) room: u64,
     pub(super) coordinator: u32,
     pub(super) epoch_max: i16,
+    /// See [`set_first_producer_id`](super::Coordinator::set_first_producer_id).
+    pub(super) first_producer_id: i64,
     pub(super) now_ms: i64,
 }
 
@@ -56,15 +60,23 @@ impl Draft<'_> {
                 spare_id,
             }) => self.end(producer, outcome, protocol, spare_id),
             Operation::Verify(producer, participant) => Some(self.verify(producer, participant)),
-            Operation::Abort(number) => {
-                if self.record.is_ongoing() && self.record.number == number {
-                    self.time_out();
-                }
-                Some(Ok(Response::Verdict(Verdict::Ended(
-                    self.record.ending(number),
-                ))))
-            }
+            Operation::Abort(it) => Some(Ok(Response::Verdict(Verdict::Ended(self.abort(it))))),
         }
+    }
+
+    /// After a restore, a partition may have a number that another producer id has used since. It must not get that one's outcome.
+    fn abort(&mut self, it: TransactionRef) -> Ending {
+        if it.producer_id == self.record.writer.id {
+            if self.record.is_ongoing() && self.record.number == it.number {
+                self.time_out();
+            }
+            return self.record.ending(it.number);
+        }
+        let mut ending = it.aborted(self.now_ms);
+        if self.stored.is_some_and(|stored| stored.has_written(it)) {
+            ending.outcome = self.record.ending(it.number).outcome;
+        }
+        ending
     }
 
     /// Aborts the open transaction. As in Kafka, only a producer of the second protocol can continue afterwards.
@@ -85,7 +97,9 @@ impl Draft<'_> {
         if self.record.is_active() {
             return None;
         }
-        self.record.producer = self.next_producer(!is_repeated, Some(spare_id))?;
+        self.record.producer = self
+            .next_producer(!is_repeated, Some(spare_id))
+            .and_then(|it| self.unique(it, Some(spare_id)))?;
         let record = &mut self.record;
         (record.previous, record.status) = (current, Status::Empty);
         (record.timeout_ms, record.updated_ms) = (timeout_ms, self.now_ms);
@@ -98,6 +112,15 @@ impl Draft<'_> {
         match epoch.saturating_add(is_bumped.into()) {
             epoch if epoch <= self.epoch_max => Some(Producer { id, epoch }),
             _ => spare_id.map(|id| Producer { id, epoch: 0 }),
+        }
+    }
+
+    /// Replaces a producer id of which a later epoch may have been issued before a restore. The epoch continues, because Flink takes
+    /// 0 for an id that was never used.
+    fn unique(&self, next: Producer, spare_id: Option<i64>) -> Option<Producer> {
+        match next.id < self.first_producer_id {
+            true => spare_id.map(|id| Producer { id, ..next }),
+            false => Some(next),
         }
     }
 
@@ -114,6 +137,10 @@ impl Draft<'_> {
             .iter()
             .flatten()
             .any(|it| it.id == producer.id)
+            || self
+                .stored
+                .and_then(|it| it.former)
+                .is_some_and(|it| it.id == producer.id)
         {
             Err(TransactionError::Fenced)
         } else {
@@ -190,7 +217,13 @@ impl Draft<'_> {
             }
             (_, checked) => return Some(checked.and(Err(TransactionError::InvalidState))),
         }
-        let Some(next) = self.next_producer(is_bumped, spare_id) else {
+        let next = match is_bumped {
+            true => self
+                .next_producer(true, spare_id)
+                .and_then(|it| self.unique(it, spare_id)),
+            false => Some(producer),
+        };
+        let Some(next) = next else {
             return Some(Err(TransactionError::Concurrent));
         };
         let is_empty = !self.record.is_ongoing();
@@ -211,7 +244,11 @@ impl Draft<'_> {
             return Err(TransactionError::InvalidState);
         }
         if is_bumped {
-            let next = self.next_producer(false, spare_id);
+            let mut next = self.next_producer(false, spare_id);
+            // After a timeout, this is where the epoch is issued.
+            if self.record.ending(self.record.number).outcome == Outcome::Abort {
+                next = next.and_then(|it| self.unique(it, spare_id));
+            }
             self.record.producer = next.ok_or(TransactionError::Concurrent)?;
         }
         Ok(Response::Producer(self.record.producer))

@@ -4,8 +4,8 @@ use super::command::{Change, Command};
 use super::record::Record;
 use super::request::Answer;
 use crate::host::{CheckpointMode, Loading, StateMachine};
-use crate::limits::GROUP_CHUNK_BYTES;
-use crate::participant::Participant;
+use crate::limits::{ASSERTED_ENTRIES_MAX, GROUP_CHUNK_BYTES, TRANSACTIONAL_ID_BYTES_MAX};
+use crate::participant::{Participant, TransactionRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -13,17 +13,23 @@ use std::sync::Arc;
 /// Approximate memory for a partition of a transaction, in bytes.
 pub(super) const PARTICIPANT_BYTES: u64 = 64;
 
+const RECORD_BYTES: u64 = 320;
+/// The maximum of [`id_bytes`].
+pub(super) const ID_BYTES_MAX: u64 = RECORD_BYTES + TRANSACTIONAL_ID_BYTES_MAX as u64;
+
 /// Approximate memory for a transactional id without partitions, in bytes.
 pub(super) fn id_bytes(id: &str) -> u64 {
-    320 + id.len() as u64
+    RECORD_BYTES + id.len() as u64
 }
 
 #[derive(Debug, Default)]
 pub(super) struct State {
     ids: BTreeMap<Arc<str>, Stored>,
-    /// The transactional id of each [writer](Record::writer).
+    /// The transactional id of each [writer](Record::writer), and of each former one.
     writers: BTreeMap<i64, Arc<str>>,
     bytes: u64,
+    /// The number of partitions in all transactions.
+    participants: u64,
     loading: Loading<State>,
 }
 
@@ -32,9 +38,27 @@ pub(super) struct Stored {
     pub(super) record: Record,
     /// Empty unless the record [is active](Record::is_active).
     pub(super) participants: BTreeSet<Participant>,
+    /// Checkpoints do not have it. Without it, a marker of that writer that a partition has lost counts as an abort.
+    pub(super) former: Option<FormerWriter>,
+}
+
+/// The producer id that wrote the transactions of an id before the current one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct FormerWriter {
+    pub(super) id: i64,
+    pub(super) last_number: u64,
 }
 
 impl Stored {
+    /// Whether the transaction with this number is known to be of this producer id.
+    pub(super) fn has_written(&self, it: TransactionRef) -> bool {
+        let is_of = |id, last_number| it.producer_id == id && it.number <= last_number;
+        is_of(self.record.writer.id, self.record.number)
+            || self
+                .former
+                .is_some_and(|former| is_of(former.id, former.last_number))
+    }
+
     fn bytes(&self, id: &str) -> u64 {
         id_bytes(id) + PARTICIPANT_BYTES * self.participants.len() as u64
     }
@@ -55,6 +79,43 @@ impl State {
 
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The part of [`Self::bytes`] that the partitions of transactions use.
+    pub(super) fn participant_bytes(&self) -> u64 {
+        self.participants * PARTICIPANT_BYTES
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        for (
+            id,
+            Stored {
+                record,
+                participants,
+                ..
+            },
+        ) in self.ids.iter().take(ASSERTED_ENTRIES_MAX)
+        {
+            assert_eq!(
+                self.writers.get(&record.writer.id),
+                Some(id),
+                "a producer id has two owners"
+            );
+            assert!(
+                record.is_active() || participants.is_empty(),
+                "{id} has partitions without a transaction"
+            );
+            assert!(
+                !record.is_ongoing() || record.writer == record.producer,
+                "a fenced producer of {id} has an open transaction"
+            );
+        }
+        if self.ids.len() <= ASSERTED_ENTRIES_MAX {
+            assert_eq!(
+                self.bytes,
+                self.ids.iter().map(|(id, it)| it.bytes(id)).sum::<u64>()
+            );
+        }
     }
 
     /// Applies a command. `mine`: it belongs to a checkpoint that is written from this state, so it changes nothing.
@@ -103,17 +164,27 @@ impl State {
     }
 
     fn put(&mut self, id: Arc<str>, record: Record, added: Vec<Participant>) {
-        let before = self
-            .remove(&id)
-            .filter(|it| it.record.number == record.number);
+        let before = self.remove(&id);
+        let former = before.as_ref().and_then(|it| match it.record.writer.id {
+            id if id == record.writer.id => it.former,
+            id => Some(FormerWriter {
+                id,
+                last_number: it.record.number,
+            }),
+        });
+        let before = before.filter(|it| it.record.number == record.number);
         let mut participants = before.map(|it| it.participants).unwrap_or_default();
         participants.extend(added);
         if !record.is_active() {
             participants.clear();
         }
+        self.participants += participants.len() as u64;
+        self.writers
+            .extend(former.map(|it| (it.id, Arc::clone(&id))));
         let stored = Stored {
             record,
             participants,
+            former,
         };
         self.bytes += stored.bytes(&id);
         self.writers.insert(record.writer.id, Arc::clone(&id));
@@ -124,6 +195,10 @@ impl State {
         let stored = self.ids.remove(id)?;
         self.bytes -= stored.bytes(id);
         self.writers.remove(&stored.record.writer.id);
+        if let Some(former) = stored.former {
+            self.writers.remove(&former.id);
+        }
+        self.participants -= stored.participants.len() as u64;
         Some(stored)
     }
 }

@@ -6,6 +6,8 @@ use super::state::{Registry, Stored};
 use crate::{Schema, SchemaId};
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+const USUAL_SCHEMA_BYTES: usize = 16 << 10;
+
 #[derive(Debug)]
 pub struct Catalog {
     registry: RwLock<Registry>,
@@ -26,6 +28,11 @@ impl Catalog {
     /// Beyond this size of the registry, this node adds nothing to it. It still applies what other nodes add.
     pub fn bytes_max(&self) -> usize {
         self.bytes / 3 * 2
+    }
+
+    /// Whether a schema of a usual size would be rejected.
+    pub fn is_full(&self) -> bool {
+        self.read().bytes() + USUAL_SCHEMA_BYTES > self.bytes_max()
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Registry> {

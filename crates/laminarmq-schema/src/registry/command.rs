@@ -2,6 +2,7 @@
 
 use super::settings::Settings;
 use super::state::Part;
+use crate::limits::{RECOVERED_IDS, SKIPPED_ID_MS, SKIPPED_IDS_MAX};
 use crate::{Definition, Fingerprint};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -39,6 +40,36 @@ pub struct Command {
     pub change: Change,
 }
 
+impl Command {
+    /// Skips ids after a restore, by a margin that grows with the clock, so that two restores of one backup differ.
+    pub fn skip_ids(cluster: &str, wall_ms: i64) -> Self {
+        let steps = (wall_ms.unsigned_abs() / SKIPPED_ID_MS) % u64::from(SKIPPED_IDS_MAX);
+        let count = RECOVERED_IDS + u32::try_from(steps).expect("below the maximum");
+        Self {
+            token: 0,
+            seen: 0,
+            cluster: cluster.to_owned(),
+            change: Change::SkipIds { count },
+        }
+    }
+
+    /// The same for a cluster whose nodes may not know [`Change::SkipIds`]. These commands are stale, but each counts as a recovery. Their
+    /// number grows with each second.
+    pub fn skip_ids_as_recoveries(cluster: &str, wall_ms: i64) -> Vec<Self> {
+        let count = (wall_ms.unsigned_abs() / 1000) % u64::from(SKIPPED_IDS_MAX / RECOVERED_IDS);
+        let stale = |number| Self {
+            token: 0,
+            seen: i64::MIN,
+            cluster: format!("{cluster}/{number}"),
+            change: Change::Configure {
+                subject: None,
+                settings: Settings::default(),
+            },
+        };
+        (0..=count).map(stale).collect()
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Change {
@@ -63,6 +94,8 @@ pub enum Change {
         subject: Option<String>,
         settings: Settings,
     },
+    /// Skips ids that may have been assigned before a restore. It is never stale, and has no result.
+    SkipIds { count: u32 },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -40,6 +40,12 @@ impl Ids {
         }
     }
 
+    /// Skips less than a sixteenth of the ids that are left, so that any number of restores leaves some.
+    pub(super) fn skip(&mut self, count: u32) {
+        let most = ID_MAX.saturating_sub(self.counter.last) / 16;
+        self.counter.last += count.checked_rem(most).unwrap_or(0);
+    }
+
     pub(super) fn next(&self) -> Option<u32> {
         self.counter.last.checked_add(1).filter(|it| *it <= ID_MAX)
     }

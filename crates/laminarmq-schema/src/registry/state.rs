@@ -370,6 +370,10 @@ impl Registry {
             } => (Some(subject.clone()), &definition.references[..]),
             Change::Delete { subject, .. } => (Some(subject.clone()), &[][..]),
             Change::Configure { subject, .. } => (subject.clone(), &[][..]),
+            Change::SkipIds { count } => {
+                self.ids.skip(*count);
+                return None;
+            }
         };
         let read = subject
             .iter()
@@ -383,6 +387,7 @@ impl Registry {
             return None;
         }
         let applied = match command.change {
+            Change::SkipIds { .. } => return None,
             Change::Register {
                 subject,
                 version,

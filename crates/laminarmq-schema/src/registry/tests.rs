@@ -233,3 +233,24 @@ fn a_recovered_cluster_skips_the_ids_of_its_lost_entries() {
     let later = [3, 4].map(|it| register(&mut new, &mut log, &registration("a", it, 0), "new"));
     assert_eq!((assigned, later), ([1, 2, 3], [100_002, 100_003]));
 }
+
+#[test]
+fn two_restores_of_one_backup_assign_different_ids() {
+    let id_after = |skips: Vec<Command>| {
+        let (mut node, mut log) = (Node::new(), Vec::new());
+        register(&mut node, &mut log, &registration("a", 0, 0), "same");
+        log.extend(skips.into_iter().map(|it| Entry::Command(it).encode()));
+        node.read(&log, 0, usize::MAX);
+        register(&mut node, &mut log, &registration("a", 1, 0), "same")
+    };
+    let times = [5_000, 6_000];
+    assert_eq!(
+        times.map(|ms| id_after(vec![Command::skip_ids("same", ms)])),
+        [100_502, 100_602]
+    );
+    assert_eq!(
+        times.map(|ms| id_after(Command::skip_ids_as_recoveries("same", ms))),
+        [700_002, 800_002]
+    );
+    assert!(id_after(vec![Command::skip_ids("same", 99_000_000); 1000]) < 1 << 31);
+}

@@ -172,6 +172,7 @@ fn print_plan(plan: &RecoveryPlan, args: &RecoverArgs, out: &mut Out) -> Result<
 }
 
 fn print_next(plan: &RecoveryPlan, target: &RecoveryTarget, out: &mut Out) -> Result<(), Failure> {
+    out.line("keep all other settings of the old nodes, such as their listeners, --http-api, --memory and the defaults of topics")?;
     let flags = (plan.security_flags()).map_or_else(String::new, |it| format!(" {it}"));
     if target.nodes.is_empty() {
         return out.line(format_args!(

@@ -19,7 +19,7 @@ pub(crate) const DEFAULT_FILE: &str = "laminarmq.toml";
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Kafka's names of the settings that a first `server.properties` has.
-const KAFKA_NAMES: [(&str, &str); 27] = [
+const KAFKA_NAMES: [(&str, &str); 28] = [
     ("listeners", "listen"),
     ("advertised.listeners", "advertise"),
     ("log.dir", "data-dir"),
@@ -34,6 +34,7 @@ const KAFKA_NAMES: [(&str, &str); 27] = [
     ("log.retention.minutes", "default-retention"),
     ("log.retention.ms", "default-retention"),
     ("offsets.retention.minutes", "offsets-retention"),
+    ("transactional.id.expiration.ms", "transactional-id-expiry"),
     ("connections.max.idle.ms", "idle-timeout"),
     ("controller.quorum.voters", "cluster"),
     ("retention.ms", "default-retention"),

@@ -457,6 +457,16 @@ pub(crate) static SETTINGS: &[Setting] = &[
         get: |s| Some(quantity::exact_duration(s.broker.groups.offsets_retention)),
     },
     Setting {
+        name: "transactional-id-expiry",
+        help: "How long an unused transactional id is remembered, so that its last commit can be repeated",
+        kind: Kind::Period(|s, period| s.broker.groups.transactional_id_expiry = period),
+        get: |s| {
+            Some(quantity::exact_duration(
+                s.broker.groups.transactional_id_expiry,
+            ))
+        },
+    },
+    Setting {
         name: "max-connections",
         help: "Maximum number of client connections; further ones wait",
         kind: Kind::Count {

@@ -1,6 +1,6 @@
 //! Checks what consumers get against what producers did. It knows nothing of coordinators, markers or logs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checkers::Broken;
 
@@ -19,6 +19,41 @@ pub(super) struct Attempt {
     committed: Option<&'static str>,
     /// Why it counts as aborted.
     aborted: Option<&'static str>,
+    /// Its producer has written in a later transaction, so all partitions know its outcome.
+    pub(super) is_complete: bool,
+    /// It was complete when the last backup began.
+    is_in_backup: bool,
+    /// A restore may have lost any part of it.
+    may_be_torn: bool,
+}
+
+/// The producer ids and epochs that were issued, also in the times that restores have undone.
+#[derive(Default)]
+pub(in crate::nodes) struct Identities {
+    ids: BTreeSet<i64>,
+    epochs: BTreeSet<(i64, i16)>,
+    repeated: Option<(i64, i16)>,
+}
+
+impl Identities {
+    pub(in crate::nodes) fn issue_id(&mut self, id: i64) -> Result<(), Broken> {
+        match self.ids.insert(id) {
+            true => Ok(()),
+            false => Err(format!("producer id {id} is issued twice")),
+        }
+    }
+
+    pub(super) fn issue_epoch(&mut self, id: i64, epoch: i16) {
+        if !self.epochs.insert((id, epoch)) {
+            self.repeated = Some((id, epoch));
+        }
+    }
+
+    pub(super) fn check(&self) -> Result<(), Broken> {
+        self.repeated.map_or(Ok(()), |(id, epoch)| {
+            Err(format!("epoch {epoch} of producer id {id} is issued twice"))
+        })
+    }
 }
 
 /// What a consumer with `read_committed` makes of a record.
@@ -28,6 +63,12 @@ pub(super) struct Fetched {
     pub(super) is_aborted: bool,
 }
 
+impl Fetched {
+    fn attempt(&self) -> Option<usize> {
+        self.value.split('.').next()?.parse().ok()
+    }
+}
+
 pub(super) fn value(attempt: usize, place: usize) -> String {
     format!("{attempt}.{place}")
 }
@@ -35,6 +76,23 @@ pub(super) fn value(attempt: usize, place: usize) -> String {
 impl Attempt {
     pub(super) fn is_committed(&self) -> bool {
         self.committed.is_some()
+    }
+
+    pub(super) fn backup_begins(&mut self) {
+        self.is_in_backup = self.is_complete;
+    }
+
+    /// What was aborted stays so.
+    pub(super) fn restore(&mut self) {
+        self.may_be_torn |= !self.is_in_backup;
+    }
+
+    /// A snapshot that is taken for a crash also undoes timeouts and fences, so a producer that has not noticed them can still commit.
+    pub(super) fn restore_unnoticed(&mut self) {
+        self.restore();
+        if !self.is_in_backup {
+            (self.aborted, self.is_fenced) = (None, false);
+        }
     }
 
     pub(super) fn commit_acknowledged(&mut self) {
@@ -49,6 +107,7 @@ impl Attempt {
     pub(super) fn offset_read(&mut self, is_there: bool) {
         match is_there {
             true => self.committed.get_or_insert("its offset is committed"),
+            false if self.may_be_torn => return,
             false => self.aborted.get_or_insert("its offset is not committed"),
         };
     }
@@ -75,15 +134,13 @@ impl Attempt {
 /// Checks the records of a fetch.
 pub(super) fn fetched(attempts: &mut [Attempt], records: &[Fetched]) -> Result<(), Broken> {
     for record in records {
-        let number = record
-            .value
-            .split('.')
-            .next()
-            .and_then(|it| it.parse::<usize>().ok());
-        let found = number.and_then(|it| Some((it, attempts.get_mut(it)?)));
+        let found = record
+            .attempt()
+            .and_then(|it| Some((it, attempts.get_mut(it)?)));
         let (number, attempt) =
             found.ok_or_else(|| format!("nobody has written {:?}", record.value))?;
         match record.is_aborted {
+            true if attempt.may_be_torn => continue,
             true => attempt
                 .aborted
                 .get_or_insert("one of its records is read as aborted"),
@@ -105,15 +162,19 @@ pub(super) fn complete(
 ) -> Result<(), Broken> {
     let committed = attempts
         .iter()
-        .filter(|it| it.is_committed())
+        .filter(|it| it.is_committed() && !it.may_be_torn)
         .flat_map(|it| &it.records);
     let here = committed.filter(|(_, (at, offset))| *at == partition && *offset >= start);
     let want: BTreeMap<u64, &str> = here
         .map(|(value, (_, offset))| (*offset, &**value))
         .collect();
+    let is_whole = |it: &Fetched| {
+        it.attempt()
+            .is_some_and(|number| !attempts[number].may_be_torn)
+    };
     let found: BTreeMap<u64, &str> = records
         .iter()
-        .filter(|it| !it.is_aborted)
+        .filter(|it| !it.is_aborted && is_whole(it))
         .map(|it| (it.offset, &*it.value))
         .collect();
     let differs = |one: &BTreeMap<u64, &str>, other: &BTreeMap<u64, &str>| {

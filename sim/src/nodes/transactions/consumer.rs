@@ -80,6 +80,7 @@ impl World {
     /// Reads some records and an offset, and sometimes deletes records of the last partition.
     pub(in crate::nodes) fn consume_committed(&mut self) -> Result<(), Broken> {
         self.within(100, Event::ConsumeCommitted);
+        self.transactions.identities.check()?;
         let (id, partition) = (
             self.random.pick(&self.ids),
             self.random.pick(&[0, OUTPUT_PARTITIONS - 1]),
@@ -186,6 +187,14 @@ impl World {
                 it.group(),
                 it.open_transactions().next()
             ));
+        }
+        let mut of_groups = self
+            .ids
+            .iter()
+            .filter_map(|id| self.engine(*id))
+            .flat_map(|it| it.coordinators.values());
+        if of_groups.any(|it| it.is_active() && it.has_pending_offsets()) {
+            return Some("a transaction is open in a consumer group".to_owned());
         }
         let coordinators = self
             .ids

@@ -16,6 +16,7 @@ use laminarmq_replica::GroupId;
 pub(super) use self::producers::{Late, TransactionClients};
 use super::engine::{AppendCall, GroupReply};
 use super::forwarding::Body;
+use super::restores::RestoreCall;
 use super::world::World;
 use crate::checkers::Broken;
 use crate::scenario::Canary;
@@ -39,6 +40,8 @@ pub(super) enum Caller {
     Participant(Asker),
     /// A coordinator that has sent a marker.
     Coordinator(NodeId, Box<MarkerOrder>),
+    /// What reconciles a restored cluster, and the group that it may have to lower.
+    Restore(RestoreCall),
 }
 
 #[derive(Clone, Copy)]
@@ -69,6 +72,9 @@ impl World {
         let (now, mut outputs) = (self.now(id, Canary::ExpiredOffsets), Vec::new());
         let engine = self.running(id);
         let (group, coordinator) = engine.transactions.as_mut()?;
+        if let Some(first) = engine.producer_ids.first {
+            coordinator.set_first_producer_id(first);
+        }
         let result = work(coordinator, now, &mut outputs);
         let (group, markers) = (*group, coordinator.take_markers());
         for (caller, answer) in engine.submit(group, outputs) {
@@ -85,6 +91,7 @@ impl World {
             (Caller::Producer { instance, step, .. }, answer) => {
                 self.on_coordinator_response(instance, step, answer);
             }
+            (Caller::Restore(call), Ok(_)) => self.on_reconciled(call),
             // The broker asks the next leader.
             (_, Err(TransactionError::NotCoordinator | TransactionError::Loading)) => {}
             (Caller::Participant(asker), Ok(Response::Verdict(verdict))) => {
@@ -235,6 +242,7 @@ impl World {
                 },
                 groups::Answer::Commit(result),
             ) => self.on_offsets_response(instance, step, term, result),
+            (Caller::Restore(call), answer) => return self.on_reader_response(call, answer),
             (Caller::Consumer { attempt, term }, answer) => {
                 return self.check_offset(attempt, term, &answer);
             }

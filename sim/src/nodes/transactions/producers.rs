@@ -18,7 +18,7 @@ use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, Compression, NewRecord, ProducerStamp, validate_transactional,
 };
 
-use super::checker::{self, Attempt};
+use super::checker::{self, Attempt, Identities};
 use super::{Caller, OUTPUT_PARTITIONS, OUTPUTS};
 use crate::checkers::Broken;
 use crate::clock::Time;
@@ -52,8 +52,7 @@ pub(super) fn offset_key(attempt: usize) -> OffsetKey {
 pub(in crate::nodes) struct TransactionClients {
     instances: Vec<Instance>,
     pub(super) attempts: Vec<Attempt>,
-    /// The last one that was given to a coordinator.
-    spare_id: i64,
+    pub(in crate::nodes) identities: Identities,
 }
 
 #[derive(Default)]
@@ -62,6 +61,8 @@ struct Instance {
     /// The next sequence number of each partition.
     sequences: BTreeMap<usize, i32>,
     attempt: Option<usize>,
+    /// The last attempt whose commit was acknowledged.
+    ended: Option<usize>,
     steps: VecDeque<Step>,
     /// Counts its steps.
     step: u64,
@@ -102,7 +103,7 @@ impl TransactionClients {
         let instances = INSTANCES.iter().map(|_| Instance::default()).collect();
         Self {
             instances,
-            spare_id: 1_000,
+
             ..Self::default()
         }
     }
@@ -113,6 +114,27 @@ impl TransactionClients {
 
     pub(in crate::nodes) fn are_done(&self) -> bool {
         self.instances.iter().take(SURVIVORS).all(|it| it.is_done)
+    }
+
+    pub(in crate::nodes) fn backup_begins(&mut self) {
+        self.attempts.iter_mut().for_each(Attempt::backup_begins);
+    }
+
+    /// The producers go on.
+    pub(in crate::nodes) fn restore(&mut self) {
+        self.attempts.iter_mut().for_each(Attempt::restore);
+    }
+
+    /// Requests of the classic protocol do not name their transaction, so those producers must start again.
+    pub(in crate::nodes) fn restore_unnoticed(&mut self) {
+        self.attempts
+            .iter_mut()
+            .for_each(Attempt::restore_unnoticed);
+        for (instance, (_, protocol)) in self.instances.iter_mut().zip(INSTANCES) {
+            if protocol == Protocol::Classic {
+                instance.restart();
+            }
+        }
     }
 }
 
@@ -277,7 +299,10 @@ impl World {
             term,
         };
         let Some(producer) = request.producer.filter(|_| is_write) else {
-            let request = self.coordinator_request(request, participant);
+            let Some(spare_id) = self.next_producer_id(id)? else {
+                return Ok(());
+            };
+            let request = Self::coordinator_request(request, participant, spare_id);
             self.coordinate_transactions(id, |it, now, out| {
                 it.handle(name, request, caller, now, out);
             });
@@ -334,9 +359,8 @@ impl World {
         })
     }
 
-    fn coordinator_request(&mut self, request: Late, participant: Participant) -> Request {
-        self.transactions.spare_id += 1;
-        let (protocol, spare_id) = (INSTANCES[request.instance].1, self.transactions.spare_id);
+    fn coordinator_request(request: Late, participant: Participant, spare_id: i64) -> Request {
+        let protocol = INSTANCES[request.instance].1;
         match (request.step, request.producer) {
             (Step::End(outcome), Some(producer)) => Request::End {
                 producer,
@@ -377,10 +401,13 @@ impl World {
         let TransactionClients {
             instances,
             attempts,
-            ..
+            identities,
         } = &mut self.transactions;
         let it = &mut instances[instance];
         if let Response::Producer(producer) = response {
+            if it.producer != Some(producer) {
+                identities.issue_epoch(producer.id, producer.epoch);
+            }
             self.counts.rotations +=
                 u64::from(it.producer.is_some_and(|before| before.id != producer.id));
             it.set_producer(producer);
@@ -393,7 +420,7 @@ impl World {
             (Step::End(Outcome::Commit), Some(attempt)) => {
                 attempts[attempt].commit_acknowledged();
                 self.counts.commits += 1;
-                it.is_done = is_calm;
+                (it.is_done, it.ended) = (is_calm, Some(attempt));
             }
             (_, Some(attempt)) => {
                 attempts[attempt].abort_acknowledged();
@@ -424,6 +451,9 @@ impl World {
         let it = &mut instances[instance];
         match (result, it.attempt) {
             (Ok(appended), Some(attempt)) => {
+                if let Some(ended) = it.ended.take() {
+                    attempts[ended].is_complete = true;
+                }
                 let at = (partition, appended.base_offset.get());
                 attempts[attempt]
                     .records

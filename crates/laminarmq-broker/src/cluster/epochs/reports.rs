@@ -63,6 +63,7 @@ async fn send_current(cluster: &Cluster, node: NodeId) -> bool {
 pub(crate) async fn report(cluster: Cluster, failure: FailStop) {
     let advancing = async {
         loop {
+            cluster.wait_for_others().await;
             pause(EPOCH_LENGTH).await;
             cluster.epochs.advance().await;
         }

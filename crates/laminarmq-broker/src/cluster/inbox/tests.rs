@@ -47,7 +47,7 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         laminarmq_core::cluster::AddressBook::of_founders([two]),
         "cluster".to_owned(),
         NodeId::ALONE,
-        "a:1".parse().expect("an address"),
+        Some(&"a:1".parse().expect("an address")),
         Arc::clone(&trust),
     ));
     let inbox = PeerInbox {
@@ -63,6 +63,7 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         forwarded: Arc::default(),
         relayed: Arc::default(),
         transaction_requests: Arc::default(),
+        restore_requests: Arc::default(),
         client_addresses: Arc::new(ClientAddresses::new(two, BTreeMap::new())),
         budget: ReceiveBudget::new(100_000),
         time: Arc::new(Timekeeper::open(&Env::system(), None)),

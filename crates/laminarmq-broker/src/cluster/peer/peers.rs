@@ -43,7 +43,12 @@ impl Peers {
                 required_level: Arc::default(),
                 trust: config.trust,
                 process: Arc::new(Mutex::new(Process {
-                    run: env.next_u64(),
+                    // Without a port, no other node will see it.
+                    run: if config.listen.addresses().is_empty() {
+                        0
+                    } else {
+                        env.next_u64()
+                    },
                     directory: config.directory,
                 })),
             },

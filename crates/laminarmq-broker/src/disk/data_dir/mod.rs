@@ -14,6 +14,7 @@ mod contents;
 mod epoch;
 mod error;
 mod files;
+mod http_api;
 mod journal;
 mod journal_view;
 mod json;
@@ -29,6 +30,7 @@ mod partition_repair;
 mod predecessor;
 mod raft_state;
 mod read_only;
+mod restore;
 mod scrub;
 mod secured;
 mod shutdown_state;
@@ -47,6 +49,7 @@ pub(crate) use nodes::{StoredCluster, save_nodes};
 pub(crate) use partition::{PartitionMeta, PartitionName};
 pub(crate) use partition_repair::Expected;
 pub(crate) use predecessor::{is_recovered, recovered_cluster_id};
+pub(crate) use restore::{Restore, RestoreStep};
 pub(crate) use scrub::{ScrubPosition, ScrubProgress};
 pub(crate) use secured::{FirstStart, Secured};
 pub(crate) use shutdown_state::ShutdownState;
@@ -78,6 +81,7 @@ pub(crate) struct DataDir {
     deleted: Mutex<DeletedGroups>,
     time: Arc<Timekeeper>,
     epochs: Arc<DirectoryEpochs>,
+    restore: Arc<Restore>,
     /// Dropping it releases the lock.
     _lock: DirLock,
 }
@@ -90,8 +94,10 @@ impl DataDir {
     pub(crate) fn open(root: &Path, env: &Env, owner: &Owner) -> Result<Self, DataDirError> {
         contents::check(root)?;
         files::create_dir_all(root)?;
+        let lacks_files = restore::is_partial_copy(root);
         let lock = DirLock::take(root)?;
-        if ShutdownState::last_clean(root).is_none() {
+        let was_clean = ShutdownState::last_clean(root).is_some();
+        if !was_clean {
             page_cache::drop_unsynced(root).inspect_err(|_| shutdown_state::forget(root))?;
         }
         // Before anything is written, because the disk may be full.
@@ -108,6 +114,10 @@ impl DataDir {
         let epochs = DirectoryEpochs::open(root, meta.incarnation);
         // Before `boot.json` forgets that the last shutdown was clean.
         Self::repair(root, &meta, &epochs, &space)?;
+        let is_copied = !is_new && (lacks_files || epochs.origin().is_copied);
+        // `boot.json` records no clean shutdown while a replica of a cluster is in doubt.
+        let was_closed = was_clean || epochs.has_received() && epochs.origin().was_closed;
+        let restore = Restore::open(root, restore::Provenance::of(root, is_copied, was_closed))?;
         let shutdown_state = ShutdownState::open(root, env, mount::Mount::of(root), is_new)?;
         let time = Timekeeper::open(env, SavedClock::read(root).as_ref());
         let dir = Self {
@@ -120,6 +130,7 @@ impl DataDir {
             deleted: Mutex::default(),
             time: Arc::new(time),
             epochs: Arc::new(epochs),
+            restore: Arc::new(restore),
             _lock: lock,
         };
         if !dir.partition_path(&PartitionName::metadata()).is_dir() {
@@ -127,6 +138,7 @@ impl DataDir {
                 path: dir.partition_path(&PartitionName::metadata()),
             });
         }
+        dir.not_for_lack_of_room(http_api::save(root, http_api::is_marked(root, lacks_files)))?;
         dir.sweep()?;
         Ok(dir)
     }
@@ -218,6 +230,11 @@ impl DataDir {
         &self.space
     }
 
+    /// What remains to be done because the directory is a copy.
+    pub(crate) fn restore(&self) -> &Arc<Restore> {
+        &self.restore
+    }
+
     pub(crate) fn shutdown_state(&self) -> &ShutdownState {
         &self.shutdown_state
     }
@@ -281,6 +298,14 @@ impl DataDir {
         // Written first: after a crash before the next write, the node finds no directory ids in `meta.json`
         // and repeats both.
         partition::write_meta(&self.partition_path(&PartitionName::metadata()), &replica)?;
+        if self.epochs.is_outdated() && !self.epochs.lost_files().is_only_sign {
+            // The other nodes also reveal a snapshot.
+            self.restore
+                .change(|it| it.extend([RestoreStep::RaiseTerms, RestoreStep::LowerOffsets]));
+        }
+        // The cluster has gone on without this directory, and knows which ids it has issued.
+        self.restore.finish(RestoreStep::FenceProducers);
+        self.restore.finish(RestoreStep::SkipSchemaIds);
         self.meta.incarnation = incarnation;
         self.meta.directory_id = Some(name.to_owned());
         self.record_directories(directories)

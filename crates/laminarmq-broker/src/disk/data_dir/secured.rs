@@ -19,7 +19,7 @@ const FIRST_START: &str = "first-start";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Secured {
     version: u32,
-    /// The flags of the last secured start that select protocols and certificates.
+    /// The flags of the last secured start that select protocols, certificates and logins.
     pub(crate) flags: String,
     /// The names of the listeners that were plaintext then.
     pub(crate) plaintext_listeners: BTreeSet<String>,

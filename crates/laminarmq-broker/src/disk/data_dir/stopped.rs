@@ -3,13 +3,13 @@
 //! Nothing in the directory is changed. It is locked, so that no broker can start with it meanwhile.
 
 use super::error::DataDirError;
-use super::files;
 use super::journal_view::StoppedJournal;
 use super::lock::DirLock;
 use super::meta::{self, Meta};
 use super::names::TOPICS;
 use super::partition::{PartitionMeta, PartitionName};
 use super::read_only::ReadOnly;
+use super::{files, http_api, restore};
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateDir};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -79,6 +79,11 @@ impl StoppedDir {
             journal: StoppedJournal::read(root)?,
             _lock,
         })
+    }
+
+    /// Whether it was created by a version that has the HTTP API.
+    pub(crate) fn knows_http_api(&self) -> bool {
+        http_api::is_marked(&self.root, restore::is_partial_copy(&self.root))
     }
 }
 

@@ -7,9 +7,10 @@
 use super::error::DataDirError;
 use super::lock::DirLock;
 use super::meta::Meta;
-use super::names::TOPICS;
+use super::names::{HTTP_API, HTTP_API_TWIN, RESTORE, TOPICS};
 use super::partition::{self, PartitionMeta, PartitionName};
-use super::{ShutdownState, contents, files, mount};
+use super::restore::{self, RestoreStep};
+use super::{ShutdownState, contents, files, http_api, mount};
 use crate::base::env::Env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -68,13 +69,25 @@ impl UnfinishedDir {
         if self.topics().exists() {
             files::remove_dir_all(&self.topics())?;
         }
-        ["raft-state", "raft-state.new", "boot.json"]
-            .iter()
-            .try_for_each(|name| files::remove(&self.root, name))
+        [
+            "raft-state",
+            "raft-state.new",
+            "boot.json",
+            HTTP_API,
+            HTTP_API_TWIN,
+            RESTORE,
+        ]
+        .iter()
+        .try_for_each(|name| files::remove(&self.root, name))
     }
 
     pub(crate) fn root(&self) -> &Path {
         &self.root
+    }
+
+    /// Marks it as created by a version that has the HTTP API.
+    pub(crate) fn mark_http_api(&self) -> Result<(), DataDirError> {
+        http_api::save(&self.root, true)
     }
 
     /// Creates the directory of a partition.
@@ -90,6 +103,7 @@ impl UnfinishedDir {
     /// Completes the directory. Everything else in it is synced.
     pub(crate) fn finish(self, env: &Env, meta: &Meta) -> Result<(), DataDirError> {
         ShutdownState::open(&self.root, env, mount::Mount::of(&self.root), true)?.close()?;
+        restore::save(&self.root, [RestoreStep::SkipSchemaIds].into())?;
         meta.write(&self.root)?;
         files::remove(&self.root, MARKER)
     }

@@ -8,6 +8,7 @@
 //!   were deleted in the meantime, in any order.
 
 use super::Meter;
+use super::error::RecoverError;
 use laminarmq::{Inspection, OpenError, Part, StoredLog, StoredSegment};
 use laminarmq_kafka::batch::BatchHeader;
 use laminarmq_replica::{EntryKind, GroupState, LogIndex, LogStart, Offset, Term};
@@ -42,6 +43,27 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
+    /// Calls `apply` with each command of the log, in order.
+    pub(super) fn for_each_command(
+        &self,
+        mut apply: impl FnMut(LogIndex, &[u8]) -> Result<(), RecoverError>,
+    ) -> Result<(), RecoverError> {
+        let records =
+            self.log
+                .records(self.start.index.get())
+                .map_err(|error| RecoverError::Read {
+                    path: self.path.clone(),
+                    reason: error.to_string(),
+                })?;
+        // A partial write may follow the end.
+        let records = records
+            .map_while(Result::ok)
+            .take_while(|it| it.index < self.end);
+        records
+            .filter(|it| it.kind == EntryKind::Command.as_u8())
+            .try_for_each(|it| apply(LogIndex(it.index), &it.value))
+    }
+
     /// Reads the bounds of the log in directory `path`. `None`: it contains nothing that can be used.
     pub(super) fn read(
         path: &Path,

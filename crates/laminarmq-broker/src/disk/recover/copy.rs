@@ -56,7 +56,15 @@ impl Ownership {
 
     /// Changes the owner of the files that a new data directory has next to its topics. A file system may have others there.
     pub(super) fn give_files(self, root: &Path) -> io::Result<()> {
-        let files = ["LOCK", "boot.json", "meta.json", "raft-state"];
+        let files = [
+            "LOCK",
+            "boot.json",
+            "http-api",
+            "http-api.json",
+            "meta.json",
+            "raft-state",
+            "restore.json",
+        ];
         let files = files.map(|name| root.join(name));
         files
             .iter()
@@ -94,7 +102,7 @@ pub(super) fn segment_file(base_index: u64, part: &str) -> String {
 pub(super) fn copy_log(
     from: &Candidate,
     to: &Path,
-    last: Option<Append<'_>>,
+    last: Vec<Append<'_>>,
     owner: Ownership,
     meter: &Meter<'_>,
 ) -> Result<(), RecoverError> {
@@ -168,8 +176,8 @@ pub(super) fn copy_log(
             reason: format!("the log ends at entry {next}, before entry {}", from.end),
         });
     }
-    if let Some(last) = last {
-        poll_ready(log.append(last)).map_err(|error| wrong(&error))?;
+    for entry in last {
+        poll_ready(log.append(entry)).map_err(|error| wrong(&error))?;
     }
     poll_ready(log.truncate_prefix(start)).map_err(|error| wrong(&error))?;
     poll_ready(log.close()).map_err(|error| wrong(&error))

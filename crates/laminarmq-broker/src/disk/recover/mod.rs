@@ -8,11 +8,12 @@
 //!   returns cannot replace newer entries.
 //! - Terms and producer ids start far above all known ones: those of the lost nodes do not occur again.
 //! - Transactional producers are fenced, and their open transactions are aborted.
-//! - Groups with the consumer protocol keep their offsets, and their members join again.
+//! - Groups that are ahead of a partition are lowered to its end. Members with the consumer protocol join again.
 //!
 //! [`RecoveryPlan::prepare`] reads, [`RecoveryPlan::write`] writes the new directories.
 
 mod candidate;
+mod coordinators;
 mod copy;
 mod error;
 mod paths;
@@ -22,6 +23,7 @@ mod sources;
 mod write;
 
 pub use error::RecoverError;
+use laminarmq_core::restore::term_after;
 use paths::{absolute, running};
 use progress::Meter;
 pub use progress::{OnProgress, RecoveryProgress};
@@ -30,12 +32,11 @@ use crate::base::env::Env;
 use crate::base::node_id::NodeId;
 use crate::base::parallel::in_parallel;
 use crate::disk::data_dir::{StoppedDir, UnfinishedDir, recovered_cluster_id};
-use crate::limits::RECOVERED_TERMS;
 use candidate::{Candidate, Choice, choose};
 use copy::Ownership;
 use laminarmq_core::ids::{self, METADATA_GROUP};
 use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
-use laminarmq_replica::{EntryKind, GroupId, LogIndex, Term};
+use laminarmq_replica::{GroupId, Term};
 use security::Inherited;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -75,7 +76,7 @@ pub struct RecoveryPlan {
     env: Env,
     cluster_id: String,
     /// Keeps them locked.
-    _dirs: Vec<StoppedDir>,
+    dirs: Vec<StoppedDir>,
     metadata: NewMetadata,
     partitions: Vec<RecoveredPartition>,
     /// The chosen logs, in the order of `partitions`.
@@ -84,8 +85,8 @@ pub struct RecoveryPlan {
     term: Term,
     owner: Ownership,
     security: Option<Inherited>,
-    /// The time of the recovery, the same in all replicas: milliseconds since 1970.
-    now_ms: i64,
+    /// The commands that end each log, in the order of `partitions`.
+    appended: Vec<Vec<Vec<u8>>>,
 }
 
 impl RecoveryPlan {
@@ -175,19 +176,19 @@ impl RecoveryPlan {
             logs.iter()
                 .map(|log| log.as_ref().map_or(0, |log| log.end - 1)),
         );
-        let margin = RECOVERED_TERMS.min((Term::MAX.get() - term.get()) / 2);
+        let now_ms = env.now_ms();
         Ok(Self {
-            now_ms: env.now_ms(),
+            appended: coordinators::reconcile(&metadata, &mut partitions, &logs, now_ms)?,
             security: Inherited::read(&dirs, metadata.security(), &mut notes)?,
             cluster_id: recovered_cluster_id(&dirs[0].meta.cluster_id, &env),
             target,
             env,
-            _dirs: dirs,
+            dirs,
             metadata,
             partitions,
             logs,
             notes,
-            term: Term(term.get() + margin),
+            term: term_after(term, now_ms),
             owner,
         })
     }
@@ -250,24 +251,15 @@ fn read_metadata(dirs: &[StoppedDir]) -> Result<(RecoveredMetadata, Vec<String>)
         reason,
     };
     let mut metadata = RecoveredMetadata::new(log.start.index);
-    let records = log.log.records(log.start.index.get());
-    for record in records.map_err(|error| unreadable(error.to_string()))? {
-        let record = match record {
-            Ok(record) if record.index < log.end => record,
-            // A partial write after the end.
-            _ => break,
-        };
-        if EntryKind::from_u8(record.kind) != Some(EntryKind::Command) {
-            continue;
-        }
+    log.for_each_command(|index, command| {
         metadata
-            .apply(LogIndex(record.index), &record.value)
+            .apply(index, command)
             .map_err(|reason| RecoverError::Metadata {
                 path: log.path.clone(),
-                index: record.index,
+                index: index.get(),
                 reason,
-            })?;
-    }
+            })
+    })?;
     if !metadata.is_complete() {
         return Err(unreadable("its first commands were deleted, and it has no complete checkpoint: add the directory of another node".to_owned()));
     }

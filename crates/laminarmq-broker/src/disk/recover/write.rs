@@ -5,13 +5,10 @@ use super::copy::{can_link, copy_log, segment_file};
 use super::{Meter, OnProgress, RecoverError, RecoveryPlan};
 use crate::base::parallel::in_parallel;
 use crate::disk::authority_files::AuthorityFiles;
-use crate::disk::data_dir::{Meta, Owner, PartitionMeta, PartitionName, UnfinishedDir};
+use crate::disk::data_dir::{Meta, Owner, PartitionMeta, PartitionName, StoppedDir, UnfinishedDir};
 use laminarmq::{Append, Log, LogOptions, poll_ready};
-use laminarmq_core::features::Feature;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::TopicPartition;
-use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use laminarmq_core::{groups, transactions};
 use laminarmq_kafka::batch::NO_TIMESTAMP;
 use laminarmq_replica::{
     EntryKind, GroupState, LogIndex, LogStart, Membership, MembershipAt, RaftStateFile, ReplicaId,
@@ -102,6 +99,9 @@ impl RecoveryPlan {
                 .iter()
                 .try_for_each(|new| security.write(new.dir.root()))?;
         }
+        if self.dirs.iter().any(StoppedDir::knows_http_api) {
+            nodes.iter().try_for_each(|new| new.dir.mark_http_api())?;
+        }
         let all: Vec<usize> = (0..self.partitions.len()).collect();
         let written = in_parallel(&all, |number| self.write_partition(*number, nodes, &meter));
         let mut states: BTreeMap<NodeId, Vec<GroupState>> = BTreeMap::new();
@@ -177,15 +177,9 @@ impl RecoveryPlan {
             let path = new.dir.create_partition(&name, &meta)?;
             states.push((new.node, self.state(placed, replica, from.as_ref())));
             let Some(log) = &from else { continue };
-            let fence = self.fence(&planned.topic);
-            let fence = fence.as_deref().map(|it| [it]);
-            copy_log(
-                log,
-                &path,
-                fence.as_ref().map(|it| self.command(it)),
-                self.owner,
-                meter,
-            )?;
+            let commands = Vec::from_iter(self.appended[number].iter().map(|it| [&it[..]]));
+            let last = commands.iter().map(|it| self.command(it)).collect();
+            copy_log(log, &path, last, self.owner, meter)?;
             // The other replicas share the files of the first one, which may be the only one on this file system.
             from = Some(log.copied_to(&path).map_err(|error| RecoverError::Read {
                 path: path.clone(),
@@ -242,17 +236,6 @@ impl RecoveryPlan {
             start: LogStart::default(),
             ..GroupState::first(METADATA_GROUP, replica, Membership::of_voters(replicas))
         })
-    }
-
-    /// The command that ends a recovered log of this topic, and fences the clients of the old cluster.
-    fn fence(&self, topic: &str) -> Option<Vec<u8>> {
-        match topic {
-            TRANSACTIONS_TOPIC => Some(transactions::recovered_command()),
-            GROUPS_TOPIC if self.metadata.level().has(Feature::ConsumerProtocol) => {
-                Some(groups::recovered_command(self.now_ms))
-            }
-            _ => None,
-        }
     }
 
     /// An entry of the first term of the new cluster.

@@ -99,9 +99,8 @@ impl Controller {
     /// Updates the nodes that get new partitions.
     pub(super) fn update_policy(&mut self) {
         self.wiring.policy.follow(self.metadata.state().registry());
-        if let Some((cluster, _)) = &self.wiring.cluster {
-            self.wiring.policy.without_directory = cluster.leaders.offline.nodes(cluster.me);
-        }
+        let cluster = &self.wiring.cluster;
+        self.wiring.policy.without_directory = cluster.leaders.offline.nodes(cluster.me);
     }
 
     /// Returns the nodes on which two names that differ only in case cannot both be used. Empty if the request leads to no
@@ -117,17 +116,12 @@ impl Controller {
             return Vec::new();
         }
         let CreatePolicy { node, nodes, .. } = &self.wiring.policy;
-        let mut ignoring = match &self.wiring.cluster {
-            Some((cluster, _)) => {
-                let others: Vec<_> = nodes
-                    .iter()
-                    .copied()
-                    .filter(|other| other != node)
-                    .collect();
-                cluster.ignoring_case(&others).await
-            }
-            None => Vec::new(),
-        };
+        let others: Vec<_> = nodes
+            .iter()
+            .copied()
+            .filter(|other| other != node)
+            .collect();
+        let mut ignoring = self.wiring.cluster.ignoring_case(&others).await;
         if self.wiring.local.opener.dir().ignores_case() {
             ignoring.push(*node);
         }

@@ -21,7 +21,7 @@ impl Controller {
         if wanted < present {
             return Err(LevelError::Lower(present));
         }
-        let cluster = self.wiring.cluster.as_ref().map(|(cluster, _)| cluster);
+        let cluster = &self.wiring.cluster;
         let common = common_level(cluster).map_err(LevelError::Unreachable)?;
         if wanted > common {
             return Err(LevelError::TooHigh { wanted, common });
@@ -46,22 +46,21 @@ impl Controller {
 
     /// Whether every node runs for the first time, so that none has run an earlier version.
     fn is_new(&self) -> bool {
-        match &self.wiring.cluster {
-            Some((cluster, _)) => {
-                self.metadata.state().registrations() <= cluster.others().len() + 1
-            }
-            None => self.wiring.local.opener.dir().is_new(),
+        let cluster = &self.wiring.cluster;
+        match cluster.has_port {
+            true => self.metadata.state().registrations() <= cluster.others().len() + 1,
+            // Such a node does not register.
+            false => self.wiring.local.opener.dir().is_new(),
         }
     }
 
     /// Publishes the finalized level: nodes that do not support it are disconnected.
     pub(super) fn publish_level(&self) {
         let level = self.metadata.state().level();
-        if let Some((cluster, _)) = &self.wiring.cluster {
-            cluster.peers.require_level(level.0);
-            if level.has(Feature::ForwardLane) {
-                cluster.peers.open_forward_lane();
-            }
+        let cluster = &self.wiring.cluster;
+        cluster.peers.require_level(level.0);
+        if level.has(Feature::ForwardLane) {
+            cluster.peers.open_forward_lane();
         }
         if level.has(Feature::Repair)
             && let Err(error) = self.wiring.local.opener.dir().protect_files()

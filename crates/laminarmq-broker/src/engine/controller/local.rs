@@ -70,8 +70,7 @@ pub(crate) struct LocalPartitions {
     pub(crate) replicas: Mutex<OpenReplicas>,
     /// This node.
     pub(crate) node: NodeId,
-    /// The known partition leaders; `None` on a single node, which leads all partitions.
-    pub(crate) leaders: Option<Arc<LeaderCache>>,
+    pub(crate) leaders: Arc<LeaderCache>,
 }
 
 impl LocalPartitions {
@@ -149,7 +148,6 @@ impl LocalPartitions {
 
     /// Records the partitions of this node whose data is in another data directory.
     fn add_offline(&self, groups: BTreeSet<GroupId>) {
-        let Some(leaders) = &self.leaders else { return };
         if !groups.is_empty() {
             tracing::error!(
                 partitions = groups.len(),
@@ -158,7 +156,7 @@ impl LocalPartitions {
                  `laminarmq cluster health` lists them"
             );
         }
-        leaders.offline.add_own(groups);
+        self.leaders.offline.add_own(groups);
     }
 
     fn open_replicas(&self, topics: &[ToOpen]) -> Vec<(Job, Opened)> {
@@ -220,10 +218,8 @@ impl LocalPartitions {
             .map(|(topic, (number, it))| (PartitionName::new(&topic.name, number), it.group))
             .collect();
         self.remove_partitions(held).await;
-        if let Some(leaders) = &self.leaders {
-            let all = topics.iter().flat_map(|topic| &topic.partitions);
-            all.for_each(|partition| leaders.forget(partition.group));
-        }
+        let all = topics.iter().flat_map(|topic| &topic.partitions);
+        all.for_each(|partition| self.leaders.forget(partition.group));
     }
 
     /// Closes those of these partitions that were opened, and removes their files.
@@ -257,7 +253,7 @@ impl LocalPartitions {
             self.router.remove(*group);
             self.opener.forget(*group);
             self.replicas().remove(*group);
-            self.leaders.iter().for_each(|it| it.offline.forget(*group));
+            self.leaders.offline.forget(*group);
         }
         self.flusher
             .forget(partitions.iter().map(|(_, group)| *group).collect())
@@ -327,9 +323,7 @@ impl LocalPartitions {
     /// Waits until each of these groups has a known leader, for at most [`LEADERS_WAIT_MAX`]: a group without
     /// a quorum does not elect one.
     pub(super) async fn wait_for_leaders(&self, groups: impl Iterator<Item = GroupId>) {
-        let Some(leaders) = &self.leaders else {
-            return;
-        };
+        let leaders = &self.leaders;
         let mut changes = leaders.changes();
         let waiting = async {
             for group in groups {

@@ -96,8 +96,7 @@ pub(crate) enum Request {
 #[derive(Debug, Clone)]
 pub(crate) struct ControllerHandle {
     pub(crate) requests: mpsc::Sender<Request>,
-    /// `None` on a single node, whose clients have no other node to turn to.
-    disks: Option<Arc<SlowDisks>>,
+    disks: Arc<SlowDisks>,
 }
 
 impl ControllerHandle {
@@ -199,14 +198,13 @@ impl ControllerHandle {
             sent.map_err(|_| ShardError::Closing)?;
             answer.await.map_err(|_| ShardError::Closing)
         };
-        match &self.disks {
-            None => asking.await,
-            Some(disks) if disks.is_own_hung() => Err(ShardError::NotLeader),
-            Some(disks) => tokio::select! {
-                biased;
-                result = asking => result,
-                () = disks.own_hangs() => Err(ShardError::Unconfirmed),
-            },
+        if self.disks.is_own_hung() {
+            return Err(ShardError::NotLeader);
+        }
+        tokio::select! {
+            biased;
+            result = asking => result,
+            () = self.disks.own_hangs() => Err(ShardError::Unconfirmed),
         }
     }
 }

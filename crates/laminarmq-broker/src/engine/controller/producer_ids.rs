@@ -3,20 +3,30 @@
 use super::ControllerHandle;
 use laminarmq_core::shard::ShardError;
 use std::ops::Range;
+use std::sync::OnceLock;
 use tokio::sync::Mutex;
 
-/// The current block.
 #[derive(Debug, Default)]
-pub(crate) struct ProducerIds(Mutex<Range<u64>>);
+pub(crate) struct ProducerIds {
+    block: Mutex<Range<u64>>,
+    first: OnceLock<i64>,
+}
 
 impl ProducerIds {
     pub(crate) async fn next(&self, controller: &ControllerHandle) -> Result<i64, ShardError> {
         // Locked while a new block is requested, so that concurrent requests share that block.
-        let mut block = self.0.lock().await;
+        let mut block = self.block.lock().await;
         if block.is_empty() {
             *block = controller.producer_ids().await?;
         }
         let id = block.next().ok_or(ShardError::NotAvailable)?;
-        Ok(i64::try_from(id).expect("the metadata group ends at the last i64"))
+        let id = i64::try_from(id).expect("the metadata group ends at the last i64");
+        self.first.get_or_init(|| id);
+        Ok(id)
+    }
+
+    /// The lowest id of this process, once it has one.
+    pub(crate) fn first(&self) -> Option<i64> {
+        self.first.get().copied()
     }
 }

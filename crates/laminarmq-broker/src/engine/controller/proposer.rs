@@ -16,18 +16,19 @@ type Committed = Pin<Box<dyn Future<Output = ProposeAnswer> + Send>>;
 /// See the module's documentation.
 pub(crate) struct Proposer<'a> {
     pub(crate) router: &'a Router,
-    /// `None`: a single node, which is always the leader.
-    pub(crate) cluster: Option<&'a Cluster>,
+    pub(crate) cluster: &'a Cluster,
 }
 
 impl Proposer<'_> {
     /// Sends a command to the leader. Commands that are sent one after the other to a local leader are
     /// appended in that order.
     pub(crate) async fn propose(&self, command: Bytes) -> Result<Committed, ShardError> {
-        let Some(cluster) = self.cluster else {
+        let cluster = self.cluster;
+        // Without a possible change of the leader, several commands can share a sync.
+        if cluster.is_alone() && cluster.leaders.node(METADATA_GROUP) == Some(cluster.me) {
             let answer = propose_here(self.router, command).await?;
             return Ok(Box::pin(confirmed(answer)));
-        };
+        }
         let router = self.router;
         let proposal = Proposal { router, command };
         let result = cluster.ask_leader(&proposal, PROPOSE_WAIT_MAX).await;

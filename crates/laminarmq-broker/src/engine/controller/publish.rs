@@ -55,9 +55,7 @@ impl Controller {
 
     /// Whether the cluster has registered another data directory for this node. The replicas in this one must not vote.
     pub(super) fn is_replaced(&self) -> bool {
-        let Some((cluster, _)) = &self.wiring.cluster else {
-            return false;
-        };
+        let cluster = &self.wiring.cluster;
         let own = self.wiring.local.opener.dir().meta().incarnation;
         self.metadata.state().incarnations().of(cluster.me) > own
     }
@@ -65,9 +63,7 @@ impl Controller {
     /// Replaces the replicas of nodes that lost their data directories. Each partition leader does this for
     /// its group.
     pub(super) async fn replace_lost(&mut self) {
-        let Some((cluster, _)) = &self.wiring.cluster else {
-            return;
-        };
+        let cluster = &self.wiring.cluster;
         if self.is_replaced() {
             self.wiring
                 .failure

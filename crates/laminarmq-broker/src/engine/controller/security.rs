@@ -6,9 +6,10 @@ use std::sync::Arc;
 impl Controller {
     pub(super) fn publish_security(&self) {
         let state = self.metadata.state();
-        if let Some((cluster, _)) = &self.wiring.cluster {
-            cluster.trust.follow(&state.security().node_keys);
-        }
+        self.wiring
+            .cluster
+            .trust
+            .follow(&state.security().node_keys);
         let image = &self.wiring.image;
         image.send_modify(|image| Arc::make_mut(image).set_security(state));
     }

@@ -12,8 +12,8 @@ use crate::base::routing::host_input;
 use crate::cluster::{Cluster, was_replaced};
 use crate::config::HostPort;
 use crate::limits::{
-    BALANCE_INTERVAL, CONTROLLER_QUEUE_LEN, METADATA_CHECKPOINT_BYTES_MIN, PRODUCER_ID_BLOCK,
-    PROPOSE_WAIT_MAX, REGISTER_RETRY_WAIT, TOPICS_PER_CHANGE_MAX,
+    BALANCE_INTERVAL, CONTROLLER_QUEUE_LEN, METADATA_CHECKPOINT_BYTES_MIN, PROPOSE_WAIT_MAX,
+    REGISTER_RETRY_WAIT, TOPICS_PER_CHANGE_MAX,
 };
 use bytes::Bytes;
 use laminarmq_core::features::FeatureLevel;
@@ -23,6 +23,7 @@ use laminarmq_core::metadata::{
     Applied, Command, CreatePolicy, DeletedGroups, Image, MetadataError, MetadataMachine, Outcome,
     Topic, TopicImage,
 };
+use laminarmq_core::restore::ProducerIdAllocator;
 use laminarmq_core::shard::{Readiness, ShardError};
 use laminarmq_kafka::Uuid;
 use laminarmq_replica::LogIndex;
@@ -41,8 +42,9 @@ pub(crate) struct ControllerWiring {
     /// The metadata as seen by the rest of the broker.
     pub(crate) image: watch::Sender<Arc<Image>>,
     pub(crate) failure: FailStop,
-    /// The cluster, and this node's address for Kafka clients; `None` on a single node.
-    pub(crate) cluster: Option<(Cluster, HostPort)>,
+    pub(crate) cluster: Cluster,
+    /// The address for Kafka clients that other nodes name; `None` if this node has no port for them.
+    pub(crate) clients: Option<HostPort>,
 }
 
 /// See the module's documentation.
@@ -58,6 +60,7 @@ pub(crate) struct Controller {
     pub(super) to_reassign: BTreeSet<Uuid>,
     /// Whether all commands that were in the log at the start have been applied.
     is_up_to_date: bool,
+    producer_ids: ProducerIdAllocator,
 }
 
 impl Controller {
@@ -68,6 +71,7 @@ impl Controller {
         let metadata = wiring.local.opener.open_metadata()?;
         let env = wiring.env.clone();
         let mut controller = Self {
+            producer_ids: ProducerIdAllocator::new(wiring.policy.node.number(), env.next_u64()),
             wiring,
             metadata: MetadataMachine::new(
                 metadata.start_index(),
@@ -80,14 +84,14 @@ impl Controller {
             is_up_to_date: false,
         };
         let local = &controller.wiring.local;
-        match controller.wiring.cluster.clone() {
+        match controller.wiring.clients.clone() {
             None => {
                 let ready = local
                     .assign(METADATA_GROUP, metadata, Readiness::Leads)
                     .await?;
                 controller.replay(ready).await?;
             }
-            Some((_, clients)) => {
+            Some(clients) => {
                 let taken = local
                     .assign(METADATA_GROUP, metadata, Readiness::Taken)
                     .await?;
@@ -107,7 +111,7 @@ impl Controller {
         }
         controller.is_up_to_date = true;
         controller.open_all().await?;
-        if controller.wiring.cluster.is_none() {
+        if !controller.wiring.cluster.has_port {
             // Clients of a new broker can use all features from the start. If this fails, `features::run` retries it.
             let requested = LevelRequest::FinalizeIfNew(FeatureLevel::SUPPORTED);
             let _ = controller.finalize_level(requested).await;
@@ -139,9 +143,7 @@ impl Controller {
     /// Checks whether this data directory was replaced. Other nodes ignore the replicas of a replaced
     /// directory, but respond to this request.
     async fn check_not_replaced(&self) -> Result<(), ControllerError> {
-        let Some((cluster, _)) = &self.wiring.cluster else {
-            return Ok(());
-        };
+        let cluster = &self.wiring.cluster;
         let incarnation = self.wiring.local.opener.dir().meta().incarnation;
         match was_replaced(cluster, incarnation).await {
             Some(true) => Err(ControllerError::Replaced),
@@ -154,11 +156,9 @@ impl Controller {
     }
 
     /// Creates a handle and its request queue, which [`Controller::run`] processes.
-    pub(crate) fn channel(
-        cluster: Option<&Cluster>,
-    ) -> (ControllerHandle, mpsc::Receiver<Request>) {
+    pub(crate) fn channel(cluster: &Cluster) -> (ControllerHandle, mpsc::Receiver<Request>) {
         let (requests, receiver) = mpsc::channel(CONTROLLER_QUEUE_LEN);
-        let disks = cluster.map(|it| Arc::clone(&it.slow_disks));
+        let disks = Arc::clone(&cluster.slow_disks);
         (ControllerHandle { requests, disks }, receiver)
     }
 
@@ -280,9 +280,10 @@ impl Controller {
                         reason: error.to_string(),
                     },
                 })?;
-        if let Some((cluster, _)) = &self.wiring.cluster {
-            cluster.nodes.learn(self.metadata.state().registry());
-        }
+        self.wiring
+            .cluster
+            .nodes
+            .learn(self.metadata.state().registry());
         let result = match &outcome {
             Outcome::Applied(applied) => Some(applied.clone()),
             Outcome::Unchanged | Outcome::Restored(_) => None,
@@ -387,12 +388,11 @@ impl Controller {
     }
 
     async fn producer_ids(&mut self) -> Result<Range<u64>, ShardError> {
-        let command = Command::AllocateProducerIds {
-            node: self.wiring.policy.node.get().unsigned_abs(),
-            count: PRODUCER_ID_BLOCK,
-        };
+        let command = self
+            .producer_ids
+            .command(self.metadata.state(), self.wiring.env.now_ms());
         match self.commit(command).await? {
-            Applied::ProducerIds(ids) => Ok(ids),
+            Applied::ProducerIds(ids) => Ok(self.producer_ids.block_of(ids)),
             // The other node returned a wrong log index.
             _ => Err(ShardError::Unconfirmed),
         }
@@ -413,7 +413,7 @@ impl Controller {
     ) -> Vec<Result<Applied, ShardError>> {
         assert!(commands.len() <= TOPICS_PER_CHANGE_MAX);
         let local = &self.wiring.local;
-        let cluster = self.wiring.cluster.as_ref().map(|(cluster, _)| cluster);
+        let cluster = &self.wiring.cluster;
         let proposer = Proposer {
             router: &local.router,
             cluster,

@@ -37,8 +37,7 @@ pub(crate) struct ShardWiring {
     pub(crate) groups: mpsc::Sender<LogEvent>,
     pub(crate) errands: Errands,
     pub(crate) failure: FailStop,
-    /// The other nodes; `None` for a single-node broker.
-    pub(crate) cluster: Option<Cluster>,
+    pub(crate) cluster: Cluster,
     /// Free disk space.
     pub(crate) space: Arc<Space>,
 }
@@ -104,6 +103,10 @@ impl Runner {
                 .extract_if(.., is_urgent)
                 .for_each(|output| self.perform(output));
             self.hand_over();
+            // A fetch that follows an acknowledgement must find that its partition has changed.
+            outputs
+                .extract_if(.., |it| matches!(it, Output::Status { .. }))
+                .for_each(|output| self.perform(output));
             for output in outputs.drain(..) {
                 self.perform(output);
             }
@@ -112,13 +115,8 @@ impl Runner {
     }
 
     fn hand_over(&mut self) {
-        if let Some(cluster) = self
-            .wiring
-            .cluster
-            .as_ref()
-            .filter(|_| !self.messages.is_empty())
-        {
-            cluster.peers.send_all(self.messages.drain(..));
+        if !self.messages.is_empty() {
+            self.wiring.cluster.peers.send_all(self.messages.drain(..));
         }
         self.wiring.flusher.submit(&mut self.flush_jobs);
     }
@@ -140,6 +138,7 @@ impl Runner {
     /// Executes an output. If the requester no longer waits for a response, the response is dropped.
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn perform(&mut self, output: Output<BrokerTypeConfig>) {
+        let cluster = &self.wiring.cluster;
         match output {
             Output::Persist { job, entries, .. } => self.flush_jobs.push(FlushJob {
                 job,
@@ -182,10 +181,8 @@ impl Runner {
                 self.notify(LogEvent::LeadershipChanged { group, leads });
             }
             Output::Status { group, status } => {
-                if let Some(cluster) = &self.wiring.cluster {
-                    let (term, node) = (status.epoch, status.leader.and_then(NodeId::of));
-                    cluster.leaders.learn(group, PartitionLeader { term, node });
-                }
+                let (term, node) = (status.epoch, status.leader.and_then(NodeId::of));
+                cluster.leaders.learn(group, PartitionLeader { term, node });
                 if let Some(route) = self.wiring.router.route(group) {
                     route.watch.update(status);
                 }
@@ -195,15 +192,13 @@ impl Runner {
                 term,
                 replicas,
             } => {
-                if let Some(cluster) = &self.wiring.cluster {
-                    let nodes = replicas.into_iter().filter_map(NodeId::of).collect();
-                    let leaders = &cluster.leaders;
-                    leaders.learn_isr(group, Isr { term, nodes }, cluster.me);
-                }
+                let nodes = replicas.into_iter().filter_map(NodeId::of).collect();
+                let leaders = &cluster.leaders;
+                leaders.learn_isr(group, Isr { term, nodes }, cluster.me);
             }
             Output::Send(envelope) => {
                 // The message is lost if the node is not connected. Raft tolerates that.
-                if let (Some(cluster), Some(node)) = (&self.wiring.cluster, NodeId::of(envelope.to))
+                if let Some(node) = NodeId::of(envelope.to)
                     && (!envelope.message.body.is_repair() || knows_repair(cluster, node))
                 {
                     self.messages.push((node, envelope));
@@ -213,20 +208,15 @@ impl Runner {
                 tracing::warn!(%group, replica = from.get(), what, "rejected an invalid message from another node");
             }
             Output::Move(report) => {
-                if let Some(cluster) = &self.wiring.cluster {
-                    // The partition repeats a report that does not fit.
-                    let _ = cluster.move_reports.try_send(*report);
-                }
+                // The partition repeats a report that does not fit.
+                let _ = cluster.move_reports.try_send(*report);
             }
             Output::Inquire(group, inquiry) => self
                 .wiring
                 .errands
                 .send([Errand::OfPartition(group, *inquiry)]),
-            Output::Ticked => {
-                if let Some(cluster) = &self.wiring.cluster {
-                    cluster.liveness.record_tick(self.wiring.number);
-                }
-            }
+            Output::Ticked => cluster.liveness.record_tick(self.wiring.number),
+            Output::NeedsTicks => cluster.liveness.record_demand(),
             Output::Final { state } => self.wiring.flusher.save_last(state),
             Output::Failed { reason } => self.wiring.failure.set(&reason),
         }

@@ -38,10 +38,10 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Mov
             .map(move |(number, it)| (topic, number, it))
     });
     let moving = Vec::from_iter(all.filter(|it| it.2.moving.is_some()));
-    let Some(cluster) = node.cluster.as_ref().filter(|_| !moving.is_empty()) else {
+    if moving.is_empty() {
         return Ok(Json(Moves { moves: Vec::new() }));
-    };
-    let sizes = cluster.replica_sizes(&node.router).await;
+    }
+    let sizes = node.cluster.replica_sizes(&node.router).await;
     let moves = moving.into_iter().map(|(topic, partition, it)| {
         let (from, to) = (it.source_nodes().to_vec(), it.target_nodes().to_vec());
         let size_on = |node: &u32| sizes.get(&(it.group, *node)).copied().unwrap_or(0);

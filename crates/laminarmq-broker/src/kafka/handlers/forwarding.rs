@@ -43,8 +43,10 @@ pub(crate) async fn forward(
     request: &AnyRequest,
     frame: Bytes,
 ) -> Option<Answer> {
-    let cluster = context.node.cluster.as_ref();
-    let cluster = cluster.filter(|it| is_forwarded(request) && it.slow_disks.is_own_hung())?;
+    let cluster = &context.node.cluster;
+    if !is_forwarded(request) || !cluster.slow_disks.is_own_hung() {
+        return None;
+    }
     let request = context.to_forward(frame)?;
     Some(vec![cluster.forward(&request).await?].into())
 }

@@ -30,14 +30,17 @@ impl Default for CatchUp {
 impl CatchUp {
     /// The result of the last check. Waits for nothing.
     pub(crate) fn get(&self, context: RequestContext<'_>) -> Result<(), Behind> {
-        match context.node.cluster {
-            Some(_) => self.0.lock().expect("no holder panics").clone(),
-            None => Ok(()),
+        match context.node.cluster.has_port {
+            true => self.0.lock().expect("no holder panics").clone(),
+            false => Ok(()),
         }
     }
 
     /// Returns once the node has caught up.
     pub(crate) async fn follow(&self, context: RequestContext<'_>, cluster: &Cluster) {
+        if self.get(context).is_ok() {
+            return;
+        }
         let mut checks = Checks {
             context,
             cluster,

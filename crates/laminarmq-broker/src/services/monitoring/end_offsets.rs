@@ -29,6 +29,7 @@ impl EndOffsets {
     /// Runs until the broker stops.
     pub(crate) async fn follow(&self, context: RequestContext<'_>, cluster: &Cluster) {
         loop {
+            cluster.wait_for_others().await;
             let wanted = wanted(context);
             let ends = cluster.end_offsets(wanted.iter().copied()).await;
             {

@@ -4,12 +4,15 @@ use crate::cluster::control::usage::Sample;
 use laminarmq_replica::{GroupId, Offset};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
 
 #[derive(Debug, Default)]
 pub(crate) struct Monitoring {
     pub(crate) end_offsets: EndOffsets,
     pub(crate) catch_up: CatchUp,
     pub(crate) history: History,
+    /// Whether active idempotent producers fill their share of the memory.
+    pub(crate) rejects_producers: AtomicBool,
 }
 
 #[derive(Debug, Default)]

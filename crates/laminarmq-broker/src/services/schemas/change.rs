@@ -3,6 +3,7 @@
 use super::log;
 use super::reading::{Unavailable, catch_up, job};
 use crate::base::env::pause;
+use crate::disk::data_dir::RestoreStep;
 use crate::limits::api::{LEADER_WAIT_MAX, RESPONSE_WAIT_MAX, RETRY_PAUSE};
 use crate::services::NodeContext;
 use crate::services::schema_state::Ticket;
@@ -86,6 +87,7 @@ impl Attempts<'_> {
                 ))
                 .into());
             }
+            self.node.restore.wait_for(RestoreStep::SkipSchemaIds).await;
             if let Err(code) = log::append(self.node, &[entry]).await {
                 self.failed_append = Some(code);
                 pause(RETRY_PAUSE).await;

@@ -2,14 +2,16 @@
 
 use super::log::{self, Bound};
 use crate::base::env::pause;
+use crate::disk::data_dir::RestoreStep;
 use crate::limits::api::{FETCH_BYTES, LEADER_WAIT_MAX, RETRY_PAUSE};
 use crate::services::NodeContext;
 use bytes::Bytes;
+use laminarmq_core::features::Feature;
 use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchLimits, batches};
 use laminarmq_schema::limits::ENTRY_BYTES_MAX;
-use laminarmq_schema::registry::{Checkpoint, Fed, Follower};
+use laminarmq_schema::registry::{Checkpoint, Command, Entry, Fed, Follower};
 use std::error::Error;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -28,8 +30,32 @@ pub(crate) async fn follow(node: Arc<NodeContext>) {
         .is_ok()
     {
         let is_due = Notify::new();
-        tokio::join!(apply_log(&node, &is_due), write_checkpoints(&node, &is_due));
+        tokio::join!(
+            apply_log(&node, &is_due),
+            write_checkpoints(&node, &is_due),
+            skip_ids(&node)
+        );
     }
+}
+
+/// After a restore: skips the ids that may have been assigned since the backup. Changes on this node wait for it.
+async fn skip_ids(node: &NodeContext) {
+    if !node.restore.is_pending(RestoreStep::SkipSchemaIds) {
+        return;
+    }
+    let (cluster, now_ms) = (&node.cluster_id, node.env.now_ms());
+    let commands = match node.image().level().has(Feature::Restores) {
+        true => vec![Command::skip_ids(cluster, now_ms)],
+        false => Command::skip_ids_as_recoveries(cluster, now_ms),
+    };
+    let entries = Vec::from_iter(commands.into_iter().map(|it| Entry::Command(it).encode()));
+    while log::append(node, &entries).await.is_err() {
+        pause(RETRY_PAUSE).await;
+    }
+    tracing::info!(
+        "skipped the schema ids that may have been assigned since this data directory was copied"
+    );
+    node.restore.finish_async(RestoreStep::SkipSchemaIds).await;
 }
 
 async fn apply_log(node: &NodeContext, is_due: &Notify) {

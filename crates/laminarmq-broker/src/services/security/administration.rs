@@ -80,7 +80,7 @@ pub(super) async fn commit_all<E: Entry>(
 
 /// Returns once this node has every change that any node has acknowledged. Otherwise a deletion could miss what it is to delete.
 pub(super) async fn catch_up(context: RequestContext<'_>) -> Result<(), AdminError> {
-    if context.node.cluster.is_none() {
+    if context.node.cluster.is_alone() {
         return Ok(());
     }
     let nothing = UserCommand::AlterAll(BTreeMap::new());

@@ -239,9 +239,7 @@ pub(crate) async fn ask_others<T: DeserializeOwned + Send + 'static>(
     node: &NodeContext,
     request: AuthorityRequest,
 ) -> Vec<(NodeId, Handled<T>)> {
-    let Some(cluster) = &node.cluster else {
-        return Vec::new();
-    };
+    let cluster = &node.cluster;
     let mut calls = JoinSet::new();
     for other in cluster.others() {
         let (cluster, request) = (cluster.clone(), Request::Authority(request.clone()));

@@ -70,7 +70,7 @@ async fn add(
     verifier: &TokenVerifier,
     lifetime_ms: u64,
 ) -> Handled<TokenInfo> {
-    if node.cluster.is_none() {
+    if !node.cluster.has_port {
         return Err(ControlError::refused(
             "the broker is a single node; restart it with --cluster-listen HOST:PORT, so that others can join it",
         ));
@@ -153,16 +153,16 @@ pub(crate) async fn register(
     let Registration {
         node, key, pass, ..
     } = *registration;
-    let cluster = context.node.cluster.as_ref();
+    let cluster = &context.node.cluster;
     // A process does not ask the node whose id it has. If that is the leader, the others must tell it.
-    let claims_leader = |it: &Cluster| it.leaders.node(METADATA_GROUP) == Some(node);
-    if cluster.is_some_and(|it| claims_leader(it) && is_in_use(it, registration)) {
+    let claims_leader = cluster.leaders.node(METADATA_GROUP) == Some(node);
+    if claims_leader && is_in_use(cluster, registration) {
         return Ok(Registered::InUse);
     }
-    let Some(cluster) = cluster.filter(|_| registers_keys(context.node)) else {
+    if !cluster.has_port || !registers_keys(context.node) {
         let reason = "waiting for the leader of the metadata".to_owned();
         return Ok(Registered::Later(reason));
-    };
+    }
     let image = context.node.image();
     if image.registry().removed.contains(&node) {
         return Err(ControlError::refused(format_args!(

@@ -5,8 +5,9 @@ use crate::cluster::{LeaderRequest, Rpc};
 use crate::engine::groups::ServiceRequest;
 use crate::engine::transactions::TransactionRequest;
 use crate::limits::RPC_WAIT_MAX;
-use crate::services::NodeContext;
+use crate::services::{NodeContext, internal_topics};
 use bytes::Bytes;
+use laminarmq_core::features::Feature;
 use laminarmq_core::groups;
 use laminarmq_core::limits::MARKER_RETRY;
 use laminarmq_core::participant::{
@@ -15,49 +16,39 @@ use laminarmq_core::participant::{
 };
 use laminarmq_core::shard::{Input, ShardError, TransactionInput};
 use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
-use laminarmq_core::transactions::Response;
+use laminarmq_core::transactions::{Response, TRANSACTIONS_PARTITIONS};
 use laminarmq_replica::GroupId;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
 
 /// The response to a marker that is committed. Any other one means that it must be sent again.
 const MARKED: &[u8] = &[0];
-
-async fn at_leader<Q: LeaderRequest>(
-    node: &NodeContext,
-    request: &Q,
-    wait: Duration,
-) -> Result<Q::Response, ShardError> {
-    match &node.cluster {
-        Some(cluster) => cluster.ask_leader(request, wait).await,
-        None => timeout(wait, request.serve())
-            .await
-            .unwrap_or(Err(ShardError::Unconfirmed)),
-    }
-}
 
 /// Returns the verdict of the coordinator.
 pub(crate) async fn ask(
     node: &NodeContext,
     question: &Question,
 ) -> Result<Verdict, TransactionError> {
+    if matches!(question, Question::Resolve(_)) && node.image().level().has(Feature::Transactions) {
+        // A backup may have the first transaction, and not yet the topic of its coordinator. After a failure, the partition asks again.
+        let _ = internal_topics::create(node, TRANSACTIONS_TOPIC, TRANSACTIONS_PARTITIONS).await;
+    }
     let image = node.image();
     let partition = i32::try_from(question.coordinator()).ok();
     let partition = partition.and_then(|it| image.partition(TRANSACTIONS_TOPIC, it));
     let group = partition.ok_or(TransactionError::NotCoordinator)?.group;
     drop(image);
-    match at_leader(
-        node,
-        &Asking {
-            node,
-            group,
-            question,
-        },
-        RPC_WAIT_MAX,
-    )
-    .await
+    match node
+        .cluster
+        .ask_leader(
+            &Asking {
+                node,
+                group,
+                question,
+            },
+            RPC_WAIT_MAX,
+        )
+        .await
     {
         Ok(verdict) => Ok(verdict),
         Err(ShardError::Transaction(error)) => Err(error),
@@ -80,7 +71,7 @@ async fn ask_here(node: &NodeContext, question: Question) -> Result<Verdict, Tra
         .ok_or(TransactionError::NotCoordinator)??
     {
         Response::Verdict(verdict) => Ok(verdict),
-        Response::Producer(_) => unreachable!("a question gets a verdict"),
+        Response::Producer(_) | Response::Aborted(_) => unreachable!("a question gets a verdict"),
     }
 }
 
@@ -130,7 +121,7 @@ pub(crate) async fn mark(
         marking = Marking::of(node, participant, ending);
     }
     match marking {
-        Some(marking) => at_leader(node, &marking, MARKER_RETRY).await,
+        Some(marking) => node.cluster.ask_leader(&marking, MARKER_RETRY).await,
         None => Ok(()),
     }
 }

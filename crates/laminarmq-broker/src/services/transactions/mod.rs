@@ -168,8 +168,12 @@ impl Transactional<'_> {
         outcome: Outcome,
     ) -> Result<Producer, TransactionError> {
         let protocol = self.protocol;
-        let spare_id = match protocol == Protocol::Version2 && producer.epoch >= PRODUCER_EPOCH_MAX
-        {
+        let is_inherited = node
+            .producer_ids
+            .first()
+            .is_none_or(|first| producer.id < first);
+        let needs_id = is_inherited || producer.epoch >= PRODUCER_EPOCH_MAX;
+        let spare_id = match protocol == Protocol::Version2 && needs_id {
             true => Some(spare_id(node).await?),
             false => None,
         };
@@ -192,7 +196,9 @@ impl Transactional<'_> {
     ) -> Result<Producer, TransactionError> {
         match self.send(node, request).await? {
             Response::Producer(producer) => Ok(producer),
-            Response::Verdict(_) => unreachable!("the response does not match the request"),
+            Response::Verdict(_) | Response::Aborted(_) => {
+                unreachable!("the response does not match the request")
+            }
         }
     }
 

@@ -258,6 +258,8 @@ impl Discovery {
             save_nodes(root, &book)?;
         }
         let starting = StartingNodes {
+            me: node,
+            address: config.own_address().cloned(),
             book,
             contacts: self.contacts,
             trust: self.trust,

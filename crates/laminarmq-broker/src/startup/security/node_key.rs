@@ -22,11 +22,8 @@ pub(super) async fn prepare(
     node: &Arc<NodeContext>,
     _dir: &Arc<DataDir>,
 ) -> Result<(), StartError> {
-    let Some((cluster, key)) = node
-        .cluster
-        .as_ref()
-        .and_then(|it| Some((it, it.trust.own_key()?)))
-    else {
+    let cluster = &node.cluster;
+    let Some(key) = cluster.trust.own_key() else {
         return Ok(());
     };
     loop {

@@ -116,8 +116,8 @@ impl<R> Coordinator<R> {
                 Err(GroupError::NotEmpty)
             }
             (Some(group), _) if group.phase != Phase::Empty => Err(GroupError::NotEmpty),
-            (_, None) => Err(GroupError::NotFound),
-            (_, Some(Stored { .. })) => Ok(()),
+            (_, None) if !self.state.pending.has_group(name) => Err(GroupError::NotFound),
+            _ => Ok(()),
         };
         let answer = Answer::Delete(result.clone());
         if result.is_err() {

@@ -19,7 +19,10 @@ impl<R> Coordinator<R> {
         let retention = retention.unwrap_or(i64::MAX);
         let mut expired = Vec::new();
         for (name, stored) in self.state.groups() {
-            if busy.contains(name) || self.is_in_use(name) {
+            if busy.contains(name)
+                || self.is_in_use(name)
+                || self.participation.pending.has_group(name)
+            {
                 continue;
             }
             let old = old_offsets(stored, now, retention);
@@ -45,7 +48,10 @@ impl<R> Coordinator<R> {
     /// Proposes to remove a group. Its offsets are removed by name first, so that readers of the log get a tombstone for each.
     pub(super) fn remove_group(&mut self, group: String) -> ProposalToken {
         let stored = self.state.group(&group).into_iter();
-        let keys: Vec<_> = stored.flat_map(|it| it.offsets.keys().copied()).collect();
+        let keys: Vec<_> = stored
+            .flat_map(|it| it.offsets.keys().copied())
+            .chain(self.participation.pending.keys_of(&group))
+            .collect();
         self.remove_offsets(&group, &keys);
         self.host.propose(Change::RemoveGroup { group })
     }
@@ -57,6 +63,7 @@ impl<R> Coordinator<R> {
         keys: &[OffsetKey],
     ) -> Option<ProposalToken> {
         let parts = keys.chunks(KEYS_PER_COMMAND).map(|keys| {
+            self.delete_pending(group, keys);
             let (group, keys) = (group.to_owned(), keys.to_vec());
             self.host.propose(Change::RemoveOffsets { group, keys })
         });

@@ -2,11 +2,12 @@
 
 use super::Coordinator;
 use crate::groups::command::{Change, Command};
-use crate::groups::request::{Answer, GroupError, JoinRefused};
+use crate::groups::pending::PendingOffsets;
+use crate::groups::request::{Answer, GroupError, GroupStateName, JoinRefused};
 use crate::groups::state::State;
 use crate::groups::{Now, Output, Outputs};
 use crate::host::{LifeCycle, Parts, ProposalToken};
-use crate::limits::GROUP_EXPIRY_INTERVAL;
+use crate::limits::{ASSERTED_ENTRIES_MAX, GROUP_EXPIRY_INTERVAL, TRANSACTION_SWEEPS_MAX};
 use laminarmq_replica::LogIndex;
 use std::sync::Arc;
 
@@ -42,6 +43,9 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
             "no group is loaded before activation"
         );
         self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
+        self.participation.pending = self.state.pending.clone();
+        // The next sweep asks the coordinators, because a restored log may lack markers.
+        self.participation.sweeps = TRANSACTION_SWEEPS_MAX - 1;
         let with_members = self.state.groups().filter(|(_, stored)| {
             let record = stored.record.as_ref();
             record.is_some_and(|record| !record.members.is_empty())
@@ -74,6 +78,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
             }
         }
         self.refuse_registrations(out);
+        self.participation.pending = PendingOffsets::default();
         self.consumers.clear();
         self.member_bytes = 0;
         self.timers.clear();
@@ -93,5 +98,39 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
         };
         barrier.take_if(|barrier| *barrier == token);
         self.forget_if_at_rest(name);
+    }
+
+    fn assert_invariants(&self) {
+        if !self.is_active() {
+            return assert!(
+                self.groups.is_empty() && self.consumers.is_empty(),
+                "only a leader has members"
+            );
+        }
+        // Responses wait for the barrier. Without one, a crash must not revoke anything that the group has.
+        for (name, group) in self.groups.iter().take(ASSERTED_ENTRIES_MAX) {
+            let stored = self.state.group(name).map_or(0, |it| it.highest_generation);
+            assert!(
+                group.barrier.is_some()
+                    || group.members.is_empty()
+                    || group.state_name() != GroupStateName::Stable
+                    || group.generation <= stored,
+                "the generation of {name} could be used again"
+            );
+        }
+        for (name, group) in self.consumers.iter().take(ASSERTED_ENTRIES_MAX) {
+            group.assert_invariants(
+                self.state
+                    .group(name)
+                    .and_then(|it| it.consumers.as_deref()),
+            );
+        }
+        if self.host.bytes() == 0 {
+            assert_eq!(
+                self.participation.pending.bytes(),
+                self.state.pending.bytes(),
+                "pending offsets have bypassed the log"
+            );
+        }
     }
 }

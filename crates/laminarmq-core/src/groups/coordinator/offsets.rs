@@ -5,6 +5,7 @@ use crate::groups::command::Change;
 use crate::groups::group::{Group, Phase};
 use crate::groups::record::{CommittedOffset, OffsetKey};
 use crate::groups::request::{Answer, Commit, GroupError, NewOffset};
+use crate::groups::restored::{EndOffsets, LoweredOffset, Lowering};
 use crate::groups::{Now, Output, Outputs};
 use crate::host::{LifeCycle, ProposalToken};
 use crate::limits::GROUP_OFFSETS_BYTES;
@@ -42,11 +43,7 @@ impl<R> Coordinator<R> {
             }
             Answer::PartialCommit { rejected }
         };
-        let offsets = committed(commit, now);
-        let last = self.propose_offsets(offsets, |offsets| Change::Offsets {
-            group: group.to_owned(),
-            offsets,
-        });
+        let last = self.propose_committed(group, committed(commit, now).collect(), |_| i64::MAX);
         self.host
             .hold(last.expect("there is at least one offset"), reply, answer);
     }
@@ -98,7 +95,9 @@ impl<R> Coordinator<R> {
     }
 
     pub(super) fn is_known(&self, group: &str) -> bool {
-        self.is_in_use(group) || self.state.group(group).is_some()
+        self.is_in_use(group)
+            || self.state.group(group).is_some()
+            || self.state.pending.has_group(group)
     }
 
     /// Whether the group has more state than its stored record.
@@ -164,6 +163,53 @@ impl<R> Coordinator<R> {
             Some(last) => self.host.hold(last, reply, answer),
             None => out.push(Output::Reply { reply, answer }),
         }
+    }
+
+    /// After a restore: lowers the offsets that are after the ends of their partitions. The response is that of a commit.
+    pub fn lower_offsets(&mut self, ends: &EndOffsets, reply: R, out: &mut Outputs<R>) {
+        // A transaction that is ending may be about to commit such an offset.
+        if !self.is_active() || self.participation.pending != self.state.pending {
+            return out.push(Output::Reply {
+                reply,
+                answer: Answer::Commit(Err(GroupError::Loading)),
+            });
+        }
+        let Lowering { changes, lowered } = Lowering::of(&self.state, ends);
+        for LoweredOffset {
+            group,
+            key,
+            from,
+            to,
+        } in lowered
+        {
+            let topic = self.catalog.name_of(key.topic);
+            tracing::warn!(
+                group,
+                topic,
+                partition = key.partition,
+                from,
+                to,
+                "lowering the offset of a group to the end of its restored partition"
+            );
+        }
+        for change in changes {
+            if let Change::PendingOffsets {
+                transaction,
+                group,
+                offsets,
+            } = change
+            {
+                self.propose_pending(transaction, &group, offsets);
+            } else {
+                self.host.propose(change);
+            }
+        }
+        // It changes nothing. Its commit follows the others, and proves that this node leads.
+        let last = self
+            .host
+            .propose(Change::RemoveTopics { topics: Vec::new() });
+        self.host.hold(last, reply, Answer::Commit(Ok(())));
+        self.advance(out);
     }
 
     /// Removes the offsets of topics that the catalog has lacked since the last call. They were deleted while another node was the

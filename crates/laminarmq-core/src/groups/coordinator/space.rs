@@ -12,10 +12,14 @@ use crate::groups::Now;
 use crate::groups::record::{CommittedOffset, OffsetKey};
 use crate::groups::request::NewOffset;
 use crate::groups::state::group_size;
+use crate::limits::GROUPS_PER_PARTITION_MAX;
 use std::time::Duration;
 
 /// Minimum time between two warnings of a partition.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// About the size of a group with one member and a few offsets.
+const SMALL_GROUP_BYTES: u64 = 1024;
 
 /// Memory use of the groups of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +34,8 @@ pub struct GroupMemory {
 pub(super) struct Rejections {
     count: u64,
     next_warning: Duration,
+    /// The memory in use at the last one.
+    bytes: u64,
 }
 
 impl<R> Coordinator<R> {
@@ -38,6 +44,16 @@ impl<R> Coordinator<R> {
             bytes: self.state.bytes() + self.member_bytes,
             rejections: self.rejections.count,
         }
+    }
+
+    /// Whether this coordinator rejects even a small new group, or has just rejected a request and freed nothing since.
+    pub fn is_full(&self, now: Now) -> bool {
+        let bytes = self.memory().bytes;
+        let has_rejected =
+            now.mono < self.rejections.next_warning && bytes >= self.rejections.bytes;
+        let has_no_room = bytes + SMALL_GROUP_BYTES > self.config.state_bytes
+            || self.state.len() >= GROUPS_PER_PARTITION_MAX;
+        self.is_active() && (has_rejected || has_no_room)
     }
 
     /// Bytes that the members of this group may still use.
@@ -81,6 +97,7 @@ impl<R> Coordinator<R> {
     /// Counts and logs a request that was rejected because the partition is full.
     pub(super) fn report_full(&mut self, group: &str, now: Now) {
         self.rejections.count += 1;
+        self.rejections.bytes = self.memory().bytes;
         if now.mono < self.rejections.next_warning {
             return;
         }
@@ -88,7 +105,7 @@ impl<R> Coordinator<R> {
         tracing::warn!(
             group,
             groups = self.state.len(),
-            groups_max = crate::limits::GROUPS_PER_PARTITION_MAX,
+            groups_max = GROUPS_PER_PARTITION_MAX,
             bytes = self.memory().bytes,
             bytes_max = self.config.state_bytes,
             rejections = self.rejections.count,

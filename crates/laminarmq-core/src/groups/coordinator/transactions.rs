@@ -2,9 +2,13 @@
 //!
 //! Every commit in a transaction waits for the transaction's coordinator, and is then stored as pending offsets. A marker removes
 //! them; if it commits, it first writes them as ordinary offsets.
+//!
+//! As in Kafka, the offset that was sent last counts, whichever commits last. So an offset that is committed also replaces the pending
+//! ones that were sent before it. The times of the pending offsets of a partition have their order.
 
 use super::Coordinator;
 use super::offsets::committed;
+use crate::features::Feature;
 use crate::groups::command::Change;
 use crate::groups::pending::pending_size;
 use crate::groups::record::{CommittedOffset, OffsetKey};
@@ -19,6 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+type Offsets = Vec<(OffsetKey, CommittedOffset)>;
+
 fn refuse<R>(reply: R, error: impl Into<GroupError>, out: &mut Outputs<R>) {
     let answer = Answer::Commit(Err(error.into()));
     out.push(Output::Reply { reply, answer });
@@ -28,6 +34,11 @@ impl<R> Coordinator<R> {
     /// Returns the questions for the coordinators of transactions. Pass each result to [`Self::on_verdict`].
     pub fn take_inquiries(&mut self) -> Vec<Inquiry> {
         std::mem::take(&mut self.participation.inquiries)
+    }
+
+    /// Whether a transaction is open in these groups.
+    pub fn has_pending_offsets(&self) -> bool {
+        !self.state.pending.is_empty()
     }
 
     pub(super) fn commit_in_transaction(
@@ -118,12 +129,75 @@ impl<R> Coordinator<R> {
             self.report_full(group, now);
             return Err(GroupError::NoRoomForOffsets);
         }
-        let change = |offsets| Change::PendingOffsets {
+        let (name, mut offsets) = (Arc::from(group), Vec::from_iter(committed(commit, now)));
+        for (key, offset) in &mut offsets {
+            let earlier = self
+                .participation
+                .pending
+                .at(&name, *key)
+                .map(|(_, it)| it.committed_ms.saturating_add(1));
+            offset.committed_ms = earlier.fold(offset.committed_ms, i64::max);
+        }
+        Ok(self.propose_pending(transaction, group, offsets))
+    }
+
+    pub(super) fn propose_pending(
+        &mut self,
+        transaction: TransactionRef,
+        group: &str,
+        offsets: Offsets,
+    ) -> Option<ProposalToken> {
+        self.participation
+            .pending
+            .insert(transaction, group, offsets.clone());
+        self.propose_offsets(offsets, |offsets| Change::PendingOffsets {
             transaction,
             group: group.to_owned(),
             offsets,
-        };
-        Ok(self.propose_offsets(committed(commit, now), change))
+        })
+    }
+
+    /// Proposes to commit offsets, and returns the last proposal. `sent_ms` gives the place of each among the pending offsets.
+    pub(super) fn propose_committed(
+        &mut self,
+        group: &str,
+        offsets: Offsets,
+        sent_ms: fn(&CommittedOffset) -> i64,
+    ) -> Option<ProposalToken> {
+        let mut replaced: BTreeMap<TransactionRef, Offsets> = BTreeMap::new();
+        if self.participation.pending.has_group(group) {
+            let name = Arc::from(group);
+            for (key, offset) in &offsets {
+                let pending = self.participation.pending.at(&name, *key);
+                for (transaction, _) in pending.filter(|(_, it)| it.committed_ms <= sent_ms(offset))
+                {
+                    replaced
+                        .entry(transaction)
+                        .or_default()
+                        .push((*key, offset.clone()));
+                }
+            }
+        }
+        let mut last = self.propose_offsets(offsets, |offsets| Change::Offsets {
+            group: group.to_owned(),
+            offsets,
+        });
+        for (transaction, offsets) in replaced {
+            last = self.propose_pending(transaction, group, offsets);
+        }
+        last
+    }
+
+    /// Keeps open transactions from bringing back offsets that are deleted.
+    pub(super) fn delete_pending(&mut self, group: &str, keys: &[OffsetKey]) {
+        if self.participation.pending.has_group(group) && self.level.has(Feature::PendingDeletions)
+        {
+            self.participation.pending.delete(group, keys);
+            self.host.propose(Change::DeletePending {
+                group: group.to_owned(),
+                keys: keys.to_vec(),
+            });
+        }
     }
 
     /// Ends a transaction. The response is that of a commit.
@@ -136,8 +210,7 @@ impl<R> Coordinator<R> {
         self.advance(out);
     }
 
-    /// If the leader changes between the proposals, the offsets are still pending, and the marker is sent again. Offsets that are
-    /// not committed yet were not acknowledged, so the producer has not counted on them.
+    /// If the leader changes between the proposals, the offsets are still pending, and the marker is sent again.
     fn end_transaction(
         &mut self,
         &Ending {
@@ -150,20 +223,18 @@ impl<R> Coordinator<R> {
         self.participation
             .registrations
             .on_marker(producer_id, number);
-        let mut by_group: BTreeMap<Arc<str>, Vec<(OffsetKey, CommittedOffset)>> = BTreeMap::new();
+        let mut by_group: BTreeMap<Arc<str>, Offsets> = BTreeMap::new();
         if outcome == Outcome::Commit {
-            for ((_, group, key), offset) in self.state.pending.of(producer_id, number) {
+            for ((_, group, key), offset) in self.participation.pending.of(producer_id, number) {
                 by_group
                     .entry(Arc::clone(group))
                     .or_default()
                     .push((*key, offset.clone()));
             }
         }
+        self.participation.pending.remove(producer_id, number);
         for (group, offsets) in by_group {
-            self.propose_offsets(offsets, |offsets| Change::Offsets {
-                group: group.to_string(),
-                offsets,
-            });
+            self.propose_committed(&group, offsets, |it| it.committed_ms);
         }
         self.host.propose(Change::RemovePending {
             producer_id,

@@ -22,6 +22,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         out: &mut Outputs<O>,
     ) -> Result<(), Fatal> {
         self.check_registrations(out);
+        self.ask_as_new_leader(out);
         match input {
             TransactionInput::Append(append, join) => {
                 return self.append_in_transaction(append, join, token, out);
@@ -50,7 +51,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     ) -> Result<(), Fatal> {
         let registrations = &mut self.participation.registrations;
         let open = self.replica.transaction_of(join.producer.id);
-        let is_open = open.is_some_and(|it| it.producer_epoch == join.producer.epoch);
+        let is_open = open.is_some_and(|it| it.producer_epoch == join.producer.epoch)
+            && !self.participation.unconfirmed.contains(&join.producer.id);
         if !self.replica.is_leader() || is_open && !registrations.has(join.producer.id) {
             return self.append(append, token, out);
         }
@@ -84,11 +86,15 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     fn open_transaction(&mut self, transaction: Transaction) -> Result<(), ShardError> {
         match self.replica.transaction_of(transaction.producer_id) {
-            None => Ok(self.replica.propose_begin(transaction)?),
-            Some(open) if open.number == transaction.number => Ok(()),
+            None => self.replica.propose_begin(transaction)?,
+            Some(open) if open.number == transaction.number => {}
             // The marker of that one was lost with a disk. It is resolved with the next sweep.
-            Some(_) => Err(TransactionError::Concurrent.into()),
+            Some(_) => return Err(TransactionError::Concurrent.into()),
         }
+        self.participation
+            .unconfirmed
+            .remove(&transaction.producer_id);
+        Ok(())
     }
 
     fn mark(
@@ -155,18 +161,23 @@ impl<O: ShardTypeConfig> Partition<O> {
         Ok(this)
     }
 
+    /// Whether a transaction is open, or waits for its coordinator.
+    pub(in crate::shard) fn has_transactions(&self) -> bool {
+        !self.participation.registrations.is_empty()
+            || self.replica.open_transactions().next().is_some()
+    }
+
     /// Handles a tick. Returns whether the partition has work to do.
     pub(in crate::shard) fn tend_transactions(
         &mut self,
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> bool {
-        if self.participation.registrations.is_empty()
-            && self.replica.open_transactions().next().is_none()
-        {
+        if !self.has_transactions() {
             return false;
         }
         self.check_registrations(out);
+        self.ask_as_new_leader(out);
         let ticks = self.participation.ticks.wrapping_add(1);
         self.participation.ticks = ticks;
         if !self.replica.is_leader() || !ticks.is_multiple_of(TRANSACTION_SWEEP_TICKS) {
@@ -177,6 +188,28 @@ impl<O: ShardTypeConfig> Partition<O> {
         self.refuse_writes(expired, &TransactionError::NotCoordinator.into(), out);
         ticks.is_multiple_of(TRANSACTION_SWEEP_TICKS * TRANSACTION_SWEEPS_MAX)
             && self.ask_coordinators(token, out)
+    }
+
+    /// A marker may be missing after a crash or a restore, and the coordinator remembers its outcome only for a while.
+    fn ask_as_new_leader(&mut self, out: &mut Outputs<O>) {
+        let term = self.replica.leader_epoch();
+        if self.replica.is_leader()
+            && std::mem::replace(&mut self.participation.asked_in, term) != term
+        {
+            let known = self
+                .replica
+                .open_transactions()
+                .map(|it| &it.transaction)
+                .filter(|it| !it.is_orphan());
+            self.participation.unconfirmed.clear();
+            for it in known {
+                self.participation.unconfirmed.insert(it.producer_id);
+                out.push(Output::Inquire(
+                    self.group,
+                    Box::new(Inquiry::resolve(it.into())),
+                ));
+            }
+        }
     }
 
     /// Asks about the transactions that were already open the last time. Returns whether it has proposed a marker.

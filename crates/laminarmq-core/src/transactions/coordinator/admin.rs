@@ -1,18 +1,10 @@
-//! Describes transactional ids, and removes those that are no longer used.
+//! Describes transactional ids.
 
 use super::Coordinator;
-use crate::host::Now;
-use crate::limits::{GROUP_QUEUED_MAX, TRANSACTIONAL_ID_RETENTION};
 use crate::participant::{Outcome, TransactionError};
-use crate::transactions::command::Change;
 use crate::transactions::record::Status;
 use crate::transactions::request::{Description, StateName};
 use crate::transactions::state::Stored;
-use std::sync::Arc;
-use std::time::Duration;
-
-/// Maximum number of ids that are removed at a time, so that their commands leave room for requests.
-const EXPIRED_MAX: usize = GROUP_QUEUED_MAX / 2;
 
 impl<R> Coordinator<R> {
     /// `None`: there is no such id.
@@ -55,28 +47,6 @@ impl<R> Coordinator<R> {
                 .iter()
                 .copied()
                 .collect(),
-        }
-    }
-
-    pub(super) fn expire(&mut self, now: Now) {
-        let age = |it: &Stored| {
-            u64::try_from(now.expiry_ms.saturating_sub(it.record.updated_ms)).unwrap_or(0)
-        };
-        let is_old = |it: &Stored| Duration::from_millis(age(it)) >= TRANSACTIONAL_ID_RETENTION;
-        let unused = self
-            .state
-            .all()
-            .filter(|(id, it)| is_old(it) && !self.activities.contains_key(*id));
-        let expired: Vec<_> = unused
-            .map(|(id, _)| Arc::clone(id))
-            .take(EXPIRED_MAX)
-            .collect();
-        if expired.len() == EXPIRED_MAX {
-            self.expiry_due = now.mono.saturating_add(Duration::from_secs(1));
-        }
-        for id in expired {
-            self.host.propose(Change::Remove { id: id.to_string() });
-            self.activities.entry(id).or_default().is_writing = true;
         }
     }
 }

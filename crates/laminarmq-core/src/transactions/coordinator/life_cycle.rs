@@ -1,10 +1,11 @@
 //! What the coordinator of transactions does at each step of its [life cycle](LifeCycle).
 
+use super::serving::Activity;
 use super::{Coordinator, Outputs};
 use crate::host::{LifeCycle, Now, Parts, ProposalToken};
-use crate::limits::GROUP_EXPIRY_INTERVAL;
+use crate::limits::ASSERTED_ENTRIES_MAX;
 use crate::participant::TransactionError;
-use crate::transactions::command::Command;
+use crate::transactions::command::{Change, Command};
 use crate::transactions::request::{Answer, Output};
 use crate::transactions::state::State;
 use laminarmq_replica::LogIndex;
@@ -28,13 +29,17 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
         let mine = self
             .host
             .applied(&self.state, index, decoded.checkpoint_part(), command.len());
+        if matches!(decoded, Command::Change(Change::Recovered)) {
+            self.is_fencing = false;
+            self.activities.values_mut().for_each(Activity::wake);
+        }
         self.state.apply(decoded, mine);
         Ok(())
     }
 
     /// Restarts the timeouts of open transactions, and sends the markers of decided ones.
     fn load(&mut self, now: Now, _: &mut Outputs<R>) {
-        self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
+        self.expiry_due = now.mono.saturating_add(self.expiry_interval());
         let active = self.state.all().filter(|(_, it)| it.record.is_active());
         for id in active.map(|(id, _)| Arc::clone(id)).collect::<Vec<_>>() {
             self.activate(id, now);
@@ -47,7 +52,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
             reply: it.reply,
             answer: Err(TransactionError::NotCoordinator),
         }));
-        self.waiting = 0;
+        (self.waiting, self.is_fencing) = (0, false);
         self.markers.clear();
     }
 
@@ -61,5 +66,30 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
             .expect("an id with a proposal is active")
             .is_writing = false;
         self.serve(&id.into(), now);
+    }
+
+    fn assert_invariants(&self) {
+        self.state.assert_invariants();
+        if self.check_active().is_err() {
+            return assert!(
+                self.activities.is_empty() && self.markers.is_empty(),
+                "only a leader acts"
+            );
+        }
+        for (id, stored) in self.state.all().take(ASSERTED_ENTRIES_MAX) {
+            assert!(
+                !stored.record.is_active() || self.activities.contains_key(id),
+                "nothing would end the transaction of {id}"
+            );
+        }
+        if self.activities.len() <= ASSERTED_ENTRIES_MAX {
+            assert_eq!(
+                self.waiting,
+                self.activities
+                    .values()
+                    .map(|it| it.queue.len())
+                    .sum::<usize>()
+            );
+        }
     }
 }

@@ -4,6 +4,7 @@
 //! in a queue, and then share the next proposal.
 
 mod admin;
+mod expiry;
 mod life_cycle;
 mod serving;
 
@@ -18,9 +19,10 @@ use crate::host::{
 use crate::limits::{
     GROUP_CHECKPOINT_BYTES_MIN, PRODUCER_EPOCH_MAX, TRANSACTION_REQUESTS_MAX,
     TRANSACTION_STATE_BYTES_MAX, TRANSACTION_TIMEOUT_MAX, TRANSACTIONAL_ID_BYTES_MAX,
+    TRANSACTIONAL_ID_RETENTION,
 };
 use crate::participant::{
-    Ending, Outcome, Participant, Protocol, Question, TransactionError, TransactionRef, Verdict,
+    Ending, Participant, Protocol, Question, TransactionError, TransactionRef, Verdict,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +38,8 @@ pub struct CoordinatorConfig {
     pub checkpoint_bytes: u64,
     /// A producer gets a new id instead of a higher epoch.
     pub epoch_max: i16,
+    /// An id without an open transaction is forgotten after this time without a change.
+    pub id_expiry: Duration,
 }
 
 impl Default for CoordinatorConfig {
@@ -44,6 +48,7 @@ impl Default for CoordinatorConfig {
             state_bytes: TRANSACTION_STATE_BYTES_MAX,
             checkpoint_bytes: GROUP_CHECKPOINT_BYTES_MIN,
             epoch_max: PRODUCER_EPOCH_MAX,
+            id_expiry: TRANSACTIONAL_ID_RETENTION,
         }
     }
 }
@@ -71,6 +76,11 @@ pub struct Coordinator<R> {
     next_tick: Duration,
     expiry_due: Duration,
     next_warning: Duration,
+    first_producer_id: i64,
+    /// Whether [`Change::Recovered`] is in flight. A record that is written meanwhile would undo it.
+    is_fencing: bool,
+    /// Whether the last check of the expiry found no id to remove.
+    is_exhausted: bool,
 }
 
 impl<R> Coordinator<R> {
@@ -89,6 +99,9 @@ impl<R> Coordinator<R> {
             next_tick: Duration::ZERO,
             expiry_due: Duration::ZERO,
             next_warning: Duration::ZERO,
+            first_producer_id: 0,
+            is_fencing: false,
+            is_exhausted: false,
         }
     }
 
@@ -115,6 +128,55 @@ impl<R> Coordinator<R> {
     /// Approximate size of the state in bytes.
     pub fn memory(&self) -> u64 {
         self.state.bytes()
+    }
+
+    /// Sets the first producer id that this process has allocated. Lower ones get no further epoch: the data directory may be a snapshot,
+    /// after which they have had more.
+    pub fn set_first_producer_id(&mut self, id: i64) {
+        self.first_producer_id = id;
+    }
+
+    /// After a restore: aborts all open transactions, and fences all producers. The response is a [`Response::Aborted`].
+    pub fn fence_all(&mut self, reply: R, out: &mut Outputs<R>) {
+        let checked = if self.is_fencing {
+            Err(TransactionError::Loading)
+        } else {
+            self.check_active()
+        };
+        if let Err(error) = checked {
+            return out.push(Output::Reply {
+                reply,
+                answer: Err(error),
+            });
+        }
+        let open = self
+            .state
+            .all()
+            .filter(|(_, it)| it.record.is_ongoing())
+            .count();
+        let token = self.host.propose(Change::Recovered);
+        self.host.hold(token, reply, Ok(Response::Aborted(open)));
+        self.is_fencing = true;
+        self.advance(out);
+    }
+
+    /// After a restore of single partitions: begins to abort the open transactions that may have lost records there. Returns their
+    /// number; call it again until that is 0.
+    pub fn abort_in(
+        &mut self,
+        is_restored: impl Fn(&Participant) -> bool,
+    ) -> Result<usize, TransactionError> {
+        self.check_active()?;
+        let mut count = 0;
+        for (id, activity) in &mut self.activities {
+            if self.state.get(id).is_some_and(|it| {
+                it.record.is_ongoing() && it.participants.iter().any(&is_restored)
+            }) {
+                activity.wake();
+                count += 1;
+            }
+        }
+        Ok(count)
     }
 
     /// Processes a request of a producer.
@@ -160,19 +222,13 @@ impl<R> Coordinator<R> {
 
     fn open_transaction(&self, it: TransactionRef) -> Option<Verdict> {
         let record = self.state.of_writer(it.producer_id)?.1.record;
-        (record.is_ongoing() && record.number == it.number)
+        (record.is_ongoing() && (record.writer.id, record.number) == (it.producer_id, it.number))
             .then(|| Verdict::Open(record.transaction(it.coordinator)))
     }
 
     fn end_of(&mut self, it: TransactionRef, reply: R, now: Now, out: &mut Outputs<R>) {
         if let Some((id, _)) = self.state.of_writer(it.producer_id) {
-            return self.submit(
-                &Arc::clone(id),
-                Operation::Abort(it.number),
-                reply,
-                now,
-                out,
-            );
+            return self.submit(&Arc::clone(id), Operation::Abort(it), reply, now, out);
         }
         if let Err(error) = self.check_capacity() {
             return out.push(Output::Reply {
@@ -180,13 +236,7 @@ impl<R> Coordinator<R> {
                 answer: Err(error),
             });
         }
-        let ending = Ending {
-            producer_id: it.producer_id,
-            producer_epoch: 0,
-            number: it.number,
-            outcome: Outcome::Abort,
-            decided_ms: now.wall_ms,
-        };
+        let ending = it.aborted(now.wall_ms);
         let token = self.host.propose(Change::Barrier);
         self.host
             .hold(token, reply, Ok(Response::Verdict(Verdict::Ended(ending))));

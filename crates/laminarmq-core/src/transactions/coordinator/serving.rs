@@ -2,7 +2,7 @@
 
 use super::{Coordinator, MarkerOrder, Outputs};
 use crate::host::{LifeCycle, Now};
-use crate::limits::{GROUP_EXPIRY_INTERVAL, MARKER_RETRY, TRANSACTION_WAIT_MAX};
+use crate::limits::{MARKER_RETRY, TRANSACTION_WAIT_MAX};
 use crate::participant::{Participant, Producer, TransactionError};
 use crate::transactions::command::Change;
 use crate::transactions::coordinator_for;
@@ -51,6 +51,11 @@ impl<R> Default for Activity<R> {
 }
 
 impl<R> Activity<R> {
+    /// Lets the next tick look at the record. An open transaction then times out.
+    pub(super) fn wake(&mut self) {
+        self.deadline = Duration::ZERO;
+    }
+
     /// The partitions that have not confirmed their marker; `None` unless this record is of a decided transaction.
     pub(super) fn unmarked(&self, record: &Record) -> Option<&BTreeSet<Participant>> {
         let is_ending = matches!(record.status, Status::Ending(_))
@@ -95,7 +100,7 @@ impl<R> Coordinator<R> {
     /// Proposes what the queue and the deadline of an id require.
     pub(super) fn serve(&mut self, id: &Arc<str>, now: Now) {
         let mut activity = self.activities.remove(id).unwrap_or_default();
-        if !activity.is_writing {
+        if !activity.is_writing && !self.is_fencing {
             self.follow_record(id, &mut activity, now);
             self.write(id, &mut activity, now);
         }
@@ -150,14 +155,15 @@ impl<R> Coordinator<R> {
         let Some(record) = stored.map(|it| it.record) else {
             return self.create(id, activity, now);
         };
-        let limit = self.config.state_bytes + self.config.state_bytes / 4;
+
         let mut draft = Draft {
             record,
             added: BTreeSet::new(),
             stored,
-            room: limit.saturating_sub(self.state.bytes() + self.host.bytes()),
+            room: self.room_for_participants(),
             coordinator: coordinator_for(id),
             epoch_max: self.config.epoch_max,
+            first_producer_id: self.first_producer_id,
             now_ms: now.wall_ms,
         };
         if record.is_ongoing() && is_due {
@@ -171,6 +177,9 @@ impl<R> Coordinator<R> {
             draft.record.complete();
         }
         let answers = answer_queue(&mut activity.queue, |it| draft.step(it));
+        if cfg!(debug_assertions) {
+            draft.record.assert_follows(&record);
+        }
         if draft.record != record || !answers.is_empty() {
             let (record, added) = (draft.record, draft.added.into_iter().collect());
             self.propose(
@@ -185,16 +194,29 @@ impl<R> Coordinator<R> {
         }
     }
 
+    /// Transactions keep their quarter also if the ids exceed the limit, as they do after it was lowered.
+    fn room_for_participants(&self) -> u64 {
+        let (limit, used) = (self.config.state_bytes, self.state.participant_bytes());
+        let ids = (self.state.bytes() - used).min(limit);
+        (limit + limit / 4 - ids).saturating_sub(used + self.host.bytes())
+    }
+
     /// Serves the queue of an id that does not exist, up to the request that creates it.
     fn create(&mut self, id: &Arc<str>, activity: &mut Activity<R>, now: Now) {
         let has_room =
             self.state.bytes() + self.host.bytes() + id_bytes(id) <= self.config.state_bytes;
+        let refusal = if has_room {
+            None
+        } else {
+            Some(self.make_room(now))
+        };
+        self.expiry_due = self
+            .expiry_due
+            .min(now.mono.saturating_add(self.expiry_interval()));
         let mut created = None;
         let answers = answer_queue(&mut activity.queue, |operation| match *operation {
             _ if created.is_some() => None,
-            Operation::Client(Request::Init { .. }) if !has_room => {
-                Some(Err(TransactionError::TooManyIds))
-            }
+            Operation::Client(Request::Init { .. }) if refusal.is_some() => refusal.map(Err),
             Operation::Client(Request::Init {
                 timeout_ms,
                 spare_id: id,
@@ -240,7 +262,7 @@ impl<R> Coordinator<R> {
                 transactional_id,
                 bytes_max = self.config.state_bytes,
                 "rejected a new transactional id, because its partition of __transaction_state is full; existing ids still work. \
-                 Reuse ids, or raise --memory"
+                 Reuse ids, lower --transactional-id-expiry, or raise --memory"
             );
         }
     }
@@ -259,7 +281,6 @@ impl<R> Coordinator<R> {
             self.refuse_overdue(&id, now, out);
         }
         if self.expiry_due <= now.mono {
-            self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
             self.expire(now);
         }
         self.advance(out);

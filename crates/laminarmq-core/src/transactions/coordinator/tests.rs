@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::limits::{
-    GROUP_EXPIRY_INTERVAL, MARKER_RETRY, TRANSACTION_WAIT_MAX, TRANSACTIONAL_ID_RETENTION,
+    GROUP_EXPIRY_INTERVAL, MARKER_RETRY, TRANSACTION_WAIT_MAX, TRANSACTIONAL_ID_EVICTION_AGE,
+    TRANSACTIONAL_ID_RETENTION,
 };
 use crate::participant::Protocol::{Classic, Version2};
 use crate::participant::TransactionError::{Concurrent, Fenced, InvalidState, UnknownProducer};
-use crate::participant::{Join, Producer};
+use crate::participant::{Join, Outcome, Producer};
 use crate::transactions::{Answer, StateName, recovered_command};
 use bytes::Bytes;
 use laminarmq_kafka::Uuid;
@@ -139,7 +140,7 @@ impl Bench {
             .unwrap()
             .map(|response| match response {
                 Response::Verdict(verdict) => verdict,
-                Response::Producer(_) => panic!("{response:?}"),
+                _ => panic!("{response:?}"),
             })
     }
 
@@ -211,7 +212,7 @@ impl Bench {
 fn producer(answer: Answer) -> Result<Producer, TransactionError> {
     answer.map(|response| match response {
         Response::Producer(producer) => producer,
-        Response::Verdict(_) => panic!("{response:?}"),
+        _ => panic!("{response:?}"),
     })
 }
 
@@ -438,4 +439,153 @@ fn a_rejected_abort_of_a_timed_out_transaction_is_repeated_by_the_next_tick() {
     assert_eq!(out, []);
     bench.pass(Duration::from_secs(1));
     assert_eq!(bench.mark(), [(0, Outcome::Abort)]);
+}
+
+impl Bench {
+    fn transact(&mut self, producer: Producer, outcome: Outcome, protocol: Protocol) -> Producer {
+        assert_eq!(self.add(producer, 0, protocol), Some(Ok(())));
+        let next = self.end(producer, outcome, protocol).unwrap();
+        self.mark();
+        next
+    }
+
+    /// Starts a new process with the first entries of the log.
+    fn restore(&mut self, entries: usize) {
+        self.log.truncate(entries);
+        self.restart();
+        self.coordinator
+            .set_first_producer_id((self.last + 100).into());
+    }
+
+    fn with_room_for(ids: u64) -> Self {
+        Self::with(CoordinatorConfig {
+            state_bytes: ids * 322,
+            ..CoordinatorConfig::default()
+        })
+    }
+
+    fn has(&self, id: &str) -> bool {
+        self.coordinator.describe(id).unwrap().is_some()
+    }
+}
+
+#[test]
+fn a_snapshot_issues_no_epoch_twice_and_no_epoch_zero() {
+    let mut bench = Bench::new();
+    let (first, snapshot) = (bench.init(), bench.log.len());
+    let lost = bench.init();
+    bench.restore(snapshot);
+    let by_init = bench.init();
+    bench.transact(by_init, Outcome::Commit, Classic);
+    assert_eq!(
+        [first, lost].map(|it| bench.add(it, 0, Classic)),
+        [Some(Err(Fenced)); 2]
+    );
+    assert_eq!(bench.init().id, by_init.id);
+    bench.restore(snapshot);
+    let by_end = bench.transact(first, Outcome::Commit, Version2);
+    assert!(lost.id < by_init.id && by_init.id < by_end.id);
+    assert_eq!([by_init.epoch, by_end.epoch], [1, 1]);
+}
+
+#[test]
+fn an_outcome_belongs_to_the_producer_id_that_wrote_the_transaction() {
+    let mut bench = Bench::new();
+    let old = bench.init();
+    bench.transact(old, Outcome::Commit, Classic);
+    bench.restore(bench.log.len());
+    bench.mark();
+    let new = bench.init();
+    bench.add(new, 0, Classic);
+    assert_eq!(bench.outcome(old, 2), Some(Outcome::Abort));
+    bench.end(new, Outcome::Commit, Classic).unwrap();
+    assert_eq!(
+        [1, 2].map(|it| bench.outcome(old, it)),
+        [Some(Outcome::Commit), Some(Outcome::Abort)]
+    );
+}
+
+#[test]
+fn a_request_that_meets_the_fence_of_a_restore_does_not_undo_it() {
+    let mut bench = Bench::new();
+    let producer = bench.init();
+    bench.add(producer, 0, Classic);
+    let commit = Request::End {
+        producer,
+        outcome: Outcome::Commit,
+        protocol: Classic,
+        spare_id: None,
+    };
+    bench.call(|it, now, out| {
+        it.fence_all(1000, out);
+        it.handle("t", commit, 1001, now, out);
+    });
+    bench.pass(Duration::from_secs(1));
+    assert_eq!(
+        [1000, 1001].map(|it| bench.answers[&it]),
+        [Ok(Response::Aborted(1)), Err(Fenced)]
+    );
+    assert_eq!(bench.mark(), [(0, Outcome::Abort)]);
+}
+
+#[test]
+fn a_full_coordinator_evicts_the_oldest_ids_that_were_used_once() {
+    for (transactions, is_marked, stays) in [(1, true, false), (1, false, true), (2, true, true)] {
+        let mut bench = Bench::with_room_for(17);
+        let producer = bench.init();
+        for _ in 0..transactions {
+            bench.add(producer, 0, Classic);
+            bench.end(producer, Outcome::Commit, Classic).unwrap();
+            if is_marked {
+                bench.mark();
+            }
+        }
+        for id in 10..30 {
+            bench.pass(Duration::from_secs(1));
+            bench.try_init(&id.to_string(), None);
+        }
+        bench.pass(TRANSACTIONAL_ID_EVICTION_AGE - TIMEOUT);
+        assert_eq!(
+            bench.try_init("99", None),
+            Some(Err(TransactionError::TooManyIds))
+        );
+        assert!(bench.coordinator.is_full() && bench.has("t"));
+        bench.pass(TIMEOUT);
+        assert_eq!(
+            ["t", "10", "20"].map(|it| bench.has(it)),
+            [stays, false, true]
+        );
+        assert!(!bench.coordinator.is_full() && bench.try_init("99", None).unwrap().is_ok());
+    }
+}
+
+#[test]
+fn known_ids_continue_after_the_limit_is_lowered_and_expire_as_configured() {
+    let mut bench = Bench::with_room_for(20);
+    bench.init();
+    for id in 10..30 {
+        bench.try_init(&id.to_string(), None);
+    }
+    bench.coordinator.config.state_bytes /= 2;
+    bench.coordinator.config.id_expiry = TIMEOUT;
+    bench.restart();
+    let producer = bench.init();
+    bench.transact(producer, Outcome::Commit, Classic);
+    bench.pass(TIMEOUT);
+    assert!(!bench.has("10"));
+}
+
+#[test]
+fn a_restored_partition_aborts_only_its_own_transactions() {
+    let mut bench = Bench::new();
+    let producer = bench.init();
+    bench.add(producer, 0, Classic);
+    for (restored, count) in [(1, 0), (0, 1), (0, 0)] {
+        assert_eq!(
+            bench.coordinator.abort_in(|it| *it == partition(restored)),
+            Ok(count)
+        );
+        bench.pass(Duration::from_secs(1));
+    }
+    assert_eq!(bench.end(producer, Outcome::Commit, Classic), Err(Fenced));
 }

@@ -126,7 +126,7 @@ impl Endpoint {
             self.address = address;
         }
         // A single node is on this machine, and need not prove that. Other nodes must.
-        self.verifies_host = node.cluster.is_some() || is_named(advertised);
+        self.verifies_host = node.cluster.has_port || is_named(advertised);
     }
 
     fn properties(&self, node: NodeId, password: &Secret) -> Secret {

@@ -99,6 +99,7 @@ fn a_checkpoint_has_the_offsets_of_open_transactions() {
             .pending
             .insert(transaction, "g0", offsets);
     }
+    bench.coordinator.participation.pending = bench.coordinator.state.pending.clone();
     let state = loaded(&finish(&mut bench, |_| {}));
     assert_eq!(state.pending.after(None).count(), 100);
     assert!(state == bench.coordinator.state);

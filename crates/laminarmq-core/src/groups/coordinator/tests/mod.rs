@@ -7,6 +7,7 @@ mod interleaving;
 mod joining;
 mod lifetimes;
 mod migrating;
+mod pending;
 mod random;
 mod space;
 mod statics;

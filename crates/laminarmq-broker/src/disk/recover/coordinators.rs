@@ -1,0 +1,74 @@
+//! Brings the recovered logs of the coordinators in line with those of the topics, which may be of another age.
+
+use super::RecoveredPartition;
+use super::candidate::Candidate;
+use super::error::RecoverError;
+use laminarmq_core::features::Feature;
+use laminarmq_core::groups::{self, EndOffsets, LoweredOffset, OffsetKey, RecoveredGroups};
+use laminarmq_core::metadata::NewMetadata;
+use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
+use laminarmq_core::transactions;
+use std::collections::BTreeMap;
+
+/// Returns the commands to append to each log, and notes the lowered offsets at their partitions.
+pub(super) fn reconcile(
+    metadata: &NewMetadata,
+    partitions: &mut [RecoveredPartition],
+    logs: &[Option<Candidate>],
+    now_ms: i64,
+) -> Result<Vec<Vec<Vec<u8>>>, RecoverError> {
+    let (mut ends, mut places) = (EndOffsets::new(), BTreeMap::new());
+    for (place, it) in partitions
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| !is_internal(&it.topic))
+    {
+        let topic = metadata
+            .topic(&it.topic)
+            .expect("the plan has the topics of the metadata")
+            .id;
+        let key = OffsetKey {
+            topic,
+            partition: it.partition.cast_signed(),
+        };
+        ends.insert(key, it.end_offset.cast_signed());
+        places.insert(key, place);
+    }
+    let (mut appended, mut all_lowered) = (Vec::new(), Vec::new());
+    for (partition, log) in partitions.iter().zip(logs) {
+        appended.push(match (partition.topic.as_str(), log) {
+            (TRANSACTIONS_TOPIC, Some(_)) => vec![transactions::recovered_command()],
+            (GROUPS_TOPIC, Some(log)) => {
+                let (mut commands, lowered) = read_groups(log)?.lower(&ends);
+                all_lowered.extend(lowered);
+                if metadata.level().has(Feature::ConsumerProtocol) {
+                    commands.push(groups::recovered_command(now_ms));
+                }
+                commands
+            }
+            _ => Vec::new(),
+        });
+    }
+    for LoweredOffset {
+        group,
+        key,
+        from,
+        to,
+    } in all_lowered
+    {
+        let note = format!("the offset of group {group:?} is lowered from {from} to the end, {to}");
+        partitions[places[&key]].notes.push(note);
+    }
+    Ok(appended)
+}
+
+fn read_groups(log: &Candidate) -> Result<RecoveredGroups, RecoverError> {
+    let mut groups = RecoveredGroups::default();
+    log.for_each_command(|index, command| {
+        groups.apply(command).map_err(|reason| RecoverError::Read {
+            path: log.path.clone(),
+            reason: format!("entry {index}: {reason}"),
+        })
+    })?;
+    Ok(groups)
+}

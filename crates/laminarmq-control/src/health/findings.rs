@@ -1,0 +1,202 @@
+//! Decides what is wrong with a cluster.
+
+use super::addresses::{SharedAddress, find_shared};
+use super::observation::{Observation, is_overdue};
+use crate::messages::{
+    BlockedNode, CorruptReplica, DiskReport, Hidden, Share, SlowDisk, is_internal,
+};
+use std::collections::BTreeMap;
+
+/// Everything that makes a cluster unhealthy. Partitions are named `topic/number`, those of users first.
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// There is no controller for administrative requests.
+    pub controller: bool,
+    /// Nodes that do not respond, with the reason.
+    pub nodes: Vec<(i32, String)>,
+    /// Partitions without a leader.
+    pub leaders: Vec<String>,
+    /// Voters of the metadata group that are not in sync.
+    pub voters: Vec<i32>,
+    /// Partitions with a replica that is lagging or offline.
+    pub replicas: Vec<String>,
+    /// Partitions without a leader whose data is in a data directory that is missing, by node.
+    pub directories: BTreeMap<i32, Vec<String>>,
+    pub addresses: Vec<SharedAddress>,
+    /// Nodes whose drain or removal cannot end.
+    pub blocked: Vec<BlockedNode>,
+    pub full_disks: Vec<i32>,
+    pub slow_disks: Vec<(i32, SlowDisk)>,
+    pub corrupt: Vec<(i32, CorruptReplica)>,
+    /// Nodes that respond to other requests, with the error of their report.
+    pub unknown_disks: Vec<(i32, String)>,
+    pub full_shares: Vec<(i32, Share)>,
+    /// Transactional ids.
+    pub overdue: Vec<String>,
+    pub hidden: Hidden,
+}
+
+impl Findings {
+    pub fn of(seen: &Observation) -> Self {
+        let registry = seen.members.as_ref().map(|it| &it.registry);
+        let overdue = seen
+            .transactions
+            .iter()
+            .filter(|it| is_overdue(it.age, it.timeout));
+        let mut found = Self {
+            controller: seen
+                .controller
+                .is_none_or(|it| seen.silent.contains_key(&it)),
+            nodes: seen.silent.clone().into_iter().collect(),
+            addresses: find_shared(&seen.nodes, &seen.responders, registry),
+            full_disks: seen.full_disks.clone(),
+            overdue: overdue.map(|it| it.id.clone()).collect(),
+            ..Self::default()
+        };
+        found.overdue.sort_unstable();
+        if let Some(members) = &seen.members {
+            let lagging = members
+                .registry
+                .voters
+                .iter()
+                .filter(|it| !members.voters_in_sync.contains(it));
+            found.voters = lagging.map(|it| it.get()).collect();
+            found.blocked.clone_from(&members.blocked);
+        }
+        found.add_partitions(seen);
+        for (node, report) in &seen.reports {
+            match report {
+                Ok(report) if report.node == *node => found.add_report(report),
+                // An address that leads to another node is a problem of its own.
+                Ok(_) => {}
+                Err(reason) => found.unknown_disks.push((*node, reason.clone())),
+            }
+        }
+        found
+    }
+
+    fn add_partitions(&mut self, seen: &Observation) {
+        let is_up = |node: &i32| !seen.silent.contains_key(node);
+        let (internal, of_users): (Vec<_>, Vec<_>) = seen
+            .partitions
+            .iter()
+            .partition(|it| is_internal(&it.topic));
+        for partition in of_users.into_iter().chain(internal) {
+            let name = || format!("{}/{}", partition.topic, partition.number);
+            self.leaders
+                .extend(partition.is_leaderless(is_up).then(name));
+            self.replicas
+                .extend(partition.is_under_replicated(is_up).then(name));
+            for node in &partition.without_directory {
+                self.directories.entry(*node).or_default().push(name());
+            }
+        }
+    }
+
+    fn add_report(&mut self, report: &DiskReport) {
+        let DiskReport {
+            node,
+            slow,
+            corrupt,
+            full_shares,
+            hidden,
+        } = report;
+        self.slow_disks
+            .extend(slow.iter().map(|it| (*node, it.clone())));
+        self.corrupt
+            .extend(corrupt.iter().map(|it| (*node, it.clone())));
+        self.full_shares
+            .extend(full_shares.iter().map(|it| (*node, *it)));
+        self.hidden = Hidden {
+            leaderless: self.hidden.leaderless.max(hidden.leaderless),
+            under_replicated: self.hidden.under_replicated.max(hidden.under_replicated),
+            overdue: self.hidden.overdue.saturating_add(hidden.overdue),
+        };
+    }
+
+    fn has_faulty_disks(&self) -> bool {
+        !(self.slow_disks.is_empty() && self.corrupt.is_empty() && self.unknown_disks.is_empty())
+    }
+
+    /// The next step for the worst problem. Deleting a topic is never one: other nodes may have a complete copy.
+    pub fn hint(&self) -> &'static str {
+        if !self.directories.is_empty() {
+            "restart the node with the missing data directory (is its disk mounted?); if that is lost, `laminarmq cluster recover` \
+             restores the cluster from the copies on the other nodes"
+        } else if !self.addresses.is_empty() {
+            "give each node an address of its own"
+        } else if !self.nodes.is_empty() && (self.controller || !self.leaders.is_empty()) {
+            "start the nodes that are down, and check their logs; if they are lost, `laminarmq cluster recover` restores the \
+             cluster from the copies on the other nodes"
+        } else if self.nodes.is_empty() && self.has_faulty_disks() {
+            "check the disks of the nodes that are named; each problem is listed with its next step"
+        } else if self.nodes.is_empty() && !self.blocked.is_empty() {
+            "resolve what blocks the drain or the removal, or stop it with `laminarmq cluster remove NODE --cancel`"
+        } else if self.nodes.is_empty() && !self.overdue.is_empty() {
+            "check the leaders and the disks of the transaction's partitions, and the clock of this machine"
+        } else if self.nodes.is_empty()
+            && !(self.full_disks.is_empty() && self.full_shares.is_empty())
+        {
+            "make room on the nodes that are named; each problem is listed with its next step"
+        } else if self.nodes.is_empty() {
+            "all nodes respond: give them time to catch up with `laminarmq cluster health --wait 1m`, and check their logs"
+        } else {
+            "start the nodes that are down, and check their logs"
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::PartitionView;
+    use crate::messages::NodeId;
+
+    #[test]
+    fn lost_data_points_to_recovery() {
+        let offline = Findings {
+            leaders: vec!["t/0".to_owned()],
+            directories: [(2, vec!["t/0".to_owned()])].into(),
+            ..Findings::default()
+        };
+        let down = Findings {
+            leaders: vec!["t/0".to_owned()],
+            nodes: vec![(2, "connection refused".to_owned())],
+            ..Findings::default()
+        };
+        for hint in [offline.hint(), down.hint()] {
+            assert!(
+                hint.contains("cluster recover") && !hint.contains("delete"),
+                "{hint}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_leader_that_does_not_respond_is_none() {
+        let seen = Observation {
+            silent: [(2, String::new())].into(),
+            partitions: vec![PartitionView {
+                topic: "t".to_owned(),
+                leader: Some(2),
+                ..PartitionView::default()
+            }],
+            ..Observation::default()
+        };
+        assert_eq!(Findings::of(&seen).leaders, ["t/0"]);
+    }
+
+    #[test]
+    fn blocked_removal_is_not_healthy() {
+        let blocked = vec![BlockedNode {
+            node: NodeId::ALONE,
+            reason: String::new(),
+            is_permanent: true,
+        }];
+        let found = Findings {
+            blocked,
+            ..Findings::default()
+        };
+        assert!(!found.problems().is_empty() && found.hint().contains("--cancel"));
+    }
+}

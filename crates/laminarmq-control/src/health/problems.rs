@@ -1,0 +1,311 @@
+//! Describes each finding in a sentence, with its next step.
+
+use super::findings::Findings;
+use crate::messages::{CorruptReplica, Hidden, Share, SlowDisk};
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// Maximum number of partitions or transactions that are named for one kind of problem.
+const NAMED_MAX: usize = 5;
+
+/// The worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    NodeDown,
+    FullDisk,
+    MissingDirectory,
+    Leaderless,
+    NoController,
+    FullShare,
+    OverdueTransaction,
+    Corrupt,
+    SlowDisk,
+    UnknownDisk,
+    UnderReplicated,
+    LaggingVoter,
+    SharedAddress,
+    BlockedNode,
+    Hidden,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Problem {
+    pub kind: Kind,
+    pub summary: String,
+    pub next_step: String,
+}
+
+#[derive(Default)]
+struct Problems(Vec<Problem>);
+
+impl Problems {
+    fn add(&mut self, kind: Kind, summary: impl AsRef<str>, next_step: &str) {
+        self.0.push(Problem {
+            kind,
+            summary: sentence(summary.as_ref()),
+            next_step: sentence(next_step),
+        });
+    }
+
+    /// Adds one problem for all of these names, if there are any.
+    fn add_list(&mut self, kind: Kind, title: &str, names: &[String], next_step: &str) {
+        let (named, others) = names.split_at(names.len().min(NAMED_MAX));
+        match others.len() {
+            _ if named.is_empty() => {}
+            0 => self.add(kind, format!("{title}: {}", named.join(", ")), next_step),
+            more => self.add(
+                kind,
+                format!("{title}: {}, {more} more", named.join(", ")),
+                next_step,
+            ),
+        }
+    }
+}
+
+fn sentence(text: &str) -> String {
+    let mut characters = text.chars();
+    let first = characters.next().map(|it| it.to_ascii_uppercase());
+    first.into_iter().chain(characters).chain(['.']).collect()
+}
+
+impl Findings {
+    pub fn is_healthy(&self) -> bool {
+        self.problems().is_empty()
+    }
+
+    /// The worst first. Empty if the cluster is healthy.
+    pub fn problems(&self) -> Vec<Problem> {
+        let mut all = Problems::default();
+        self.describe_nodes(&mut all);
+        self.describe_resources(&mut all);
+        self.describe_partitions(&mut all);
+        all.0.sort_by_key(|it| it.kind);
+        all.0
+    }
+
+    fn describe_nodes(&self, all: &mut Problems) {
+        for (node, _) in &self.nodes {
+            all.add(
+                Kind::NodeDown,
+                format!("node {node} does not respond"),
+                "start the node, and check its log and its version",
+            );
+        }
+        if self.controller {
+            all.add(
+                Kind::NoController,
+                "there is no controller",
+                "start a majority of the nodes",
+            );
+        }
+        for node in &self.voters {
+            let step = "start the node, or wait until it has caught up; stop no further node";
+            all.add(
+                Kind::LaggingVoter,
+                format!("node {node} is not in sync with the metadata"),
+                step,
+            );
+        }
+        for shared in &self.addresses {
+            all.add(
+                Kind::SharedAddress,
+                shared.problem(),
+                "give each node an address of its own",
+            );
+        }
+        for it in &self.blocked {
+            let summary = format!(
+                "the drain or removal of node {} cannot end: {}",
+                it.node, it.reason
+            );
+            all.add(
+                Kind::BlockedNode,
+                summary,
+                "resolve that, or make the node active again",
+            );
+        }
+    }
+
+    fn describe_resources(&self, all: &mut Problems) {
+        for node in &self.full_disks {
+            all.add(
+                Kind::FullDisk,
+                format!("the disk of node {node} is full"),
+                "add space, trim or delete topics, or shorten their retention",
+            );
+        }
+        for (node, share) in &self.full_shares {
+            let (what, step) = share_texts(*share);
+            all.add(
+                Kind::FullShare,
+                format!("the memory of node {node} for {what} is full, so new ones are rejected"),
+                step,
+            );
+        }
+        for (node, it) in &self.slow_disks {
+            let summary = format!(
+                "the disk of node {node} is slow: {} has taken {} s",
+                it.operation, it.seconds
+            );
+            all.add(Kind::SlowDisk, summary, slow_step(it));
+        }
+        for of_node in self.corrupt.chunk_by(|a, b| a.0 == b.0) {
+            for (node, it) in of_node.iter().take(NAMED_MAX) {
+                let summary = format!(
+                    "node {node} has corrupt segments of {}/{}",
+                    it.topic, it.partition
+                );
+                all.add(Kind::Corrupt, summary, &corrupt_step(it));
+            }
+            if let Some(more @ 1..) = of_node.len().checked_sub(NAMED_MAX) {
+                let summary = format!(
+                    "node {} has corrupt segments of {more} more partitions",
+                    of_node[0].0
+                );
+                all.add(
+                    Kind::Corrupt,
+                    summary,
+                    "run `laminarmq cluster health`, which lists all",
+                );
+            }
+        }
+        for (node, reason) in &self.unknown_disks {
+            all.add(
+                Kind::UnknownDisk,
+                format!("the state of the disk of node {node} is unknown: {reason}"),
+                "check its log",
+            );
+        }
+    }
+
+    fn describe_partitions(&self, all: &mut Problems) {
+        for (node, names) in &self.directories {
+            let title =
+                format!("partitions that wait for the previous data directory of node {node}");
+            let step = "restart the node with it; if it is lost, see `laminarmq cluster recover`";
+            all.add_list(Kind::MissingDirectory, &title, names, step);
+        }
+        let step = match self.nodes.is_empty() {
+            true => "resolve the other problems, or wait for the elections",
+            false => {
+                "start the nodes that are down; if they are lost, see `laminarmq cluster recover`"
+            }
+        };
+        all.add_list(
+            Kind::Leaderless,
+            "partitions without a leader",
+            &self.leaders,
+            step,
+        );
+        let leaderless = BTreeSet::from_iter(&self.leaders);
+        let behind = Vec::from_iter(
+            self.replicas
+                .iter()
+                .filter(|it| !leaderless.contains(it))
+                .cloned(),
+        );
+        let step = "start the nodes that are down, or wait until they have caught up; stop no further node";
+        all.add_list(
+            Kind::UnderReplicated,
+            "partitions with replicas missing",
+            &behind,
+            step,
+        );
+        let ids = Vec::from_iter(self.overdue.iter().map(|it| format!("{it:?}")));
+        let step = "check the leaders and the disks of their partitions";
+        all.add_list(
+            Kind::OverdueTransaction,
+            "transactions that are open beyond their timeout",
+            &ids,
+            step,
+        );
+        if self.hidden != Hidden::default() {
+            let Hidden {
+                leaderless,
+                under_replicated,
+                overdue,
+            } = self.hidden;
+            let summary = format!(
+                "among what this user may not describe, {leaderless} partitions have no leader, {under_replicated} have replicas missing, \
+                 and {overdue} transactions are open beyond their timeout"
+            );
+            all.add(
+                Kind::Hidden,
+                summary,
+                "repeat the check as an administrator",
+            );
+        }
+    }
+}
+
+/// What a share holds, and how to make room in it.
+fn share_texts(share: Share) -> (&'static str, &'static str) {
+    match share {
+        Share::Groups => (
+            "groups",
+            "delete unused groups, lower --offsets-retention, or raise --memory",
+        ),
+        Share::TransactionalIds => (
+            "transactional ids",
+            "reuse ids, lower --transactional-id-expiry, or raise --memory",
+        ),
+        Share::Producers => (
+            "idempotent producers",
+            "reuse producers in the applications, or raise --memory",
+        ),
+        Share::Schemas => (
+            "schemas",
+            "delete unused subjects permanently, or raise --memory",
+        ),
+        Share::Other => ("some of its clients", "check its log, or raise --memory"),
+    }
+}
+
+pub fn slow_step(disk: &SlowDisk) -> &'static str {
+    match disk.is_hung {
+        true => "check the disk and the kernel's log, and replace the disk if it does not recover",
+        false => "it responds again, and counts as working after a wait; check the kernel's log",
+    }
+}
+
+pub fn corrupt_step(replica: &CorruptReplica) -> String {
+    if !replica.has_no_copy {
+        String::from(
+            "the node is repairing this from the other replicas; keep their nodes running, and check the disk",
+        )
+    } else if replica.is_internal || replica.is_stalled {
+        String::from(
+            "no replica has a copy, and internal state cannot be discarded; restore the partition's files from a backup and create the file `restored` in the data directory",
+        )
+    } else {
+        format!(
+            "no replica has a copy; restore the partition's files from a backup and create the file `restored` in the data directory, or discard these records with \
+             `laminarmq topic discard-corrupt {} -p {}`",
+            replica.topic, replica.partition
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_records_of_users_without_a_copy_may_be_discarded() {
+        let step = |is_internal, has_no_copy| {
+            corrupt_step(&CorruptReplica {
+                is_internal,
+                has_no_copy,
+                ..CorruptReplica::default()
+            })
+        };
+        assert!(step(false, true).contains("discard-corrupt"));
+        assert!(
+            step(true, true).contains("backup") && !step(true, true).contains("discard-corrupt")
+        );
+        assert!(
+            step(false, false).contains("repairing") && step(true, false).contains("repairing")
+        );
+    }
+}
