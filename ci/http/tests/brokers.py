@@ -204,11 +204,12 @@ def values(records):
     return [record["value"] for record in records]
 
 
-def kafka_settings(node):
+def kafka_settings(node, user=None):
+    name, password = user or ADMIN
     login = {
         "security.protocol": "sasl_plaintext",
         "sasl.mechanism": "PLAIN",
-        "sasl.username": ADMIN[0],
-        "sasl.password": ADMIN[1],
+        "sasl.username": name,
+        "sasl.password": password,
     }
     return {"bootstrap.servers": node.kafka, **(login if node.login else {})}

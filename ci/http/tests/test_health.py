@@ -1,0 +1,224 @@
+"""The command and the API report the same problems for each broken state."""
+
+import contextlib
+import json
+import os
+import shutil
+import socket
+import struct
+import subprocess
+from pathlib import Path
+
+import pytest
+from brokers import BINARY, cluster, eventually, kafka_settings, known_to_all
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+SMALL = ["--memory", "128MiB"]
+
+
+def transaction(node, topic, timeout_ms=60_000):
+    producer = Producer(
+        {**kafka_settings(node), "transactional.id": "billing", "transaction.timeout.ms": timeout_ms, "log_level": 0}
+    )
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce(topic, b"open", partition=0)
+    assert producer.flush(60) == 0
+    return producer
+
+
+def corrupt(node, topic, text):
+    """Flips a bit in the first entry with this text."""
+    node.process.terminate()
+    node.process.wait()
+    for path in node.directory.glob(f"data/topics/{topic}-*/*.log"):
+        path.write_bytes(path.read_bytes().replace(text, text.title(), 1))
+    node.start().ready()
+
+
+def topic_on_last_node(nodes):
+    nodes[0].create("single", replication_factor=1)
+    nodes[0].run("topic", "move", "single", "-p", "0", "--to", str(len(nodes)))
+    known_to_all(nodes, "single")
+
+
+@contextlib.contextmanager
+def full_disk(directory):
+    mount = 'mount -t tmpfs -o size=16m tmpfs "$0" && echo mounted && exec cat'
+    command = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount", "sh", "-c", mount, directory]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout.readline() == b"mounted\n", "a small file system needs root or user namespaces"
+        disk = Path(f"/proc/{holder.pid}/root{directory}")
+        with cluster(disk) as [node]:
+            with contextlib.suppress(OSError):
+                (disk / "filler").write_bytes(bytes(16 << 20))
+            yield node
+
+
+@contextlib.contextmanager
+def many_transactional_ids(directory):
+    with cluster(directory, flags=SMALL) as [node]:
+        node.create("t")
+        transaction(node, "t").commit_transaction(60)
+        with socket.create_connection(node.holders[0].getsockname()) as connection, connection.makefile("rwb") as stream:
+            for number in range(10_000):
+                request = struct.pack(">hhihh1000si", 22, 1, number, -1, 1000, b"%1000d" % number, 60_000)
+                stream.write(struct.pack(">i", len(request)) + request)
+                stream.flush()
+                if stream.read(24)[12:14] != bytes(2):
+                    break
+        yield node
+
+
+@contextlib.contextmanager
+def many_offsets(directory):
+    with cluster(directory, flags=SMALL) as [node]:
+        node.create("t", 100)
+        with pytest.raises(KafkaException):
+            for number in range(100):
+                with contextlib.closing(Consumer({**kafka_settings(node), "group.id": f"g{number}", "log_level": 0})) as consumer:
+                    consumer.commit(offsets=[TopicPartition("t", it, 0, "m" * 4000) for it in range(100)], asynchronous=False)
+        yield node
+
+
+@contextlib.contextmanager
+def many_producers(directory):
+    with cluster(directory, flags=SMALL) as [node]:
+        path = node.create("t", 100)
+        for number in range(400):
+            try:
+                node.append(path, [{"partition": it, "value": 1} for it in range(100)], producer=f"p{number}", sequence=1)
+            except AssertionError:
+                break
+        yield node
+
+
+@contextlib.contextmanager
+def many_schemas(directory):
+    with cluster(directory, flags=SMALL) as [node]:
+        for number in range(1000):
+            schema = {"type": "record", "name": f"R{number}", "doc": "d" * 12_000, "fields": []}
+            if node.send("POST", f"/subjects/s{number}/versions", {"schema": json.dumps(schema)}).status != 200:
+                break
+        yield node
+
+
+@contextlib.contextmanager
+def corrupt_records(directory):
+    with cluster(directory) as [node]:
+        path = node.create("t")
+        for value in ["damaged", "intact"]:
+            node.append(path, [{"value": value}])
+        corrupt(node, "t", b"damaged")
+        node.send("GET", f"/v1/{path}")
+        yield node
+
+
+@contextlib.contextmanager
+def corrupt_coordinator(directory):
+    with cluster(directory) as [node]:
+        node.create("t")
+        transaction(node, "t").commit_transaction(60)
+        corrupt(node, "__transaction_state", b"billing")
+        yield node
+
+
+@contextlib.contextmanager
+def dead_node(directory):
+    with cluster(directory, 3) as nodes:
+        nodes[0].create("replicated")
+        topic_on_last_node(nodes)
+        nodes[2].kill()
+        client = Producer({**kafka_settings(nodes[0]), "log_level": 0})
+        eventually("no leader in Metadata", lambda: client.list_topics(timeout=60).topics["single"].partitions[0].leader == -1)
+        yield nodes[0]
+
+
+@contextlib.contextmanager
+def lost_directory(directory):
+    with cluster(directory, 3) as nodes:
+        topic_on_last_node(nodes)
+        nodes[2].kill()
+        shutil.rmtree(nodes[2].directory / "data")
+        nodes[2].start()
+        yield nodes[0]
+
+
+@contextlib.contextmanager
+def overdue_transaction(directory):
+    with cluster(directory, 3) as nodes:
+        topic_on_last_node(nodes)
+        producer = transaction(nodes[0], "single", timeout_ms=10_000)
+        nodes[2].kill()
+        yield nodes[0]
+        del producer
+
+
+@contextlib.contextmanager
+def hidden_topic(directory):
+    with cluster(directory, 3, logins=True) as nodes:
+        nodes[0].create("secret")
+        nodes[0].call("PUT", "users/watcher", {"password": "the password of watcher"})
+        nodes[0].call(
+            "POST",
+            "acls",
+            {"principal": "User:watcher", "operation": "describe", "resource_type": "cluster", "name": "kafka-cluster"},
+        )
+        nodes[2].kill()
+        nodes[0].login = ("watcher", "the password of watcher")
+        yield nodes[0]
+
+
+def command_health(node, tmp_path):
+    settings = tmp_path / "client.properties"
+    settings.write_text("".join(f"{name}={value}\n" for name, value in kafka_settings(node, node.login).items()))
+    variables = {**os.environ, "XDG_CONFIG_HOME": str(tmp_path)}
+    words = [BINARY, "cluster", "health", "--json", "--command-config", settings]
+    result = subprocess.run(words, capture_output=True, env=variables, timeout=120)
+    health = json.loads(result.stdout or "{}")
+    assert result.returncode == (0 if health.get("healthy") else 1), result
+    return health
+
+
+def long(*values):
+    return pytest.param(*values, marks=pytest.mark.long)
+
+
+@pytest.mark.parametrize(
+    "state, expected",
+    [
+        (full_disk, {"full_disk": "node 1"}),
+        (many_transactional_ids, {"full_share": "--transactional-id-expiry"}),
+        long(many_offsets, {"full_share": "--offsets-retention"}),
+        long(many_schemas, {"full_share": "schemas"}),
+        (corrupt_coordinator, {"leaderless": "__transaction_state/", "corrupt": "backup"}),
+        (
+            dead_node,
+            {"node_down": "Node 3", "leaderless": "single/0", "under_replicated": "replicated/0", "lagging_voter": "Node 3"},
+        ),
+        long(corrupt_records, {"corrupt": "discard-corrupt t -p 0"}),
+        long(many_producers, {"full_share": "idempotent producers"}),
+        long(lost_directory, {"missing_directory": "single/0"}),
+        long(overdue_transaction, {"overdue_transaction": "billing"}),
+        long(hidden_topic, {"hidden": "1 have replicas missing"}),
+    ],
+)
+def test_command_and_api_find_the_same(tmp_path, state, expected):
+    def agree():
+        of_api, of_command = node.get("cluster"), command_health(node, tmp_path)
+        print(of_api, of_command.get("problems"))
+        texts = {it["kind"]: it["summary"] + it["next_step"] for it in of_api["problems"]}
+        has_all = all(text in texts.get(kind, "") for kind, text in expected.items())
+        return has_all and of_api["problems"] == of_command.get("problems") and not (of_api["healthy"] or of_command["healthy"])
+
+    with state(tmp_path) as node:
+        eventually("the same problems", agree, seconds=90)
+
+
+def test_wait_outlasts_a_start_and_ends_with_its_time(tmp_path):
+    with cluster(tmp_path) as [node]:
+        node.kill()
+        with subprocess.Popen([BINARY, "cluster", "health", "-b", node.kafka, "--wait", "2m"], stdout=subprocess.PIPE) as waiting:
+            node.run("cluster", "health", "--wait", "1s", status=1)
+            node.start()
+            assert waiting.stdout.read().startswith(b"healthy") and waiting.wait() == 0
