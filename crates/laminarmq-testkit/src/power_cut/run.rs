@@ -364,6 +364,8 @@ fn check_one(
 ) {
     let dir = work_dir.join(format!("image-{}", job.number));
     job.image.write(&dir).expect("an image can be written");
+    // It has its own inode number, so the broker would take the image for a restored backup instead of a crash.
+    let _ = fs::remove_file(dir.join(DATA).join("epoch.json"));
     let restarts = job.number.is_multiple_of(RESTART_EVERY) || plan.only.is_some();
     let expected = &recording.expected;
     let checked = check(&dir.join(DATA), expected, sent, job.moment, restarts);
