@@ -82,9 +82,13 @@ impl Attempt {
         self.is_in_backup = self.is_complete;
     }
 
-    /// What was aborted stays so.
+    /// What its producer has aborted stays so. But the backup may have a commit that only a former leader had written, of a transaction
+    /// that timed out later.
     pub(super) fn restore(&mut self) {
         self.may_be_torn |= !self.is_in_backup;
+        if self.may_be_torn && self.is_commit_sent {
+            self.aborted = None;
+        }
     }
 
     /// A snapshot that is taken for a crash also undoes timeouts and fences, so a producer that has not noticed them can still commit.
