@@ -86,10 +86,10 @@ def test_acls_apply_on_every_node_and_to_open_streams(tmp_path):
 
 
 @pytest.mark.long
-def test_a_stream_ends_after_its_user_is_deleted(tmp_path):
+def test_a_stream_ends_after_a_change_of_its_password(tmp_path):
     with cluster(tmp_path, logins=True) as [node]:
         node.call("PUT", "users/reader", {"password": "p"})
         node.call("POST", "acls", {"principal": "User:*", "operation": "read", "resource_type": "topic", "name": "*"})
         stream = node.events(node.create("t"), login=("reader", "p"))
-        node.call("DELETE", "users/reader")
+        node.call("PUT", "users/reader", {"password": "another"})
         assert json.loads(list(stream)[-1]["data"])["status"] == 401

@@ -86,8 +86,13 @@ function acls({ signal }) {
     await send("DELETE", withQuery("acls", { ...it }));
     await list.refresh();
   }, "danger");
-  /** @type {() => Promise<Acl[]>} */
-  const load = async () => (await get("acls", signal)).acls;
+  const warnings = h("div", {});
+  const load = async () => {
+    /** @type {{acls: Acl[], flaws: {acl: Acl, reason: string}[]}} */
+    const { acls, flaws } = await get("acls", signal);
+    update(warnings, flaws.map((it) => h("p", { class: "bad" }, `The rule "${sentence(it.acl)}" can never match: ${it.reason}.`)));
+    return acls;
+  };
   const list = filtered(signal, "Search ACLs", load, (rows) => table("ACLs", rows, "There are no such ACLs. What no ACL allows is denied, except to super users.", [
     ["Principal", (it) => it.principal, "wrap"],
     ["Permission", (it) => badge(it.permission, it.permission === "allow" ? "good" : "bad")],
@@ -96,7 +101,7 @@ function acls({ signal }) {
     ["Host", (it) => it.host],
     ["", (it) => button("Delete", () => remove(it), "small danger"), "number"],
   ]));
-  return card(heading("h2", "ACLs", button("Create ACL", create, "primary")), list.content);
+  return card(heading("h2", "ACLs", button("Create ACL", create, "primary")), warnings, list.content);
 }
 
 function explain() {

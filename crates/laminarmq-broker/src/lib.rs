@@ -49,7 +49,7 @@ pub use base::node_id::{NodeId, NodeIdError};
 pub use cluster::BootstrapError;
 #[doc(hidden)]
 pub use cluster::control;
-pub use config::{AclMode, Certificates, OAuthConfig, SecurityConfig, SecurityProtocol};
+pub use config::{AclMode, Certificates, JwksLogin, OAuthConfig, SecurityConfig, SecurityProtocol};
 pub use config::{
     BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort,
     HttpApiConfig, Member,

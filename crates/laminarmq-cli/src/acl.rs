@@ -3,6 +3,7 @@
 mod create;
 mod delete;
 mod explain;
+mod flaws;
 mod list;
 pub(super) mod requests;
 pub(super) mod rule;

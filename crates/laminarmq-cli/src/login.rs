@@ -15,25 +15,22 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-use std::path::PathBuf;
-
 use laminarmq_client::{BrokerAddress, Client};
 use laminarmq_control::SecurityProtocol;
 use laminarmq_text::failure::Failure;
 
 pub(super) use self::flags::{
-    LoginArgs, TargetLoginArgs, parse_mechanism, parse_protocol, reject_secrets,
+    LoginArgs, TargetLoginArgs, parse_mechanism, parse_path, parse_protocol, reject_secrets,
 };
 pub(super) use self::properties::Properties;
-pub(super) use self::secrets::{Password, password_to_save};
+pub(super) use self::secrets::{Password, of_file, password_to_save};
 pub(super) use self::settings::{Layers, Settings};
 
 /// How a client reaches its brokers, whichever source has said so.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Effective {
     pub(super) protocol: SecurityProtocol,
-    /// An absolute path. `None`: no TLS, the authorities of the system, or some that are not in a file of their own.
-    pub(super) ca_file: Option<PathBuf>,
+
     /// The user of a login with a password.
     pub(super) user: Option<String>,
 }
@@ -47,10 +44,7 @@ pub(super) fn effective(client: &Client) -> Effective {
             (None, Some(_)) => SecurityProtocol::SaslPlaintext,
             (Some(_), Some(_)) => SecurityProtocol::SaslSsl,
         },
-        ca_file: security
-            .tls
-            .as_ref()
-            .and_then(laminarmq_client::Tls::ca_file),
+
         user: security.user().map(String::from),
     }
 }

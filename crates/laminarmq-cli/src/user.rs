@@ -5,6 +5,7 @@ mod delete;
 mod list;
 mod password;
 mod settings;
+mod trust;
 
 use clap::Subcommand;
 use laminarmq_text::failure::Failure;

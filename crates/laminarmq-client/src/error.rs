@@ -229,7 +229,7 @@ impl ClientError {
             }
             Self::NoLeader { .. } => String::from("wait for an election, then try again"),
             Self::RecordTooLarge { .. } => String::from("see --batch-bytes"),
-            Self::Security { error, .. } => error.hint().to_owned(),
+            Self::Security { error, .. } => error.hint()?.to_owned(),
             Self::Refused {
                 hint: Some(hint), ..
             } => hint.to_string(),

@@ -1,26 +1,19 @@
 //! How a client secures its connections: TLS, and the credentials of a login.
 
 use std::fmt;
-use std::path::PathBuf;
+
 use std::sync::{Arc, OnceLock};
 
 use laminarmq_security::Secret;
 use laminarmq_security::sasl::Mechanism;
 use laminarmq_security::sasl::scram::{Hash, SaltedCache};
-use laminarmq_security::tls::{ClientSettings, Connector, Pem, TlsError};
+pub use laminarmq_security::tls::Connector as Tls;
 
 /// The default is plaintext without a login.
 #[derive(Debug, Clone, Default)]
 pub struct Security {
     pub tls: Option<Tls>,
     pub login: Option<Arc<Login>>,
-}
-
-#[derive(Debug, Clone)]
-pub struct Tls {
-    pub(crate) connector: Connector,
-    ca_file: Option<PathBuf>,
-    verifies_host: bool,
 }
 
 /// The credentials for SASL, and what the connections of a client have learned about using them.
@@ -44,39 +37,22 @@ pub enum SecretSource {
     Current(Arc<dyn Fn() -> Secret + Send + Sync>),
 }
 
-impl Tls {
-    /// Reads the files of the settings.
-    pub fn new(settings: &ClientSettings) -> Result<Self, TlsError> {
-        Ok(Self {
-            connector: Connector::new(settings)?,
-            ca_file: match &settings.ca {
-                Some(Pem::File(path)) => std::path::absolute(path).ok(),
-                _ => None,
-            },
-            verifies_host: settings.verify_host,
-        })
-    }
-
-    /// An absolute path, if the authorities are from a file.
-    pub fn ca_file(&self) -> Option<PathBuf> {
-        self.ca_file.clone()
-    }
-}
-
 impl Security {
     /// The user of a login with a password.
     pub fn user(&self) -> Option<&str> {
         self.login.as_ref()?.user()
     }
 
-    /// The password or the token of the login. It may block.
-    pub fn secret(&self) -> Option<Secret> {
-        Some(self.login.as_ref()?.secret_blocking())
+    /// The password or the token of the login.
+    pub fn secret(&self) -> Option<SecretSource> {
+        Some(self.login.as_ref()?.secret.clone())
     }
 
     /// Whether only the intended broker can read the connection.
     pub(crate) fn is_verified(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| tls.verifies_host)
+        self.tls
+            .as_ref()
+            .is_some_and(|tls| tls.settings().verify_host)
     }
 }
 
@@ -141,7 +117,8 @@ impl Login {
 }
 
 impl SecretSource {
-    fn get(&self) -> Secret {
+    /// It may block.
+    pub fn get(&self) -> Secret {
         match self {
             Self::Fixed(secret) => secret.clone(),
             Self::Current(read) => read(),

@@ -67,7 +67,7 @@ async fn list(broker: &FakeBroker, options: ClientOptions) -> Result<(), String>
     };
     listing.await.map(drop).map_err(|error: ClientError| {
         assert!(!error.retriable(), "{error}");
-        format!("{error}: {}", error.hint().unwrap())
+        format!("{error}: {}", error.hint().unwrap_or_default())
     })
 }
 

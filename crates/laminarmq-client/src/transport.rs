@@ -175,7 +175,7 @@ impl<'a> Line<'a> {
             let stream = Stream::Plain(socket);
             return Ok(Self { broker, stream });
         };
-        let error = match tls.connector.connect(&broker.host, socket).await {
+        let error = match tls.connect(&broker.host, socket).await {
             Ok(stream) => return Ok(Self { broker, stream }),
             Err(error) => error,
         };

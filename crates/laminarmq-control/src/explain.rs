@@ -1,4 +1,4 @@
-//! Asks which rule decides a request.
+//! Asks which rule decides a request, and which denials decide none.
 
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -7,6 +7,11 @@ use std::net::IpAddr;
 pub enum ExplainRequest {
     /// Returns an [`Explanation`]. It needs the right to describe the cluster, unless it is about the caller and its address.
     Decision(Question),
+    /// Returns the first stored denials that can never match, each a [`Rule`] with its reason. It needs the right to describe the
+    /// cluster, like the next request.
+    StoredFlaws,
+    /// Returns the reason if this is a denial that can never match.
+    Flaw(Rule),
 }
 
 /// The numbers are the codes of Kafka's protocol.

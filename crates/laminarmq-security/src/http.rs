@@ -1,51 +1,82 @@
-//! A blocking HTTP client with the TLS of this crate.
+//! A blocking HTTP client that trusts and presents certificates as the clients of Kafka's protocol do.
 
-use crate::tls::{self, Pem};
-use std::net::IpAddr;
-use std::path::Path;
+mod proxy;
+mod transport;
+
+pub use self::proxy::is_loopback;
+
+use self::transport::TlsLayer;
+use crate::tls::{ClientSettings, Connector, TlsError};
 use std::time::Duration;
-use ureq::Agent;
-use ureq::http::Uri;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::http::{Response, Uri, request};
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
+use ureq::{Agent, AsSendBody, Body};
 
-pub(crate) fn is_loopback(uri: &Uri) -> bool {
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
+/// A client for one server. It follows no redirects.
+#[derive(Debug)]
+pub struct Client {
+    agent: Agent,
+    flag_prefix: &'static str,
+    /// The variable that names the proxy, if one is used.
+    proxy_variable: Option<&'static str>,
 }
 
-/// Returns a client for the server of `uri`. It follows no redirects. Without `ca`, which the user names with `flag`, it trusts the
-/// authorities of the system.
-pub fn agent(
-    uri: &Uri,
-    (ca, flag): (Option<&Path>, &str),
-    wait: Duration,
-) -> Result<Agent, String> {
-    let mut config = Agent::config_builder()
-        .timeout_global(Some(wait))
-        .http_status_as_error(false)
-        .max_redirects(0);
-    if is_loopback(uri) {
-        config = config.proxy(None);
-    }
-    if uri.scheme_str() == Some("https") {
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(tls::provider())
-            .root_certs(roots(ca, flag)?);
-        config = config.tls_config(tls.build());
-    }
-    Ok(config.build().new_agent())
+/// Why a request has no response.
+#[derive(Debug, thiserror::Error)]
+pub enum RequestError {
+    #[error(transparent)]
+    Tls(TlsError),
+    #[error("{0}")]
+    Other(String),
 }
 
-fn roots(ca: Option<&Path>, flag: &str) -> Result<RootCerts, String> {
-    let all = match ca {
-        Some(path) => tls::authorities(&Pem::File(path.to_owned())).map_err(|it| it.to_string())?,
-        None => rustls_native_certs::load_native_certs().certs,
-    };
-    if all.is_empty() {
-        return Err(format!(
-            "the system has no root certificates; install them, or set {flag}"
-        ));
+impl Client {
+    /// `wait` is for a whole request, from resolving the name to the last byte.
+    pub fn new(uri: &Uri, tls: &ClientSettings, wait: Duration) -> Result<Self, TlsError> {
+        let (proxy_variable, proxy) = proxy::select(uri, |name| std::env::var(name).ok()).unzip();
+        let config = Agent::config_builder()
+            .timeout_global(Some(wait))
+            .http_status_as_error(false)
+            .max_redirects(0)
+            .proxy(proxy);
+        // Reading the authorities of the system takes longer than a request.
+        let needs_tls = uri.scheme_str() == Some("https") || proxy_variable.is_some();
+        let connector = needs_tls.then(|| Connector::new(tls)).transpose()?;
+        let layers =
+            ().chain(ConnectProxyConnector::default())
+                .chain(TcpConnector::default())
+                .chain(TlsLayer(connector));
+        Ok(Self {
+            agent: Agent::with_parts(config.build(), layers, DefaultResolver::default()),
+            flag_prefix: tls.flag_prefix,
+            proxy_variable,
+        })
     }
-    let all = all.iter().map(|it| Certificate::from_der(it).to_owned());
-    Ok(RootCerts::new_with_certs(&all.collect::<Vec<_>>()))
+
+    pub fn send(
+        &self,
+        head: request::Builder,
+        body: impl AsSendBody,
+    ) -> Result<Response<Body>, RequestError> {
+        let request = head.body(body).map_err(|error| {
+            RequestError::Other(format!("the URL or the token is invalid: {error}"))
+        })?;
+        self.agent
+            .run(request)
+            .map_err(|error| self.explain(&error.into_io()))
+    }
+
+    fn explain(&self, error: &std::io::Error) -> RequestError {
+        match (
+            TlsError::explain(error, self.flag_prefix),
+            self.proxy_variable,
+        ) {
+            (Some(error), _) => RequestError::Tls(error),
+            (None, Some(variable)) => {
+                RequestError::Other(format!("{error} (through the proxy of {variable})"))
+            }
+            (None, None) => RequestError::Other(error.to_string()),
+        }
+    }
 }

@@ -9,5 +9,5 @@ mod tests;
 mod token;
 
 pub use keys::KeySet;
-pub use source::KeySource;
+pub use source::{KeySource, UrlFiles};
 pub use token::{Rules, Token, TokenError};

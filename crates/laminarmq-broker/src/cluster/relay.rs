@@ -22,7 +22,6 @@ pub(crate) enum RelayError {
     /// The request or its response does not fit into a call between nodes.
     TooLarge,
     Invalid(String),
-    Throttled(String),
 }
 
 impl Cluster {

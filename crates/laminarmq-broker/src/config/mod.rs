@@ -14,7 +14,9 @@ pub use http_api::HttpApiConfig;
 pub use listeners::ListenerConfig;
 pub use membership::{ClusterConfig, JoinConfig, PlacementConfig};
 pub(crate) use memory::Memory;
-pub use security::{AclMode, Certificates, OAuthConfig, SecurityConfig, SecurityProtocol};
+pub use security::{
+    AclMode, Certificates, JwksLogin, OAuthConfig, SecurityConfig, SecurityProtocol,
+};
 
 use crate::base::budget::Descriptors;
 use crate::limits::{self, Limits};

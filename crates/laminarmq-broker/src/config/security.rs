@@ -32,12 +32,23 @@ pub struct OAuthConfig {
     pub jwks: String,
     /// The required claim `iss`.
     pub issuer: String,
-    /// A required value of the claim `aud`.
+    /// The claim `aud` must have one of these values, which commas separate. `none` accepts tokens without that claim.
     pub audience: String,
-    /// The claim with the name of the user.
+    /// The claim with the name of the user. Dots lead to a nested one.
     pub user_claim: String,
     /// The certificate authorities of the URL. `None`: those of the system.
     pub ca: Option<PathBuf>,
+}
+
+/// How the broker logs in at the URL of an OAuth provider's keys. Each download reads the files again.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct JwksLogin {
+    /// A file with a bearer token.
+    pub token_file: Option<PathBuf>,
+    /// A client certificate and its chain.
+    pub cert: Option<PathBuf>,
+    /// Its private key. `None`: it is in `cert`.
+    pub key: Option<PathBuf>,
 }
 
 /// What happens to a request that the ACLs do not allow.
@@ -70,6 +81,8 @@ pub struct SecurityConfig {
     pub admin_password_file: Option<PathBuf>,
     /// Enables the mechanism OAUTHBEARER.
     pub oauth: Option<OAuthConfig>,
+    /// For a URL in [`OAuthConfig::jwks`] that needs a login.
+    pub jwks_login: JwksLogin,
     /// Time after which a SASL client must log in again. `None`: only when its token expires.
     pub session_max: Option<Duration>,
     /// Applies only if a listener has logins.
@@ -78,6 +91,10 @@ pub struct SecurityConfig {
     pub super_users: BTreeSet<String>,
     /// Whether `/metrics` needs no login.
     pub open_metrics: bool,
+    /// Whether the HTTP port serves requests without a login or without TLS, as those of `User:ANONYMOUS`.
+    pub open_http: bool,
+    /// Whether the broker starts although a listener of its data directory loses its logins.
+    pub end_logins: bool,
     /// The file of the audit log. `None`: one in the data directory, if a listener has logins.
     pub audit_log: Option<PathBuf>,
     /// A token with which this node registers its key.
@@ -101,10 +118,13 @@ impl Default for SecurityConfig {
             principal_rules: "DEFAULT".to_owned(),
             admin_password_file: None,
             oauth: None,
+            jwks_login: JwksLogin::default(),
             session_max: None,
             acl_mode: AclMode::default(),
             super_users: [laminarmq_core::metadata::ADMIN.to_owned()].into(),
             open_metrics: false,
+            open_http: false,
+            end_logins: false,
             audit_log: None,
             join_token_file: None,
             cluster_secret_file: None,

@@ -1,9 +1,10 @@
-//! The files of managed certificates, in the directory `security`. All methods block, and their errors name the file.
+//! The files of certificates, in the directory `security`. All methods block, and their errors name the file.
 //!
 //! ```text
 //! ca.pem             the certificates of all authorities; everybody may read it
 //! ca-NUMBER-ID.key   the key of an authority
 //! server.key         the node's certificate with its key
+//! certificates.pem   the certificates of `--tls-cert`, if that file has the key too; everybody may read it
 //! ```
 
 use laminarmq_core::metadata::{Authorities, StoredAuthority};
@@ -84,14 +85,36 @@ impl AuthorityFiles {
             .is_ok_and(|all| all.iter().any(|it| it.der() == stored.certificate))
     }
 
-    /// Writes nothing if the file is right, so that a start with a full disk works.
+    /// Writes `ca.pem`.
     pub(crate) fn write_bundle(&self, state: &Authorities) -> Result<(), String> {
-        let certificates = state.all().filter_map(|it| certificate_of(it).ok());
-        let text: String = certificates.map(|it| it.pem()).collect();
-        let (path, aside) = (self.bundle(), self.0.join("ca.pem.new"));
-        if fs::read(&path).is_ok_and(|it| it == text.as_bytes()) {
+        let certificates = Vec::from_iter(state.all().filter_map(|it| certificate_of(it).ok()));
+        self.write_public(&self.bundle(), &certificates)
+    }
+
+    /// Returns a copy of the file of `--tls-cert` that clients may get. `None`: they may get the file itself. A copy that exists is
+    /// kept up to date, because settings name it.
+    pub(crate) fn copy_without_key(&self, file: &Content) -> Result<Option<PathBuf>, String> {
+        let path = self.0.join("certificates.pem");
+        if !file.has_private_key() && !path.exists() {
+            return Ok(None);
+        }
+        if Content::read(&path).is_ok_and(|it| it.has_private_key()) {
+            return Err(format!(
+                "{} has a private key, but the broker needs that name for a file without one; rename it",
+                path.display()
+            ));
+        }
+        self.write_public(&path, &file.certificates().map_err(|it| it.to_string())?)?;
+        Ok(Some(path))
+    }
+
+    /// Writes nothing if the file is right, so that a start with a full disk works.
+    fn write_public(&self, path: &Path, certificates: &[Certificate]) -> Result<(), String> {
+        let text: String = certificates.iter().map(Certificate::pem).collect();
+        if fs::read(path).is_ok_and(|it| it == text.as_bytes()) {
             return Ok(());
         }
+        let aside = path.with_extension("pem.new");
         let write = || {
             fs::create_dir_all(&self.0)?;
             let mut file = File::create(&aside)?;
@@ -99,9 +122,9 @@ impl AuthorityFiles {
             // Whatever the umask is. Some file systems have no permissions.
             let _ = file.set_permissions(Permissions::from_mode(0o644));
             file.sync_all()?;
-            fs::rename(&aside, &path)
+            fs::rename(&aside, path)
         };
-        write().map_err(|error| cannot("write", &path, &error))
+        write().map_err(|error| cannot("write", path, &error))
     }
 }
 

@@ -1,6 +1,6 @@
 //! The files of the console. They contain no data, so they need no login.
 
-use super::guard::Logins;
+use super::rejection::Logins;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 

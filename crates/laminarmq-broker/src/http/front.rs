@@ -2,8 +2,9 @@
 
 use super::api::{Api, Problem, registry};
 use super::console;
-use super::guard::Rejection;
-use super::peer::{Peer, Transport};
+use super::login::{Claim, Login};
+use super::peer::Peer;
+use super::rejection::{Logins, Rejection};
 use super::routes::AppState;
 use crate::limits::api::SPACE_WAIT_MAX;
 use axum::extract::Request;
@@ -44,7 +45,7 @@ pub(super) async fn serve(
     peer: Arc<Peer>,
     request: Request,
 ) -> Result<Response, Request> {
-    let (path, interface) = (request.uri().path(), Interface::of(&request));
+    let interface = Interface::of(&request);
     let Some(api) = state.api() else {
         return match interface.filter(|_| state.awaits_api()) {
             Some(it) => Ok(it.reject(Problem::unavailable("the broker is starting; try again"))),
@@ -54,14 +55,16 @@ pub(super) async fn serve(
     if let Some(interface) = interface {
         return Ok(with_origin(state, (api, interface), peer, request).await);
     }
+    console_file(state, &peer, &request).ok_or(request)
+}
+
+fn console_file(state: &AppState, peer: &Peer, request: &Request) -> Option<Response> {
     // The page must not ask for a password that the API would reject, or that others could read.
-    let is_protected = !state.guard.has_tls || matches!(peer.transport, Transport::Tls(_));
-    match console::file(path, state.guard.logins)
-        .filter(|_| is_protected && matches!(*request.method(), Method::GET | Method::HEAD))
-    {
-        Some(file) if state.origins.check_host(request.headers()).is_ok() => Ok(file),
-        _ => Err(request),
-    }
+    let logins = state.guard.logins_of(peer).ok()?;
+    let is_known_host =
+        logins != Logins::None || state.origins.check_host(request.headers()).is_ok();
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    console::file(request.uri().path(), logins).filter(|_| is_known_host && is_read)
 }
 
 async fn with_origin(
@@ -70,14 +73,16 @@ async fn with_origin(
     peer: Arc<Peer>,
     request: Request,
 ) -> Response {
-    let origin = state
-        .origins
-        .check_host(request.headers())
-        .and_then(|()| state.origins.check_origin(request.headers()));
+    let claim = state.guard.claim(&peer, request.headers());
+    let host = match claim {
+        Ok(None) => state.origins.check_host(request.headers()),
+        Ok(Some(_)) | Err(_) => Ok(()),
+    };
+    let origin = host.and_then(|()| state.origins.check_origin(request.headers()));
     let mut response = match &origin {
         Err(why) => interface.reject(Problem::new(StatusCode::FORBIDDEN, "foreign_site", why)),
         Ok(Some(_)) if request.method() == Method::OPTIONS => preflight(),
-        Ok(_) => with_login(state, (api, interface), peer, request)
+        Ok(_) => with_login(state, (api, interface), peer, claim, request)
             .await
             .unwrap_or_else(|it| {
                 it.with_challenges(
@@ -97,12 +102,13 @@ async fn with_origin(
         HeaderValue::from_static("nosniff"),
     );
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.extend(
-        origin
-            .ok()
-            .flatten()
-            .map(|it| (header::ACCESS_CONTROL_ALLOW_ORIGIN, it)),
-    );
+    if let Ok(Some(origin)) = origin {
+        headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+        headers.insert(
+            header::ACCESS_CONTROL_EXPOSE_HEADERS,
+            header::RETRY_AFTER.into(),
+        );
+    }
     response
 }
 
@@ -125,6 +131,7 @@ async fn with_login(
     state: &AppState,
     (api, interface): (&Api, Interface),
     peer: Arc<Peer>,
+    claim: Result<Option<Claim>, Rejection>,
     request: Request,
 ) -> Result<Response, Rejection> {
     if let Err(why) = state.health.ready() {
@@ -133,10 +140,8 @@ async fn with_login(
             why.without_names()
         ))));
     }
-    let login = state
-        .guard
-        .log_in(Arc::clone(&peer), request.headers(), api.node())
-        .await?;
+    let login = Login::begin(api.node(), Arc::clone(&peer), claim?).await?;
+    peer.trust();
     if timeout(SPACE_WAIT_MAX, peer.become_client(&api.node().admission))
         .await
         .is_err()

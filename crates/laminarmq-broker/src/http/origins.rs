@@ -7,8 +7,7 @@ use std::net::IpAddr;
 
 #[derive(Debug)]
 pub(super) struct Origins {
-    /// `None` with logins: a site that points its name at this port has no credentials for it.
-    hosts: Option<BTreeSet<String>>,
+    hosts: BTreeSet<String>,
     allowed: BTreeSet<String>,
 }
 
@@ -27,14 +26,15 @@ impl Origins {
             .map(|it| it.host.to_ascii_lowercase())
             .chain(config.http_api.hosts.iter().cloned());
         Self {
-            hosts: (!config.has_logins()).then(|| hosts.collect()),
+            hosts: hosts.collect(),
             allowed: config.http_api.origins.clone(),
         }
     }
 
-    /// Rejects names that the owner of another site may point at this port (DNS rebinding).
+    /// Rejects names that the owner of another site may point at this port (DNS rebinding). That is needed only for
+    /// anonymous requests, because such a site has no credentials.
     pub(super) fn check_host(&self, headers: &HeaderMap) -> Result<(), &'static str> {
-        let (Some(hosts), Some(host)) = (&self.hosts, text(headers, "host")) else {
+        let Some(host) = text(headers, "host") else {
             return Ok(());
         };
         let name = match host.strip_prefix('[') {
@@ -45,10 +45,11 @@ impl Origins {
             .unwrap_or_default()
             .trim_end_matches('.')
             .to_ascii_lowercase();
-        match name == "localhost" || name.parse::<IpAddr>().is_ok() || hosts.contains(&name) {
+        match name == "localhost" || name.parse::<IpAddr>().is_ok() || self.hosts.contains(&name) {
             true => Ok(()),
             false => Err(
-                "the broker has no logins, and does not know this host name; use localhost or an IP address, or add the name to --http-hosts",
+                "the request has no login, and the broker does not know its host name; use localhost or an IP address, or add \
+                 the name to --http-hosts",
             ),
         }
     }

@@ -1,6 +1,8 @@
 //! A connection to the HTTP port, and its share of the limits.
 
 use crate::net::{Activity, Admission, Place};
+use laminarmq_core::access::Principal;
+use laminarmq_security::tls::ClientCertificate;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,8 +12,7 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit};
 #[derive(Debug)]
 pub(super) enum Transport {
     Plain,
-    /// With the user of its certificate, if it has one.
-    Tls(Option<String>),
+    Tls(Option<ClientCertificate>),
 }
 
 /// What the task that accepts connections knows about one.
@@ -32,6 +33,8 @@ pub(super) struct Peer {
     /// One of the port's own connections, until it has a place among the clients.
     slot: Mutex<Option<OwnedSemaphorePermit>>,
     place: OnceCell<Place>,
+    /// The user and the method of its last request.
+    last_login: Mutex<Option<(Principal, &'static str)>>,
 }
 
 impl Peer {
@@ -48,6 +51,7 @@ impl Peer {
             activity: Arc::default(),
             slot: Mutex::new(Some(slot)),
             place: OnceCell::new(),
+            last_login: Mutex::default(),
         }
     }
 
@@ -62,5 +66,28 @@ impl Peer {
 
     pub(super) fn is_client(&self) -> bool {
         self.place.initialized()
+    }
+
+    /// Strangers lose their connections before this one.
+    pub(super) fn trust(&self) {
+        self.standing.is_trusted.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn certificate(&self) -> Option<&ClientCertificate> {
+        match &self.transport {
+            Transport::Plain => None,
+            Transport::Tls(certificate) => certificate.as_ref(),
+        }
+    }
+
+    /// Each request has credentials. They count as a login only if the previous request of the connection had others.
+    pub(super) fn begins_login(&self, principal: &Principal, method: &'static str) -> bool {
+        let current = (principal.clone(), method);
+        let previous = self
+            .last_login
+            .lock()
+            .expect("no holder panics")
+            .replace(current.clone());
+        previous != Some(current)
     }
 }

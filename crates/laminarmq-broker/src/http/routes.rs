@@ -1,16 +1,18 @@
 //! Routes and handlers of the HTTP port.
 
 use super::Api;
-use super::guard::{Access, Guard, Logins, Rejection};
+use super::guard::{Access, Guard};
 use super::health::{Health, NotReady};
 use super::origins::Origins;
 use super::page::Page;
 use super::peer::Peer;
+use super::rejection::{Logins, Rejection};
 use super::serving::Serving;
 use crate::config::BrokerConfig;
 use crate::limits::{PAGE_WAIT_MAX, PAGES_MAX};
 use crate::metrics::Metrics;
 use crate::net::tls::ServerTls;
+use crate::services::NodeContext;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Extension, Request, State};
@@ -59,6 +61,11 @@ impl AppState {
 
     pub(super) fn api(&self) -> Option<&Api> {
         self.serving.get()?.api.as_ref()
+    }
+
+    /// `None` until the metadata is replayed.
+    pub(super) fn node(&self) -> Option<&NodeContext> {
+        Some(&self.serving.get()?.context)
     }
 
     pub(crate) fn has_api(&self) -> bool {
@@ -130,7 +137,7 @@ async fn admit(
         .iter()
         .find(|it| is_read && it.path == head.uri.path());
     let access = route.map_or(Access::Login, |it| it.access);
-    let node = state.serving.get().map(|it| &*it.context);
+    let node = state.node();
     match state
         .guard
         .admit(access, (&peer, &head.headers), (&state.health, node))

@@ -1,8 +1,8 @@
 //! Accepts and serves HTTP connections, with limits for each.
 
 use super::front;
-use super::guard::Logins;
 use super::peer::{Peer, Standing, Transport};
+use super::rejection::Logins;
 use super::routes::{AppState, router};
 use super::stall::Watched;
 use crate::base::env::pause;
@@ -13,6 +13,8 @@ use crate::limits::{
 };
 use crate::net::tls::ClientAuth;
 use crate::net::{ListenError, Port, Sockets};
+use crate::services::Origin;
+use crate::services::security::logins::{Failure, Identity};
 use axum::Router;
 use axum::body::Body;
 use hyper::server::conn::http1;
@@ -20,6 +22,7 @@ use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use laminarmq_security::Stream;
+use laminarmq_security::tls::Rejected;
 use std::cmp::Reverse;
 use std::future::pending;
 use std::net::{IpAddr, SocketAddr};
@@ -197,14 +200,32 @@ async fn begin(
         }
 
         let accepted = state.tls.accept(socket, auth).await;
-        let accepted = accepted.inspect_err(
-            |error| tracing::debug!(%remote, %error, "a handshake on the HTTP port has failed"),
-        );
-        accepted
-            .ok()
-            .map(|(stream, user)| (stream, Transport::Tls(user)))
+        let (stream, certificate) = accepted.inspect_err(|it| report(it, remote, state)).ok()?;
+        Some((stream, Transport::Tls(certificate)))
     };
     timeout(HTTP_HANDSHAKE_WAIT_MAX, handshake).await.ok()?
+}
+
+/// A rejected certificate is a failed login. Other handshakes fail whenever a browser does not trust the node.
+fn report(rejected: &Rejected, remote: SocketAddr, state: &AppState) {
+    let error = &rejected.error;
+    match (&rejected.subject, state.node()) {
+        (Some(subject), Some(node)) if !error.is_transient() => {
+            Failure::rejected(subject, error.to_string()).report(node, Origin::Http { remote });
+        }
+        _ => tracing::debug!(%remote, %error, "a handshake on the HTTP port has failed"),
+    }
+}
+
+/// Only a new connection can present a renewed certificate.
+async fn certificate_expired(peer: &Peer, state: &AppState) {
+    let identity = peer
+        .certificate()
+        .and_then(|it| Identity::of_certificate(it).ok());
+    match identity.zip(state.node()) {
+        Some((identity, node)) => _ = Box::pin(identity.ended(node)).await,
+        None => pending().await,
+    }
 }
 
 async fn serve(stream: Stream, peer: Peer, state: Arc<AppState>, router: Router) {
@@ -232,6 +253,7 @@ async fn serve(stream: Stream, peer: Peer, state: Arc<AppState>, router: Router)
     let must_end = async {
         tokio::select! {
             () = peer.activity.must_leave() => {}
+            () = certificate_expired(&peer, &state) => {}
             () = pause(HTTP_CONNECTION_LIFE_MAX) => if peer.is_client() { peer.activity.must_leave().await; },
         }
     };

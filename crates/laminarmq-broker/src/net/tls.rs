@@ -6,8 +6,8 @@ use crate::disk::authority_files::AuthorityFiles;
 use crate::limits::security::certificates::{ALERT_DRAIN_BYTES_MAX, ALERT_WAIT_MAX};
 use laminarmq_security::Stream;
 use laminarmq_security::tls::{
-    Acceptor, Authority, ClientAuthorities, Clock, Content, Identity, PrincipalRules, Rejected,
-    TlsError,
+    Acceptor, Authority, ClientAuthorities, ClientCertificate, Clock, Content, Identity,
+    PrincipalRules, Rejected, TlsError,
 };
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -49,7 +49,7 @@ impl ServerTls {
             return Ok(this);
         }
         if let Some(path) = &settings.client_ca {
-            let clients = read(path).and_then(|it| this.parse_clients(&it));
+            let clients = read_authorities(path).and_then(|it| this.parse_clients(&it));
             this.set_clients(clients.map_err(|error| format!("--tls-client-ca: {error}"))?);
         }
         match &settings.certificates {
@@ -74,24 +74,31 @@ impl ServerTls {
         Ok(this)
     }
 
-    /// Returns the user of the client's certificate too. The caller sets the deadline.
+    /// The caller sets the deadline.
     pub(crate) async fn accept(
         &self,
         socket: TcpStream,
         auth: ClientAuth,
-    ) -> Result<(Stream, Option<String>), TlsError> {
+    ) -> Result<(Stream, Option<ClientCertificate>), Rejected> {
         let acceptor = self.current().acceptors[auth as usize].clone();
-        let acceptor =
-            acceptor.ok_or_else(|| TlsError::new("TLS is not configured for this port"))?;
+        let acceptor = acceptor.ok_or_else(|| Rejected {
+            error: TlsError::new("TLS is not configured for this port"),
+            subject: None,
+            socket: None,
+        })?;
         // Boxed, so that a connection does not keep the space of its handshake.
-        let Rejected { error, socket } = match Box::pin(acceptor.accept(socket)).await {
+        let mut rejected = match Box::pin(acceptor.accept(socket)).await {
             Ok(accepted) => return Ok(accepted),
             Err(rejected) => rejected,
         };
-        if let Some(socket) = socket.filter(|_| !error.is_transient()) {
+        if let Some(socket) = rejected
+            .socket
+            .take()
+            .filter(|_| !rejected.error.is_transient())
+        {
             let _ = tokio::time::timeout(ALERT_WAIT_MAX, drain(socket)).await;
         }
-        Err(error)
+        Err(rejected)
     }
 
     pub(crate) fn has_client_ca(&self) -> bool {
@@ -172,6 +179,14 @@ pub(crate) fn read(path: &Path) -> Result<Content, TlsError> {
         )));
     }
     Content::read(path)
+}
+
+/// Like [`read`], for a file or a directory.
+pub(crate) fn read_authorities(path: &Path) -> Result<Content, TlsError> {
+    match path.is_dir() {
+        true => Content::read_directory(path),
+        false => read(path),
+    }
 }
 
 /// Closing a socket with unread bytes resets the connection. The client would then miss the alert, and retry forever.

@@ -19,7 +19,7 @@ use crate::net::Admission;
 use crate::net::listeners::{Listener, Listeners};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use laminarmq_core::access::Principal;
+use laminarmq_core::access::{Enforcement, Principal};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_replica::{GroupId, ReplicaDescription};
@@ -121,8 +121,26 @@ pub(crate) enum Origin {
     NodePort { remote: SocketAddr },
     /// The HTTP port.
     Http { remote: SocketAddr },
+    /// The HTTP port of another node, which applies the ACLs to the caller in this way.
+    Relayed {
+        remote: SocketAddr,
+        enforcement: Enforcement,
+    },
     /// This process.
     Internal,
+}
+
+impl Origin {
+    /// Whether the ACLs are enforced even if this node only logs denials.
+    pub(crate) fn enforces(self) -> bool {
+        matches!(
+            self,
+            Self::Relayed {
+                enforcement: Enforcement::Enforce,
+                ..
+            }
+        )
+    }
 }
 
 /// What all requests of a connection have in common.
@@ -157,7 +175,8 @@ impl Caller {
         match self.origin {
             Origin::Listener { remote, .. }
             | Origin::NodePort { remote }
-            | Origin::Http { remote } => Some(remote),
+            | Origin::Http { remote }
+            | Origin::Relayed { remote, .. } => Some(remote),
             Origin::Internal => None,
         }
     }
@@ -211,9 +230,10 @@ impl<'a> RequestContext<'a> {
     pub(crate) fn listener(self) -> &'a Listener {
         match self.caller.origin {
             Origin::Listener { local, .. } => self.node.listeners.of(local),
-            Origin::NodePort { .. } | Origin::Http { .. } | Origin::Internal => {
-                &self.node.listeners.all()[0]
-            }
+            Origin::NodePort { .. }
+            | Origin::Http { .. }
+            | Origin::Relayed { .. }
+            | Origin::Internal => &self.node.listeners.all()[0],
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The identity of a client in a request that one node passes to another.
 
-use super::{NodeContext, Principal, RequestContext};
+use super::{Caller, NodeContext, Origin, Principal, RequestContext};
 use crate::cluster::Forwarded;
 use bytes::Bytes;
 use laminarmq_core::access::Enforcement;
@@ -16,7 +16,11 @@ impl RequestContext<'_> {
             frame,
         };
         if authorizer.enforcement() != Enforcement::Off || *principal == Principal::Broker {
-            request.set_login(principal.clone(), authorizer.enforcement_for(principal));
+            let enforcement = match self.caller.origin.enforces() {
+                true => Enforcement::Enforce,
+                false => authorizer.enforcement_for(principal),
+            };
+            request.set_login(principal.clone(), enforcement);
         }
         Some(request)
     }
@@ -30,5 +34,21 @@ impl NodeContext {
                 .then(|| it.principal.clone()),
             None => Some(Principal::Anonymous),
         }
+    }
+
+    /// Like [`Self::principal_of`], for a request that no other node can serve. While a cluster is being secured, some nodes only
+    /// log denials; the stricter of the two nodes then decides.
+    pub(crate) fn relayed_caller(&self, request: &Forwarded) -> Option<Caller> {
+        let (principal, enforcement) = match &request.login {
+            Some(it) => (it.principal.clone(), it.enforcement),
+            None => (Principal::Anonymous, Enforcement::Off),
+        };
+        let own = self.security.authorizer.enforcement_for(&principal);
+        let can_decide = own != Enforcement::Off || enforcement != Enforcement::Enforce;
+        let origin = Origin::Relayed {
+            remote: request.client,
+            enforcement,
+        };
+        can_decide.then_some(Caller { principal, origin })
     }
 }

@@ -5,7 +5,7 @@ use crate::base::supervisor::{self, Supervisor};
 use crate::config::{
     AclMode, BrokerConfig, Certificates, ConfigError, SecurityConfig, SecurityProtocol,
 };
-use crate::disk::data_dir::{DataDir, FirstStart, Secured};
+use crate::disk::data_dir::{DataDir, DataDirError, FirstStart, Secured};
 use crate::services::NodeContext;
 use crate::startup::StartError;
 use laminarmq_core::ids::NodeId;
@@ -14,6 +14,23 @@ use laminarmq_security::Secret;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
+
+/// The flags whose removal leaves the logins on, and so may be intended.
+const CONSEQUENCES_OF_REMOVAL: [(&str, &str); 4] = [
+    (
+        "--tls-principal-rules",
+        "certificates log in under other names, to which the present ACLs and denials do not apply",
+    ),
+    ("--oauth-jwks", "clients with tokens cannot log in"),
+    (
+        "--super-users",
+        "those users have only the rights of their ACLs",
+    ),
+    (
+        "--audit-log",
+        "the audit log continues in the data directory",
+    ),
+];
 
 /// The step before any port is bound.
 pub(super) async fn before_start(config: &BrokerConfig) -> Result<(), StartError> {
@@ -65,15 +82,10 @@ pub(super) async fn prepare(
         let before = Secured::read(root)?.or_else(|| had_logins.then(Secured::unknown));
         if let Some(before) = &before {
             check(&config, before)?;
+            warn_about_changes(&config, before);
         }
-        if before.is_some_and(|it| it.has_logins) && !config.has_logins() {
-            tracing::warn!(
-                "this data directory was served with logins, and now no listener has any: its ACLs do not apply, and every \
-                 client may do everything"
-            );
-        }
+        remember(&config, before, root)?;
         if config.is_secured() {
-            describe(&config).write(root)?;
             its_dir.make_topics_private();
             its_dir.make_metadata_private();
         }
@@ -101,8 +113,85 @@ async fn protect_credentials(node: Arc<NodeContext>, dir: Arc<DataDir>) {
     }
 }
 
-/// A listener may be plaintext only if a setting says so, or if it has been so beside a secured one.
+fn warn_about_changes(config: &BrokerConfig, before: &Secured) {
+    if before.has_logins && !config.has_logins() {
+        tracing::warn!(
+            "this data directory was served with logins, and now no listener has any: its ACLs do not apply, and every \
+             client may do everything"
+        );
+        return;
+    }
+    let current = flags(config);
+    let has = |flags: &str, flag: &str| flags.split(' ').any(|it| it == flag);
+    for (flag, consequence) in CONSEQUENCES_OF_REMOVAL {
+        if config.is_secured() && has(&before.flags, flag) && !has(&current, flag) {
+            tracing::warn!(
+                last_start = before.flags,
+                "the last start had {flag}, and without it {consequence}; if that is a mistake, restart with it"
+            );
+        }
+    }
+}
+
+fn remember(
+    config: &BrokerConfig,
+    before: Option<Secured>,
+    root: &Path,
+) -> Result<(), DataDirError> {
+    let current = match &before {
+        _ if config.is_secured() => describe(config),
+        Some(it) if !it.login_listeners.is_empty() => {
+            it.clone().with_login_listeners(BTreeSet::new())
+        }
+        _ => return Ok(()),
+    };
+    let written = current.write(root);
+    let is_same_otherwise = before
+        .is_some_and(|it| it.with_login_listeners(current.login_listeners.clone()) == current);
+    match written {
+        // An upgrade must start with a full disk too.
+        Err(error) if is_same_otherwise => {
+            tracing::warn!(%error, "cannot record which listeners have logins; the next start tries again");
+            Ok(())
+        }
+        written => written,
+    }
+}
+
 fn check(config: &BrokerConfig, before: &Secured) -> Result<(), ConfigError> {
+    check_protocols(config, before)?;
+    if config.security.end_logins || !ends_logins(config, before) {
+        return Ok(());
+    }
+    Err(ConfigError::Security(format!(
+        "the data directory {} was served with logins, and with these settings its clients would need none; start it with {} as \
+         before, or add --end-logins once",
+        config.data_dir.display(),
+        before.flags
+    )))
+}
+
+/// Whether the whole node or a listener loses its logins, other than by a setting that says `plaintext` for it.
+fn ends_logins(config: &BrokerConfig, before: &Secured) -> bool {
+    let security = &config.security;
+    let is_opened = security.protocol == Some(SecurityProtocol::Plaintext) && !config.is_secured();
+    if before.login_listeners.is_empty() || is_opened {
+        return false;
+    }
+    let has_lost_its_ca = |name: &String| {
+        before.login_listeners.contains(name)
+            && security.protocol_of(name) == SecurityProtocol::Ssl
+            && security.client_ca.is_none()
+    };
+    !config.has_logins()
+        || config
+            .listeners()
+            .iter()
+            .any(|it| has_lost_its_ca(&it.name))
+}
+
+/// A listener may be plaintext only if a setting says so, or if it has been so beside a secured one.
+fn check_protocols(config: &BrokerConfig, before: &Secured) -> Result<(), ConfigError> {
     let security = &config.security;
     let is_intended = |name: &String| {
         security.protocol.is_some()
@@ -127,13 +216,15 @@ fn check(config: &BrokerConfig, before: &Secured) -> Result<(), ConfigError> {
 }
 
 fn describe(config: &BrokerConfig) -> Secured {
-    let names = config.listeners().into_iter().map(|it| it.name);
-    let is_open = |name: &String| config.security.protocol_of(name) == SecurityProtocol::Plaintext;
-    Secured::new(
-        flags(config),
-        names.filter(is_open).collect(),
-        config.has_logins(),
-    )
+    let listeners_with = |test: &dyn Fn(SecurityProtocol) -> bool| {
+        let names = config.listeners().into_iter().map(|it| it.name);
+        names
+            .filter(|name| test(config.security.protocol_of(name)))
+            .collect()
+    };
+    let plaintext = listeners_with(&|it| it == SecurityProtocol::Plaintext);
+    Secured::new(flags(config), plaintext, config.has_logins())
+        .with_login_listeners(listeners_with(&|it| config.has_logins_with(it)))
 }
 
 fn flags(config: &BrokerConfig) -> String {
@@ -201,10 +292,15 @@ fn login_flags(security: &SecurityConfig) -> Vec<String> {
         add("oauth-issuer", &oauth.issuer);
         add("oauth-audience", &oauth.audience);
         add("oauth-user-claim", &oauth.user_claim);
-        oauth
-            .ca
-            .iter()
-            .for_each(|it| add("oauth-ca", &it.to_string_lossy()));
+        let login = &security.jwks_login;
+        for (name, file) in [
+            ("oauth-ca", &oauth.ca),
+            ("oauth-token-file", &login.token_file),
+            ("oauth-cert", &login.cert),
+            ("oauth-key", &login.key),
+        ] {
+            file.iter().for_each(|it| add(name, &it.to_string_lossy()));
+        }
     }
     security
         .audit_log

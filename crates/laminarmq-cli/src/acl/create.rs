@@ -11,10 +11,10 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
-use super::requests;
 use super::rule::{self, ALLOW, Acl, DENY, GROUP, LITERAL, Pattern, TOPIC, WILDCARD};
 use super::selection::Selection;
 use super::spread::Nodes;
+use super::{flaws, requests};
 use crate::{BrokerArgs, JsonArgs};
 
 pub(super) const EXAMPLES: &str = "\
@@ -51,6 +51,7 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     selection.check_complete()?;
     let acls = Vec::from_iter(selection.expand(if args.deny { DENY } else { ALLOW }));
     let client = args.brokers.connect().await?;
+    flaws::reject(&client, &acls).await?;
     if !args.dry_run {
         let nodes = Nodes::connect(&client).await;
         requests::create(&client, &acls).await?;
@@ -94,6 +95,9 @@ fn warnings(args: &CreateArgs) -> Vec<String> {
         .iter()
         .filter_map(star_warning)
         .collect();
+    if args.deny {
+        warnings.extend(selection.patterns().iter().filter_map(subject_warning));
+    }
     let is_allowing_consumer = selection.consume && !args.deny;
     let others = [
         (
@@ -124,6 +128,17 @@ fn star_warning(pattern: &Pattern) -> Option<String> {
     Some(format!(
         "the `*` in `{name}` is no wildcard, and matches only itself; {meant}"
     ))
+}
+
+/// A topic may have such a name, so the denial is valid.
+fn subject_warning(pattern: &Pattern) -> Option<String> {
+    let name = &pattern.name;
+    let topic = name
+        .strip_suffix("-value")
+        .or_else(|| name.strip_suffix("-key"))?;
+    (pattern.resource_type == TOPIC).then(|| {
+        format!("this does not apply to the subject `{name}` of the schema registry, which has the rights of the topic `{topic}`")
+    })
 }
 
 async fn unknown_users(client: &Client, users: &[String]) -> Vec<String> {

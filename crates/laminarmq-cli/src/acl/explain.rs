@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use clap::Args;
-use laminarmq_control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
+use laminarmq_control::explain::{ExplainRequest, Explanation, Question, Reason};
 use laminarmq_control::messages::Request;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
@@ -128,26 +128,7 @@ impl Decision {
         let Reason::Rule(it) = &self.explanation.reason else {
             return None;
         };
-        let Rule {
-            resource_type,
-            pattern_type,
-            name,
-            principal,
-            host,
-            operation,
-            permission,
-        } = it.clone();
-        Some(Acl {
-            principal,
-            pattern: Pattern {
-                resource_type,
-                name,
-                pattern_type,
-            },
-            permission,
-            operation,
-            host,
-        })
+        Some(it.clone().into())
     }
 
     /// The command that would allow it, if only an ACL is missing.

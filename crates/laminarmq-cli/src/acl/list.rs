@@ -4,9 +4,9 @@ use clap::Args;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 
-use super::requests;
 use super::rule::{self, Acl};
 use super::selection::{Permissions, Reach, Selection};
+use super::{flaws, requests};
 use crate::{BrokerArgs, JsonArgs};
 
 pub(super) const EXAMPLES: &str = "\
@@ -50,5 +50,7 @@ pub(super) async fn run(args: &ListArgs) -> Result<(), Failure> {
     } else {
         out.table(&rule::table(&acls))?;
     }
-    out.flush()
+    out.flush()?;
+    flaws::warn(&client, &acls).await;
+    Ok(())
 }

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use clap::ValueEnum;
+use laminarmq_control::explain::Rule;
 use laminarmq_text::output::shown;
 use laminarmq_text::output::table::{Align, Table};
 use serde_json::{Value, json};
@@ -166,6 +167,36 @@ impl Acl {
             "name": name,
             "host": host,
         })
+    }
+}
+
+impl From<Rule> for Acl {
+    fn from(rule: Rule) -> Self {
+        Self {
+            principal: rule.principal,
+            pattern: Pattern {
+                resource_type: rule.resource_type,
+                name: rule.name,
+                pattern_type: rule.pattern_type,
+            },
+            permission: rule.permission,
+            operation: rule.operation,
+            host: rule.host,
+        }
+    }
+}
+
+impl From<&Acl> for Rule {
+    fn from(acl: &Acl) -> Self {
+        Self {
+            resource_type: acl.pattern.resource_type,
+            pattern_type: acl.pattern.pattern_type,
+            name: acl.pattern.name.clone(),
+            principal: acl.principal.clone(),
+            host: acl.host.clone(),
+            operation: acl.operation,
+            permission: acl.permission,
+        }
     }
 }
 

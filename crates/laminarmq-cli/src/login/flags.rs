@@ -37,7 +37,7 @@ pub(crate) struct LoginArgs {
     /// File with the password, or - for stdin [default: LAMINARMQ_PASSWORD, or a prompt]
     #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = parse_path)]
     password_file: Option<PathBuf>,
-    /// Use TLS, and trust the authorities in this PEM file [env: LAMINARMQ_TLS_CA]
+    /// Use TLS, and trust the authorities in this PEM file or directory [env: LAMINARMQ_TLS_CA]
     #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = parse_path)]
     tls_ca: Option<PathBuf>,
     /// Read TLS and login from a file of Kafka's clients [env: LAMINARMQ_COMMAND_CONFIG]
@@ -204,7 +204,7 @@ fn parse_user(text: &str) -> Result<String, String> {
 }
 
 /// A shell does not expand `~` in `--flag=~/file`.
-fn parse_path(text: &str) -> Result<PathBuf, String> {
+pub(crate) fn parse_path(text: &str) -> Result<PathBuf, String> {
     let text = typed::clean(text);
     match (text.strip_prefix("~/"), std::env::var_os("HOME")) {
         _ if text.is_empty() => Err(String::from("the path is empty")),

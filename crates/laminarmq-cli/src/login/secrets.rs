@@ -65,7 +65,7 @@ pub(crate) fn password_to_save(
 }
 
 /// A regular file is read again for each login, so that a long command follows its changes.
-pub(super) fn of_file(path: &Path, what: &str) -> Result<SecretSource, Failure> {
+pub(crate) fn of_file(path: &Path, what: &str) -> Result<SecretSource, Failure> {
     let (first, path) = (read(path, what)?, path.to_owned());
     Ok(match path != Path::new("-") && path.is_file() {
         true => following(first, move || Secret::read(&path).ok()),

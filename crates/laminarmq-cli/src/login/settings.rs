@@ -179,6 +179,7 @@ impl Layers {
             certificate: self.first(|it| it.certificate.clone()),
             key: with_key.find_map(|it| it.key.clone()),
             verify_host: self.first(|it| it.verify_host).unwrap_or(true),
+            ..ClientSettings::default()
         };
         if settings.key.is_some() && settings.certificate.is_none() {
             let what = "a key is given, but no certificate";

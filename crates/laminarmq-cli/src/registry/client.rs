@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use laminarmq_client::SecretSource;
 use laminarmq_schema::{Definition, Fingerprint, Schema, Source, TooManyReferences};
+use laminarmq_security::http::{Client, RequestError};
 use laminarmq_text::failure::Failure;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -14,12 +18,32 @@ const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 
 pub(crate) struct Registry {
-    pub(super) agent: ureq::Agent,
+    pub(super) client: Client,
     /// Without a slash at its end.
     pub(super) url: String,
-    pub(super) authorization: Option<String>,
+    pub(super) login: Option<Credentials>,
     /// That of the URL. The others start with it.
     pub(super) flag: &'static str,
+}
+
+pub(super) struct Credentials {
+    /// `None`: the secret is a token.
+    pub(super) user: Option<String>,
+    pub(super) secret: SecretSource,
+}
+
+impl Credentials {
+    /// The value of `Authorization`, with the secret that its file has now.
+    fn header(&self) -> String {
+        let secret = self.secret.get();
+        match &self.user {
+            Some(user) => format!(
+                "Basic {}",
+                STANDARD.encode(format!("{user}:{}", secret.expose()))
+            ),
+            None => format!("Bearer {}", secret.expose()),
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -84,7 +108,9 @@ impl Registry {
         body: Option<&Value>,
     ) -> Result<T, RegistryError> {
         let (url, flag) = (&self.url, self.flag);
-        let (status, bytes) = self.exchange(method, path, body).map_err(|error| RegistryError::other(format!("cannot reach the schema registry at {url}: {error}; check the address, or name another with {flag} URL")))?;
+        let (status, bytes) = self
+            .exchange(method, path, body)
+            .map_err(|error| self.unreachable(&error))?;
         let foreign = || {
             RegistryError::other(format!(
                 "{url} responds with the status {status}, and not as a schema registry; check {flag} URL, and that the broker has --http-api true"
@@ -102,7 +128,7 @@ impl Registry {
         );
         Err(match (status, code, message) {
             (401, ..) => RegistryError::other(format!(
-                "the schema registry at {url} rejects the login: {}; see {flag}-user and {flag}-password-file",
+                "the schema registry at {url} rejects the login: {}; see {flag}-user, {flag}-token-file and {flag}-cert",
                 message.unwrap_or("unauthorized")
             )),
             (_, Some(_), Some(message)) => RegistryError {
@@ -113,35 +139,46 @@ impl Registry {
         })
     }
 
+    fn unreachable(&self, error: &RequestError) -> RegistryError {
+        let hint = match error {
+            RequestError::Tls(_) => String::new(),
+            RequestError::Other(_) => format!(
+                "; check the address, or name another with {} URL",
+                self.flag
+            ),
+        };
+        RegistryError::other(format!(
+            "cannot reach the schema registry at {}: {error}{hint}",
+            self.url
+        ))
+    }
+
     fn exchange(
         &self,
         method: &str,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<(u16, Vec<u8>), ureq::Error> {
+    ) -> Result<(u16, Vec<u8>), RequestError> {
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}/{path}", self.url))
             .header("accept", MEDIA_TYPE);
-        if let Some(authorization) = &self.authorization {
-            request = request.header("authorization", authorization);
+        if let Some(login) = &self.login {
+            request = request.header("authorization", login.header());
         }
         let mut response = match body {
-            Some(body) => self.agent.run(
-                request
-                    .header("content-type", MEDIA_TYPE)
-                    .body(body.to_string())?,
-            ),
-            None => self.agent.run(request.body(())?),
+            Some(body) => self
+                .client
+                .send(request.header("content-type", MEDIA_TYPE), body.to_string()),
+            None => self.client.send(request, ()),
         }?;
-        Ok((
-            response.status().as_u16(),
-            response
-                .body_mut()
-                .with_config()
-                .limit(RESPONSE_BYTES_MAX)
-                .read_to_vec()?,
-        ))
+        let bytes = response
+            .body_mut()
+            .with_config()
+            .limit(RESPONSE_BYTES_MAX)
+            .read_to_vec();
+        let bytes = bytes.map_err(|error| RequestError::Other(error.to_string()))?;
+        Ok((response.status().as_u16(), bytes))
     }
 
     /// Also finds a deleted version, by its number. Without one, it is the latest.

@@ -1,19 +1,19 @@
-//! Selects a registry and its login. The login of the brokers goes only to their own HTTP port, and only with TLS.
+//! Selects a registry and its login. The password or token of the brokers goes only to their own HTTP port, and only with TLS.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use laminarmq_client::Tls;
-use laminarmq_security::{Secret, http};
+use laminarmq_client::{BrokerAddress, SecretSource, Tls};
+use laminarmq_security::http;
+use laminarmq_security::tls::{ClientSettings, Pem};
 use laminarmq_text::failure::Failure;
 use ureq::http::Uri;
 
-use super::client::Registry;
+use super::client::{Credentials, Registry};
 use crate::BrokerArgs;
-use crate::login::{Password, password_to_save};
+use crate::bootstrap::Bootstrap;
+use crate::login::{of_file, parse_path, password_to_save};
 use crate::values::typed;
 
 const VARIABLE: &str = "LAMINARMQ_REGISTRY";
@@ -30,14 +30,20 @@ pub(crate) struct RegistryArgs {
     #[arg(long, value_name = "NAME")]
     registry_user: Option<String>,
     /// File with the password of that user [default: ask]
-    #[arg(long, value_name = "FILE", requires = "registry_user")]
+    #[arg(long, value_name = "FILE", value_parser = parse_path, requires = "registry_user")]
     registry_password_file: Option<PathBuf>,
     /// File with a bearer token for the registry
-    #[arg(long, value_name = "FILE", conflicts_with = "registry_user")]
+    #[arg(long, value_name = "FILE", value_parser = parse_path, conflicts_with = "registry_user")]
     registry_token_file: Option<PathBuf>,
-    /// PEM file with the authority of the registry's certificate
-    #[arg(long, value_name = "FILE")]
+    /// PEM file or directory with the authority of the registry's certificate
+    #[arg(long, value_name = "FILE", value_parser = parse_path)]
     registry_ca: Option<PathBuf>,
+    /// PEM file with a client certificate for the registry [default: without another login, that of --tls-cert]
+    #[arg(long, value_name = "FILE", value_parser = parse_path)]
+    registry_cert: Option<PathBuf>,
+    /// Its key, if that is in another file
+    #[arg(long, value_name = "FILE", value_parser = parse_path, requires = "registry_cert")]
+    registry_key: Option<PathBuf>,
 }
 
 /// The registry that `schema copy` reads.
@@ -50,119 +56,137 @@ pub(crate) struct SourceArgs {
     #[arg(long, value_name = "NAME")]
     from_user: Option<String>,
     /// File with the password of that user [default: ask]
-    #[arg(long, value_name = "FILE", requires = "from_user")]
+    #[arg(long, value_name = "FILE", value_parser = parse_path, requires = "from_user")]
     from_password_file: Option<PathBuf>,
     /// File with a bearer token for that registry
-    #[arg(long, value_name = "FILE", conflicts_with = "from_user")]
+    #[arg(long, value_name = "FILE", value_parser = parse_path, conflicts_with = "from_user")]
     from_token_file: Option<PathBuf>,
-    /// PEM file with the authority of its certificate
-    #[arg(long, value_name = "FILE")]
+    /// PEM file or directory with the authority of its certificate
+    #[arg(long, value_name = "FILE", value_parser = parse_path)]
     from_ca: Option<PathBuf>,
+    /// PEM file with a client certificate for that registry
+    #[arg(long, value_name = "FILE", value_parser = parse_path)]
+    from_cert: Option<PathBuf>,
+    /// Its key, if that is in another file
+    #[arg(long, value_name = "FILE", value_parser = parse_path, requires = "from_cert")]
+    from_key: Option<PathBuf>,
 }
 
 impl RegistryArgs {
     pub(crate) fn connect(&self, brokers: &BrokerArgs) -> Result<Registry, Failure> {
-        let own = authorization(
+        let login = credentials(
             self.registry_user.as_deref(),
             self.registry_password_file.as_deref(),
             self.registry_token_file.as_deref(),
         )?;
-        if let Some(url) = self.registry.clone().or_else(|| {
+        let mut tls = tls_settings(
+            "--registry",
+            [&self.registry_ca, &self.registry_cert, &self.registry_key],
+        );
+        let of_variable = || {
             std::env::var(VARIABLE)
                 .ok()
                 .filter(|it| !typed::clean(it).is_empty())
-        }) {
-            return connect(&url, "--registry", own, self.registry_ca.as_deref());
+        };
+        let Some(url) = self.registry.clone().or_else(of_variable) else {
+            return connect_to_broker(&brokers.bootstrap()?, login, tls);
+        };
+        if login.is_none() && tls.certificate.is_none() {
+            // Unlike a password, a certificate gives the server nothing that it could use elsewhere.
+            let flags = brokers.login.settings()?;
+            tls.key = flags.key.filter(|_| flags.certificate.is_some());
+            tls.certificate = flags.certificate;
         }
-        let bootstrap = brokers.bootstrap()?;
-        let (host, security) = (&bootstrap.addresses[0].host, &bootstrap.security);
-        let host = if host.contains(':') {
-            format!("[{host}]")
-        } else {
-            host.clone()
-        };
-        let url = format!(
-            "{}://{host}:{HTTP_PORT}",
-            if security.tls.is_some() {
-                "https"
-            } else {
-                "http"
-            }
-        );
-        let shared = || {
-            Some(header(
-                security.user(),
-                &security.tls.as_ref().and(security.secret())?,
-            ))
-        };
-        connect(
-            &url,
-            "--registry",
-            own.or_else(shared),
-            self.registry_ca
-                .clone()
-                .or_else(|| security.tls.as_ref().and_then(Tls::ca_file))
-                .as_deref(),
-        )
+        connect(&url, login, &tls)
     }
+}
+
+/// What the flags of the registry leave open is as for Kafka's protocol.
+fn connect_to_broker(
+    bootstrap: &Bootstrap,
+    login: Option<Credentials>,
+    mut tls: ClientSettings,
+) -> Result<Registry, Failure> {
+    let address = BrokerAddress {
+        port: HTTP_PORT,
+        ..bootstrap.addresses[0].clone()
+    };
+    let security = &bootstrap.security;
+    let Some(shared) = security.tls.as_ref().map(Tls::settings) else {
+        return connect(&format!("http://{address}"), login, &tls);
+    };
+    let url = format!("https://{address}");
+    let login = login.or_else(|| {
+        Some(Credentials {
+            user: security.user().map(str::to_owned),
+            secret: security.secret()?,
+        })
+    });
+    tls.ca = tls.ca.or_else(|| shared.ca.clone());
+    if tls.certificate.is_none() {
+        tls.certificate.clone_from(&shared.certificate);
+        tls.key.clone_from(&shared.key);
+    }
+    // Unlike SCRAM, HTTP sends the password itself.
+    let exposes_secret = login.is_some() && !url.parse().is_ok_and(|it| http::is_loopback(&it));
+    tls.verify_host = shared.verify_host || exposes_secret;
+    connect(&url, login, &tls)
 }
 
 impl SourceArgs {
     pub(crate) fn connect(&self) -> Result<Registry, Failure> {
-        let authorization = authorization(
+        let login = credentials(
             self.from_user.as_deref(),
             self.from_password_file.as_deref(),
             self.from_token_file.as_deref(),
         )?;
-        connect(&self.from, "--from", authorization, self.from_ca.as_deref())
+        let tls = tls_settings("--from", [&self.from_ca, &self.from_cert, &self.from_key]);
+        connect(&self.from, login, &tls)
     }
 }
 
-fn header(user: Option<&str>, secret: &Secret) -> String {
-    match user {
-        Some(user) => format!(
-            "Basic {}",
-            STANDARD.encode(format!("{user}:{}", secret.expose()))
-        ),
-        None => format!("Bearer {}", secret.expose()),
+fn tls_settings(flag_prefix: &'static str, files: [&Option<PathBuf>; 3]) -> ClientSettings {
+    let [ca, certificate, key] = files.map(|it| it.clone().map(Pem::File));
+    ClientSettings {
+        ca,
+        certificate,
+        key,
+        verify_host: true,
+        flag_prefix,
     }
 }
 
-fn authorization(
+fn credentials(
     user: Option<&str>,
     password_file: Option<&Path>,
     token_file: Option<&Path>,
-) -> Result<Option<String>, Failure> {
-    let secret = match (user, token_file) {
-        (Some(user), _) => {
-            let password = password_to_save(
-                user,
-                password_file
-                    .map(|it| Password::File(it.to_owned()))
-                    .as_ref(),
-            )?;
-            password.ok_or_else(|| {
+) -> Result<Option<Credentials>, Failure> {
+    let secret = match (user, password_file, token_file) {
+        (Some(_), Some(file), _) => of_file(file, "password")?,
+        (Some(user), None, _) => {
+            SecretSource::Fixed(password_to_save(user, None)?.ok_or_else(|| {
                 Failure::usage(format_args!(
                     "there is no password for the user `{user}` of the registry"
                 ))
                 .hint("name its file; see --help")
-            })?
+            })?)
         }
-        (None, Some(file)) => {
-            Secret::read(file).map_err(|error| Failure::usage(format_args!("no token: {error}")))?
-        }
-        (None, None) => return Ok(None),
+        (None, _, Some(file)) => of_file(file, "token")?,
+        (None, _, None) => return Ok(None),
     };
-    Ok(Some(header(user, &secret)))
+    Ok(Some(Credentials {
+        user: user.map(str::to_owned),
+        secret,
+    }))
 }
 
 /// Errors do not repeat the URL, which may contain a password.
 fn connect(
     given: &str,
-    flag: &'static str,
-    authorization: Option<String>,
-    ca: Option<&Path>,
+    login: Option<Credentials>,
+    tls: &ClientSettings,
 ) -> Result<Registry, Failure> {
+    let flag = tls.flag_prefix;
     let given = typed::clean(given).trim_end_matches('/');
     let url = if given.contains("://") {
         given.to_owned()
@@ -185,11 +209,11 @@ fn connect(
             "{flag} needs one URL, such as http://localhost:{HTTP_PORT}"
         ))
     })?;
-    let agent = http::agent(&uri, (ca, &format!("{flag}-ca")), WAIT_MAX).map_err(Failure::usage)?;
+    let client = http::Client::new(&uri, tls, WAIT_MAX).map_err(Failure::usage)?;
     Ok(Registry {
-        agent,
+        client,
         url,
-        authorization,
+        login,
         flag,
     })
 }

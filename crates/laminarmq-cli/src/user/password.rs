@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laminarmq_client::Client;
+use laminarmq_client::{Client, ClientError, SecurityError};
 use laminarmq_control::SecurityProtocol;
 use laminarmq_security::Secret;
 use laminarmq_text::failure::Failure;
@@ -19,6 +19,7 @@ use serde_json::json;
 
 use super::credentials;
 use super::settings::{Library, MECHANISM, Settings};
+use super::trust::{Trust, warn_about_host};
 use crate::acl::{requests, rule, spread::Nodes};
 use crate::{BrokerArgs, JsonArgs, login, spellings};
 
@@ -55,6 +56,9 @@ pub(crate) struct PasswordArgs {
     /// Print the settings for this client library [default: java, or none with --new-password-file]
     #[arg(long = "for", value_name = "LIBRARY", ignore_case = true)]
     library: Option<Library>,
+    /// PEM file with the authority of the brokers, for the settings [default: that of this command, or of the system]
+    #[arg(long, value_name = "FILE", value_parser = login::parse_path)]
+    ca_file: Option<PathBuf>,
     /// Take the password from this file, or - for stdin, instead of generating one
     #[arg(long, value_name = "FILE")]
     new_password_file: Option<PathBuf>,
@@ -75,11 +79,17 @@ pub(super) async fn run(args: &PasswordArgs, verb: Verb) -> Result<(), Failure> 
     let client = connect(args).await?;
     check_existence(&client, name, verb).await?;
     let nodes = Nodes::connect(&client).await;
-    let settings = settings(&client, &nodes, name, &password).await?;
+    let tls = client.options().security.tls.as_ref();
+    let trust = Trust::choose(tls, args.ca_file.as_deref())?;
+    let settings = settings(&client, &nodes, &trust, name, &password).await?;
     // A password that the caller has already must not end up in the output of a script unasked.
     let generated = args.new_password_file.is_none().then_some(Library::Java);
     let library = args.library.or(generated);
     let text = library.map(|it| settings.render(it)).transpose()?;
+    if text.is_some() {
+        trust.check(args.library)?;
+        warn_about_host(tls, &Vec::from_iter(nodes.addresses().map(|it| &*it.host)));
+    }
     let is_now_private = text.is_some() && make_stdout_private();
 
     credentials::set(&client, name, &password).await?;
@@ -104,7 +114,8 @@ pub(super) async fn run(args: &PasswordArgs, verb: Verb) -> Result<(), Failure> 
     }
     if text.is_some() && !login::effective(&client).protocol.has_sasl() {
         output::warn(
-            "this command has used a listener without passwords; the settings need the address and CA of one with SASL",
+            "this command has used a listener without passwords; the settings need the address and CA of one with SASL, which \
+             `laminarmq user password` prints if --brokers names that listener",
         );
     }
     if verb == Verb::Create && !args.json.json {
@@ -136,13 +147,20 @@ async fn connect(args: &PasswordArgs) -> Result<Client, Failure> {
     let may_be_mistaken =
         args.brokers.login.has_password_file() && args.new_password_file.is_none();
     let connected = args.brokers.connect().await;
-    connected.map_err(|failure| match may_be_mistaken {
+    connected.map_err(|failure| match may_be_mistaken && !is_about_tls(&failure) {
         true => failure.also(format_args!(
             "--password-file is the login of this command, --new-password-file sets the password of `{}`",
             args.name
         )),
         false => failure,
     })
+}
+
+fn is_about_tls(failure: &Failure) -> bool {
+    match failure.cause() {
+        Some(ClientError::Security { error, .. }) => matches!(**error, SecurityError::Tls(_)),
+        _ => false,
+    }
 }
 
 async fn check_existence(client: &Client, name: &str, verb: Verb) -> Result<(), Failure> {
@@ -161,6 +179,7 @@ async fn check_existence(client: &Client, name: &str, verb: Verb) -> Result<(), 
 async fn settings<'a>(
     client: &Client,
     nodes: &Nodes,
+    trust: &Trust,
     user: &'a str,
     password: &'a Secret,
 ) -> Result<Settings<'a>, Failure> {
@@ -173,7 +192,7 @@ async fn settings<'a>(
     Ok(Settings {
         brokers,
         has_tls: login.protocol != SecurityProtocol::SaslPlaintext,
-        ca_file: login.ca_file.map(|it| it.display().to_string()),
+        ca_file: trust.file(),
         user,
         password: password.expose(),
     })

@@ -40,8 +40,8 @@ impl SecurityError {
         }
     }
 
-    pub(super) fn hint(&self) -> &'static str {
-        match self {
+    pub(super) fn hint(&self) -> Option<&'static str> {
+        Some(match self {
             Self::NeedsTls => {
                 "add --tls-ca FILE with the CA of the cluster, or --tls for a public one; \
                  --user NAME --password-file FILE logs in"
@@ -50,9 +50,8 @@ impl SecurityError {
                 "check the port; a login without encryption needs --security sasl_plaintext, \
                  and a port without any security --security plaintext"
             }
-            Self::Tls(_) => {
-                "--tls-ca FILE names the CA of the cluster, --tls-cert FILE --tls-key FILE the certificate of the client"
-            }
+            // Its text says what to change.
+            Self::Tls(_) => return None,
             Self::NeedsLogin { .. } => {
                 "add --user NAME --password-file FILE, --token-file FILE or --command-config FILE"
             }
@@ -68,7 +67,7 @@ impl SecurityError {
             Self::Rejected { .. } => {
                 "check --user and the password; a password that was set for another mechanism needs --sasl-mechanism"
             }
-        }
+        })
     }
 }
 

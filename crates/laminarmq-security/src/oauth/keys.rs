@@ -1,11 +1,17 @@
 //! The public keys with which a provider signs.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
 use serde::Deserialize;
 use serde_json::Value;
+use std::ops::RangeInclusive;
 
 /// A token without a key id is tried with each key. Providers have a few.
 const KEYS_MAX: usize = 64;
+
+/// The sizes that `aws-lc-rs` verifies: 2048 to 8192 bits.
+const RSA_MODULUS_BYTES: RangeInclusive<usize> = 256..=1024;
 
 #[derive(Debug, Default)]
 pub struct KeySet(Vec<Key>);
@@ -30,6 +36,7 @@ struct Members {
     alg: Option<String>,
     #[serde(rename = "use")]
     purpose: Option<String>,
+    key_ops: Option<Vec<String>>,
     crv: Option<String>,
     n: Option<String>,
     e: Option<String>,
@@ -78,17 +85,14 @@ impl KeySet {
 impl Key {
     fn of(value: Value) -> Option<Self> {
         let it: Members = serde_json::from_value(value).ok()?;
-        if it.purpose.is_some_and(|purpose| purpose != "sig") {
+        if !it.is_for_signatures() {
             return None;
         }
         // Some providers pad these numbers, although the standard forbids it.
         let [n, e, x, y] = [&it.n, &it.e, &it.x, &it.y]
             .map(|number| number.as_deref().map(|it| it.trim_end_matches('=')));
         let (key, algorithms) = match (it.kty.as_str(), it.crv.as_deref()) {
-            ("RSA", _) => (
-                DecodingKey::from_rsa_components(n?, e?),
-                AlgorithmFamily::Rsa.algorithms(),
-            ),
+            ("RSA", _) => (Ok(rsa_key(n?, e?)?), AlgorithmFamily::Rsa.algorithms()),
             ("EC", Some("P-256")) => (
                 DecodingKey::from_ec_components(x?, y?),
                 &[Algorithm::ES256][..],
@@ -113,4 +117,29 @@ impl Key {
             key: key.ok()?,
         })
     }
+}
+
+impl Members {
+    fn is_for_signatures(&self) -> bool {
+        let signs =
+            |operations: &Vec<String>| operations.iter().any(|it| it == "verify" || it == "sign");
+        self.purpose.as_ref().is_none_or(|it| it == "sig")
+            && self.key_ops.as_ref().is_none_or(signs)
+    }
+}
+
+fn rsa_key(modulus: &str, exponent: &str) -> Option<DecodingKey> {
+    let modulus = unsigned(modulus).filter(|it| RSA_MODULUS_BYTES.contains(&it.len()))?;
+    Some(DecodingKey::from_rsa_raw_components(
+        &modulus,
+        &unsigned(exponent)?,
+    ))
+}
+
+/// Providers in Java write a zero before a number whose highest bit is set, and some use the other alphabet of Base64.
+fn unsigned(number: &str) -> Option<Vec<u8>> {
+    let bytes = URL_SAFE_NO_PAD
+        .decode(number.replace('+', "-").replace('/', "_"))
+        .ok()?;
+    Some(bytes.into_iter().skip_while(|it| *it == 0).collect())
 }

@@ -1,14 +1,15 @@
 //! Reads the keys of a provider from a file or a URL.
 
 use super::KeySet;
-use crate::http::{agent, is_loopback};
+use crate::Secret;
+use crate::http::{Client, is_loopback};
+use crate::tls::{ClientSettings, Pem};
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
-
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
-use ureq::http::Uri;
+use ureq::http::{Request, StatusCode, Uri, header, request};
 
 const BYTES_MAX: u64 = 1 << 20;
 
@@ -21,16 +22,22 @@ pub struct KeySource(Location);
 #[derive(Debug, Clone)]
 enum Location {
     File(PathBuf),
-    /// Without `ca`, the authorities of the system are trusted.
-    Url {
-        uri: Uri,
-        ca: Option<PathBuf>,
-    },
+    Url { uri: Uri, files: Box<UrlFiles> },
+}
+
+/// What a download needs besides its URL. Each download reads them again.
+#[derive(Debug, Clone, Default)]
+pub struct UrlFiles {
+    /// `None`: the authorities of the system.
+    pub ca: Option<PathBuf>,
+    pub certificate: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+    pub bearer_token: Option<PathBuf>,
 }
 
 impl KeySource {
     /// Reads nothing yet. The error does not repeat `location`, which may contain a password.
-    pub fn new(location: &str, ca: Option<&Path>) -> Result<Self, &'static str> {
+    pub fn new(location: &str, files: UrlFiles) -> Result<Self, &'static str> {
         let path = location.strip_prefix("file://");
         if let Some(path) = path.or((!location.contains("://")).then_some(location)) {
             return Ok(Self(Location::File(path.into())));
@@ -49,8 +56,10 @@ impl KeySource {
                 );
             }
         }
-        let ca = ca.map(Path::to_owned);
-        Ok(Self(Location::Url { uri, ca }))
+        Ok(Self(Location::Url {
+            uri,
+            files: Box::new(files),
+        }))
     }
 
     pub fn is_file(&self) -> bool {
@@ -61,7 +70,7 @@ impl KeySource {
     pub fn load(&self) -> Result<KeySet, String> {
         let json = match &self.0 {
             Location::File(path) => read(File::open(path).map_err(|it| it.to_string())?),
-            Location::Url { uri, ca } => download(uri, ca.as_deref()),
+            Location::Url { uri, files } => download(uri, files),
         };
         KeySet::parse(&json?)
     }
@@ -80,13 +89,41 @@ impl fmt::Display for KeySource {
     }
 }
 
-fn download(uri: &Uri, ca: Option<&Path>) -> Result<Vec<u8>, String> {
-    let request = agent(uri, (ca, "--oauth-ca"), DOWNLOAD_WAIT_MAX)?.get(uri);
-    let response = request.call().map_err(|it| it.to_string())?;
+impl UrlFiles {
+    fn tls(&self) -> ClientSettings {
+        ClientSettings {
+            ca: self.ca.clone().map(Pem::File),
+            certificate: self.certificate.clone().map(Pem::File),
+            key: self.key.clone().map(Pem::File),
+            verify_host: true,
+            flag_prefix: "--oauth",
+        }
+    }
+
+    fn request(&self, uri: &Uri) -> Result<request::Builder, String> {
+        let mut request = Request::get(uri);
+        if let Some(path) = &self.bearer_token {
+            let token =
+                Secret::read(path).map_err(|error| format!("--oauth-token-file: {error}"))?;
+            let token = token.expose().trim().trim_start_matches("Bearer ");
+            request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
+        }
+        Ok(request)
+    }
+}
+
+fn download(uri: &Uri, files: &UrlFiles) -> Result<Vec<u8>, String> {
+    let client = Client::new(uri, &files.tls(), DOWNLOAD_WAIT_MAX).map_err(|it| it.to_string())?;
+    let response = client
+        .send(files.request(uri)?, ())
+        .map_err(|it| it.to_string())?;
     match response.status() {
         status if status.is_success() => read(response.into_body().into_reader()),
         status if status.is_redirection() => Err(format!(
             "the provider responds with {status}; redirects are not followed, so use the final URL"
+        )),
+        status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => Err(format!(
+            "the provider responds with {status}; pass a token that it accepts with --oauth-token-file"
         )),
         status => Err(format!("the provider responds with {status}")),
     }

@@ -18,13 +18,76 @@ fn claims() -> Value {
     json!({"iss": "provider", "aud": "kafka", "sub": "shop", "exp": 1001})
 }
 
-fn verify(jwks: &str, token: &str) -> Result<Token, TokenError> {
-    let rules = Rules {
+fn rules(audience: &str, user_claim: &str) -> Rules {
+    Rules {
         issuer: "provider".to_owned(),
-        audience: "kafka".to_owned(),
-        user_claim: "sub".to_owned(),
-    };
-    rules.verify(&KeySet::parse(jwks.as_bytes()).unwrap(), token, NOW_MS)
+        audience: audience.to_owned(),
+        user_claim: user_claim.to_owned(),
+    }
+}
+
+fn verify(jwks: &str, token: &str) -> Result<Token, TokenError> {
+    rules("kafka", "sub").verify(&KeySet::parse(jwks.as_bytes()).unwrap(), token, NOW_MS)
+}
+
+fn user_with(rules: &Rules, name: &str, value: Value) -> Result<String, TokenError> {
+    let (signer, mut claims) = (Signer::new("one"), claims());
+    claims[name] = value;
+    let keys = KeySet::parse(signer.jwks().as_bytes()).unwrap();
+    Ok(rules.verify(&keys, &signer.sign(&claims), NOW_MS)?.user)
+}
+
+#[test]
+fn a_token_needs_one_of_the_audiences() {
+    let check = |setting, claim| user_with(&rules(setting, "sub"), "aud", claim).map(drop);
+    for (setting, claim) in [
+        ("a, kafka", json!("kafka")),
+        ("a,b", json!(["c", "a"])),
+        ("a,b", json!("a,b")),
+        ("none", Value::Null),
+        ("a,none", json!([])),
+    ] {
+        assert_eq!(check(setting, claim), Ok(()), "{setting}");
+    }
+    for (setting, claim) in [
+        ("none", json!("other")),
+        ("a,", json!("")),
+        ("kafka", json!(["other"])),
+        ("none", json!(7)),
+    ] {
+        assert_eq!(
+            check(setting, claim.clone()),
+            Err(TokenError::Audience(claim))
+        );
+    }
+    assert_eq!(check("a,", Value::Null), Err(TokenError::NoAudience));
+}
+
+#[test]
+fn the_user_may_be_in_a_nested_claim() {
+    let account = json!({"serviceaccount": {"name": "billing"}});
+    let user = |path, name, value| user_with(&rules("kafka", path), name, value).ok();
+    let billing = Some("billing".to_owned());
+    assert_eq!(
+        user(
+            "kubernetes.io.serviceaccount.name",
+            "kubernetes.io",
+            account.clone()
+        ),
+        billing
+    );
+    assert_eq!(
+        user(
+            "https://shop.example/user",
+            "https://shop.example/user",
+            json!("billing")
+        ),
+        billing
+    );
+    assert_eq!(
+        user("kubernetes.io.serviceaccount", "kubernetes.io", account),
+        None
+    );
 }
 
 #[test]
@@ -50,7 +113,7 @@ fn each_claim_is_checked() {
     for wrong in [Value::Null, json!("other"), json!(["other"]), json!([])] {
         let issuer = with("iss", wrong.clone());
         assert_eq!(issuer, Err(TokenError::Issuer(wrong.clone())));
-        assert_eq!(with("aud", wrong.clone()), Err(TokenError::Audience(wrong)));
+        assert!(with("aud", wrong).is_err());
     }
     assert_eq!(with("sub", json!(7)), Err(TokenError::User("sub".into())));
 }
@@ -105,7 +168,7 @@ fn an_rsa_key_is_found_among_unusable_ones() {
 #[test]
 fn keys_do_not_cross_a_network_unprotected() {
     // Nothing is loaded here.
-    let is_valid = |location| KeySource::new(location, None).is_ok();
+    let is_valid = |location| KeySource::new(location, UrlFiles::default()).is_ok();
     for location in [
         "keys.json",
         "file:///keys.json",
@@ -136,7 +199,7 @@ fn a_download_is_bounded_and_follows_no_redirect() {
             lines.find(|line| line.as_ref().unwrap().is_empty());
             let _ = stream.write_all(response.as_bytes());
         });
-        KeySource::new(&url, None).unwrap().load()
+        KeySource::new(&url, UrlFiles::default()).unwrap().load()
     };
     let ok = |body: String| {
         format!(
@@ -177,10 +240,13 @@ fn a_download_with_tls_trusts_only_the_configured_authority() {
         }
     });
     let load = |ca: &Ca| {
-        let file = ca.write(directory.path(), "ca");
-        KeySource::new(&url, Some(&file)).unwrap().load()
+        let files = UrlFiles {
+            ca: Some(ca.write(directory.path(), "ca")),
+            ..UrlFiles::default()
+        };
+        KeySource::new(&url, files).unwrap().load()
     };
     assert!(load(&ca).unwrap().is_empty());
     let error = load(&Ca::new("other")).unwrap_err();
-    assert!(error.contains("certificate"), "{error}");
+    assert!(error.ends_with("with --oauth-ca"), "{error}");
 }

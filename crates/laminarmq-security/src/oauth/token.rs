@@ -9,13 +9,18 @@ use serde_json::{Map, Value};
 /// How far the provider's clock may be ahead. It does not apply to the expiry: a session ends with its token.
 const CLOCK_SKEW_MS: i64 = 30_000;
 
+/// Among the audiences, it stands for a token that names none.
+const NO_AUDIENCE: &str = "none";
+
 type Object = Map<String, Value>;
 
 /// What a token must have.
 #[derive(Debug, Clone)]
 pub struct Rules {
     pub issuer: String,
+    /// One or more, separated by commas.
     pub audience: String,
+    /// A name, or a path with dots.
     pub user_claim: String,
 }
 
@@ -31,7 +36,9 @@ pub struct Token {
 pub enum TokenError {
     #[error("the token is not a signed JSON Web Token")]
     Malformed,
-    #[error("the token is not signed with RSA, ECDSA (P-256, P-384) or Ed25519")]
+    #[error(
+        "the token is not signed with RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA"
+    )]
     Algorithm,
     #[error("no key of the provider matches the signature of the token (see --oauth-jwks)")]
     Signature,
@@ -39,6 +46,8 @@ pub enum TokenError {
     Issuer(Value),
     #[error("the token has the audience {0} (see --oauth-audience)")]
     Audience(Value),
+    #[error("the token has no audience; to accept such tokens, add `none` to --oauth-audience")]
+    NoAudience,
     #[error("the token has no valid claim `{0}`")]
     Time(&'static str),
     #[error("the token has expired")]
@@ -56,13 +65,7 @@ impl Rules {
         if *claim("iss") != *self.issuer {
             return Err(TokenError::Issuer(claim("iss").clone()));
         }
-        let is_for_us = match claim("aud") {
-            Value::Array(all) => all.iter().any(|it| *it == *self.audience),
-            one => *one == *self.audience,
-        };
-        if !is_for_us {
-            return Err(TokenError::Audience(claim("aud").clone()));
-        }
+        self.check_audience(claim("aud"))?;
         let time = |name| milliseconds(claim(name)).ok_or(TokenError::Time(name));
         let expires_ms = time("exp")?;
         if expires_ms <= now_ms {
@@ -71,10 +74,38 @@ impl Rules {
         if claims.contains_key("nbf") && time("nbf")? > now_ms.saturating_add(CLOCK_SKEW_MS) {
             return Err(TokenError::Early);
         }
-        let user = claim(&self.user_claim).as_str().map(str::to_owned);
+        let user = text_at(&claims, &self.user_claim).map(str::to_owned);
         let user = user.ok_or_else(|| TokenError::User(self.user_claim.clone()))?;
         Ok(Token { user, expires_ms })
     }
+
+    fn check_audience(&self, claim: &Value) -> Result<(), TokenError> {
+        // A single audience may contain commas.
+        let is_ours = |name: &str| {
+            name == self.audience
+                || (!name.is_empty() && self.audience.split(',').any(|it| it.trim() == name))
+        };
+        let named = match claim {
+            Value::Null => &[][..],
+            Value::Array(all) => all,
+            one => std::slice::from_ref(one),
+        };
+        match named {
+            [] if is_ours(NO_AUDIENCE) => Ok(()),
+            [] => Err(TokenError::NoAudience),
+            _ if named.iter().filter_map(Value::as_str).any(is_ours) => Ok(()),
+            _ => Err(TokenError::Audience(claim.clone())),
+        }
+    }
+}
+
+/// Names may have dots themselves, as the first one of `kubernetes.io.serviceaccount.name` does.
+fn text_at<'a>(claims: &'a Object, path: &str) -> Option<&'a str> {
+    if let Some(value) = claims.get(path) {
+        return value.as_str();
+    }
+    path.rmatch_indices('.')
+        .find_map(|(dot, _)| text_at(claims.get(&path[..dot])?.as_object()?, &path[dot + 1..]))
 }
 
 fn signed_claims(keys: &KeySet, token: &str) -> Result<Object, TokenError> {

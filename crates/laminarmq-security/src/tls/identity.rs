@@ -1,6 +1,6 @@
 //! A private key with its chain of certificates.
 
-use super::error::VERSION_1;
+use super::problems::VERSION_1;
 use super::{Certificate, Content, TlsError, provider};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use std::fmt;

@@ -4,7 +4,7 @@ use super::{Certificate, TlsError};
 use crate::Secret;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::PrivateKeyDer;
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
@@ -14,7 +14,7 @@ use x509_parser::prelude::FromDer;
 use zeroize::Zeroizing;
 
 /// Ten times the root certificates of a Linux distribution.
-const FILE_BYTES_MAX: u64 = 4 << 20;
+pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
 
 const JKS: &str = "is a Java keystore (JKS); convert it with `keytool -importkeystore -srckeystore FILE -destkeystore store.p12 \
     -deststoretype PKCS12`, then `openssl pkcs12 -in store.p12 -nodes -out store.pem`";
@@ -59,12 +59,13 @@ impl Pem {
             Self::Text(text) => Ok(Content::new("the PEM text", text.expose().as_bytes())),
         }
     }
-}
 
-/// Returns the certificates of a trust file; at least one.
-pub fn authorities(pem: &Pem) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let certificates = pem.read()?.certificates()?;
-    Ok(certificates.into_iter().map(|it| it.der).collect())
+    pub fn path(&self) -> Option<&Path> {
+        match self {
+            Self::File(path) => Some(path),
+            Self::Text(_) => None,
+        }
+    }
 }
 
 impl fmt::Debug for Content {
@@ -118,6 +119,23 @@ impl Content {
         }))
     }
 
+    /// Whether it may have a private key, also an encrypted or damaged one.
+    pub fn has_private_key(&self) -> bool {
+        let text = ascii(&self.bytes);
+        if text.contains("-----BEGIN ") {
+            return text.contains("PRIVATE KEY");
+        }
+        let certificates = self.certificates().unwrap_or_default();
+        certificates.iter().map(|it| it.der.len()).sum::<usize>() != self.bytes.len()
+    }
+
+    /// Whether it has a certificate in the one form that all clients read.
+    pub fn is_plain_pem(&self) -> bool {
+        String::from_utf8_lossy(&self.bytes)
+            .lines()
+            .any(|it| it.trim_end() == "-----BEGIN CERTIFICATE-----")
+    }
+
     pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
         let mut items = self.items()?;
         items.keys.dedup();
@@ -139,13 +157,17 @@ impl Content {
     }
 }
 
+/// PEM is ASCII, so this also decodes UTF-16, and drops byte order marks.
+fn ascii(bytes: &[u8]) -> Zeroizing<String> {
+    let ascii = bytes.iter().copied().filter(|it| (1..128).contains(it));
+    Zeroizing::new(ascii.map(char::from).collect())
+}
+
 fn parse(bytes: &[u8]) -> Result<Items, &'static str> {
     if let [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] = bytes {
         return Err(JKS);
     }
-    // PEM is ASCII, so this also decodes UTF-16, and drops byte order marks.
-    let ascii = bytes.iter().copied().filter(|it| (1..128).contains(it));
-    let text = Zeroizing::new(ascii.map(char::from).collect::<String>());
+    let text = ascii(bytes);
     if text.contains("-----BEGIN ") {
         parse_text(&text)
     } else if text.trim().is_empty() {

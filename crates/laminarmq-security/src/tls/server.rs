@@ -9,6 +9,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ServerSessionMemoryCache, WebPkiClientVerifier};
 use rustls::time_provider::TimeProvider;
 use rustls::{CertificateError, DistinguishedName, Error, ServerConfig};
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 use tokio::net::TcpStream;
@@ -19,6 +20,11 @@ const SESSIONS_MAX: usize = 1024;
 
 /// Java rejects handshake messages above 32 KiB. Without the names of the authorities, clients send the certificate that they have.
 const AUTHORITY_NAMES_BYTES_MAX: usize = 16 << 10;
+
+tokio::task_local! {
+    /// The subject that the client of the current handshake claims. rustls keeps nothing of a certificate that it has rejected.
+    static CLAIMED_SUBJECT: Cell<Option<String>>;
+}
 
 /// The wall clock by which certificates of clients expire.
 #[derive(Clone)]
@@ -108,6 +114,8 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        let subject = Certificate::parse(leaf).map(|it| it.subject);
+        CLAIMED_SUBJECT.with(|it| it.set(Some(subject.unwrap_or_default())));
         let clients = &self.clients;
         let certificate = clients.trust.verify(leaf, now, || {
             let chains = clients
@@ -129,10 +137,20 @@ impl ClientCertVerifier for Verifier {
     verifies_signatures!();
 }
 
+/// What a client has proved in its handshake.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientCertificate {
+    pub user: String,
+    /// In milliseconds since the epoch.
+    pub expires_ms: i64,
+}
+
 /// A failed handshake. The alert is written, but closing `socket` with unread bytes can make the client miss it.
 #[derive(Debug)]
 pub struct Rejected {
     pub error: TlsError,
+    /// That of the client's certificate, if it has sent one. It is not verified.
+    pub subject: Option<String>,
     pub socket: Option<TcpStream>,
 }
 
@@ -180,34 +198,44 @@ impl Acceptor {
         Some(Self { config, verifier })
     }
 
-    /// Returns the user of the client's certificate too. The caller sets the deadline.
-    pub async fn accept(&self, socket: TcpStream) -> Result<(Stream, Option<String>), Rejected> {
-        let handshake = TlsAcceptor::from(Arc::clone(&self.config)).accept(ReadAhead::new(socket));
-        let stream = (handshake.into_fallible().await).map_err(|(error, socket)| Rejected {
-            error: TlsError::of_server(&error),
-            socket: socket.into_socket(),
-        })?;
-        let leaf = stream
-            .get_ref()
-            .1
-            .peer_certificates()
-            .and_then(<[_]>::first);
-        let user = self
-            .verifier
-            .as_ref()
-            .zip(leaf)
-            .and_then(|(verifier, leaf)| {
-                let subject = Certificate::parse(leaf)?.subject;
-                verifier.clients.rules.user(&subject).ok()
-            });
+    /// The caller sets the deadline.
+    pub async fn accept(
+        &self,
+        socket: TcpStream,
+    ) -> Result<(Stream, Option<ClientCertificate>), Rejected> {
+        let handshake = async {
+            let accepting =
+                TlsAcceptor::from(Arc::clone(&self.config)).accept(ReadAhead::new(socket));
+            accepting
+                .into_fallible()
+                .await
+                .map_err(|(error, socket)| Rejected {
+                    error: TlsError::of_server(&error),
+                    subject: CLAIMED_SUBJECT.with(Cell::take),
+                    socket: socket.into_socket(),
+                })
+        };
+        let stream = CLAIMED_SUBJECT.scope(Cell::default(), handshake).await?;
+        let chain = stream.get_ref().1.peer_certificates();
+        let client = chain.and_then(|it| self.client_of(it.first()?));
         let is_required = self
             .verifier
             .as_ref()
             .is_some_and(|it| it.client_auth_mandatory());
         assert!(
-            user.is_some() || !is_required,
+            client.is_some() || !is_required,
             "the verifier has found a user"
         );
-        Ok((Stream::tls(stream), user))
+        Ok((Stream::tls(stream), client))
+    }
+
+    fn client_of(&self, leaf: &[u8]) -> Option<ClientCertificate> {
+        let rules = &self.verifier.as_ref()?.clients.rules;
+        let certificate = Certificate::parse(leaf)?;
+        Some(ClientCertificate {
+            user: rules.user(&certificate.subject).ok()?,
+            // It is valid until the end of that second.
+            expires_ms: (certificate.not_after + 1).saturating_mul(1000),
+        })
     }
 }

@@ -124,7 +124,7 @@ pub fn connector(ca: &str, client: Option<&Issued>) -> Connector {
         ca: Some(text(ca)),
         certificate: client.map(|it| text(&it.cert)),
         key: client.map(|it| text(&it.key)),
-        verify_host: true,
+        ..ClientSettings::default()
     };
     let start = |pem: &Pem| Some(pem.read().ok()?.certificates().ok()?[0].not_before);
     let now = settings.certificate.as_ref().and_then(start);

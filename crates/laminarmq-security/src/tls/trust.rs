@@ -3,9 +3,12 @@
 //! rustls lets every trusted certificate sign others, and accepts no authority as a peer. Java and OpenSSL, for which such files
 //! are made, let only authorities sign, and accept a peer whose own certificate is in the file. This module does as they do.
 
-use super::Certificate;
-use super::error::{VERSION_1, rejection};
-use rustls::pki_types::UnixTime;
+use super::error::rejection;
+use super::problems::VERSION_1;
+use super::{Certificate, provider};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +30,34 @@ impl Trust {
             roots: Arc::new(roots),
             listed,
         }
+    }
+
+    /// A system without authorities trusts no server, and the error of the handshake says what to do.
+    pub(super) fn of_system() -> Self {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        Self {
+            roots: Arc::new(roots),
+            listed: Vec::new(),
+        }
+    }
+
+    /// Does not check the name of the host.
+    pub(super) fn verify_server(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<Certificate, Error> {
+        self.verify(leaf, now, || {
+            verify_server_cert_signed_by_trust_anchor(
+                &ParsedCertificate::try_from(leaf)?,
+                &self.roots,
+                intermediates,
+                now,
+                provider().signature_verification_algorithms.all,
+            )
+        })
     }
 
     /// Accepts a peer's certificate if it is listed and valid, or if `verify_chain` does.

@@ -16,7 +16,7 @@ const HEADER: &str = "\
 ";
 
 /// Values for the settings that have no default, or one that depends on the machine.
-const EXAMPLES: [(&str, &str); 30] = [
+const EXAMPLES: [(&str, &str); 33] = [
     ("http-api", "true"),
     ("http-hosts", "broker.example.com"),
     ("http-origins", "https://shop.example.com"),
@@ -40,6 +40,9 @@ const EXAMPLES: [(&str, &str); 30] = [
     ("oauth-audience", "laminarmq"),
     ("oauth-user-claim", "client_id"),
     ("oauth-ca", "/etc/laminarmq/provider.pem"),
+    ("oauth-token-file", "/etc/laminarmq/provider.token"),
+    ("oauth-cert", "/etc/laminarmq/client.pem"),
+    ("oauth-key", "/etc/laminarmq/client.key"),
     ("audit-log", "/var/log/laminarmq/audit.log"),
     ("join-token-file", "/etc/laminarmq/join.token"),
     ("cluster-secret-file", "/etc/laminarmq/cluster.secret"),

@@ -190,7 +190,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "tls-client-ca",
-        help: "Certificate authorities of clients, as PEM; clients of listeners with the protocol ssl then log in with certificates",
+        help: "Certificate authorities of clients, as a PEM file or a directory; clients of listeners with the protocol ssl then log in with certificates",
         kind: Kind::File(|s, path| s.broker.security.client_ca = Some(path)),
         get: |s| path_text(s.broker.security.client_ca.as_deref()),
     },
@@ -269,7 +269,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "oauth-audience",
-        help: "A value that the claim `aud` of a token must have",
+        help: "Values of which the claim `aud` of a token must have one, separated by commas; `none` accepts tokens without it",
         kind: Kind::Text {
             shown: "TEXT",
             set: |s, text| s.security.oauth.audience = Some(text),
@@ -278,7 +278,7 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "oauth-user-claim",
-        help: "The claim of a token that names the user; unset: `sub`",
+        help: "The claim of a token that names the user, with dots for a nested one; unset: `sub`",
         kind: Kind::Text {
             shown: "NAME",
             set: |s, text| s.security.oauth.user_claim = Some(text),
@@ -287,9 +287,27 @@ pub(crate) static SETTINGS: &[Setting] = &[
     },
     Setting {
         name: "oauth-ca",
-        help: "Certificate authorities of the URL in `oauth-jwks`, as PEM; unset: those of the system",
+        help: "Certificate authorities of the URL in `oauth-jwks`, as a PEM file or a directory; unset: those of the system",
         kind: Kind::File(|s, path| s.security.oauth.ca = Some(path)),
         get: |s| path_text(s.security.oauth.ca.as_deref()),
+    },
+    Setting {
+        name: "oauth-token-file",
+        help: "File with a bearer token for the URL in `oauth-jwks`",
+        kind: Kind::SecretFile(|s, path| s.broker.security.jwks_login.token_file = Some(path)),
+        get: |s| path_text(s.broker.security.jwks_login.token_file.as_deref()),
+    },
+    Setting {
+        name: "oauth-cert",
+        help: "Client certificate for the URL in `oauth-jwks`, as PEM",
+        kind: Kind::File(|s, path| s.broker.security.jwks_login.cert = Some(path)),
+        get: |s| path_text(s.broker.security.jwks_login.cert.as_deref()),
+    },
+    Setting {
+        name: "oauth-key",
+        help: "Private key of `oauth-cert`, as PEM; unset: it is in that file",
+        kind: Kind::SecretFile(|s, path| s.broker.security.jwks_login.key = Some(path)),
+        get: |s| path_text(s.broker.security.jwks_login.key.as_deref()),
     },
     Setting {
         name: "session-max",
@@ -302,6 +320,18 @@ pub(crate) static SETTINGS: &[Setting] = &[
         help: "Serve /metrics without a login, also over plain HTTP; it names topics and groups",
         kind: Kind::Switch(|s, on| s.broker.security.open_metrics = on),
         get: |s| Some(s.broker.security.open_metrics.to_string()),
+    },
+    Setting {
+        name: "open-http",
+        help: "Serve HTTP requests without a login or without TLS as those of User:ANONYMOUS, while their clients get logins",
+        kind: Kind::Switch(|s, on| s.broker.security.open_http = on),
+        get: |s| Some(s.broker.security.open_http.to_string()),
+    },
+    Setting {
+        name: "end-logins",
+        help: "Start although clients that had to log in at the last start need no login with these settings",
+        kind: Kind::Switch(|s, on| s.broker.security.end_logins = on),
+        get: |s| Some(s.broker.security.end_logins.to_string()),
     },
     Setting {
         name: "audit-log",

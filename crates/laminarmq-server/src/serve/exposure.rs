@@ -28,6 +28,11 @@ pub(super) fn warn(settings: &ServeSettings, broker: &Running) {
             "ACLs are NOT ENFORCED: every request is served, and the audit log has those that they deny; remove --acl-mode log to enforce them"
         );
     }
+    if config.security.open_http {
+        warn!(
+            "the HTTP port also serves clients without TLS or a login, as User:ANONYMOUS; remove --open-http once they have both"
+        );
+    }
     about_http(config, broker);
     if let Some(address) = open_node_port(config, broker).filter(|_| !config.is_secured()) {
         warn!(

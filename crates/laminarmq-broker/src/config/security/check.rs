@@ -1,7 +1,7 @@
 //! Rejects security settings that contradict each other or would have no effect: a broker must never be less secure than its
 //! operator believes.
 
-use super::{AclMode, Certificates, OAuthConfig, SecurityConfig, SecurityProtocol};
+use super::{AclMode, Certificates, JwksLogin, OAuthConfig, SecurityConfig, SecurityProtocol};
 use crate::config::BrokerConfig;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -24,6 +24,11 @@ enum Need {
     ClientCa,
     Security,
     Cluster,
+    Http,
+    Anonymous,
+    JwksUrl,
+    JwksTls,
+    JwksCertificate,
 }
 
 impl Need {
@@ -40,6 +45,13 @@ impl Need {
             Self::ClientCa => config.security.client_ca.is_some(),
             Self::Security => config.is_secured(),
             Self::Cluster => config.cluster.is_some() || config.join.is_some(),
+            Self::Http => config.http.is_some(),
+            Self::Anonymous => config.any_protocol(|it| !config.has_logins_with(it)),
+            Self::JwksUrl => {
+                config.security.has_jwks_at("https://") || config.security.has_jwks_at("http://")
+            }
+            Self::JwksTls => config.security.has_jwks_at("https://"),
+            Self::JwksCertificate => config.security.jwks_login.cert.is_some(),
         }
     }
 
@@ -63,6 +75,13 @@ impl Need {
                 "this node is in no cluster",
                 "--join, --cluster or --cluster-listen",
             ),
+            Self::Http => ("the HTTP port is off", "--http HOST:PORT"),
+            Self::Anonymous => ("all listeners have logins", "a listener without them"),
+            Self::JwksUrl | Self::JwksTls => (
+                "the keys of OAuth come from no https:// URL",
+                "--oauth-jwks URL",
+            ),
+            Self::JwksCertificate => ("the key has no certificate", "--oauth-cert"),
         }
     }
 }
@@ -80,6 +99,11 @@ impl SecurityConfig {
         let has_token = self.join_token_file.is_some();
         let has_secret = self.cluster_secret_file.is_some();
         let is_logging = self.acl_mode == AclMode::Log;
+        let JwksLogin {
+            token_file,
+            cert,
+            key,
+        } = &self.jwks_login;
         [
             (has_files, "--tls-cert", Need::Tls),
             (has_names, "--certificate-names", Need::Managed),
@@ -92,6 +116,12 @@ impl SecurityConfig {
             (is_logging, "--acl-mode log", Need::Logins),
             (has_super_users, "--super-users", Need::Logins),
             (self.open_metrics, "--open-metrics", Need::Security),
+            (self.open_http, "--open-http", Need::Security),
+            (self.open_http, "--open-http", Need::Http),
+            (self.end_logins, "--end-logins", Need::Anonymous),
+            (token_file.is_some(), "--oauth-token-file", Need::JwksUrl),
+            (cert.is_some(), "--oauth-cert", Need::JwksTls),
+            (key.is_some(), "--oauth-key", Need::JwksCertificate),
             (has_token, "--join-token-file", Need::Security),
             (has_token, "--join-token-file", Need::Cluster),
             (has_secret, "--cluster-secret-file", Need::Security),
@@ -99,6 +129,12 @@ impl SecurityConfig {
         ]
         .into_iter()
         .filter_map(|(is_set, flag, need)| is_set.then_some((flag, need)))
+    }
+
+    fn has_jwks_at(&self, scheme: &str) -> bool {
+        self.oauth
+            .as_ref()
+            .is_some_and(|it| it.jwks.to_ascii_lowercase().starts_with(scheme))
     }
 
     fn check_values(&self) -> Result<(), String> {
@@ -144,7 +180,7 @@ impl OAuthConfig {
             (
                 &self.audience,
                 "--oauth-audience",
-                "the claim `aud` of tokens for this cluster",
+                "the claim `aud` of tokens for this cluster, or `none` if they have none",
             ),
             (
                 &self.user_claim,

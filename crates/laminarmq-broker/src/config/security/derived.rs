@@ -31,8 +31,12 @@ impl BrokerConfig {
     /// Whether a listener has logins. ACLs then apply on all ports.
     #[must_use]
     pub fn has_logins(&self) -> bool {
-        let has_client_ca = self.security.client_ca.is_some();
-        self.any_protocol(|it| it.has_sasl() || (it.has_tls() && has_client_ca))
+        self.any_protocol(|it| self.has_logins_with(it))
+    }
+
+    /// Whether the clients of a listener with this protocol log in.
+    pub(crate) fn has_logins_with(&self, protocol: SecurityProtocol) -> bool {
+        protocol.has_sasl() || (protocol.has_tls() && self.security.client_ca.is_some())
     }
 
     /// The directory with the keys, certificates and passwords of this node.

@@ -24,6 +24,9 @@ pub(crate) struct Secured {
     /// The names of the listeners that were plaintext then.
     pub(crate) plaintext_listeners: BTreeSet<String>,
     pub(crate) has_logins: bool,
+    /// The names of the listeners that had logins at the last start. Earlier versions ignore them, and write none.
+    #[serde(default)]
+    pub(crate) login_listeners: BTreeSet<String>,
 }
 
 impl Secured {
@@ -37,6 +40,14 @@ impl Secured {
             flags,
             plaintext_listeners,
             has_logins,
+            login_listeners: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn with_login_listeners(self, login_listeners: BTreeSet<String>) -> Self {
+        Self {
+            login_listeners,
+            ..self
         }
     }
 

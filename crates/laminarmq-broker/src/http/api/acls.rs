@@ -5,6 +5,7 @@ use super::operation::{Json, NoParameters};
 use super::{Call, Problem};
 use crate::cluster::control::Request;
 use crate::cluster::control::explain::{self, ExplainRequest, Question, Reason, Rule};
+use crate::services::security::explain::flaw;
 use laminarmq_core::metadata::CLUSTER_RESOURCE;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::create_acls::AclCreation;
@@ -89,6 +90,14 @@ impl Acl {
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Acls {
     acls: Vec<Acl>,
+    /// The denials among them that can never match.
+    flaws: Vec<Flaw>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Flaw {
+    acl: Acl,
+    reason: String,
 }
 
 pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Acls>, Problem> {
@@ -114,8 +123,16 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Acl
             permission: it.permission_type,
         })
     });
+    let rules = Vec::from_iter(rules);
+    let flaws = rules.iter().filter_map(|it| {
+        Some(Flaw {
+            reason: flaw(call.node(), it)?,
+            acl: Acl::of(it.clone())?,
+        })
+    });
     Ok(Json(Acls {
-        acls: rules.filter_map(Acl::of).collect(),
+        flaws: flaws.collect(),
+        acls: rules.into_iter().filter_map(Acl::of).collect(),
     }))
 }
 

@@ -63,6 +63,7 @@ pub(super) async fn receive(
         Ok(())
     };
     timeout(BODY_WAIT_MAX, receiving).await.map_err(slow)??;
+    call.check_login()?;
     Ok(Received {
         bytes,
         _share: share,

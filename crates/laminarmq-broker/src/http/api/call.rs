@@ -2,11 +2,12 @@
 
 use super::Problem;
 use super::shared::Shared;
-use crate::http::guard::Login;
+use crate::http::login::Login;
 use crate::services::security::access::{Topic, op};
+use crate::services::security::throttles::Quota;
 use crate::services::{Caller, NodeContext, RequestContext};
 use laminarmq_core::access::Op;
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::metadata::{QuotaKey, TopicImage};
 use laminarmq_kafka::ErrorCode;
 
 use std::sync::Arc;
@@ -51,6 +52,35 @@ impl Call {
         RequestContext::new(self.node(), &self.caller)
             .with_client_id(Some(CLIENT_ID))
             .with_request(self.name)
+    }
+
+    pub(super) fn quota(&self, key: QuotaKey) -> Quota<'_> {
+        Quota::of(self.context(), key)
+    }
+
+    /// Fails if the login has ended. It follows each wait, before anything is changed or sent.
+    pub(super) fn check_login(&self) -> Result<(), Problem> {
+        Ok(self
+            .login
+            .as_ref()
+            .map_or(Ok(()), |it| it.check(self.node()))?)
+    }
+
+    /// Runs a long wait, which ends with the login or with the node.
+    pub(super) async fn wait_for<T>(&self, waiting: impl Future<Output = T>) -> Result<T, Problem> {
+        let mut stopping = self.node().stopping.clone();
+        let ended = async {
+            match &self.login {
+                Some(login) => login.ended(self.node()).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            ending = ended => Err(ending.into()),
+            _ = stopping.wait_for(|it| *it) => Err(Problem::unavailable("the node is stopping; try again")),
+            output = waiting => Ok(output),
+        }
     }
 
     /// Checks the right first, so that the error does not say whether the topic exists.

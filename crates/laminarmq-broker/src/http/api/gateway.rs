@@ -68,6 +68,7 @@ impl Call {
         version: i16,
         request: &R,
     ) -> Result<R::Response, Problem> {
+        self.check_login()?;
         Ok(self.context().ask(node, version, request).await?)
     }
 
@@ -85,6 +86,7 @@ impl Call {
         node: i32,
         request: &control::Request,
     ) -> Result<T, Problem> {
+        self.check_login()?;
         let response = self.context().exchange(node, request.encode()).await?;
         let response: Result<T, ControlError> =
             serde_json::from_slice(&response).map_err(|_| RelayError::Unconfirmed)?;

@@ -31,7 +31,7 @@ pub(super) use problem::Problem;
 use self::call::Call;
 use self::operation::Operation;
 use self::shared::Shared;
-use super::guard::Login;
+use super::login::Login;
 use crate::services::NodeContext;
 use axum::extract::Request;
 use axum::http::{HeaderValue, Method, StatusCode, header};

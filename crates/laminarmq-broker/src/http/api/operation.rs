@@ -6,6 +6,7 @@ use axum::extract::Request;
 use axum::http::{Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
+use laminarmq_core::metadata::QuotaKey;
 use percent_encoding::percent_decode_str;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
@@ -153,6 +154,7 @@ impl Operation {
                 let parameters = parameters
                     .map_err(|why| Problem::malformed(format!("invalid parameter: {why}")))?;
                 let (shared, input) = (Arc::clone(&call.shared), I::read(&call, request).await?);
+                call.quota(QuotaKey::Request).admit(0).await?;
                 let _turn = match I::IS_BUDGETED {
                     true => None,
                     false => shared.administration.acquire().await.ok(),

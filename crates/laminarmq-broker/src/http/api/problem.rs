@@ -3,6 +3,8 @@
 use crate::cluster::RelayError;
 use crate::cluster::control::ControlError;
 use crate::services::security::access::Denied;
+use crate::services::security::logins::{Ending, LoginError};
+use crate::services::security::throttles::Exceeded;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use laminarmq_kafka::ErrorCode;
@@ -28,6 +30,9 @@ pub(in crate::http) struct Problem {
     pub(super) offsets: Vec<Option<i64>>,
     #[serde(skip)]
     pub(super) retry: Retry,
+    /// In seconds. `None`: waiting does not help.
+    #[serde(skip)]
+    pub(super) retry_after: Option<u64>,
 }
 
 /// Whether the API itself may repeat a request.
@@ -50,6 +55,11 @@ impl Problem {
             detail: detail.as_ref().chars().take(DETAIL_CHARS_MAX).collect(),
             offsets: Vec::new(),
             retry: Retry::Never,
+            retry_after: matches!(
+                status,
+                StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
+            )
+            .then_some(1),
         }
     }
 
@@ -196,6 +206,34 @@ impl From<Denied> for Problem {
     }
 }
 
+impl From<Ending> for Problem {
+    fn from(ending: Ending) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, "login_failed", ending.to_string())
+    }
+}
+
+impl From<LoginError> for Problem {
+    fn from(error: LoginError) -> Self {
+        let status = match error {
+            LoginError::Rejected => StatusCode::UNAUTHORIZED,
+            LoginError::Busy(_) => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, "login_failed", error.to_string())
+    }
+}
+
+impl From<Exceeded> for Problem {
+    fn from(exceeded: Exceeded) -> Self {
+        Self {
+            retry_after: Some(exceeded.seconds),
+            ..Self::kafka(
+                ErrorCode::THROTTLING_QUOTA_EXCEEDED,
+                Some(exceeded.to_string()),
+            )
+        }
+    }
+}
+
 impl From<ControlError> for Problem {
     fn from(error: ControlError) -> Self {
         match error {
@@ -231,9 +269,6 @@ impl From<RelayError> for Problem {
                 "the response is too large to pass between nodes; ask for less, or ask the leader of the partition",
             ),
             RelayError::Invalid(why) => Self::invalid(why),
-            RelayError::Throttled(why) => {
-                Self::kafka(ErrorCode::THROTTLING_QUOTA_EXCEEDED, Some(why))
-            }
         }
     }
 }
@@ -248,12 +283,9 @@ impl IntoResponse for Problem {
             body,
         )
             .into_response();
-        if matches!(
-            status,
-            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
-        ) {
-            response.headers_mut().insert(header::RETRY_AFTER, 1.into());
-        }
+        response
+            .headers_mut()
+            .extend(self.retry_after.map(|it| (header::RETRY_AFTER, it.into())));
         response
     }
 }

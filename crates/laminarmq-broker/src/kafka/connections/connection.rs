@@ -19,7 +19,7 @@ use crate::kafka::handlers::{
 };
 use crate::limits::security::logins::DELETED_USER_DRAIN;
 use crate::net::{Activity, Opening};
-use crate::services::security::logins::{self, Identity};
+use crate::services::security::logins::{self, Ending, Identity};
 use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
 use bytes::Bytes;
 use laminarmq_core::access::Principal;
@@ -59,6 +59,14 @@ impl CloseReason {
             Self::Socket(_) => "socket",
             Self::Answer(error) => error.word(),
             Self::Login(end) => end.word(),
+        }
+    }
+
+    fn ending(&self) -> Option<Ending> {
+        match self {
+            Self::Login(LoginEnd::Ended(it))
+            | Self::Answer(WriteError::Login(LoginEnd::Ended(it))) => Some(*it),
+            _ => None,
         }
     }
 }
@@ -115,11 +123,12 @@ pub(super) async fn serve(
         deleted(&context, identity).await;
         pause(DELETED_USER_DRAIN).await;
     };
-    tokio::select! {
-        biased;
-        () = overdue => Err(LoginEnd::Deleted.into()),
-        served = serving => served,
+    let served = tokio::select! { biased; () = overdue => Err(LoginEnd::from(Ending::Deleted).into()),
+    served = serving => served, };
+    if let Some(ending) = served.as_ref().err().and_then(CloseReason::ending) {
+        ending.report(&context, &peer.caller);
     }
+    served
 }
 
 async fn deleted(node: &NodeContext, identity: Option<&Identity>) {
@@ -161,7 +170,7 @@ async fn read_requests(
         tokio::select! {
             _ = stopping.wait_for(|stop| *stop) => Ok(()),
             () = queue.closed() => Ok(()),
-            () = deleted(context, identity) => Err(LoginEnd::Deleted.into()),
+            () = deleted(context, identity) => Err(LoginEnd::from(Ending::Deleted).into()),
         }
     });
     // Checks for shutdown and reads the clock once per read from the socket, not once per frame.

@@ -7,7 +7,7 @@ pub(super) mod session;
 use crate::base::env::pause;
 use crate::kafka::handlers::api_versions_response;
 use crate::net::{ClientInfo, Seat, Waiting};
-use crate::services::security::logins::{Conversation, Failure, Identity, Progress};
+use crate::services::security::logins::{Conversation, Ending, Failure, Identity, Progress};
 use crate::services::{NodeContext, Origin};
 use bytes::Bytes;
 use exchange::{Exchange, Reply, Step, Violation};
@@ -36,10 +36,8 @@ pub(crate) enum LoginEnd {
     Failed,
     #[error("the client did not finish its TLS handshake or its login in time")]
     Slow,
-    #[error("its session has ended; the client must log in again before that, or reconnect")]
-    Expired,
-    #[error("its user was deleted")]
-    Deleted,
+    #[error(transparent)]
+    Ended(#[from] Ending),
 }
 
 impl LoginEnd {
@@ -50,8 +48,8 @@ impl LoginEnd {
             Self::Violation(_) | Self::Encode(_) => "bad_request",
             Self::Failed => "login_failed",
             Self::Slow => "login_timeout",
-            Self::Expired => "session_expired",
-            Self::Deleted => "user_deleted",
+            Self::Ended(Ending::Expired) => "session_expired",
+            Self::Ended(Ending::Deleted) => "user_deleted",
         }
     }
 }

@@ -12,6 +12,7 @@ use super::send_file::SendFile;
 use crate::kafka::handlers::{self, Answer, Frame, Peer, Started, produce_single};
 use crate::net::Timer;
 use crate::services::NodeContext;
+use crate::services::security::logins::Ending;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::{Pin, pin};
@@ -179,7 +180,7 @@ async fn within<F: Future>(
 ) -> Result<F::Output, WriteError> {
     if let Some(session) = session {
         if session.has_passed() {
-            return Err(WriteError::Login(LoginEnd::Expired));
+            return Err(WriteError::Login(Ending::Expired.into()));
         }
         tokio::select! {
             biased;

@@ -43,6 +43,7 @@ pub(crate) async fn start(
         timeout_ms,
         records,
     } = request;
+    let context = context.with_request("Produce");
     let image = context.node.image();
     let data = PartitionProduceData {
         index: to.partition(),

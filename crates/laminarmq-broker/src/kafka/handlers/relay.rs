@@ -7,7 +7,7 @@ use crate::base::supervisor::blocking;
 use crate::cluster::peer::AnswerFuture;
 use crate::cluster::{Forwarded, RelayError, control};
 use crate::net::Timer;
-use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
+use crate::services::{Caller, NodeContext, RequestContext, membership};
 use bytes::Bytes;
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
@@ -43,10 +43,7 @@ async fn append(
     let context =
         RequestContext::new(node, &peer.caller).with_client_id(SingleProduce::client_id(frame));
     node.metrics.requests.received(ApiKey::Produce);
-    peer.meter
-        .admit(context, ApiKey::Produce, frame.len())
-        .await
-        .map_err(RelayError::Throttled)?;
+    peer.meter.admit_request(context).await;
     let starting = pin!(produce_single::start(context, request, frame.len()));
     let mut started = peer.meter.timed(context, ApiKey::Produce, starting).await;
     started.ready(&mut Timer::default()).await;
@@ -54,7 +51,6 @@ async fn append(
     finished
         .and_then(|it| it.put_for(node, &peer, &mut response).ok())
         .ok_or(RelayError::Unconfirmed)?;
-    peer.meter.pause(node).await;
     Ok(response.into())
 }
 
@@ -77,16 +73,12 @@ async fn serve_other(
     let context =
         RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
     node.metrics.requests.received(header.api_key);
-    peer.meter
-        .admit(context, header.api_key, length)
-        .await
-        .map_err(RelayError::Throttled)?;
+    peer.meter.admit_request(context).await;
     let started = match forwarding::forward(context, &request, frame).await {
         Some(answer) => answer.into(),
         None => start(node, &peer, header, request, length).await,
     };
     let answer = finish(node, &peer, started, &mut Timer::default()).await;
-    peer.meter.pause(node).await;
     join(answer.ok().flatten().ok_or(RelayError::Unconfirmed)?)
         .await
         .ok_or(RelayError::Unconfirmed)
@@ -142,12 +134,7 @@ pub(crate) fn responder(
     let node = Arc::downgrade(node);
     move |request| {
         let node = node.upgrade()?;
-        let caller = Caller {
-            principal: node.principal_of(&request)?,
-            origin: Origin::Http {
-                remote: request.client,
-            },
-        };
+        let caller = node.relayed_caller(&request)?;
         Some(Box::pin(async move {
             match serve(&node, caller, request.frame).await {
                 Ok(response) => response,

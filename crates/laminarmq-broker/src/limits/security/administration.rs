@@ -21,3 +21,6 @@ pub(crate) const ACL_COMPARISONS_MAX: usize = 10_000_000;
 pub(crate) const ADMIN_COMMAND_BYTES: usize = COMMAND_BYTES_MAX - 64;
 const _: () = assert!(USER_BYTES_MAX < ADMIN_COMMAND_BYTES);
 const _: () = assert!(4 * ACL_NAME_BYTES_MAX < ADMIN_COMMAND_BYTES);
+
+/// Maximum number of stored denials that are reported as never matching, in the log and to a command.
+pub(crate) const FLAWED_DENIALS_SHOWN_MAX: usize = 100;

@@ -8,6 +8,9 @@ pub(crate) const HELD_BYTES_DIVISOR: u32 = 4;
 /// A fetch returns at most the bytes that its quota grants in this time, or one batch.
 pub(crate) const FETCH_QUOTA_TIME: Duration = Duration::from_secs(1);
 
+/// A request over HTTP that would wait longer for its quota is rejected.
+pub(crate) const QUOTA_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// Maximum number of entities in an AlterClientQuotas request.
 pub(crate) const QUOTA_ALTERATIONS_MAX: usize = 5000;
 

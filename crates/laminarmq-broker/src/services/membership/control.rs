@@ -141,7 +141,7 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
         Request::Connections { before } => json!(connections::list(context, describe()?, before)),
         Request::Token(request) => tokens::handle(context, request).await?,
         Request::Authority(request) => authorities::handle(context, request).await?,
-        Request::Explain(request) => json!(explain::handle(context, request)?),
+        Request::Explain(request) => explain::handle(context, request)?,
         Request::Usage(request) => usage::handle(context, request).await?,
     })
 }

@@ -1,12 +1,13 @@
 //! Plans a change on the copy of this node and appends it, until it takes effect or is rejected.
 
+use super::audited::Audited;
 use super::log;
 use super::reading::{Unavailable, catch_up, job};
 use crate::base::env::pause;
 use crate::disk::data_dir::RestoreStep;
 use crate::limits::api::{LEADER_WAIT_MAX, RESPONSE_WAIT_MAX, RETRY_PAUSE};
-use crate::services::NodeContext;
 use crate::services::schema_state::Ticket;
+use crate::services::{NodeContext, RequestContext};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_schema::limits::ENTRY_BYTES_MAX;
 use laminarmq_schema::registry::{Applied, Catalog, Command, Entry, Error, Plan};
@@ -27,30 +28,34 @@ pub(crate) enum ChangeError {
 
 type Planner = dyn Fn(&Catalog) -> Result<Plan, Error> + Send + Sync;
 
-/// `subject` is `None` for the settings of the registry.
+/// `subject` is `None` for the settings of the registry. `action` is for the audit log.
 pub(crate) async fn change(
-    node: &NodeContext,
+    context: RequestContext<'_>,
     subject: Option<&str>,
+    action: &str,
     plan: impl Fn(&Catalog) -> Result<Plan, Error> + Send + Sync + 'static,
 ) -> Result<Applied, ChangeError> {
+    let node = context.node;
     let mut attempts = Attempts {
         node,
         plan: Arc::new(plan),
         ticket: node.schemas.ticket(node.env.next_u64()),
         failed_append: None,
+        audited: Audited::new(context, subject, action),
     };
     let result = timeout(RESPONSE_WAIT_MAX, async {
         let _turn = node.schemas.turn(subject).await;
         attempts.run().await
     })
     .await;
-    match (result, attempts.failed_append) {
+    let result = match (result, attempts.failed_append) {
         (Ok(Ok(applied)), _) => Ok(applied),
         (Ok(Err(error)), None) => Err(error),
         (_, code) => Err(ChangeError::Unconfirmed(
             code.unwrap_or(ErrorCode::REQUEST_TIMED_OUT),
         )),
-    }
+    };
+    result.inspect(|it| attempts.audited.applied(it))
 }
 
 struct Attempts<'a> {
@@ -60,6 +65,7 @@ struct Attempts<'a> {
     ticket: Ticket<'a>,
     /// Such an append may arrive later, even after the change was rejected.
     failed_append: Option<ErrorCode>,
+    audited: Audited<'a>,
 }
 
 impl Attempts<'_> {
@@ -88,6 +94,7 @@ impl Attempts<'_> {
                 .into());
             }
             self.node.restore.wait_for(RestoreStep::SkipSchemaIds).await;
+            self.audited.appending();
             if let Err(code) = log::append(self.node, &[entry]).await {
                 self.failed_append = Some(code);
                 pause(RETRY_PAUSE).await;

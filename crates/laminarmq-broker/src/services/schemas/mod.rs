@@ -1,5 +1,6 @@
 //! The schema registry: every node follows its log, and any node changes it (`docs/adr/0037-schema-registry.md`).
 
+mod audited;
 mod change;
 mod follow;
 mod log;

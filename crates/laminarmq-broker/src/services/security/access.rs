@@ -67,6 +67,14 @@ impl RequestContext<'_> {
         }
     }
 
+    /// Unlike for [`Self::may`], it is not enough that denials are only logged.
+    pub(crate) fn has_right(self, operation: impl Op, resource: impl Resource) -> bool {
+        matches!(
+            self.verdict(&self.node.image(), operation, resource),
+            Verdict::Allowed(_)
+        )
+    }
+
     /// The latest metadata, if permits that were obtained with `image` may no longer be valid.
     pub(crate) fn acls_changed_since(self, image: &Image) -> Option<Arc<Image>> {
         if self.node.security.authorizer.enforcement() == Enforcement::Off {
@@ -100,7 +108,12 @@ impl RequestContext<'_> {
         resource: R,
     ) -> Verdict<Permit<O, R>> {
         let authorizer = &self.node.security.authorizer;
-        authorizer.authorize(image.acl_index(), self.subject(), operation, resource)
+        match authorizer.authorize(image.acl_index(), self.subject(), operation, resource) {
+            Verdict::Tolerated(_, denied) if self.caller.origin.enforces() => {
+                Verdict::Denied(denied)
+            }
+            verdict => verdict,
+        }
     }
 
     #[inline]

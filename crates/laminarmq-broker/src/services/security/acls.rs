@@ -50,7 +50,10 @@ pub(crate) async fn create(
     _: Permit<op::Alter, Cluster>,
     acls: Vec<Parsed<Acl>>,
 ) -> Vec<Result<(), AdminError>> {
-    let acls: Vec<_> = acls.into_iter().map(|it| validate::acl(it?)).collect();
+    let acls: Vec<_> = acls
+        .into_iter()
+        .map(|it| validate::acl(context.node, it?))
+        .collect();
     let changes = ordered(Verb::Create, acls.iter().flatten());
     let results = commit(context, changes).await;
     let result = |acl: &Parsed<Acl>| results[acl.as_ref().map_err(Clone::clone)?].clone();

@@ -38,6 +38,8 @@ pub(crate) enum Outcome {
     Denied,
     /// Served although the ACLs deny it, because they are not enforced.
     WouldBeDenied,
+    /// A login has ended while it was in use.
+    Ended,
 }
 
 impl Outcome {
@@ -46,6 +48,7 @@ impl Outcome {
             Self::Allowed => "allowed",
             Self::Denied => "denied",
             Self::WouldBeDenied => "would_be_denied",
+            Self::Ended => "ended",
         }
     }
 }
@@ -55,16 +58,28 @@ pub(crate) fn record(context: RequestContext<'_>, event: Event<'_>) {
     record_with(context, event, None);
 }
 
+/// Like [`record`], for the start or the end of a login.
+pub(crate) fn record_login(context: RequestContext<'_>, outcome: Outcome, detail: &str) {
+    record(context, login_event(outcome, detail));
+}
+
 /// Like [`record`]. `claimed_user` is the name that the client has sent, or empty.
 pub(crate) fn record_failed_login(context: RequestContext<'_>, claimed_user: &str, detail: &str) {
-    let event = Event {
+    record_with(
+        context,
+        login_event(Outcome::Denied, detail),
+        Some(claimed_user),
+    );
+}
+
+fn login_event(outcome: Outcome, detail: &str) -> Event<'_> {
+    Event {
         request: LOGIN,
         operation: "",
         resource: "",
-        outcome: Outcome::Denied,
+        outcome,
         detail,
-    };
-    record_with(context, event, Some(claimed_user));
+    }
 }
 
 fn record_with(context: RequestContext<'_>, event: Event<'_>, claimed_user: Option<&str>) {
@@ -81,7 +96,7 @@ fn record_with(context: RequestContext<'_>, event: Event<'_>, claimed_user: Opti
         Origin::Listener { .. } => &context.listener().name,
         Origin::NodePort { .. } => "nodes",
         Origin::Internal => "",
-        Origin::Http { .. } => "http",
+        Origin::Http { .. } | Origin::Relayed { .. } => "http",
     };
     let mut fields = Fields::default()
         .text("listener", listener)
@@ -97,7 +112,7 @@ fn record_with(context: RequestContext<'_>, event: Event<'_>, claimed_user: Opti
     let class = match (event.request == LOGIN, event.outcome) {
         (false, Outcome::Allowed) => None,
         (false, _) => Some(Class::Denial),
-        (true, Outcome::Allowed) => Some(Class::Login),
+        (true, Outcome::Allowed | Outcome::Ended) => Some(Class::Login),
         (true, _) => Some(Class::FailedLogin),
     };
     let entry = Entry {

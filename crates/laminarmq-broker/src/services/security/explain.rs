@@ -1,19 +1,57 @@
-//! Names the rule that decides a request.
+//! Names the rule that decides a request, and the denials that decide none.
 
 use super::access::{Cluster, op};
+use super::denials;
 use crate::cluster::control::ControlError;
 use crate::cluster::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
-use crate::services::{Principal, RequestContext};
+use crate::services::{NodeContext, Principal, RequestContext};
 use laminarmq_core::access::{self, Enforcement, Subject};
-use laminarmq_core::metadata::{Acl, CLUSTER_RESOURCE, Operation, ResourceType};
+use laminarmq_core::metadata::{
+    Acl, AclEntry, CLUSTER_RESOURCE, Operation, PatternType, Permission, ResourcePattern,
+    ResourceType,
+};
+use serde_json::{Value, json};
 
 pub(crate) fn handle(
     context: RequestContext<'_>,
-    ExplainRequest::Decision(question): ExplainRequest,
-) -> Result<Explanation, ControlError> {
+    request: ExplainRequest,
+) -> Result<Value, ControlError> {
+    Ok(match request {
+        ExplainRequest::Decision(question) => json!(decision(context, &question)?),
+        ExplainRequest::StoredFlaws => {
+            context.permit(op::Describe, Cluster)?;
+            let stored = denials::stored(context.node).into_iter();
+            stored
+                .map(|(acl, flaw)| json!((rule(acl), flaw.to_string())))
+                .collect()
+        }
+        ExplainRequest::Flaw(rule) => {
+            context.permit(op::Describe, Cluster)?;
+            json!(flaw(context.node, &rule))
+        }
+    })
+}
+
+/// Says why, if this is a denial that can never match.
+pub(crate) fn flaw(node: &NodeContext, rule: &Rule) -> Option<String> {
+    let pattern = ResourcePattern {
+        resource_type: ResourceType::from_code(rule.resource_type)?,
+        pattern_type: PatternType::from_code(rule.pattern_type)?,
+        name: rule.name.clone(),
+    };
+    let entry = AclEntry {
+        principal: rule.principal.clone(),
+        host: rule.host.clone(),
+        operation: Operation::from_code(rule.operation)?,
+        permission: Permission::from_code(rule.permission)?,
+    };
+    denials::flaw(node, &pattern, &entry).map(|it| it.to_string())
+}
+
+fn decision(context: RequestContext<'_>, question: &Question) -> Result<Explanation, ControlError> {
     let own_host = context.caller.address().map(|it| it.ip().to_canonical());
     let host = question.host.map(|it| it.to_canonical()).or(own_host);
-    let principal = principal(context, &question)?;
+    let principal = principal(context, question)?;
     if principal != context.caller.principal || host != own_host {
         context.permit(op::Describe, Cluster)?;
     }

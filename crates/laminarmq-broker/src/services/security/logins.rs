@@ -6,6 +6,7 @@
 
 mod accounts;
 mod conversation;
+mod ending;
 mod failures;
 mod log_limit;
 mod outcome;
@@ -16,16 +17,17 @@ mod verify;
 
 pub(crate) use accounts::{credential_of_salted, credentials_of, hash_of};
 pub(crate) use conversation::{Conversation, Progress};
+pub(crate) use ending::{Ending, deleted, watch_users};
 pub(crate) use log_limit::LogLimit;
-pub(crate) use outcome::{Failure, Identity, LoginError, Validity, external_user};
+pub(crate) use outcome::{Failure, Identity, LoginError, Validity};
 pub(crate) use state::Logins;
 
-use super::audit::{self, Event, Outcome};
+use super::audit::{self, Outcome};
 use crate::base::env::pause;
 use crate::limits::security::logins::FAILURE_DELAY;
 use crate::services::{Caller, NodeContext, Origin, RequestContext};
-use laminarmq_core::access::Principal;
 use laminarmq_security::Secret;
+use laminarmq_security::tls::ClientCertificate;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +38,7 @@ pub(crate) async fn verify_password(
     remote: SocketAddr,
     name: &str,
     password: &Secret,
-) -> Result<Principal, LoginError> {
+) -> Result<Identity, LoginError> {
     let verifying = verify::password(node, remote.ip(), name, password);
     conclude(node, remote, verifying).await
 }
@@ -46,33 +48,35 @@ pub(crate) async fn verify_token(
     node: &NodeContext,
     remote: SocketAddr,
     token: &Secret,
-) -> Result<Principal, LoginError> {
+) -> Result<Identity, LoginError> {
     conclude(node, remote, verify::token(node, remote.ip(), token)).await
 }
 
-/// Returns the principal of a verified certificate on the HTTP port.
-pub(crate) fn user_of_certificate(
+/// Like [`verify_password`], for the certificate of a handshake. That may be long ago.
+pub(crate) async fn verify_certificate(
     node: &NodeContext,
     remote: SocketAddr,
-    name: &str,
-) -> Result<Principal, LoginError> {
-    external_user(name).map_err(|failure| {
-        failure.report(node, Origin::Http { remote });
-        LoginError::Rejected
-    })
+    certificate: &ClientCertificate,
+) -> Result<Identity, LoginError> {
+    let verified =
+        Identity::of_certificate(certificate).and_then(|identity| match identity.ending(node) {
+            None => Ok(identity),
+            Some(_) => Err(Failure::rejected(
+                &certificate.user,
+                "the client's certificate has expired; renew it",
+            )),
+        });
+    conclude(node, remote, std::future::ready(verified)).await
 }
 
 async fn conclude(
     node: &NodeContext,
     remote: SocketAddr,
     verifying: impl Future<Output = Result<Identity, Failure>>,
-) -> Result<Principal, LoginError> {
+) -> Result<Identity, LoginError> {
     let began = node.env.monotonic();
     match verifying.await {
-        Ok(identity) => {
-            node.metrics.security.logged_in();
-            Ok(identity.principal)
-        }
+        Ok(identity) => Ok(identity),
         Err(failure) => {
             let delay = failure.report(node, Origin::Http { remote });
             pause((began + delay).saturating_sub(node.env.monotonic())).await;
@@ -106,38 +110,7 @@ impl Failure {
 /// Counts and audits the login of a connection. `method` is a mechanism, or says what else was proved.
 pub(crate) fn record_login(node: &NodeContext, caller: &Caller, method: &str) {
     node.metrics.security.logged_in();
-    let event = Event {
-        request: "Login",
-        operation: "",
-        resource: "",
-        outcome: Outcome::Allowed,
-        detail: method,
-    };
-    audit::record(RequestContext::new(node, caller), event);
-}
-
-/// Waits until the account of `identity` is deleted. A new one with the same name is another account.
-pub(crate) async fn deleted(node: &NodeContext, identity: &Identity) {
-    let mut changes = node.security.logins.users_changed.subscribe();
-    while accounts::exists(&node.image().security().users, identity) {
-        (changes.changed().await).expect("the node has the sender");
-    }
-}
-
-/// Wakes the callers of [`deleted`] when users change.
-pub(crate) async fn watch_users(node: Arc<NodeContext>) {
-    let mut image = node.image.clone();
-    let mut known = Arc::default();
-    loop {
-        let users = Arc::clone(&image.borrow_and_update().security().users);
-        if !Arc::ptr_eq(&users, &known) {
-            known = users;
-            node.security.logins.users_changed.send_replace(());
-        }
-        if image.changed().await.is_err() {
-            return;
-        }
-    }
+    audit::record_login(RequestContext::new(node, caller), Outcome::Allowed, method);
 }
 
 /// Reads the keys of the OAuth provider, if they are in a file.

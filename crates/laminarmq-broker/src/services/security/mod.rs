@@ -5,6 +5,7 @@ pub(crate) mod acls;
 pub(crate) mod administration;
 pub(crate) mod audit;
 pub(crate) mod authorities;
+pub(crate) mod denials;
 pub(crate) mod explain;
 pub(crate) mod logins;
 pub(crate) mod quotas;

@@ -1,9 +1,12 @@
-//! Holds clients to their quotas. The buckets belong to the node; each connection has a [`Meter`].
+//! Holds clients to their quotas. The buckets belong to the node; each connection of Kafka's protocol has a [`Meter`], and a
+//! request over HTTP has a [`Quota`].
 
 mod meter;
+mod quota;
 mod shared;
 
 pub(crate) use meter::{FetchBytes, Meter};
+pub(crate) use quota::{Exceeded, Quota};
 pub(crate) use shared::Throttles;
 
 use crate::services::NodeContext;

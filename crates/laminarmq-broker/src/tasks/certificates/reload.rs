@@ -8,8 +8,9 @@ use super::notice::{Notice, expiry};
 use crate::base::env::pause;
 use crate::base::supervisor::blocking;
 use crate::config::Certificates;
+use crate::disk::authority_files::AuthorityFiles;
 use crate::limits::security::certificates::{CHECK_INTERVAL, EXPIRY_WARNING_SECONDS};
-use crate::net::tls::{ServerTls, read};
+use crate::net::tls::{ServerTls, read, read_authorities};
 use crate::services::NodeContext;
 use laminarmq_security::tls::{Content, Identity, TlsError, utc};
 use std::path::Path;
@@ -23,6 +24,7 @@ struct Watch {
     problem: Notice,
     expiry: Notice,
     flaw: Notice,
+    copy: Notice,
 }
 
 pub(crate) async fn watch_files(node: Arc<NodeContext>) {
@@ -49,11 +51,10 @@ impl Watch {
     /// Repeats `apply` until it succeeds, because a certificate can become valid by waiting.
     fn poll(
         &mut self,
-        paths: &[&Path],
+        found: Vec<Result<Content, TlsError>>,
         what: &str,
         apply: impl FnOnce(&[Content]) -> Result<(), TlsError>,
     ) {
-        let found: Vec<_> = paths.iter().map(|path| read(path)).collect();
         if found != self.seen {
             (self.seen, self.is_applied) = (found, false);
         } else if !self.is_applied {
@@ -66,8 +67,13 @@ impl Watch {
 
     fn check_identity(&mut self, node: &NodeContext, cert: &Path, key: &Path) {
         let (tls, file) = (&node.security.tls, cert.display());
-        self.poll(&[cert, key], "certificate", |contents| {
+        let mut copy_error = None;
+        self.poll(vec![read(cert), read(key)], "certificate", |contents| {
             let new = Identity::new(&contents[0], &contents[1], tls.now())?;
+            // First, so that commands trust the new certificate as soon as it is served.
+            copy_error = AuthorityFiles::of(&node.config.data_dir)
+                .copy_without_key(&contents[0])
+                .err();
             if tls.identity().as_ref() != Some(&new) {
                 let expires = utc(new.expiry());
                 tls.set_identity(new);
@@ -75,6 +81,8 @@ impl Watch {
             }
             Ok(())
         });
+        self.is_applied &= copy_error.is_none();
+        self.copy.set(copy_error);
         let Some(identity) = tls.identity() else {
             return;
         };
@@ -91,18 +99,22 @@ impl Watch {
 
     fn check_clients(&mut self, tls: &ServerTls, path: &Path) {
         let file = path.display();
-        self.poll(&[path], "authorities of clients", |contents| {
-            let new = tls.parse_clients(&contents[0])?;
-            if tls
-                .clients()
-                .is_none_or(|it| it.certificates() != new.certificates())
-            {
-                let certificates = new.certificates().len();
-                tls.set_clients(new);
-                tracing::info!(%file, certificates, "loaded new authorities of clients");
-            }
-            Ok(())
-        });
+        self.poll(
+            vec![read_authorities(path)],
+            "authorities of clients",
+            |contents| {
+                let new = tls.parse_clients(&contents[0])?;
+                if tls
+                    .clients()
+                    .is_none_or(|it| it.certificates() != new.certificates())
+                {
+                    let certificates = new.certificates().len();
+                    tls.set_clients(new);
+                    tracing::info!(%file, certificates, "loaded new authorities of clients");
+                }
+                Ok(())
+            },
+        );
         let Some(clients) = tls.clients() else { return };
         let first = clients.certificates().iter().min_by_key(|it| it.not_after);
         self.expiry.set(first.and_then(|it| {

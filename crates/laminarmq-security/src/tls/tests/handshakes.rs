@@ -17,7 +17,7 @@ fn clients(pem: &str) -> Result<ClientAuthorities, TlsError> {
     ClientAuthorities::new(&content(pem), rules)
 }
 
-fn server(identity: &Identity, auth: ClientAuth, client_ca: &str) -> Acceptor {
+pub(super) fn server(identity: &Identity, auth: ClientAuth, client_ca: &str) -> Acceptor {
     let clients = (auth != ClientAuth::None).then(|| Arc::new(clients(client_ca).unwrap()));
     Acceptor::new(identity, auth, clients, Clock(Arc::new(|| NOW))).unwrap()
 }
@@ -29,7 +29,7 @@ async fn sockets() -> (TcpStream, TcpStream) {
 }
 
 /// Returns what the server and the client have found, up to the client's first read.
-async fn meet(
+pub(super) async fn meet(
     server: &Acceptor,
     client: &Connector,
 ) -> (Result<Option<String>, TlsError>, Result<(), TlsError>) {
@@ -51,10 +51,13 @@ async fn meet(
             .map_err(|it| explain(&it).unwrap())
     };
     let (accepted, connected) = tokio::join!(serving, connecting);
-    (accepted.map(|it| it.1).map_err(|it| it.error), connected)
+    (
+        accepted.map(|it| Some(it.1?.user)).map_err(|it| it.error),
+        connected,
+    )
 }
 
-async fn connect(identity: &Identity, client: &Connector) -> Result<(), TlsError> {
+pub(super) async fn connect(identity: &Identity, client: &Connector) -> Result<(), TlsError> {
     meet(&server(identity, ClientAuth::None, ""), client)
         .await
         .1
@@ -195,7 +198,7 @@ async fn only_a_valid_certificate_of_a_listed_authority_logs_in() {
             (
                 Ca::new("other").client("CN=a"),
                 "not from an authority",
-                "UnknownCA",
+                "unknown authority",
             ),
             (
                 Ca::new("root").client("CN=a"),
@@ -211,7 +214,7 @@ async fn only_a_valid_certificate_of_a_listed_authority_logs_in() {
             (
                 ca.server(&["a.example"]),
                 "not meant for client",
-                "UnsupportedCertificate",
+                "unfit for this use",
             ),
             (
                 version_1(&ca),

@@ -1,5 +1,6 @@
 mod files;
 mod handshakes;
+mod trust;
 mod users;
 
 use super::testing::Issued;

@@ -1,5 +1,5 @@
 use super::assert_says;
-use crate::tls::{Certificate, PrincipalRules};
+use crate::tls::{Certificate, PrincipalRules, SubjectFlaw, subject_flaw};
 use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, KeyPair};
 
 #[test]
@@ -75,5 +75,32 @@ fn invalid_rules_are_rejected_with_their_place() {
     ];
     for (rules, words) in cases {
         assert_says(PrincipalRules::parse(rules), words);
+    }
+}
+
+#[test]
+fn subjects_as_tools_print_them_are_recognized() {
+    for (name, flaw) in [
+        ("CN=shop, O=Example", SubjectFlaw::Spaces),
+        ("O = Example, CN = shop", SubjectFlaw::Spaces),
+        ("/O=Example/CN=shop", SubjectFlaw::Slashes),
+        ("CN=shop,O=\"Example, Inc.\"", SubjectFlaw::Quoting),
+        ("CN=shop,O=Example, Inc.", SubjectFlaw::Quoting),
+        ("EMAILADDRESS=a@b,CN=shop", SubjectFlaw::Keyword),
+        ("subject=CN=shop", SubjectFlaw::Keyword),
+        ("cn=shop", SubjectFlaw::Keyword),
+    ] {
+        assert_eq!(subject_flaw(name), Some(flaw), "{name}");
+    }
+    for name in [
+        "shop",
+        "Doe, Jane",
+        "c2hvcA==",
+        "c2hv/c==",
+        "CN=*.example.com",
+        "CN=a b+UID=7,O=c",
+        r#"1.2.840.113549.1.9.1=#1603614062,CN=\ a\+b\=\"c\" \00\#d\ ,O=Bär\, Inc.,C=DE"#,
+    ] {
+        assert_eq!(subject_flaw(name), None, "{name}");
     }
 }

@@ -1,8 +1,10 @@
-//! `cluster ca`, and what becomes of the authority after a loss.
+//! `cluster ca`, what becomes of the authority after a loss, and the authority in the settings for clients.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+
+use laminarmq_security::tls::testing::{Ca, Issued};
 
 use super::common::{Machine, Secured};
 use crate::common::said;
@@ -107,4 +109,54 @@ fn a_recovery_keeps_users_acls_and_the_authority() {
     assert_eq!(state(&node), before);
     let listed = said(&mut node.as_user("shop", &password, &["topic", "list"]));
     assert_eq!(listed.code, Some(0), "{listed:?}");
+}
+
+/// Its key is in the file of its certificate, with these authorities.
+fn with_own_certificate(issuer: &Ca, authorities: &str) -> Secured {
+    let (machine, Issued { cert, key }) = (Machine::new(), issuer.server(&["127.0.0.1"]));
+    let store = machine.write("store.pem", [&key, &cert, authorities].concat());
+    machine.serve(&["--secure", "--tls-cert", &store, "--tls-key", &store])
+}
+
+#[test]
+fn settings_for_clients_name_no_private_key() {
+    let root = Ca::new("root");
+    let node = with_own_certificate(&root, &root.pem());
+    let settings = node.ok(&["user", "create", "shop", "--for", "kcat"]);
+    let named = settings.split_once("ssl.ca.location=").unwrap().1.trim();
+    let content = fs::read_to_string(named).unwrap();
+    assert!(content.contains(&root.pem()) && !content.contains("PRIVATE KEY"));
+    for flag in ["--ca-file", "--tls-ca"] {
+        let error = node.fails(&["user", "create", "till", "--for", "java", flag, "store.pem"]);
+        assert!(
+            error.contains("--ca-file") && error.contains(" key"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_root_that_the_broker_lacks_comes_from_the_system_or_the_user() {
+    let root = Ca::new("root");
+    let middle = root.intermediate("middle");
+    let node = with_own_certificate(&middle, &middle.pem());
+    let create = ["user", "create", "shop", "--for", "kcat"];
+    assert!(node.fails(&create).contains("--ca-file"));
+    let other = node.machine.write("other.pem", Ca::new("other").pem());
+    let error = node.fails(&[&create[..], &["--ca-file", &other]].concat());
+    assert!(error.contains("CN=root"), "{error}");
+
+    let file = node.machine.write("root.pem", root.pem());
+    assert!(
+        node.ok(&[&create[..], &["--ca-file", &file]].concat())
+            .contains(&file)
+    );
+    let public = said(
+        node.command(&["user", "password", "shop", "--for", "kcat"])
+            .env("SSL_CERT_FILE", &file),
+    );
+    assert!(
+        public.code == Some(0) && !public.stdout.contains("ssl.ca"),
+        "{public:?}"
+    );
 }

@@ -16,7 +16,7 @@ use crate::services::topics::{NotCreated, create_missing};
 use axum::extract::Request;
 use axum::http::header;
 use bytes::Bytes;
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::metadata::{QuotaKey, TopicImage};
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::NewRecord;
@@ -119,6 +119,8 @@ pub(super) async fn handle(
         key: key.as_deref(),
         ..NewRecord::default()
     };
+    let quota = call.quota(QuotaKey::Produce);
+    quota.admit(records.body.bytes.len()).await?;
     let topic = topic_to_write(&call, &parameters.topic).await?;
     let mut batches = Batches::new(&call, &topic, sequence);
     match records.has_lines {
@@ -136,6 +138,9 @@ pub(super) async fn handle(
         )?,
     }
     let (places, batches) = batches.finish();
+    // A key in the URL is repeated in each record.
+    let batch_bytes: usize = batches.values().map(Bytes::len).sum();
+    quota.charge(batch_bytes.saturating_sub(records.body.bytes.len()));
     let append = Append {
         batches,
         retries: if sequence.is_some() {
@@ -147,6 +152,16 @@ pub(super) async fn handle(
     let results = call
         .ask_leaders(&topic, append.batches.keys().copied().collect(), &append)
         .await;
+    let places = stored_places(&places, &results)?;
+    Ok(Json(if records.has_lines {
+        Appended::Lines { records: places }
+    } else {
+        Appended::One(places[0])
+    }))
+}
+
+/// `places` has the partition of each record and its number in that batch, and `results` the first offset of each batch.
+fn stored_places(places: &[(i32, i64)], results: &ByPartition<i64>) -> Result<Vec<Place>, Problem> {
     let offsets = places.iter().map(|(partition, at)| {
         results[partition]
             .as_ref()
@@ -160,17 +175,10 @@ pub(super) async fn handle(
             .collect();
         return Err(problem);
     }
-    let places = Vec::from_iter(places.iter().zip(offsets.flatten()).map(
-        |((partition, _), offset)| Place {
-            partition: *partition,
-            offset,
-        },
-    ));
-    Ok(Json(if records.has_lines {
-        Appended::Lines { records: places }
-    } else {
-        Appended::One(places[0])
-    }))
+    let stored = places.iter().zip(offsets.flatten());
+    Ok(stored
+        .map(|(&(partition, _), offset)| Place { partition, offset })
+        .collect())
 }
 
 /// Creates a missing topic where a Kafka producer would.

@@ -10,7 +10,7 @@ use crate::limits::LOOKUP_INFLATION_BYTES_MAX;
 use crate::limits::api::{DECODE_WAIT_MAX, FETCH_BYTES, PAGE_BYTES};
 use crate::services::schemas::{catch_up, job};
 use axum::http::StatusCode;
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::metadata::{QuotaKey, TopicImage};
 use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
@@ -61,6 +61,8 @@ pub(super) struct Chunk {
     pub(super) is_last: bool,
     /// The size of all records that were looked at.
     pub(super) scanned_bytes: usize,
+    /// The size of those that the filter has left out.
+    skipped_bytes: usize,
 }
 
 struct Fetch {
@@ -148,11 +150,19 @@ impl Source {
                 .await
             }
         };
-        decoded.ok_or_else(|| Problem::unavailable("the node is stopping"))?.map_err(|error| {
-let detail = format!("partition {partition}: cannot read the batch at offset {}: {error}; see /v1/cluster", fetch.offset);
-Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "corrupt_message", detail)
-})
+        let decoded = decoded.ok_or_else(|| Problem::unavailable("the node is stopping"))?;
+        let chunk = decoded.map_err(|error| corrupt(partition, fetch.offset, &error))?;
+        // The others are charged if they are sent.
+        call.quota(QuotaKey::Consume).charge(chunk.skipped_bytes);
+        Ok(chunk)
     }
+}
+
+fn corrupt(partition: i32, offset: i64, error: &BatchError) -> Problem {
+    let detail = format!(
+        "partition {partition}: cannot read the batch at offset {offset}: {error}; see /v1/cluster"
+    );
+    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "corrupt_message", detail)
 }
 
 async fn with_schemas(
@@ -238,6 +248,8 @@ fn decode(
                     record: detach(&record),
                     ..record
                 });
+            } else if record.offset >= start {
+                chunk.skipped_bytes += size(&record);
             }
         }
         chunk.next = chunk.next.max(batch.header().next_offset());

@@ -18,7 +18,7 @@ use self::cursor::Cursor;
 use self::fetch::{Source, Wanted};
 use self::page::{Format, Page, RecordPage};
 use self::reader::Reader;
-use self::record::{Filter, Found, RecordView};
+use self::record::{Filter, Found, RecordView, size};
 use super::call::partitions;
 use super::isolation::Isolation;
 use super::operation::{Input, JSON, Output, Reply, encode, json_response};
@@ -29,7 +29,7 @@ use crate::services::security::access::op;
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::metadata::{QuotaKey, TopicImage};
 
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
@@ -183,7 +183,9 @@ pub(super) async fn records(
     if headers.wants_events {
         return Ok(Read::new(EVENTS, stream::events(reader)));
     }
+    reader.call.quota(QuotaKey::Consume).admit(0).await?;
     let mut page = Page::new(
+        &reader.call,
         Format::Json,
         parameters
             .limit
@@ -274,6 +276,8 @@ pub(super) struct RecordParameters {
 async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
     let topic = call.topic_for(op::Read, &at.topic)?;
     partitions(&topic, Some(at.partition))?;
+    let quota = call.quota(QuotaKey::Consume);
+    quota.admit(0).await?;
     let (source, _share) = (
         Source {
             topic,
@@ -293,6 +297,8 @@ async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
         Err(problem) if problem.status() == StatusCode::GONE => None,
         chunk => chunk?.records.pop(),
     };
+    call.check_login()?;
+    quota.charge(found.as_ref().map_or(0, size));
     found.ok_or_else(|| {
         Problem::new(
             StatusCode::NOT_FOUND,

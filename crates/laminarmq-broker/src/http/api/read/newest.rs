@@ -8,7 +8,7 @@ use super::record::{Found, RecordView, size};
 use crate::http::api::Problem;
 use crate::http::api::operation::encode;
 use crate::http::api::positions::OffsetAt;
-use crate::limits::api::{PAGE_BYTES, SCAN_BYTES};
+use crate::limits::api::PAGE_BYTES;
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -37,7 +37,7 @@ pub(super) async fn fill(reader: &mut Reader, page: &mut Page) -> Result<bool, P
     page.reserve(&reader.call).await?;
     let mut kept = Vec::new();
     for (at, start) in starts.iter().enumerate() {
-        let (records, next) = window(reader, at, *start, page.space()).await?;
+        let (records, next) = window(reader, at, *start, page).await?;
         reader.cursor.offsets[at] = next;
         let mut time = i64::MAX;
         kept.extend(records.into_iter().rev().map(|record| {
@@ -50,7 +50,7 @@ pub(super) async fn fill(reader: &mut Reader, page: &mut Page) -> Result<bool, P
             .iter()
             .take(page.space())
             .take_while(|it| {
-                let fits = bytes < PAGE_BYTES;
+                let fits = bytes < page.bytes_max();
                 bytes += size(&it.record);
                 fits
             })
@@ -78,9 +78,10 @@ async fn window(
     reader: &Reader,
     at: usize,
     start: i64,
-    limit: usize,
+    page: &Page,
 ) -> Result<(VecDeque<Found>, i64), Problem> {
     let (until, lanes) = (reader.cursor.offsets[at], reader.cursor.offsets.len());
+    let limit = page.space();
     // Markers of transactions take offsets too.
     let width = if reader.filter.is_set() {
         (FILTER_WINDOW / lanes).max(limit)
@@ -112,7 +113,7 @@ async fn window(
             break;
         }
         (next, scanned_bytes) = (chunk.next, scanned_bytes + chunk.scanned_bytes);
-        if scanned_bytes > SCAN_BYTES / lanes && until - next > 1 {
+        if scanned_bytes > page.scan_bytes_max() / lanes && until - next > 1 {
             // The window is too large for the budget. Its last part is tried, of half the width that the budget has covered.
             let narrower = ((next - began) / 2).clamp(1, until - next);
             (began, next, from) = (until - narrower, until - narrower, until - narrower);

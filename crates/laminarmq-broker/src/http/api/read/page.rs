@@ -6,6 +6,7 @@ use crate::http::api::budget::Share;
 use crate::http::api::{Call, Problem};
 use crate::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES, SCAN_BYTES};
 use bytes::Bytes;
+use laminarmq_core::metadata::QuotaKey;
 use schemars::JsonSchema;
 use std::io::Write as _;
 
@@ -32,12 +33,14 @@ pub(super) struct Page {
     bytes: Vec<u8>,
     count: usize,
     limit: usize,
+    /// What the quota of the caller allows for one page.
+    quota_bytes: usize,
     pub(super) scanned_bytes: usize,
     share: Option<Share>,
 }
 
 impl Page {
-    pub(super) fn new(format: Format, limit: usize) -> Self {
+    pub(super) fn new(call: &Call, format: Format, limit: usize) -> Self {
         let bytes = match format {
             Format::Json => br#"{"records":["#.to_vec(),
             Format::Events => Vec::new(),
@@ -47,6 +50,7 @@ impl Page {
             bytes,
             count: 0,
             limit,
+            quota_bytes: call.quota(QuotaKey::Consume).read_bytes_max(),
             scanned_bytes: 0,
             share: None,
         }
@@ -58,20 +62,28 @@ impl Page {
 
     /// The number of records that may still be added.
     pub(super) fn space(&self) -> usize {
-        // A stream holds its page for as long as its client is slow.
-        let bytes_max = match self.format {
-            Format::Json => PAGE_BYTES,
-            Format::Events => PAGE_BYTES / 16,
-        };
-        if self.bytes.len() >= bytes_max {
+        if self.bytes.len() >= self.bytes_max() && !self.is_empty() {
             0
         } else {
             self.limit - self.count
         }
     }
 
+    /// The page ends with the record that reaches this size.
+    pub(super) fn bytes_max(&self) -> usize {
+        // A stream holds its page for as long as its client is slow.
+        self.quota_bytes.min(match self.format {
+            Format::Json => PAGE_BYTES,
+            Format::Events => PAGE_BYTES / 16,
+        })
+    }
+
+    pub(super) fn scan_bytes_max(&self) -> usize {
+        self.quota_bytes.min(SCAN_BYTES)
+    }
+
     pub(super) fn is_complete(&self) -> bool {
-        self.space() == 0 || self.scanned_bytes >= SCAN_BYTES
+        self.space() == 0 || self.scanned_bytes >= self.scan_bytes_max()
     }
 
     /// Must precede a fetch.
@@ -108,6 +120,10 @@ impl Page {
         cursor: &Cursor,
         is_at_end: bool,
     ) -> Result<Bytes, Problem> {
+        call.check_login()?;
+        if !self.is_empty() {
+            call.quota(QuotaKey::Consume).charge(self.bytes.len());
+        }
         match self.format {
             Format::Json => {
                 _ = writeln!(self.bytes, r#"],"cursor":"{cursor}","end":{is_at_end}}}"#);

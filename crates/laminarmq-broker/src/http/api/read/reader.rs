@@ -55,16 +55,17 @@ impl Reader {
 
     /// Fills an empty page, and waits at most this long for its first record. Returns whether all partitions are at their end.
     pub(super) async fn poll(&mut self, page: &mut Page, wait: Duration) -> Result<bool, Problem> {
-        let (deadline, mut stopping) = (Instant::now() + wait, self.call.node().stopping.clone());
+        let deadline = Instant::now() + wait;
         loop {
             let is_at_end = self.fill(page).await?;
             if !is_at_end || !page.is_empty() || Instant::now() >= deadline {
                 return Ok(is_at_end);
             }
             page.release();
-            tokio::select! {
-                changed = timeout_at(deadline, self.changed()) => if changed.is_err() { return Ok(true); },
-                _ = stopping.wait_for(|it| *it) => return Err(Problem::unavailable("the node is stopping; try again")),
+            self.follow_tails();
+            let waiting = timeout_at(deadline, changed(&mut self.lanes));
+            if self.call.wait_for(waiting).await?.is_err() {
+                return Ok(true);
             }
         }
     }
@@ -161,8 +162,8 @@ impl Reader {
         Ok(chunk.is_last)
     }
 
-    /// Waits until a partition may have new records. No lane is behind.
-    async fn changed(&mut self) {
+    /// No lane is behind.
+    fn follow_tails(&mut self) {
         for (at, lane) in self
             .lanes
             .iter_mut()
@@ -177,17 +178,21 @@ impl Reader {
             );
             *lane = tail.map_or(Lane::Behind, Lane::Following);
         }
-        // The node has no space for further tails.
-        if self.lanes.iter().any(|it| matches!(it, Lane::Behind)) {
-            return pause(TAIL_POLL_INTERVAL).await;
-        }
-        if let [Lane::Following(only)] = &mut self.lanes[..] {
-            return only.changed().await;
-        }
-        let tails = self.lanes.iter_mut().filter_map(|it| match it {
-            Lane::Following(tail) => Some(Box::pin(tail.changed())),
-            _ => None,
-        });
-        select_all(Vec::from_iter(tails)).await;
     }
+}
+
+/// Waits until a partition may have new records.
+async fn changed(lanes: &mut [Lane]) {
+    // The node has no space for further tails.
+    if lanes.iter().any(|it| matches!(it, Lane::Behind)) {
+        return pause(TAIL_POLL_INTERVAL).await;
+    }
+    if let [Lane::Following(only)] = lanes {
+        return only.changed().await;
+    }
+    let tails = lanes.iter_mut().filter_map(|it| match it {
+        Lane::Following(tail) => Some(Box::pin(tail.changed())),
+        _ => None,
+    });
+    select_all(Vec::from_iter(tails)).await;
 }

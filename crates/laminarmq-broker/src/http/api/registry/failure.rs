@@ -16,6 +16,8 @@ pub(in crate::http) struct Failure {
     status: StatusCode,
     code: u32,
     message: String,
+    /// In seconds.
+    retry_after: Option<u64>,
 }
 
 impl Failure {
@@ -24,6 +26,7 @@ impl Failure {
             status,
             code,
             message: message.as_ref().chars().take(MESSAGE_CHARS_MAX).collect(),
+            retry_after: None,
         }
     }
 
@@ -33,6 +36,12 @@ impl Failure {
             404,
             "the schema registry has no such path, or not with this method",
         )
+    }
+
+    pub(super) fn hidden_schema() -> Self {
+        let message = "the user lacks the right Describe on a subject of this schema; an administrator finds the subject in the \
+                       audit log, and can grant the right with `laminarmq acl create`";
+        Self::new(StatusCode::FORBIDDEN, 40301, message)
     }
 }
 
@@ -97,11 +106,11 @@ impl From<ChangeError> for Failure {
 
 impl From<Problem> for Failure {
     fn from(problem: Problem) -> Self {
-        Self::new(
-            problem.status(),
-            u32::from(problem.status().as_u16()) * 100 + 1,
-            problem.detail(),
-        )
+        let code = u32::from(problem.status().as_u16()) * 100 + 1;
+        Self {
+            retry_after: problem.retry_after,
+            ..Self::new(problem.status(), code, problem.detail())
+        }
     }
 }
 
@@ -117,6 +126,7 @@ impl IntoResponse for Failure {
         (
             self.status,
             [(header::CONTENT_TYPE, MEDIA_TYPE)],
+            self.retry_after.map(|it| [(header::RETRY_AFTER, it)]),
             body.to_string(),
         )
             .into_response()

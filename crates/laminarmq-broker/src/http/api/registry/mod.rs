@@ -12,12 +12,14 @@ pub(in crate::http) use failure::Failure;
 use self::failure::MEDIA_TYPE;
 use self::query::Query;
 use self::view::{Reply, reply};
-use super::Call;
+use super::{Call, Problem};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use laminarmq_core::metadata::QuotaKey;
 use percent_encoding::percent_decode_str;
+use std::pin::pin;
 
 /// Also those of features that it lacks, for which clients expect its error 404.
 const ROOTS: [&str; 9] = [
@@ -49,7 +51,9 @@ pub(in crate::http) fn claims(request: &Request) -> bool {
 
 pub(super) async fn serve(call: Call, request: Request) -> Response {
     let serving = async {
-        let body = route(&call, request).await?;
+        let quota = call.quota(QuotaKey::Request);
+        quota.admit(0).await.map_err(Problem::from)?;
+        let body = quota.timed(pin!(route(&call, request))).await?;
         Ok::<_, Failure>((
             [(header::CONTENT_TYPE, MEDIA_TYPE)],
             call.shared.responses.hold(body, None).await?,

@@ -92,32 +92,23 @@ pub(super) async fn get(
 
 /// An id never changes its schema, so one that this node knows needs no leader.
 async fn readable(call: &Call, id: SchemaId) -> Result<u32, Failure> {
-    let known = {
+    let is_known = {
         let registry = call.node().schemas.catalog.read();
         registry
             .schema(id)
-            .ok()
-            .map(|it| it.id)
-            .filter(|it| may_read(call.context(), &registry, *it))
+            .is_ok_and(|it| may_read(call.context(), &registry, it.id))
     };
-    if let Some(id) = known {
-        return Ok(id);
+    if !is_known {
+        call.registry(|_| Ok(())).await?;
     }
-    let (id, denied) = call
-        .registry(|registry| {
-            let id = registry.schema(id)?.id;
-            Ok((
-                id,
-                registry
-                    .uses(id, Deleted::Include)
-                    .next()
-                    .filter(|_| !may_read(call.context(), registry, id))
-                    .map(|it| it.0.to_owned()),
-            ))
-        })
-        .await?;
-    denied
-        .map(|it| call.context().permit(op::Describe, resource(&it)).map(drop))
-        .transpose()?;
+    let registry = call.node().schemas.catalog.read();
+    let id = registry.schema(id)?.id;
+    let subjects = || registry.uses(id, Deleted::Include).map(|it| it.0);
+    let has_right = subjects().any(|it| call.context().has_right(op::Describe, resource(it)));
+    if let Some(subject) = subjects().next().filter(|_| !has_right) {
+        // The usual message has the name of the topic.
+        call.permit_subject(op::Describe, subject)
+            .map_err(|_| Failure::hidden_schema())?;
+    }
     Ok(id)
 }

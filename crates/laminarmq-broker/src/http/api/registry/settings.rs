@@ -4,7 +4,7 @@ use super::Failure;
 use super::query::{self, Query};
 use super::view::{Reply, reply};
 use crate::http::api::Call;
-use crate::services::schemas::{change, resource};
+use crate::services::schemas::change;
 use crate::services::security::access::{Cluster, op};
 use axum::body::Body;
 use laminarmq_schema::registry::{Applied, Error, Mode, Registry, Settings};
@@ -43,9 +43,9 @@ pub(super) async fn handle(
     );
     match (method, subject) {
         ("GET", None) => {}
-        ("GET", Some(subject)) => _ = call.context().permit(op::Describe, resource(subject))?,
+        ("GET", Some(subject)) => call.permit_subject(op::Describe, subject)?,
         (_, None) => _ = call.context().permit(op::AlterConfigs, Cluster)?,
-        (_, Some(subject)) => _ = call.context().permit(op::AlterConfigs, resource(subject))?,
+        (_, Some(subject)) => call.permit_subject(op::AlterConfigs, subject)?,
     }
     let shown = match method {
         "GET" => kind.show(call.registry(|it| kind.get(it, subject, query)).await?),
@@ -61,8 +61,12 @@ pub(super) async fn handle(
         }
         _ => {
             let name = subject.map(str::to_owned);
+            let action = match kind {
+                Kind::Config => "reset config",
+                Kind::Mode => "reset mode",
+            };
             kind.show(
-                edit(call, subject, move |registry| {
+                edit(call, subject, action, move |registry| {
                     let own = registry.own_settings(name.as_deref());
                     (name.is_none() || kind.without(own) != own)
                         .then(|| kind.without(own))
@@ -138,7 +142,8 @@ async fn put(
             .as_deref()
             .and_then(named)
             .ok_or(Error::InvalidMode)?;
-        edit(call, subject, move |registry| {
+        let given = json!({ "mode": mode });
+        edit(call, subject, &format!("set {given}"), move |registry| {
             let own = registry.own_settings(name.as_deref());
             match mode == Mode::Import
                 && own.mode != Some(mode)
@@ -155,7 +160,7 @@ async fn put(
             }
         })
         .await?;
-        return Ok(json!({ "mode": mode }));
+        return Ok(given);
     }
     let (compatibility, normalize) = (
         update
@@ -167,7 +172,12 @@ async fn put(
     if compatibility.is_none() && normalize.is_none() {
         return Err(Error::NotPermitted("only compatibility and normalize can be set").into());
     }
-    edit(call, subject, move |registry| {
+    let given = [
+        ("compatibility", json!(compatibility)),
+        ("normalize", json!(normalize)),
+    ];
+    let given: Value = given.into_iter().filter(|it| !it.1.is_null()).collect();
+    edit(call, subject, &format!("set {given}"), move |registry| {
         let own = registry.own_settings(name.as_deref());
         Ok(Settings {
             compatibility: compatibility.or(own.compatibility),
@@ -176,21 +186,18 @@ async fn put(
         })
     })
     .await?;
-    let given = [
-        ("compatibility", json!(compatibility)),
-        ("normalize", json!(normalize)),
-    ];
-    Ok(given.into_iter().filter(|it| !it.1.is_null()).collect())
+    Ok(given)
 }
 
 /// Returns the settings before the change.
 async fn edit(
     call: &Call,
     subject: Option<&str>,
+    action: &str,
     new: impl Fn(&Registry) -> Result<Settings, Error> + Send + Sync + 'static,
 ) -> Result<Settings, Failure> {
     let name = subject.map(str::to_owned);
-    let applied = change(call.node(), subject, move |catalog| {
+    let applied = change(call.context(), subject, action, move |catalog| {
         let registry = catalog.read();
         registry.plan_settings(name.as_deref(), new(&registry)?, catalog.bytes_max())
     });

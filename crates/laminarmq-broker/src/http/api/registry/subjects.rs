@@ -5,7 +5,7 @@ use super::query::{self, Query, SchemaBody};
 use super::view::{Reply, reply};
 use crate::http::api::Call;
 use crate::http::api::body::Received;
-use crate::services::schemas::{change, job, resource};
+use crate::services::schemas::{change, job};
 use crate::services::security::access::{Cluster, op};
 use axum::body::Body;
 use laminarmq_core::access::Op;
@@ -14,7 +14,7 @@ use serde_json::json;
 
 fn permitted<'a>(call: &Call, operation: impl Op, given: &'a str) -> Result<&'a str, Failure> {
     let subject = query::subject(given)?;
-    call.context().permit(operation, resource(subject))?;
+    call.permit_subject(operation, subject)?;
     Ok(subject)
 }
 
@@ -115,12 +115,19 @@ pub(super) async fn register(call: &Call, subject: &str, query: &Query, body: Bo
     let (request, _memory) = registration(call, subject, query, body).await?;
     if request.id.is_some() {
         // Ids belong to the whole registry, and a high one would leave none for others.
-        call.context().permit(op::AlterConfigs, Cluster)?;
+        call.context()
+            .permit_for(op::AlterConfigs, Cluster, &format!("subject {subject}"))?;
     }
-    let Applied::Registered { id, version } = change(call.node(), Some(subject), move |it| {
-        it.plan_registration(&request)
-    })
-    .await?
+    let action = if request.id.is_some() {
+        "import"
+    } else {
+        "register"
+    };
+    let Applied::Registered { id, version } =
+        change(call.context(), Some(subject), action, move |it| {
+            it.plan_registration(&request)
+        })
+        .await?
     else {
         unreachable!("the outcome of a registration")
     };
@@ -175,15 +182,12 @@ pub(super) async fn delete(
         permitted(call, op::DeleteRecords, subject)?,
         which.map(query::version).transpose()?,
     );
-    let (name, deletion) = (
-        subject.to_owned(),
-        if query.flag("permanent") {
-            Deletion::Permanent
-        } else {
-            Deletion::Soft
-        },
-    );
-    let Applied::Deleted(versions) = change(call.node(), Some(subject), move |it| {
+    let name = subject.to_owned();
+    let (deletion, action) = match query.flag("permanent") {
+        true => (Deletion::Permanent, "permanent delete"),
+        false => (Deletion::Soft, "soft delete"),
+    };
+    let Applied::Deleted(versions) = change(call.context(), Some(subject), action, move |it| {
         it.read().plan_deletion(&name, which, deletion)
     })
     .await?

@@ -6,7 +6,8 @@ use crate::http::api::Call;
 use crate::http::api::operation::encode;
 use crate::limits::api::LEADER_WAIT_MAX;
 use crate::services::schemas::{catch_up, job, resource};
-use crate::services::security::access::op;
+use crate::services::security::access::{Denied, op};
+use laminarmq_core::access::Op;
 use laminarmq_schema::registry::{Error, Registry, Stored, Version};
 use laminarmq_schema::{Definition, Fingerprint, Format, SchemaId};
 use serde::Serialize;
@@ -52,6 +53,7 @@ impl Call {
         query: impl FnOnce(&Registry) -> Result<T, Error>,
     ) -> Result<T, Failure> {
         catch_up(self.node(), LEADER_WAIT_MAX).await?;
+        self.check_login()?;
         Ok(query(&self.node().schemas.catalog.read())?)
     }
 
@@ -59,6 +61,13 @@ impl Call {
         self.context()
             .may(op::Describe, resource(subject))
             .is_some()
+    }
+
+    /// The audit log gets the subject beside the topic whose ACLs apply.
+    pub(super) fn permit_subject(&self, operation: impl Op, subject: &str) -> Result<(), Denied> {
+        self.context()
+            .permit_for(operation, resource(subject), &format!("subject {subject}"))
+            .map(drop)
     }
 
     /// In the `format` of the query.

@@ -9,12 +9,12 @@ use crate::config::SecurityProtocol;
 use crate::kafka::connections::connection::CloseReason;
 use crate::kafka::connections::frame::FrameError;
 use crate::net::{ClientInfo, Seat, Waiting};
-use crate::services::security::logins::{self, Failure, Identity, Validity};
+use crate::services::security::logins::{self, Failure, Identity};
 use crate::services::{Caller, NodeContext, Origin};
 use bytes::Bytes;
 use laminarmq_core::access::Principal;
 use laminarmq_security::Stream;
-use laminarmq_security::tls::{Certificate, ClientAuth, looks_like_tls};
+use laminarmq_security::tls::{ClientAuth, Rejected, looks_like_tls};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -81,30 +81,24 @@ async fn handshake(
         failure.report(node, link.origin);
         LoginEnd::Failed
     };
-    let (stream, user) = match tls.accept(socket, auth).await {
+    let (stream, certificate) = match tls.accept(socket, auth).await {
         Ok(accepted) => accepted,
-        Err(error) if auth == ClientAuth::Required && !error.is_transient() => {
-            return Err(fail(Failure::rejected("", error.to_string())));
+        Err(Rejected { error, subject, .. })
+            if auth == ClientAuth::Required && !error.is_transient() =>
+        {
+            return Err(fail(Failure::rejected(
+                &subject.unwrap_or_default(),
+                error.to_string(),
+            )));
         }
-        Err(error) => return Err(LoginEnd::Tls(error)),
+        Err(rejected) => return Err(LoginEnd::Tls(rejected.error)),
     };
-    if auth == ClientAuth::None {
-        return Ok((stream, None));
-    }
-    let identity = Identity {
-        principal: logins::external_user(&user.unwrap_or_default()).map_err(fail)?,
-        validity: Validity::Until(certificate_expiry_ms(&stream).unwrap_or(0)),
-    };
-    Ok((stream, Some(Proof::new(node, identity, None))))
-}
-
-fn certificate_expiry_ms(stream: &Stream) -> Option<i64> {
-    let Stream::Tls(stream) = stream else {
-        return None;
-    };
-    let leaf = stream.get_ref().1.peer_certificates()?.first()?;
-    // It is valid until the end of that second.
-    Some((Certificate::parse(leaf)?.not_after + 1).saturating_mul(1000))
+    let identity = certificate
+        .as_ref()
+        .map(Identity::of_certificate)
+        .transpose()
+        .map_err(fail)?;
+    Ok((stream, identity.map(|it| Proof::new(node, it, None))))
 }
 
 async fn log_in(link: Link<'_>, stream: &mut Stream) -> Result<Option<Proof>, CloseReason> {

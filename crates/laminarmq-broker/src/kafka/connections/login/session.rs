@@ -8,7 +8,7 @@
 use super::{Link, Login, LoginEnd, Proof, Turn};
 use crate::kafka::handlers::Peer;
 use crate::services::NodeContext;
-use crate::services::security::logins;
+use crate::services::security::logins::{self, Ending};
 use bytes::Bytes;
 use laminarmq_kafka::ApiKey;
 use laminarmq_security::sasl::Mechanism;
@@ -54,7 +54,7 @@ impl Session {
         }
         match Instant::now() < *self.end.borrow() {
             true => Ok(false),
-            false => Err(LoginEnd::Expired),
+            false => Err(Ending::Expired.into()),
         }
     }
 

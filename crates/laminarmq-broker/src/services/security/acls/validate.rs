@@ -2,11 +2,13 @@
 //! that any spelling finds its ACLs again.
 
 use crate::limits::security::administration::ACL_NAME_BYTES_MAX;
+use crate::services::NodeContext;
 use crate::services::security::administration::AdminError;
+use crate::services::security::denials;
 use laminarmq_core::access::{Host, parse_host};
 use laminarmq_core::metadata::{Acl, AclFilter, CLUSTER_RESOURCE, ResourceType};
 
-pub(super) fn acl(mut acl: Acl) -> Result<Acl, AdminError> {
+pub(super) fn acl(node: &NodeContext, mut acl: Acl) -> Result<Acl, AdminError> {
     let invalid = |why: String| Err(AdminError::Invalid(why.into()));
     let name = &acl.pattern.name;
     if acl.pattern.resource_type == ResourceType::Cluster && name != CLUSTER_RESOURCE {
@@ -29,6 +31,9 @@ pub(super) fn acl(mut acl: Acl) -> Result<Acl, AdminError> {
     let Some(host) = host(&acl.entry.host) else {
         return invalid("the host must be an IP address, a range such as 10.0.0.0/8, or `*`; names are not resolved".into());
     };
+    if let Some(flaw) = denials::flaw(node, &acl.pattern, &acl.entry) {
+        return invalid(format!("the denial can never match: {flaw}"));
+    }
     acl.entry.host = host;
     Ok(acl)
 }

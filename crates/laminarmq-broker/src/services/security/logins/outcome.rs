@@ -4,6 +4,7 @@ use crate::limits::security::logins::EXTERNAL_USER_BYTES_MAX;
 use laminarmq_core::access::Principal;
 use laminarmq_core::metadata::OPERATOR_PREFIX;
 use laminarmq_security::sasl::SaslError;
+use laminarmq_security::tls::ClientCertificate;
 use std::time::Duration;
 
 /// Who has logged in, and for how long that holds.
@@ -22,6 +23,13 @@ pub(crate) enum Validity {
 }
 
 impl Identity {
+    pub(crate) fn of_certificate(certificate: &ClientCertificate) -> Result<Self, Failure> {
+        Ok(Self {
+            principal: external_user(&certificate.user)?,
+            validity: Validity::Until(certificate.expires_ms),
+        })
+    }
+
     /// The time until it expires, if it does.
     pub(crate) fn remaining(&self, now_ms: i64) -> Option<Duration> {
         let Validity::Until(end_ms) = self.validity else {
@@ -37,11 +45,11 @@ impl Identity {
 pub(crate) enum LoginError {
     #[error("invalid credentials")]
     Rejected,
-    #[error("the broker cannot verify the credentials now; try again")]
-    Busy,
+    #[error("the broker cannot verify the credentials now, because {0}; try again")]
+    Busy(&'static str),
 }
 
-/// Why a login failed. The reasons are for the logs, not for the client.
+/// Why a login failed. The reason of a rejection is for the logs, not for the client.
 #[derive(Debug)]
 pub(crate) enum Failure {
     Rejected {
@@ -64,7 +72,7 @@ impl Failure {
     pub(crate) fn error(&self) -> LoginError {
         match self {
             Self::Rejected { .. } => LoginError::Rejected,
-            Self::Busy(_) => LoginError::Busy,
+            Self::Busy(reason) => LoginError::Busy(reason),
         }
     }
 }
@@ -76,7 +84,7 @@ impl From<SaslError> for Failure {
 }
 
 /// The principal of a name that a certificate authority or an OAuth provider has signed.
-pub(crate) fn external_user(name: &str) -> Result<Principal, Failure> {
+pub(super) fn external_user(name: &str) -> Result<Principal, Failure> {
     let problem = if name.is_empty() || name.len() > EXTERNAL_USER_BYTES_MAX {
         "the name of the user is empty or too long"
     } else if name.contains(char::is_control) {

@@ -23,7 +23,11 @@ impl Logins {
     pub(crate) fn new(config: &SecurityConfig) -> Result<Self, String> {
         Ok(Self {
             passwords: Passwords::new(),
-            tokens: config.oauth.as_ref().map(Tokens::new).transpose()?,
+            tokens: config
+                .oauth
+                .as_ref()
+                .map(|it| Tokens::new(it, &config.jwks_login))
+                .transpose()?,
             failures: Failures::new(config.failed_logins_per_minute),
             decoy_key: random(),
             users_changed: watch::Sender::new(()),

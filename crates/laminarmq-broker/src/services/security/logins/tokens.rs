@@ -2,11 +2,11 @@
 
 use crate::base::env::pause;
 use crate::base::supervisor::blocking;
-use crate::config::OAuthConfig;
+use crate::config::{JwksLogin, OAuthConfig};
 use crate::limits::security::logins::{
     KEYS_DOWNLOAD_INTERVAL, KEYS_PAUSE_MIN, KEYS_RETRY_INTERVAL,
 };
-use laminarmq_security::oauth::{KeySet, KeySource, Rules};
+use laminarmq_security::oauth::{KeySet, KeySource, Rules, UrlFiles};
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -22,8 +22,14 @@ pub(super) struct Tokens {
 }
 
 impl Tokens {
-    pub(super) fn new(config: &OAuthConfig) -> Result<Self, String> {
-        let source = KeySource::new(&config.jwks, config.ca.as_deref());
+    pub(super) fn new(config: &OAuthConfig, login: &JwksLogin) -> Result<Self, String> {
+        let files = UrlFiles {
+            ca: config.ca.clone(),
+            certificate: login.cert.clone(),
+            key: login.key.clone(),
+            bearer_token: login.token_file.clone(),
+        };
+        let source = KeySource::new(&config.jwks, files);
         Ok(Self {
             source: source.map_err(|problem| format!("invalid --oauth-jwks: {problem}"))?,
             rules: Rules {
@@ -47,12 +53,12 @@ impl Tokens {
     }
 
     pub(super) async fn refresh(&self) {
-        let (source, mut was_readable) = (&self.source, None);
+        let (source, mut last) = (&self.source, None);
         loop {
             let loaded = self.load().await;
             let is_readable = loaded.is_ok();
-            match loaded {
-                _ if was_readable == Some(is_readable) => {}
+            match &loaded {
+                _ if last.as_ref() == Some(&loaded) => {}
                 Ok(()) => tracing::info!(%source, "read the keys of the OAuth provider"),
                 Err(error) => tracing::warn!(
                     %source,
@@ -61,7 +67,7 @@ impl Tokens {
                      (see --oauth-jwks and --oauth-ca)"
                 ),
             }
-            was_readable = Some(is_readable);
+            last = Some(loaded);
             let interval = match is_readable && !source.is_file() {
                 true => KEYS_DOWNLOAD_INTERVAL,
                 false => KEYS_RETRY_INTERVAL,
@@ -80,7 +86,7 @@ impl Tokens {
         let is_empty = keys.is_empty();
         self.keys.send_replace(Some(Arc::new(keys)));
         match is_empty {
-            true => Err("it has no public key for RSA, P-256, P-384 or Ed25519 signatures".into()),
+            true => Err("it has no public key for signatures with RSA (2048 to 8192 bits), P-256, P-384 or Ed25519".into()),
             false => Ok(()),
         }
     }

@@ -1,6 +1,7 @@
 //! Verifies the secrets that a client sends as they are: passwords and tokens.
 
-use super::{Failure, Identity, Validity, accounts, external_user};
+use super::outcome::external_user;
+use super::{Failure, Identity, Validity, accounts};
 use crate::limits::security::logins::VERIFICATION_WAIT_MAX;
 use crate::services::NodeContext;
 use laminarmq_security::Secret;
@@ -66,7 +67,7 @@ pub(super) async fn token(
         }),
         Some(Err(error)) => Err(Failure::rejected("", error.to_string())),
         None => Err(Failure::Busy(
-            "the keys of the OAuth provider could not be read yet",
+            "the keys of the OAuth provider could not be read yet (see the log of the broker)",
         )),
     }
 }

@@ -7,19 +7,18 @@
 //! - Only the time in which a handler runs counts as the time of a request, not the time in which it waits.
 
 use super::is_on;
+use super::quota::{measure, sleep, user_of};
 use crate::limits::security::throttles::FETCH_QUOTA_TIME;
-use crate::services::{NodeContext, RequestContext};
-use laminarmq_core::access::Principal;
+use crate::services::{NodeContext, Origin, RequestContext};
+
 use laminarmq_core::metadata::{QuotaKey, Quotas};
 use laminarmq_core::throttle::{Allowance, throttle_max};
 use laminarmq_kafka::ApiKey;
-use std::future::poll_fn;
+
 use std::pin::Pin;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::timeout;
-
-static ANONYMOUS: LazyLock<Arc<str>> = LazyLock::new(|| "ANONYMOUS".into());
 
 /// Shared by the reader and the writer of a connection. It is empty until the cluster has a quota.
 #[derive(Debug, Default)]
@@ -138,16 +137,11 @@ impl Meter {
         if !is_on(context.node) || is_exempt(api) {
             return Ok(());
         }
-        let (request, produce) = (QuotaKey::Request, QuotaKey::Produce);
-        if let Some(wait) = self.with(context, request, |it| it.wait()) {
-            sleep(context.node, wait.min(throttle_max(request))).await;
-            self.with(context, request, |mut it| {
-                it.throttle(it.charge(0.0).min(throttle_max(request)), Duration::ZERO);
-            });
-        }
+        self.admit_request(context).await;
         if api != ApiKey::Produce {
             return Ok(());
         }
+        let produce = QuotaKey::Produce;
         let throttles = &context.node.security.throttles;
         let turn = self.with(context, produce, |mut it| {
             let wait = it.wait();
@@ -168,6 +162,19 @@ impl Meter {
         match wait <= throttle_max(produce) {
             true => Ok(()),
             false => Err(overdrawn(context)),
+        }
+    }
+
+    /// The part of [`Self::admit`] for the time of requests.
+    pub(crate) async fn admit_request(&self, context: RequestContext<'_>) {
+        let key = QuotaKey::Request;
+        if is_on(context.node)
+            && let Some(wait) = self.with(context, key, |it| it.wait())
+        {
+            sleep(context.node, wait.min(throttle_max(key))).await;
+            self.with(context, key, |mut it| {
+                it.throttle(it.charge(0.0).min(throttle_max(key)), Duration::ZERO);
+            });
         }
     }
 
@@ -226,20 +233,13 @@ impl Meter {
         &self,
         context: RequestContext<'_>,
         api: ApiKey,
-        mut handler: Pin<&mut F>,
+        handler: Pin<&mut F>,
     ) -> F::Output {
         let key = QuotaKey::Request;
         if !is_on(context.node) || is_exempt(api) || self.with(context, key, |_| ()).is_none() {
             return handler.await;
         }
-        let (env, mut spent) = (&context.node.env, Duration::ZERO);
-        let output = poll_fn(|task| {
-            let began = env.monotonic();
-            let polled = handler.as_mut().poll(task);
-            spent += env.monotonic().saturating_sub(began);
-            polled
-        })
-        .await;
+        let (output, spent) = measure(context.node, handler).await;
         self.with(context, key, |it| it.charge(spent.as_secs_f64()));
         output
     }
@@ -281,14 +281,16 @@ impl Meter {
         key: QuotaKey,
         action: impl FnOnce(Account<'_>) -> T,
     ) -> Option<T> {
-        let user = match &context.caller.principal {
-            Principal::Anonymous => &*ANONYMOUS,
-            Principal::User(name) => name,
-            Principal::Operator(_)
-            | Principal::Candidate
-            | Principal::Node(_)
-            | Principal::Broker => return None,
-        };
+        let user = user_of(context.caller)?;
+        // The node that has received the HTTP request charges its bytes.
+        if key != QuotaKey::Request
+            && matches!(
+                context.caller.origin,
+                Origin::Http { .. } | Origin::Relayed { .. }
+            )
+        {
+            return None;
+        }
         let mut client = self.client();
         let client = client.get_or_insert_default();
         client.update(context, user);
@@ -313,13 +315,4 @@ fn overdrawn(context: RequestContext<'_>) -> String {
         "{:?} is too far beyond its producer_byte_rate; send smaller requests, or raise it with `laminarmq quota set`",
         context.caller.principal.to_string()
     )
-}
-
-/// A shutdown ends the wait.
-async fn sleep(node: &NodeContext, time: Duration) {
-    if !time.is_zero() {
-        let mut stopping = node.stopping.clone();
-        // Boxed, because the state of each request would otherwise have space for the timer.
-        let _ = Box::pin(timeout(time, stopping.wait_for(|stop| *stop))).await;
-    }
 }

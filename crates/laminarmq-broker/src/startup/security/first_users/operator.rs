@@ -5,7 +5,9 @@
 
 use super::{commit, matches, save, users};
 use crate::config::{Certificates, HostPort, SecurityProtocol};
+use crate::disk::authority_files::AuthorityFiles;
 use crate::net::listeners::Listener;
+use crate::net::tls;
 use crate::services::NodeContext;
 use crate::services::security::logins::credentials_of;
 use crate::startup::StartError;
@@ -24,7 +26,8 @@ const BEFORE_PASSWORD: &str = " password=\"";
 const PASSWORD_LENGTH_MIN: usize = 24;
 
 pub(super) async fn prepare(node: &Arc<NodeContext>) -> Result<(), StartError> {
-    let Some(endpoint) = Endpoint::of(node) else {
+    let its_node = Arc::clone(node);
+    let Some(endpoint) = blocking(move || Ok(Endpoint::of(&its_node))).await? else {
         return Ok(());
     };
     let id = NodeId::new(node.node_id).expect("checked when the data directory was opened");
@@ -66,7 +69,7 @@ struct Endpoint {
 }
 
 impl Endpoint {
-    /// `None`: all listeners are plaintext.
+    /// Blocks. `None`: all listeners are plaintext.
     fn of(node: &NodeContext) -> Option<Self> {
         use SecurityProtocol::{SaslPlaintext, SaslSsl, Ssl};
         let config = &node.config;
@@ -185,7 +188,14 @@ fn covers(name: &str, host: &str) -> bool {
 fn truststore(node: &NodeContext) -> Option<PathBuf> {
     let path = match node.config.security.certificates.as_ref()? {
         Certificates::Managed { .. } => node.security.tls.connect_ca()?,
-        Certificates::Files { cert, .. } => cert.clone(),
+        Certificates::Files { cert, .. } => {
+            // The task that watches the file reports a copy that cannot be written.
+            let files = AuthorityFiles::of(&node.config.data_dir);
+            let copy = tls::read(cert)
+                .ok()
+                .and_then(|it| files.copy_without_key(&it).ok()?);
+            copy.unwrap_or_else(|| cert.clone())
+        }
     };
     Some(std::path::absolute(&path).unwrap_or(path))
 }

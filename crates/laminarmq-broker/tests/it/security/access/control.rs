@@ -3,13 +3,13 @@
 use super::{Right, SECRET, World, allow, deny, has};
 use crate::common::Client;
 use laminarmq_broker::control::authorities::AuthorityRequest;
-use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason};
+use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
 use laminarmq_broker::control::tokens::{PublicKey, TokenRequest, TokenVerifier};
 use laminarmq_broker::control::usage::UsageRequest;
 use laminarmq_broker::control::{ControlError, NodeId, NodeState, Request, Subject};
 use laminarmq_core::metadata::Operation::{Alter, ClusterAction, Delete, Describe, Read, Write};
 use laminarmq_core::metadata::ResourceType::{Cluster, Group, Topic};
-use laminarmq_core::metadata::{Operation, Permission};
+use laminarmq_core::metadata::{Operation, PatternType, Permission};
 use serde_json::Value;
 
 #[derive(Debug, Clone, Copy)]
@@ -28,6 +28,7 @@ fn needs(request: &Request) -> Needs {
         | Request::Progress(_)
         | Request::Disk
         | Request::Connections { .. }
+        | Request::Explain(ExplainRequest::StoredFlaws | ExplainRequest::Flaw(_))
         | Request::Usage(UsageRequest::Node | UsageRequest::History)
         | Request::Token(TokenRequest::List | TokenRequest::Adoption)
         | Request::Explain(ExplainRequest::Decision(Question {
@@ -118,7 +119,21 @@ fn requests() -> Vec<Request> {
         Request::Authority(AuthorityRequest::Progress { number }),
         question(Some("User:admin"), None, Read, "t"),
         question(None, None, Read, "t"),
+        Request::Explain(ExplainRequest::StoredFlaws),
+        Request::Explain(ExplainRequest::Flaw(denying_rule())),
     ]
+}
+
+fn denying_rule() -> Rule {
+    Rule {
+        resource_type: Topic as i8,
+        pattern_type: PatternType::Literal as i8,
+        name: "t*".to_owned(),
+        principal: "User:*".to_owned(),
+        host: "*".to_owned(),
+        operation: Read as i8,
+        permission: Permission::Deny as i8,
+    }
 }
 
 fn question(
