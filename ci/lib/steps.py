@@ -142,7 +142,7 @@ LONG = [
     waits("exactly-once-single", "ci/ecosystem/run exactly-once --nodes 1 --kills 2", "tools", "exactly-once", weight=2),
     waits("restore", "ci/drills/run restore", "tools", weight=2),
     waits("group-stress", GROUP_STRESS, "tools", "ecosystem", weight=2),
-    waits("security-long", "ci/security/run flood rotation adoption kafka applications", "tools", "ecosystem", weight=2),
+    waits("security-long", "ci/security/run flood rotation adoption settings kafka applications", "tools", "ecosystem", weight=2),
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
     waits("disk-drill-long", DISK_DRILL + "all", "tools", "test-programs"),
     waits("packages", "packaging/check", "tools"),

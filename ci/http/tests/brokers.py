@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import socket
+import ssl
 import subprocess
 import time
 from pathlib import Path
@@ -75,11 +76,19 @@ class Node:
             self.process.kill()
             self.process.wait()
 
-    def open(self, method, path, body=None, headers=(), login=..., **query):
-        login, headers = self.login if login is ... else login, dict(headers)
-        if login:
-            headers["Authorization"] = "Basic " + base64.b64encode(":".join(login).encode()).decode()
+    def connect(self, login=...):
+        """Also returns the headers of the login, which is a user with a password, a token, or a TLS context."""
+        login = self.login if login is ... else login
+        if isinstance(login, ssl.SSLContext):
+            return http.client.HTTPSConnection(self.http, timeout=60, context=login), {}
         connection = http.client.HTTPConnection(self.http, timeout=60)
+        if isinstance(login, str):
+            return connection, {"Authorization": f"Bearer {login}"}
+        return connection, {"Authorization": "Basic " + base64.b64encode(":".join(login).encode()).decode()} if login else {}
+
+    def open(self, method, path, body=None, headers=(), login=..., **query):
+        connection, credentials = self.connect(login)
+        headers = dict(headers) | credentials
         body = json.dumps(body).encode() if isinstance(body, dict) else body
         connection.request(method, path + "?" + urlencode(query) if query else path, body, {"Connection": "close", **headers})
         return connection.getresponse()
@@ -146,20 +155,32 @@ class Node:
         assert result.returncode == status, result
         return result
 
+    def audit_lines(self, **fields):
+        complete = (self.directory / "data/security/audit.log").read_text().split("\n")[:-1]
+        return [line for line in map(json.loads, complete) if fields.items() <= line.items()]
+
+    def audited(self, **fields):
+        return eventually(f"an audit line with {fields}", lambda: self.audit_lines(**fields))
+
+    def stop(self):
+        self.process.terminate()
+        assert self.process.wait(60) == 0
+
     def peak_memory(self):
         status = Path(f"/proc/{self.process.pid}/status").read_text()
         return int(status.split("VmHWM:")[1].split()[0]) << 10
 
 
 @contextlib.contextmanager
-def cluster(directory, size=1, flags=(), logins=False, binary=BINARY):
+def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificate=None):
+    """`logins` are with passwords. If the flags ask for certificates instead, `certificate` is that of a super user."""
     if logins:
         (directory / "password").write_text(ADMIN[1])
         flags = [*flags, "--security", "sasl_plaintext", "--admin-password-file", directory / "password"]
     nodes = [Node(directory / str(number), flags, binary) for number in range(1, size + 1)]
     try:
         for number, node in enumerate(nodes, 1):
-            node.login = ADMIN if logins else None
+            node.login = ADMIN if logins else certificate
             if size > 1:
                 node.flags += [
                     "--cluster",
@@ -167,7 +188,7 @@ def cluster(directory, size=1, flags=(), logins=False, binary=BINARY):
                     "--node-id",
                     str(number),
                 ]
-            if size > 1 and logins:
+            if size > 1 and node.login:
                 (directory / "secret").write_text("the nodes of this test share this secret")
                 node.flags += ["--cluster-secret-file", directory / "secret"]
             node.start()

@@ -34,8 +34,7 @@ def begin_with(producer, value):
 
 
 def restart(node, binary):
-    node.process.terminate()
-    assert node.process.wait(WAIT_SECONDS) == 0
+    node.stop()
     node.binary = binary
     node.start().ready()
 

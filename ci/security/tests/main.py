@@ -14,7 +14,7 @@ sys.path += [str(CI / "drills"), str(CI / "ecosystem")]
 import common  # noqa: E402
 
 SHORT = ["clients", "flood", "rotation", "adoption"]
-LONG = ["kafka", "applications"]
+LONG = ["settings", "kafka", "applications"]
 # The name of the check `kafka` is also that of a client's package.
 MODULES = {name: name for name in SHORT + LONG} | {"kafka": "beside_kafka"}
 AT_ONCE = 2

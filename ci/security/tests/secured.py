@@ -85,11 +85,12 @@ def openssl(*arguments):
 class Authority:
     """A CA with its files in a directory."""
 
-    def __init__(self, directory, name):
+    def __init__(self, directory, name, parent=None):
         self.directory, self.name = directory, name
         self.cert, self.key = directory / f"{name}.pem", directory / f"{name}.key"
         usage = "keyUsage=critical,keyCertSign,cRLSign"
-        openssl("req", "-x509", *self.new_key(self.key), "-out", self.cert, "-subj", f"/CN={name}", "-addext", usage)
+        signer = ["-CA", parent.cert, "-CAkey", parent.key] if parent else []
+        openssl("req", "-x509", *signer, *self.new_key(self.key), "-out", self.cert, "-subj", f"/CN={name}", "-addext", usage)
 
     @staticmethod
     def new_key(path):

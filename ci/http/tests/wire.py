@@ -1,0 +1,71 @@
+"""A connection of Kafka's protocol that neither reconnects nor renews its login, as real clients would."""
+
+import socket
+import ssl
+import struct
+
+PRODUCE, FETCH, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 0, 1, 17, 18, 36
+NO_SESSION, NEW_SESSION = -1, 0
+
+
+def string(text):
+    return struct.pack(">h", len(text)) + text.encode()
+
+
+def sized(data):
+    return struct.pack(">i", len(data)) + data
+
+
+def first_partition(topic):
+    """Requests and responses begin their lists of topics and partitions in the same way."""
+    return struct.pack(">i", 1) + string(topic) + struct.pack(">ii", 1, 0)
+
+
+class Connection:
+    def __init__(self, node, login):
+        host, port = node.kafka.split(":")
+        self.socket = socket.create_connection((host, port), timeout=60)
+        if isinstance(login, ssl.SSLContext):
+            self.socket = login.wrap_socket(self.socket, server_hostname=host)
+        self.input, self.session = self.socket.makefile("rb"), 0
+        if isinstance(login, str):
+            self.log_in("OAUTHBEARER", f"n,,\1auth=Bearer {login}\1\1")
+        elif isinstance(login, tuple):
+            self.log_in("PLAIN", "\0".join(["", *login]))
+
+    def send(self, api, version, body):
+        self.socket.sendall(sized(struct.pack(">hhi", api, version, 0) + string("wire") + body))
+
+    def receive(self):
+        if not (head := self.input.read(8)):
+            raise ConnectionResetError("closed by the broker")
+        return self.input.read(struct.unpack(">ii", head)[0] - 4)
+
+    def log_in(self, mechanism, message):
+        for api, body in [(SASL_HANDSHAKE, string(mechanism)), (SASL_AUTHENTICATE, sized(message.encode()))]:
+            self.send(api, 1, body)
+            assert self.receive()[:2] == b"\0\0"
+
+    def apis(self):
+        self.send(API_VERSIONS, 0, b"")
+        return {api for api, _, _ in struct.iter_unpack(">hhh", self.receive()[6:])}
+
+    def produce(self, topic, batch):
+        """Returns the error code."""
+        self.send(PRODUCE, 3, struct.pack(">hhi", -1, -1, 30_000) + first_partition(topic) + sized(batch))
+        return struct.unpack_from(">h", self.receive(), len(first_partition(topic)))[0]
+
+    def send_fetch(self, topic, offset, epoch=NO_SESSION, wait_ms=30_000):
+        """Without an offset, it names no partition, and so continues its session."""
+        head = struct.pack(">iiiibii", -1, wait_ms, 1, 1 << 20, 0, self.session, epoch)
+        topics = bytes(4) if offset is None else first_partition(topic) + struct.pack(">qqi", offset, -1, 1 << 20)
+        self.send(FETCH, 7, head + topics + bytes(4))
+
+    def fetched(self, topic):
+        """Returns the error code and the batches."""
+        response = self.receive()
+        _, error, self.session, topics = struct.unpack_from(">ihii", response)
+        if not topics:
+            return error, b""
+        partition = response[10 + len(first_partition(topic)) :]
+        return struct.unpack_from(">h", partition)[0], partition[struct.calcsize(">hqqqii") :]
