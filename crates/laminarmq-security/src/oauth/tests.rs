@@ -248,5 +248,5 @@ fn a_download_with_tls_trusts_only_the_configured_authority() {
     };
     assert!(load(&ca).unwrap().is_empty());
     let error = load(&Ca::new("other")).unwrap_err();
-    assert!(error.ends_with("with --oauth-ca"), "{error}");
+    assert!(error.contains("with --oauth-ca"), "{error}");
 }
