@@ -17,6 +17,8 @@ pub mod peer_frames;
 pub mod raft_state;
 pub mod request;
 pub mod response;
+pub mod schema_log;
+pub mod schemas;
 pub mod store;
 pub mod store_image;
 
@@ -25,7 +27,7 @@ mod codec;
 mod memory;
 
 /// The targets with seeds, and their names.
-pub const SEEDS: [(&str, fn() -> Vec<Vec<u8>>); 10] = [
+pub const SEEDS: [(&str, fn() -> Vec<Vec<u8>>); 14] = [
     ("batch", batch::seeds),
     ("credentials", credentials::seeds),
     ("frames", frames::seeds),
@@ -35,5 +37,9 @@ pub const SEEDS: [(&str, fn() -> Vec<Vec<u8>>); 10] = [
     ("raft_state", raft_state::seeds),
     ("request", request::seeds),
     ("response", response::seeds),
+    ("avro", schemas::avro_seeds),
+    ("protobuf", schemas::protobuf_seeds),
+    ("json_schema", schemas::json_schema_seeds),
+    ("schema_log", schema_log::seeds),
     ("store_image", store_image::seeds),
 ];

@@ -8,8 +8,12 @@ public class Verdicts {
     public static void main(String[] arguments) {
         new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
             String[] texts = line.split("\t");
-            Schema reader = new Schema.Parser().parse(texts[0]), writer = new Schema.Parser().parse(texts[1]);
-            System.out.println(SchemaCompatibility.checkReaderWriterCompatibility(reader, writer).getType());
+            try {
+                Schema reader = new Schema.Parser().parse(texts[0]), writer = new Schema.Parser().parse(texts[1]);
+                System.out.println(SchemaCompatibility.checkReaderWriterCompatibility(reader, writer).getType());
+            } catch (RuntimeException error) {
+                System.out.println("INVALID");
+            }
         });
     }
 }

@@ -203,6 +203,22 @@ def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificat
             node.kill()
 
 
+@contextlib.contextmanager
+def small_disk(directory):
+    mount = 'mount -t tmpfs -o size=16m tmpfs "$0" && echo mounted && exec cat'
+    command = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount", "sh", "-c", mount, directory]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout.readline() == b"mounted\n", "a small file system needs root or user namespaces"
+        yield Path(f"/proc/{holder.pid}/root{directory}")
+
+
+def fill(disk):
+    """Returns the file that takes the rest of a small disk."""
+    with contextlib.suppress(OSError):
+        (disk / "filler").write_bytes(bytes(16 << 20))
+    return disk / "filler"
+
+
 def healthy(nodes):
     def is_healthy(node):
         response = node.send("GET", "/v1/cluster")

@@ -10,7 +10,7 @@ from pathlib import Path
 import jsonschema
 import pytest
 from brokers import ROOT
-from changes import AVRO, JSON, PROTOBUF, TABLES
+from changes import AVRO, JSON, PROTOBUF, TABLES, table
 from google.protobuf.unknown_fields import UnknownFieldSet
 from protos import message_class
 from registry import Registry
@@ -40,11 +40,11 @@ def compatible_pairs(node, kind):
     return schemas, {it for it in pairs if not registry.findings(f"pair-{kind}-{it[1]}", schemas[it[0]], kind)}
 
 
-def java_reads(pairs):
+def java_reads(pairs, text=json.dumps):
     directory, source = Path(os.environ["HTTP_TESTS_DIR"], "avro"), ROOT / "ci/http/avro"
     copy = ["mvn", "-q", "-B", "-f", source / "pom.xml", "dependency:copy-dependencies", f"-DoutputDirectory={directory}"]
     subprocess.run(copy, check=True)
-    lines = "".join(f"{json.dumps(reader)}\t{json.dumps(writer)}\n" for reader, writer in pairs)
+    lines = "".join(f"{text(reader)}\t{text(writer)}\n" for reader, writer in pairs)
     output = subprocess.check_output(["java", "-cp", f"{directory}/*", source / "Verdicts.java"], input=lines, text=True)
     return [it == "COMPATIBLE" for it in output.split()]
 
@@ -58,6 +58,15 @@ def test_apaches_checker_agrees_on_all_pairs_of_avro_schemas(node):
     reads = java_reads((schemas[reader], schemas[writer]) for reader, writer in pairs)
     assert compatible == {pair for pair, it in zip(pairs, reads, strict=True) if it}
     print(f"Avro: {len(compatible)} of {len(pairs)} pairs are compatible")
+
+
+@pytest.mark.long
+def test_apaches_parser_rejects_the_defects_and_accepts_the_extensions():
+    rows = table("syntax")["AVRO"]
+    reads = java_reads([(row["schema"], row["schema"]) for row in rows.values()], text=str)
+    assert dict(zip(rows, reads, strict=True)) == {
+        name: row["verdict"] in ("standard", "extension") for name, row in rows.items()
+    }
 
 
 def json_values():

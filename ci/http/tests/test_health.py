@@ -7,10 +7,9 @@ import shutil
 import socket
 import struct
 import subprocess
-from pathlib import Path
 
 import pytest
-from brokers import BINARY, cluster, eventually, kafka_settings, known_to_all
+from brokers import BINARY, cluster, eventually, fill, kafka_settings, known_to_all, small_disk
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 SMALL = ["--memory", "128MiB"]
@@ -44,15 +43,9 @@ def topic_on_last_node(nodes):
 
 @contextlib.contextmanager
 def full_disk(directory):
-    mount = 'mount -t tmpfs -o size=16m tmpfs "$0" && echo mounted && exec cat'
-    command = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount", "sh", "-c", mount, directory]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
-        assert holder.stdout.readline() == b"mounted\n", "a small file system needs root or user namespaces"
-        disk = Path(f"/proc/{holder.pid}/root{directory}")
-        with cluster(disk) as [node]:
-            with contextlib.suppress(OSError):
-                (disk / "filler").write_bytes(bytes(16 << 20))
-            yield node
+    with small_disk(directory) as disk, cluster(disk) as [node]:
+        fill(disk)
+        yield node
 
 
 @contextlib.contextmanager

@@ -11,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import Node, cluster, eventually, healthy
+from brokers import Node, cluster, eventually, fill, healthy, small_disk
 from registry import Registry, body, record
 
 LOG = "topics/__laminarmq_schemas"
@@ -105,3 +105,46 @@ def test_concurrent_registrations_while_leaders_are_killed(tmp_path):
                 stored = Registry(node).get(f"subjects/{subject}/versions/{version}")
                 assert stored["id"] == schema_id and f'"doc":"{number}"' in stored["schema"]
         print(f"{KILLS} kills, {len(pairs)} schemas, {len(acknowledged)} versions")
+
+
+def test_a_full_disk_rejects_new_schemas_by_its_cause_and_serves_the_others(tmp_path):
+    with small_disk(tmp_path) as disk, cluster(disk) as [node]:
+        registry = Registry(node)
+        first = registry.register("a", "int")
+        filler = fill(disk)
+        eventually("the full disk", lambda: not node.get("cluster")["healthy"])
+        code, message = registry.rejection("a", "long")
+        assert code == 50001 and "disk is full" in message
+        assert registry.register("a", "int") == registry.get("subjects/a/versions/latest")["id"] == first
+        filler.unlink()
+        healthy([node])
+        assert registry.register("a", "long") == first + 1
+        node.kill()
+        node.start().ready()
+        assert [schema["schema"] for schema in registry.everything()] == ['"int"', '"long"']
+
+
+@pytest.mark.long
+def test_each_node_has_each_version_while_the_partition_moves(tmp_path):
+    with cluster(tmp_path, 4) as nodes:
+        registries = [Registry(node) for node in nodes]
+        ids = []
+
+        def register_and_read():
+            ids.append(registries[len(ids) % 4].register("a", record(doc=str(len(ids)))))
+            assert [registry.get("subjects/a/versions/latest")["id"] for registry in registries] == ids[-1:] * 4
+
+        register_and_read()
+        for _ in range(4):
+            leader = eventually("a leader", lambda: partition(nodes[0])["leader"])
+            others = sorted({1, 2, 3, 4} - {leader})
+            nodes[0].call("PUT", f"{LOG}/partitions/0/move", {"to": others})
+
+            def has_moved(others=others):
+                register_and_read()
+                state = partition(nodes[0])
+                return sorted(state["replicas"]) == others and state["leader"] in others
+
+            eventually("the move", has_moved)
+        assert len(set(ids)) == len(ids)
+        assert [[schema["id"] for schema in registry.everything()] for registry in registries] == [ids] * 4

@@ -7,7 +7,7 @@ from decimal import Decimal
 
 import fastavro
 import pytest
-from brokers import ADMIN, cluster
+from brokers import ADMIN, Node, cluster
 from changes import closed, enum, fixed, message, of
 from registry import Registry, record, reference
 
@@ -30,7 +30,7 @@ def test_register_check_list_get_and_delete(node, tmp_path):
     assert "--yes" in command(node, "schema", "delete", "cli/a b", status=1).stderr
     assert "cli/a b" in command(node, "schema", "list").stdout
     command(node, "schema", "delete", "cli/a b", "--permanent", "--yes")
-    assert "no such schema" in command(node, "schema", "get", "--id", str(first["id"]), status=1).stderr
+    assert "not found" in command(node, "schema", "get", "--id", str(first["id"]), status=1).stderr
     assert "not as a schema registry" in node.run("schema", "list", "--registry", f"{node.url}/v1", status=1).stderr
     assert "secret" not in node.run("schema", "list", "--registry", "http://user:secret@localhost", status=2).stderr
 
@@ -122,3 +122,34 @@ def test_copy_keeps_ids_versions_references_deletions_and_levels(tmp_path):
         assert [target.get("config/z"), target.get("mode")] == [{"compatibilityLevel": "NONE"}, {"mode": "READWRITE"}]
         assert target.register("new", "long") == source.register("new", "string")
         assert "cannot copy version 1 of `new`" in command(new, *flags, status=1).stderr
+
+
+def test_config_shows_and_sets_the_level_and_the_mode(node):
+    def config(*flags):
+        return json.loads(node.run("schema", "config", "configured", "--json", *flags).stdout)
+
+    assert config("--compatibility", "full-transitive", "--mode", "read-only") == {
+        "compatibility": "FULL_TRANSITIVE",
+        "mode": "READONLY",
+    }
+    assert Registry(node).rejection("configured", "int")[0] == 42205
+    assert config("--compatibility", "none", "--mode", "readwrite") == config() == {"compatibility": "NONE", "mode": "READWRITE"}
+    assert config("--reset") == {"compatibility": "BACKWARD", "mode": "READWRITE"}
+
+
+def test_commands_use_no_registry_of_another_cluster(node, tmp_path):
+    """The other broker has the same HTTP port on another address, so its host for Kafka leads to the wrong registry."""
+    other = Node(tmp_path / "other", ["--http-api", "true"])
+    other.http = node.http.replace("127.0.0.1", "127.0.0.2")
+    try:
+        other.start().ready()
+        other.run("schema", "register", "lost", "-", input='"int"')
+        assert Registry(other).get("subjects") == ["lost"] and "lost" not in Registry(node).get("subjects")
+    finally:
+        other.kill()
+
+
+def test_a_flag_reads_bytes_with_the_length_that_earlier_versions_wrote(node):
+    prefix = Registry(node).register("blobs-value", "bytes").to_bytes(5, "big")
+    node.call("POST", node.create("blobs"), prefix + b"\x06abc")
+    assert node.run("consume", "blobs", "-o", "start", "-e", "--decode", "--length-prefixed-bytes").stdout == '"YWJj"\n'

@@ -7,8 +7,9 @@ import os
 
 import pytest
 from brokers import BINARY, cluster, eventually, healthy, kafka_settings, known_to_all, values
+from changes import TABLES, table
 from confluent_kafka import Consumer, Producer
-from registry import Registry, record
+from registry import Registry, body, record
 
 OLD = os.environ.get("OLD_BIN", BINARY)
 WAIT_SECONDS = 60
@@ -67,3 +68,31 @@ def test_state_survives_an_upgrade_and_the_way_back(tmp_path, size):
             assert node.send("GET", f"/v1/{path}", login=None).status == 401
         assert len(set(schema_ids)) == len(schema_ids)
         eventually("the last record", lambda: values(nodes[0].read(path)) == committed)
+
+
+@pytest.mark.long
+def test_schemas_keep_their_ids_and_new_syntax_waits_for_the_finalized_upgrade(tmp_path):
+    bodies = [body(schema, kind) for kind, rows in TABLES.items() for row in rows for schema in row[1:3]]
+    syntax = [
+        (row["verdict"], {"schemaType": kind, "schema": row["schema"]})
+        for kind, rows in table("syntax").items()
+        for row in rows.values()
+    ]
+    bodies += [body("int", metadata={"properties": {"a": "b"}}), *(content for _, content in syntax)]
+    with cluster(tmp_path, binary=OLD) as [node]:
+
+        def register(prefix, contents):
+            return [
+                Registry(node).send("POST", f"subjects/{prefix}{at}/versions", content).data.get("id")
+                for at, content in enumerate(contents)
+            ]
+
+        ids = register("old", bodies)
+        assert len(set(ids)) > 100
+        restart(node, BINARY)
+        assert register("old", bodies) == register("new", bodies) == ids
+        restart(node, OLD)
+        assert register("new", bodies) == ids
+        restart(node, BINARY)
+        node.run("cluster", "finalize-upgrade")
+        assert all(register("later", [content for verdict, content in syntax if verdict == "extension"]))

@@ -156,6 +156,8 @@ LISTINGS = {
     "getSession": "/v1/session",
 }
 ADMINISTRATION = {
+    "schemas::reserve": ("PUT", "/schemas/reserved-ids", {"maxId": 1}),
+    "subjects::with_metadata": ("GET", "/subjects/{out}-value/metadata?key=a&value=b"),
     "subjects::delete": ("DELETE", "/subjects/{out}-value"),
     "createTopic": ("POST", "/v1/topics", {"name": "other"}),
     "getTopic": ("GET", "/v1/topics/{out}"),

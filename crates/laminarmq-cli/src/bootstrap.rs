@@ -196,7 +196,7 @@ pub(super) fn join(addresses: &[BrokerAddress]) -> String {
     addresses.join(",")
 }
 
-fn is_this_machine(broker: &BrokerAddress) -> bool {
+pub(super) fn is_this_machine(broker: &BrokerAddress) -> bool {
     let is_own = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
     broker.host.eq_ignore_ascii_case("localhost") || broker.host.parse().is_ok_and(is_own)
 }

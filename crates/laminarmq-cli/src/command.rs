@@ -85,7 +85,7 @@ impl ClientCommand {
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),
-            Self::Schema(command) => schema::run(&command),
+            Self::Schema(command) => on_client_runtime(schema::run(*command)),
             Self::User(command) => on_client_runtime(user::run(command)),
             Self::Acl(command) => on_client_runtime(acl::run(*command)),
             Self::Quota(args) => on_client_runtime(quota::run(args)),

@@ -38,6 +38,8 @@ pub enum Request {
     Describe,
     /// Returns a [`Location`]. On its port for nodes, a node responds from its start on, without a quorum.
     Locate,
+    /// Returns the socket address of the HTTP API and the schema registry, or nothing if they are off.
+    ApiAddress,
     /// Returns the id of the node and the [`Registry`]. A node with a known id or address gets the same id again.
     Join {
         node: Option<NodeId>,

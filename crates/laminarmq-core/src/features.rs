@@ -70,6 +70,8 @@ pub enum Feature {
     Restores,
     /// The deletion of single offsets of an open transaction.
     PendingDeletions,
+    /// Further syntax of schemas, further settings of the schema registry, and reserved schema ids.
+    ExtendedSchemas,
 }
 
 impl Feature {
@@ -98,6 +100,7 @@ impl Feature {
             Self::Relay => FeatureLevel(11),
             Self::Schemas => FeatureLevel(12),
             Self::Restores | Self::PendingDeletions => FeatureLevel(13),
+            Self::ExtendedSchemas => FeatureLevel(14),
         }
     }
 }
@@ -106,7 +109,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(13);
+    pub const SUPPORTED: Self = Self(14);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

@@ -41,9 +41,12 @@ pub(crate) struct Comparison<'a> {
     path: Vec<String>,
     findings: Vec<String>,
     failures: usize,
-    /// The pairs that are being compared or have been, as a list in the order of entry and as a set.
-    entered: (Vec<Pair>, HashSet<Pair>),
+    /// The pairs that are being compared or have been.
+    entered: HashSet<Pair>,
+    /// The same pairs, the oldest first.
+    entry_order: Vec<Pair>,
     depth: usize,
+    /// The number of alternatives that are being tried. Their failures are no findings.
     trials: usize,
 }
 
@@ -53,16 +56,17 @@ impl<'a> Comparison<'a> {
         budget: &'a mut Budget,
         check: impl FnOnce(&mut Self) -> Step,
     ) -> Result<Vec<String>, TooComplex> {
-        let mut it = Self {
+        let mut comparison = Self {
             budget,
             path: Vec::new(),
             findings: Vec::new(),
             failures: 0,
-            entered: Default::default(),
+            entered: HashSet::new(),
+            entry_order: Vec::new(),
             depth: 0,
             trials: 0,
         };
-        check(&mut it).map(|()| it.findings)
+        check(&mut comparison).map(|()| comparison.findings)
     }
 
     pub(crate) fn fail(&mut self, rule: &str, why: impl Display) {
@@ -81,6 +85,14 @@ impl<'a> Comparison<'a> {
         }
     }
 
+    /// Reports an incompatibility of the field with this name.
+    pub(crate) fn fail_at(&mut self, name: &str, rule: &str, why: &str) -> Step {
+        self.at(name, |comparison| {
+            comparison.fail(rule, why);
+            Ok(())
+        })
+    }
+
     /// Runs a check of the field with this name.
     pub(crate) fn at(&mut self, name: &str, check: impl FnOnce(&mut Self) -> Step) -> Step {
         self.budget.charge(1 + name.len() / 16)?;
@@ -94,10 +106,10 @@ impl<'a> Comparison<'a> {
     pub(crate) fn once(&mut self, pair: Pair, check: impl FnOnce(&mut Self) -> Step) -> Step {
         // The pair stays in memory.
         self.budget.charge(16 + 2 * pair.len())?;
-        if !self.entered.1.insert(pair.clone()) {
+        if !self.entered.insert(pair.clone()) {
             return Ok(());
         }
-        self.entered.0.push(pair);
+        self.entry_order.push(pair);
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(TooComplex);
@@ -113,15 +125,16 @@ impl<'a> Comparison<'a> {
         check: impl FnOnce(&mut Self) -> Step,
     ) -> Result<bool, TooComplex> {
         self.budget.charge(1)?;
-        let (failures, entered) = (self.failures, self.entered.0.len());
+        let failures = self.failures;
+        let entered = self.entry_order.len();
         self.trials += 1;
         check(self)?;
         self.trials -= 1;
         if std::mem::replace(&mut self.failures, failures) == failures {
             return Ok(true);
         }
-        for pair in self.entered.0.drain(entered..) {
-            self.entered.1.remove(&pair);
+        for pair in self.entry_order.drain(entered..) {
+            self.entered.remove(&pair);
         }
         Ok(false)
     }
@@ -133,7 +146,7 @@ impl<'a> Comparison<'a> {
         mut check: impl FnMut(&mut Self, T) -> Step,
     ) -> Result<bool, TooComplex> {
         for candidate in candidates {
-            if self.holds(|it| check(it, candidate))? {
+            if self.holds(|comparison| check(comparison, candidate))? {
                 return Ok(true);
             }
         }

@@ -45,7 +45,7 @@ pub struct Definition {
     pub text: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub references: Vec<Reference>,
-    /// Only clients interpret this, and the rule set.
+    /// This and the rule set are the annexes of a schema. Only clients apply them to records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Box<Value>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,14 +103,14 @@ impl FromStr for Fingerprint {
             .ok()
             .filter(|_| hex.len() == 32);
         number
-            .map(|it| Self(it.to_be_bytes()))
+            .map(|number| Self(number.to_be_bytes()))
             .ok_or("a GUID has 32 hexadecimal digits")
     }
 }
 
 impl From<Fingerprint> for String {
-    fn from(it: Fingerprint) -> Self {
-        it.to_string()
+    fn from(fingerprint: Fingerprint) -> Self {
+        fingerprint.to_string()
     }
 }
 
@@ -178,8 +178,29 @@ impl Source {
         Ok(())
     }
 
+    /// The names and texts of the imports. Fails if one has another format.
+    pub(crate) fn import_texts(&self) -> Result<Vec<(&str, &str)>, String> {
+        let format = self.definition.format;
+        let mut texts = Vec::new();
+        for (name, import) in &self.imports {
+            if import.format != format {
+                return Err(format!(
+                    "the reference {name:?} has the format {}, not {format}",
+                    import.format
+                ));
+            }
+            texts.push((name.as_str(), import.text.as_str()));
+        }
+        Ok(texts)
+    }
+
     /// The size of all texts.
     pub fn bytes(&self) -> usize {
-        self.definition.text.len() + self.imports.iter().map(|it| it.1.text.len()).sum::<usize>()
+        self.definition.text.len()
+            + self
+                .imports
+                .iter()
+                .map(|(_, import)| import.text.len())
+                .sum::<usize>()
     }
 }

@@ -7,24 +7,73 @@ use std::io;
 
 /// Returns the characters, each with whether it belongs to a string.
 fn scan(text: &str) -> impl Iterator<Item = (char, bool)> {
-    let (mut in_string, mut is_escaped) = (false, false);
-    text.chars().map(move |it| {
-        in_string ^= it == '"' && !is_escaped;
-        is_escaped = in_string && it == '\\' && !is_escaped;
-        (it, in_string)
-    })
+    let mut strings = Strings::default();
+    text.chars()
+        .map(move |character| (character, strings.contains(character)))
+}
+
+/// Follows the quotes of a text, one character at a time.
+#[derive(Default)]
+struct Strings {
+    is_open: bool,
+    is_escaped: bool,
+}
+
+impl Strings {
+    fn contains(&mut self, next: char) -> bool {
+        self.is_open ^= next == '"' && !self.is_escaped;
+        self.is_escaped = self.is_open && next == '\\' && !self.is_escaped;
+        self.is_open
+    }
+}
+
+/// Replaces `//` and `/* */` comments by spaces, so that errors keep their lines and columns.
+pub(crate) fn blank_comments(text: &str) -> String {
+    let mut strings = Strings::default();
+    let mut blanked = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(next) = rest.chars().next() {
+        let comment_bytes = match rest.as_bytes() {
+            _ if strings.contains(next) => 0,
+            [b'/', b'/', ..] => rest.find(['\n', '\r']).unwrap_or(rest.len()),
+            [b'/', b'*', ..] => match rest[2..].find("*/") {
+                Some(inner_bytes) => inner_bytes + "/**/".len(),
+                None => return blanked + rest,
+            },
+            _ => 0,
+        };
+        if comment_bytes == 0 {
+            blanked.push(next);
+            rest = &rest[next.len_utf8()..];
+        } else {
+            let comment = rest[..comment_bytes].bytes();
+            blanked.extend(comment.map(|byte| if byte == b'\n' { '\n' } else { ' ' }));
+            rest = &rest[comment_bytes..];
+        }
+    }
+    blanked
 }
 
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
+    check_nesting(text)?;
+    serde_json::from_str(text).map_err(|error| not_json(&error))
+}
+
+pub(crate) fn check_nesting(text: &str) -> Result<(), String> {
     let mut depth = 0_usize;
-    for (bracket, _) in scan(text).filter(|it| !it.1) {
-        depth = (depth + usize::from(matches!(bracket, '{' | '[')))
-            .saturating_sub(usize::from(matches!(bracket, '}' | ']')));
-        if depth > NESTING_MAX {
-            return Err(too_deep());
+    for scanned in scan(text) {
+        match scanned {
+            ('{' | '[', false) if depth == NESTING_MAX => return Err(too_deep()),
+            ('{' | '[', false) => depth += 1,
+            ('}' | ']', false) => depth = depth.saturating_sub(1),
+            _ => {}
         }
     }
-    serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))
+    Ok(())
+}
+
+pub(crate) fn not_json(error: &serde_json::Error) -> String {
+    format!("it is not JSON: {error}")
 }
 
 pub(crate) fn too_deep() -> String {
@@ -34,8 +83,8 @@ pub(crate) fn too_deep() -> String {
 /// Removes the white space of valid JSON.
 pub(crate) fn compact(text: &str) -> String {
     scan(text)
-        .filter(|(it, in_string)| *in_string || !it.is_ascii_whitespace())
-        .map(|it| it.0)
+        .filter(|(character, in_string)| *in_string || !character.is_ascii_whitespace())
+        .map(|(character, _)| character)
         .collect()
 }
 
@@ -45,11 +94,11 @@ pub(crate) struct Output(Vec<u8>);
 
 impl Output {
     pub(crate) fn text(&mut self, text: &str) -> Result<(), String> {
-        io::Write::write_all(self, text.as_bytes()).map_err(|it| it.to_string())
+        io::Write::write_all(self, text.as_bytes()).map_err(|error| error.to_string())
     }
 
     pub(crate) fn value(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), String> {
-        serde_json::to_writer(self, value).map_err(|it| it.to_string())
+        serde_json::to_writer(self, value).map_err(|error| error.to_string())
     }
 
     pub(crate) fn serializer(&mut self) -> serde_json::Serializer<&mut Self, Depth> {

@@ -12,11 +12,13 @@ mod definition;
 mod json_schema;
 mod json_text;
 pub mod limits;
+mod notes;
 mod protobuf;
 pub mod registry;
 mod schema;
 mod wire;
 
+pub use avro::TopLevelBytes;
 pub use comparison::{Budget, TooComplex};
 pub use definition::{Definition, Fingerprint, Format, Reference, Source, TooManyReferences};
 pub use schema::{Encoder, Schema};

@@ -27,6 +27,8 @@ pub const FINDINGS_MAX: usize = 10;
 /// Maximum size of a key or a value that is decoded, and of its JSON, in bytes.
 pub const ENCODED_BYTES_MAX: usize = 1 << 20;
 pub const DECODED_BYTES_MAX: usize = 4 << 20;
+/// Maximum number of digits of a decimal. The time of its conversion grows with their square.
+pub const DECIMAL_DIGITS_MAX: usize = 10_000;
 
 /// Maximum size of an entry of the log, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 2 << 20;

@@ -56,14 +56,12 @@ impl SchemaId {
     /// Returns the id of a key or a value, and the two pieces of what follows it.
     #[inline]
     pub fn of(record: &Record, part: Part) -> Option<(Self, [&[u8]; 2])> {
-        let (data, header) = (
-            part.of(record)?,
-            record
-                .headers
-                .iter()
-                .rfind(|it| it.key == part.header())
-                .and_then(|it| it.value.as_deref()),
-        );
+        let data = part.of(record)?;
+        let header = record
+            .headers
+            .iter()
+            .rfind(|header| header.key == part.header())
+            .and_then(|header| header.value.as_deref());
         let (id, rest) = match (header, header.unwrap_or(data)) {
             (_, [0, rest @ ..]) => rest
                 .split_first_chunk()

@@ -73,6 +73,8 @@ pub(crate) struct Memory {
     pub(crate) session_bytes: u32,
     /// Maximum number of concurrent offset lookups by timestamp and conversions to another codec.
     pub(crate) searches: usize,
+    /// Maximum number of concurrent jobs that parse schemas. They have a part of the same share.
+    pub(crate) schema_jobs: usize,
     /// Size of the key map of the compaction, in bytes.
     pub(crate) compaction_bytes: u64,
     /// Memory for the state of idempotent producers in all replicas, in bytes.
@@ -120,11 +122,15 @@ impl Memory {
         config.groups.transaction_bytes =
             most.min(of_transactions.max(TRANSACTION_STATE_BYTES_MIN));
 
+        let jobs = count(share(SEARCHES), SEARCH_MEMORY_BYTES).min(SEARCHES_MAX);
+        // If the share holds only one job, that for schemas uses the memory that has no share.
+        let schema_jobs = (jobs / 2).max(1);
         let peer_queue = count(of_peers, PEER_BUFFERS * others.max(1));
         Self {
             fetch_bytes: FETCH_BYTES_MAX.min(limits.fetch_bytes_in_flight / RESPONSES_AT_ONCE),
             session_bytes: u32::try_from(share(SESSIONS)).unwrap_or(u32::MAX),
-            searches: count(share(SEARCHES), SEARCH_MEMORY_BYTES).clamp(1, SEARCHES_MAX),
+            searches: jobs.saturating_sub(schema_jobs).max(1),
+            schema_jobs,
             compaction_bytes: share(COMPACTION).min(COMPACTION_BYTES_MAX),
             producer_bytes: share(PRODUCERS),
             schema_bytes: count(share(SCHEMAS), 1),

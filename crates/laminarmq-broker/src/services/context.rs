@@ -49,6 +49,8 @@ pub(crate) struct NodeContext {
     pub(crate) restore: Arc<Restore>,
     pub(crate) cluster: Cluster,
     pub(crate) listeners: Listeners,
+    /// Where the HTTP API and the schema registry listen, if they are on.
+    pub(crate) api_address: Option<SocketAddr>,
     pub(crate) security: Security,
     /// The connections of clients.
     pub(crate) admission: Arc<Admission>,

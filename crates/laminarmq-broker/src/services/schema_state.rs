@@ -11,6 +11,8 @@ const TURNS: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Schemas {
     pub(crate) catalog: Arc<Catalog>,
+    /// Permits for parsing. No produce or fetch waits for them.
+    pub(super) jobs: Arc<Semaphore>,
     /// That of the catalog.
     pub(super) position: watch::Sender<i64>,
     /// By the tokens of the changes in progress.
@@ -25,8 +27,9 @@ pub(super) struct Ticket<'a> {
 }
 
 impl Schemas {
-    pub(crate) fn new(bytes: usize) -> Self {
+    pub(crate) fn new(bytes: usize, jobs: usize) -> Self {
         Self {
+            jobs: Arc::new(Semaphore::new(jobs)),
             catalog: Arc::new(Catalog::new(bytes)),
             position: watch::Sender::new(0),
             outcomes: Mutex::default(),

@@ -76,6 +76,7 @@ impl Broker {
         let mut start = Start::new(config, env, discovery.as_ref())?;
         let Ports { kafka, http, peers } =
             Ports::reserve(&start.config, &start.http, start.descriptors.http).await?;
+        start.http_address = http.as_ref().map(|server| server.addresses()[0]);
         let local_name = LocalName::of_listener(kafka[0].addresses()[0]);
         drop(starting);
         if let (Some(discovery), Some(cluster), Some(port)) =
@@ -135,6 +136,8 @@ struct Start {
     health: Health,
     metrics: Arc<Metrics>,
     http: Arc<AppState>,
+    /// Known once the ports are reserved.
+    http_address: Option<SocketAddr>,
     tls: Arc<ServerTls>,
 }
 
@@ -177,6 +180,7 @@ impl Start {
         );
         Ok(Self {
             http: Arc::new(http),
+            http_address: None,
             tls,
             began: env.monotonic(),
             config,
@@ -325,7 +329,10 @@ impl Start {
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
             monitoring: Arc::default(),
-            schemas: Schemas::new(self.memory.schema_bytes),
+            schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
+            api_address: self
+                .http_address
+                .filter(|_| self.config.has_http_api(dir.knows_http_api())),
             serve: |node, caller, frame| Box::pin(relay::serve(node, caller, frame)),
             space: Arc::clone(dir.space()),
         }))

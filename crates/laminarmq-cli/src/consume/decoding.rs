@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use laminarmq_client::{ClientError, Delivery};
 use laminarmq_kafka::batch::Record;
-use laminarmq_schema::{Part, Schema, SchemaId};
+use laminarmq_schema::{Part, Schema, SchemaId, TopLevelBytes};
 use laminarmq_text::output;
 
 use crate::registry::{Registry, RegistryError};
@@ -26,15 +26,17 @@ impl std::fmt::Debug for Decoding {
 
 struct Decoder {
     registry: Registry,
+    form: TopLevelBytes,
     /// Or why there is none.
     schemas: HashMap<SchemaId, Result<Schema, String>>,
     has_warned: bool,
 }
 
 impl Decoding {
-    pub(super) fn with(registry: Registry) -> Self {
+    pub(super) fn with(registry: Registry, form: TopLevelBytes) -> Self {
         Self(Some(Rc::new(RefCell::new(Decoder {
             registry,
+            form,
             schemas: HashMap::new(),
             has_warned: false,
         }))))
@@ -58,6 +60,7 @@ impl Decoding {
 
 impl Decoder {
     fn decode(&mut self, partition: i32, mut record: Record) -> Result<Record, RegistryError> {
+        let form = self.form;
         for part in [Part::Key, Part::Value] {
             let Some((id, pieces)) = SchemaId::of(&record, part) else {
                 continue;
@@ -66,7 +69,7 @@ impl Decoder {
                 self.schema(id)?
                     .as_ref()
                     .map_err(String::clone)
-                    .and_then(|it| it.decode(pieces)),
+                    .and_then(|it| it.decode(pieces, form)),
                 part,
             ) {
                 (Ok(json), Part::Key) => record.key = Some(json.into()),

@@ -17,6 +17,7 @@ use std::time::Duration;
 use clap::Args;
 use laminarmq_client::clock;
 use laminarmq_client::{Assignment, Client, Consumer, Missing, Topic};
+use laminarmq_schema::TopLevelBytes;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
 use laminarmq_text::print::filter::{Filter, FilterArgs};
@@ -119,6 +120,9 @@ pub(super) struct ConsumeArgs {
     /// Print keys and values that have a registered schema as JSON; searches look at that
     #[arg(long, help_heading = "Schema registry")]
     decode: bool,
+    /// Read records of the Avro schema "bytes" with the length that earlier versions of `produce` wrote
+    #[arg(long, requires = "decode", help_heading = "Schema registry")]
+    length_prefixed_bytes: bool,
     #[command(flatten)]
     registry: RegistryArgs,
     #[arg(skip)]
@@ -150,7 +154,12 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
         return Ok(());
     }
     if args.decode {
-        args.decoding = Decoding::with(args.registry.connect(&args.brokers)?);
+        let form = if args.length_prefixed_bytes {
+            TopLevelBytes::LengthPrefixed
+        } else {
+            TopLevelBytes::Raw
+        };
+        args.decoding = Decoding::with(args.registry.connect(&args.brokers).await?, form);
     }
     if let Some(group) = &args.group {
         return group::run(&args, group).await;

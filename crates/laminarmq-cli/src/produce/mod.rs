@@ -269,7 +269,7 @@ pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
     // Before anything is read: all records that were read are sent, also after Ctrl-C.
     let mut interrupt = Interrupt::listen()?;
     let mut reading = Reading::new(&args);
-    if let Some(encoders) = args.schemas.encoders(&args.brokers)? {
+    if let Some(encoders) = args.schemas.encoders(&args.brokers).await? {
         reading.encode_with(encoders).map_err(Failure::usage)?;
     }
     args.from_line = reading.first_line;

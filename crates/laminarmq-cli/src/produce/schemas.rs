@@ -33,11 +33,11 @@ pub(super) struct Encoders {
 }
 
 impl SchemaArgs {
-    pub(super) fn encoders(&self, brokers: &BrokerArgs) -> Result<Option<Encoders>, Failure> {
+    pub(super) async fn encoders(&self, brokers: &BrokerArgs) -> Result<Option<Encoders>, Failure> {
         if self.schema.is_none() && self.key_schema.is_none() {
             return Ok(None);
         }
-        let registry = self.registry.connect(brokers)?;
+        let registry = self.registry.connect(brokers).await?;
         let of = |subject: &Option<String>, message| {
             subject
                 .as_deref()

@@ -1,6 +1,8 @@
 //! Blocking requests to the API of Confluent's Schema Registry.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,14 +10,23 @@ use laminarmq_client::SecretSource;
 use laminarmq_schema::{Definition, Fingerprint, Schema, Source, TooManyReferences};
 use laminarmq_security::http::{Client, RequestError};
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use ureq::http::Request;
+use ureq::http::{Request, Response, StatusCode, header};
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
+/// The bounds of one wait after the status 429, and of all waits for one request.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+const PAUSES_MAX: Duration = Duration::from_secs(300);
+/// A pause of this length is announced.
+const LONG_PAUSE: Duration = Duration::from_secs(5);
+/// Maximum number of subjects or versions in a list.
+const LISTED_MAX: usize = 5_000_000;
 
 pub(crate) struct Registry {
     pub(super) client: Client,
@@ -26,6 +37,7 @@ pub(crate) struct Registry {
     pub(super) flag: &'static str,
 }
 
+#[derive(Clone)]
 pub(super) struct Credentials {
     /// `None`: the secret is a token.
     pub(super) user: Option<String>,
@@ -51,6 +63,8 @@ impl Credentials {
 pub(crate) struct RegistryError {
     /// `None`: the registry has not rejected anything.
     pub(crate) code: Option<u32>,
+    /// `None`: there was no response.
+    pub(crate) status: Option<u16>,
     message: String,
 }
 
@@ -58,8 +72,13 @@ impl RegistryError {
     fn other(message: String) -> Self {
         Self {
             code: None,
+            status: None,
             message,
         }
+    }
+
+    pub(crate) fn is_rejected_login(&self) -> bool {
+        self.status == Some(401)
     }
 
     pub(crate) fn is_not_found(&self) -> bool {
@@ -101,42 +120,87 @@ impl Registry {
         self.send("GET", path, None)
     }
 
+    /// Reads all pages of a list. `path` has a query. A registry may end a page at any length.
+    pub(crate) fn list<T: DeserializeOwned + Ord>(
+        &self,
+        path: &str,
+    ) -> Result<BTreeSet<T>, RegistryError> {
+        let mut items = BTreeSet::new();
+        let mut offset = 0;
+        while offset <= LISTED_MAX {
+            let known = items.len();
+            let page: Vec<T> = self.get(&format!("{path}&offset={offset}"))?;
+            offset += page.len();
+            items.extend(page);
+            // A registry that has no pages repeats the whole list.
+            if items.len() == known {
+                return Ok(items);
+            }
+        }
+        Err(RegistryError::other(format!(
+            "{}/{path} lists more than {LISTED_MAX} items",
+            self.url
+        )))
+    }
+
+    /// Waits and repeats the request while the registry limits their rate.
     pub(crate) fn send<T: DeserializeOwned>(
         &self,
         method: &str,
         path: &str,
         body: Option<&Value>,
     ) -> Result<T, RegistryError> {
-        let (url, flag) = (&self.url, self.flag);
-        let (status, bytes) = self
-            .exchange(method, path, body)
-            .map_err(|error| self.unreachable(&error))?;
-        let foreign = || {
-            RegistryError::other(format!(
-                "{url} responds with the status {status}, and not as a schema registry; check {flag} URL, and that the broker has --http-api true"
-            ))
-        };
-        if (200..300).contains(&status) {
-            return serde_json::from_slice(&bytes).map_err(|_| foreign());
+        let mut waited = Duration::ZERO;
+        loop {
+            let response = self
+                .exchange(method, path, body)
+                .map_err(|error| self.unreachable(&error))?;
+            if response.status() != StatusCode::TOO_MANY_REQUESTS || waited >= PAUSES_MAX {
+                let content = response
+                    .status()
+                    .is_success()
+                    .then(|| serde_json::from_slice(response.body()).ok());
+                return content.flatten().ok_or_else(|| self.rejection(&response));
+            }
+            let pause = retry_after(&response)
+                .unwrap_or(waited)
+                .clamp(PAUSE_MIN, PAUSE_MAX);
+            if pause >= LONG_PAUSE {
+                output::note(format_args!(
+                    "{} limits the rate of requests; waiting {} s",
+                    self.url,
+                    pause.as_secs()
+                ));
+            }
+            sleep(pause);
+            waited += pause;
         }
-        let body: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        let (code, message) = (
-            body["error_code"]
-                .as_u64()
-                .and_then(|it| u32::try_from(it).ok()),
-            body["message"].as_str(),
-        );
-        Err(match (status, code, message) {
-            (401, ..) => RegistryError::other(format!(
-                "the schema registry at {url} rejects the login: {}; see {flag}-user, {flag}-token-file and {flag}-cert",
+    }
+
+    fn rejection(&self, response: &Response<Vec<u8>>) -> RegistryError {
+        let Self { url, flag, .. } = self;
+        let status = response.status().as_u16();
+        let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+        let code = body["error_code"]
+            .as_u64()
+            .and_then(|code| u32::try_from(code).ok());
+        let message = match (status, code, body["message"].as_str()) {
+            (401, _, message) => format!(
+                "the schema registry at {url} rejects the login: {}; \
+                 see {flag}-user, {flag}-token-file and {flag}-cert",
                 message.unwrap_or("unauthorized")
-            )),
-            (_, Some(_), Some(message)) => RegistryError {
-                code,
-                message: message.to_owned(),
-            },
-            _ => foreign(),
-        })
+            ),
+            (_, Some(_), Some(message)) => message.to_owned(),
+            _ => format!(
+                "{url} responds with the status {status}, and not as a schema registry; \
+                 check {flag} URL, and that the broker has --http-api true"
+            ),
+        };
+        RegistryError {
+            code: code.filter(|_| status != 401),
+            status: Some(status),
+            message,
+        }
     }
 
     fn unreachable(&self, error: &RequestError) -> RegistryError {
@@ -158,7 +222,7 @@ impl Registry {
         method: &str,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<(u16, Vec<u8>), RequestError> {
+    ) -> Result<Response<Vec<u8>>, RequestError> {
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}/{path}", self.url))
@@ -178,7 +242,7 @@ impl Registry {
             .limit(RESPONSE_BYTES_MAX)
             .read_to_vec();
         let bytes = bytes.map_err(|error| RequestError::Other(error.to_string()))?;
-        Ok((response.status().as_u16(), bytes))
+        Ok(response.map(|_| bytes))
     }
 
     /// Also finds a deleted version, by its number. Without one, it is the latest.
@@ -202,4 +266,25 @@ impl Registry {
         })?;
         Ok(Schema::parse(&source))
     }
+}
+
+fn retry_after(response: &Response<Vec<u8>>) -> Option<Duration> {
+    let text = response.headers().get(header::RETRY_AFTER)?.to_str().ok()?;
+    text.trim().parse().ok().map(Duration::from_secs)
+}
+
+/// What the registry does not find counts as empty.
+pub(crate) fn or_empty<T: Default>(result: Result<T, RegistryError>) -> Result<T, RegistryError> {
+    match result {
+        Err(error) if error.is_not_found() => Ok(T::default()),
+        other => other,
+    }
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the requests of this client block too"
+)]
+pub(crate) fn sleep(pause: Duration) {
+    std::thread::sleep(pause);
 }

@@ -11,19 +11,20 @@ use laminarmq_text::failure::Failure;
 use ureq::http::Uri;
 
 use super::client::{Credentials, Registry};
+use super::discovery::{self, DEFAULT_PORT};
 use crate::BrokerArgs;
 use crate::bootstrap::Bootstrap;
 use crate::login::{of_file, parse_path, password_to_save};
 use crate::values::typed;
 
 const VARIABLE: &str = "LAMINARMQ_REGISTRY";
-const HTTP_PORT: u16 = 8080;
+
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Schema registry")]
 pub(crate) struct RegistryArgs {
-    /// The schema registry, which may be another product's [env: LAMINARMQ_REGISTRY] [default: port 8080 of the first broker]
+    /// The schema registry, which may be another product's [env: LAMINARMQ_REGISTRY] [default: that of the brokers]
     #[arg(long, value_name = "URL")]
     registry: Option<String>,
     /// User for the registry [default: with the default registry and TLS, that of the brokers]
@@ -73,7 +74,7 @@ pub(crate) struct SourceArgs {
 }
 
 impl RegistryArgs {
-    pub(crate) fn connect(&self, brokers: &BrokerArgs) -> Result<Registry, Failure> {
+    pub(crate) async fn connect(&self, brokers: &BrokerArgs) -> Result<Registry, Failure> {
         let login = credentials(
             self.registry_user.as_deref(),
             self.registry_password_file.as_deref(),
@@ -89,7 +90,10 @@ impl RegistryArgs {
                 .filter(|it| !typed::clean(it).is_empty())
         };
         let Some(url) = self.registry.clone().or_else(of_variable) else {
-            return connect_to_broker(&brokers.bootstrap()?, login, tls);
+            let bootstrap = brokers.bootstrap()?;
+            let open =
+                |address: &_| connect_to_broker(&bootstrap, address, login.clone(), tls.clone());
+            return discovery::find(&bootstrap, open).await;
         };
         if login.is_none() && tls.certificate.is_none() {
             // Unlike a password, a certificate gives the server nothing that it could use elsewhere.
@@ -104,13 +108,10 @@ impl RegistryArgs {
 /// What the flags of the registry leave open is as for Kafka's protocol.
 fn connect_to_broker(
     bootstrap: &Bootstrap,
+    address: &BrokerAddress,
     login: Option<Credentials>,
     mut tls: ClientSettings,
 ) -> Result<Registry, Failure> {
-    let address = BrokerAddress {
-        port: HTTP_PORT,
-        ..bootstrap.addresses[0].clone()
-    };
     let security = &bootstrap.security;
     let Some(shared) = security.tls.as_ref().map(Tls::settings) else {
         return connect(&format!("http://{address}"), login, &tls);
@@ -206,7 +207,7 @@ fn connect(
     });
     let uri = uri.ok_or_else(|| {
         Failure::usage(format_args!(
-            "{flag} needs one URL, such as http://localhost:{HTTP_PORT}"
+            "{flag} needs one URL, such as http://localhost:{DEFAULT_PORT}"
         ))
     })?;
     let client = http::Client::new(&uri, tls, WAIT_MAX).map_err(Failure::usage)?;

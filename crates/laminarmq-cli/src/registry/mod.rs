@@ -1,7 +1,8 @@
 //! A schema registry, ours or another product's, as commands reach it.
 
 mod client;
+mod discovery;
 mod flags;
 
-pub(super) use client::{Registered, Registry, RegistryError, segment};
+pub(super) use client::{Registered, Registry, RegistryError, or_empty, segment, sleep};
 pub(super) use flags::{RegistryArgs, SourceArgs};

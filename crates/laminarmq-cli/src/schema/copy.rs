@@ -1,20 +1,35 @@
-//! Imports the schemas of another registry. Each step can be repeated, so an interrupted copy is completed by the next.
+//! Imports the schemas of another registry.
+//!
+//! - Each step can be repeated, so an interrupted copy is completed by the next.
+//! - The target leaves the mode IMPORT only when it can give no id of the source to a new schema.
 
 use std::collections::{BTreeSet, HashSet};
+use std::fmt::Display;
+use std::time::Duration;
 
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 use laminarmq_text::output::progress::{Progress, Unit};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use crate::registry::{Registry, RegistryError, segment};
+use super::config::path_of;
+use crate::registry::{Registry, RegistryError, or_empty, segment, sleep};
 
 /// Longer chains of references than a registry accepts are not followed.
 const DEPTH_MAX: usize = laminarmq_schema::limits::IMPORTS_MAX;
+/// The pauses before a failed read is repeated.
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
+/// After this many failed reads in a row, the source counts as down.
+const OUTAGES_MAX: u32 = 10;
+
+const STAYS_IN_IMPORT: &str = "the registry stays in the mode IMPORT, so that no new schema gets an \
+    id of the source; run the command again, or accept that risk with \
+    `laminarmq schema config --mode READWRITE`";
 
 #[derive(Default)]
 pub(super) struct Summary {
     pub(super) subjects: u64,
+    /// Including those that an earlier run has copied.
     pub(super) versions: u64,
     pub(super) failures: u64,
 }
@@ -25,78 +40,96 @@ struct Copy<'a> {
     tried: HashSet<(String, i32)>,
     /// The copied versions, each after those that it refers to.
     copied: Vec<(String, i32)>,
+    /// The versions that the source has deleted softly.
+    deleted: HashSet<(String, i32)>,
+    ids: Ids,
+    /// The number of failed reads since the source last worked.
+    outages: u32,
     summary: Summary,
 }
 
+/// What is known about the ids of the source.
+#[derive(Default)]
+struct Ids {
+    highest_seen: u32,
+    highest_copied: u32,
+    /// Whether a version could not be read.
+    has_unknown: bool,
+}
+
 pub(super) fn run(source: &Registry, target: &Registry) -> Result<Summary, Failure> {
-    let subjects: Vec<String> = source.get("subjects?deleted=true")?;
+    let subjects = with_retries(|| source.list("subjects?deleted=true"))?;
+    if subjects.is_empty() {
+        output::warn("the source lists no subjects; check that its login may read them");
+    }
     let mode = target.get::<Value>("mode")?["mode"].clone();
-    let set_mode = |mode: &Value| {
+    let set_mode = |mode: Value| {
         target.send::<Value>("PUT", "mode?force=true", Some(&json!({ "mode": mode })))
     };
-    // Meanwhile, no client gets an id that the source has.
-    set_mode(&json!("IMPORT"))?;
+    set_mode(json!("IMPORT"))?;
     let mut copy = Copy {
         source,
         target,
         tried: HashSet::new(),
         copied: Vec::new(),
+        deleted: HashSet::new(),
+        ids: Ids::default(),
+        outages: 0,
         summary: Summary::default(),
     };
-    let result = copy.all(&subjects);
-    let restored = set_mode(&if mode == "IMPORT" {
-        json!("READWRITE")
+    let interrupted = |error: RegistryError| Failure::from(error).hint(STAYS_IN_IMPORT);
+    copy.all(&subjects).map_err(interrupted)?;
+    if copy.reserve_ids().map_err(interrupted)? {
+        set_mode(if mode == "IMPORT" {
+            json!("READWRITE")
+        } else {
+            mode
+        })
+        .map_err(interrupted)?;
     } else {
-        mode
-    });
-    result
-        .and(restored)
-        .map_err(|error| Failure::from(error).hint("run the command again"))?;
+        output::warn(STAYS_IN_IMPORT);
+    }
     Ok(copy.summary)
 }
 
+/// An error of these functions ends the copy. Other failures are reported and counted.
 impl Copy<'_> {
-    fn all(&mut self, subjects: &[String]) -> Result<(), RegistryError> {
-        let (mut deleted, progress) = (
-            BTreeSet::new(),
-            Progress::new("copying", Unit::Records, subjects.len() as u64),
-        );
+    fn all(&mut self, subjects: &BTreeSet<String>) -> Result<(), RegistryError> {
+        let progress = Progress::new("copying", Unit::Records, subjects.len() as u64);
         for subject in subjects {
-            let versions = |with_deleted: bool| match self.source.get::<BTreeSet<i32>>(&format!(
-                "subjects/{}/versions?deleted={with_deleted}",
-                segment(subject)
-            )) {
-                Err(error) if error.is_not_found() => Ok(BTreeSet::new()),
-                found => found,
-            };
-            // In this order, a version that is registered meanwhile does not count as deleted.
-            let (all, present) = (versions(true)?, versions(false)?);
-            deleted.extend(all.difference(&present).map(|it| (subject.clone(), *it)));
-            all.into_iter()
-                .try_for_each(|it| self.version(subject, it, 0))?;
-            self.config(&format!("config/{}", segment(subject)))?;
+            self.subject(subject)?;
             self.summary.subjects += 1;
             progress.set(self.summary.subjects);
         }
         progress.finish();
-        for (subject, number) in std::mem::take(&mut self.copied)
-            .into_iter()
-            .rev()
-            .filter(|it| deleted.contains(it))
-        {
-            let result = self.target.send(
-                "DELETE",
-                &format!("subjects/{}/versions/{number}", segment(&subject)),
-                None,
+        self.deletions()?;
+        self.config(None).map(drop)
+    }
+
+    fn subject(&mut self, subject: &str) -> Result<(), RegistryError> {
+        let what = format!("the versions of `{subject}`");
+        let config = self.config(Some(subject))?;
+        let alias = config.get("alias").and_then(Value::as_str);
+        if alias.is_some_and(|alias| !alias.is_empty()) {
+            self.ids.has_unknown = true;
+            self.report(
+                &what,
+                "its alias hides them; remove it from both registries during the copy",
             );
-            if !result.as_ref().is_err_and(RegistryError::is_not_found) {
-                self.note(
-                    result,
-                    &format!("the deletion of version {number} of `{subject}`"),
-                )?;
-            }
+            return Ok(());
         }
-        self.config("config")
+        let Some(Versions { all, present }) =
+            self.read(&what, |source| Versions::of(source, subject))?
+        else {
+            self.ids.has_unknown = true;
+            return Ok(());
+        };
+        self.deleted.extend(
+            all.difference(&present)
+                .map(|number| (subject.to_owned(), *number)),
+        );
+        all.into_iter()
+            .try_for_each(|number| self.version(subject, number, 0))
     }
 
     fn version(&mut self, subject: &str, number: i32, depth: usize) -> Result<(), RegistryError> {
@@ -104,68 +137,165 @@ impl Copy<'_> {
             return Ok(());
         }
         let what = format!("version {number} of `{subject}`");
-        let found = match self.source.version(subject, Some(number)) {
-            Ok(found) => found,
-            Err(error) => return self.note(Err(error), &what).map(drop),
+        let Some(found) = self.read(&what, |source| source.version(subject, Some(number)))? else {
+            self.ids.has_unknown = true;
+            return Ok(());
         };
-        found
-            .definition
-            .references
-            .iter()
-            .try_for_each(|it| self.version(&it.subject, it.version, depth + 1))?;
+        self.ids.highest_seen = self.ids.highest_seen.max(found.id);
+        for reference in &found.definition.references {
+            self.version(&reference.subject, reference.version, depth + 1)?;
+        }
         let mut body = json!(found.definition);
-        (body["id"], body["version"]) = (found.id.into(), number.into());
+        body["id"] = found.id.into();
+        body["version"] = number.into();
         if let Some(guid) = found.guid {
             body["guid"] = json!(guid);
         }
-        if self.note(
-            self.target.send(
-                "POST",
-                &format!("subjects/{}/versions", segment(subject)),
-                Some(&body),
-            ),
-            &what,
-        )? {
+        let path = format!("subjects/{}/versions", segment(subject));
+        if self.is_accepted(&what, self.target.send("POST", &path, Some(&body)))? {
             self.summary.versions += 1;
+            self.ids.highest_copied = self.ids.highest_copied.max(found.id);
             self.copied.push((subject.to_owned(), number));
         }
         Ok(())
     }
 
-    fn config(&mut self, path: &str) -> Result<(), RegistryError> {
-        let config: Value = match self.source.get(path) {
-            Err(error) if error.is_not_found() => return Ok(()),
-            found => found?,
-        };
-        let pairs = [
-            ("compatibility", &config["compatibilityLevel"]),
-            ("normalize", &config["normalize"]),
-        ];
-        let body = Value::from_iter(
-            pairs
-                .into_iter()
-                .filter(|it| !it.1.is_null())
-                .map(|(name, it)| (name, it.clone())),
-        );
-        if body != json!({}) {
-            self.note(self.target.send("PUT", path, Some(&body)), path)?;
+    /// A version is deleted after those that refer to it.
+    fn deletions(&mut self) -> Result<(), RegistryError> {
+        let mut versions = std::mem::take(&mut self.copied);
+        versions.retain(|version| self.deleted.contains(version));
+        for (subject, number) in versions.into_iter().rev() {
+            let path = format!("subjects/{}/versions/{number}", segment(&subject));
+            let result = or_empty(self.target.send("DELETE", &path, None));
+            self.is_accepted(
+                &format!("the deletion of version {number} of `{subject}`"),
+                result,
+            )?;
         }
         Ok(())
     }
 
-    /// A rejection is reported, and the copy goes on. Returns whether there was none.
-    fn note(
+    /// Sends each setting alone, so that a rejected one leaves the others. Returns those of the source.
+    fn config(&mut self, subject: Option<&str>) -> Result<Map<String, Value>, RegistryError> {
+        let path = path_of("config", subject);
+        let owner = subject.map_or("the registry".to_owned(), |name| format!("`{name}`"));
+        let config = self.read(&format!("the settings of {owner}"), |source| {
+            or_empty(source.get(&path))
+        })?;
+        let config: Map<String, Value> = config.unwrap_or_default();
+        for (name, value) in config.iter().filter(|(_, value)| !value.is_null()) {
+            let name = if name == "compatibilityLevel" {
+                "compatibility"
+            } else {
+                name
+            };
+            let result = self
+                .target
+                .send("PUT", &path, Some(&json!({ name: value })));
+            self.is_accepted(&format!("the setting {name} of {owner}"), result)?;
+        }
+        // A mode is not copied, because it would stop the next copy. Not all registries have modes.
+        let mode: Value = self
+            .source
+            .get(&path_of("mode", subject))
+            .unwrap_or_default();
+        if let Some(mode) = mode["mode"].as_str().filter(|mode| *mode != "READWRITE") {
+            output::note(format_args!(
+                "the mode {mode} of {owner} is not copied; see `laminarmq schema config`"
+            ));
+        }
+        Ok(config)
+    }
+
+    /// Returns whether new schemas now get ids above all of the source.
+    fn reserve_ids(&mut self) -> Result<bool, RegistryError> {
+        // This also covers schemas that are deleted permanently, or hidden from the login.
+        let path = format!("schemas/ids/{}?fetchMaxId=true", self.ids.highest_seen);
+        let response: Value = with_retries(|| self.source.get(&path)).unwrap_or_default();
+        let reported = response["maxId"].as_u64();
+        let last = reported.unwrap_or(0).max(self.ids.highest_seen.into());
+        let is_known = reported.is_some() || !self.ids.has_unknown;
+        if last <= self.ids.highest_copied.into() {
+            return Ok(is_known);
+        }
+        let body = json!({ "maxId": last });
+        let result = self.target.send("PUT", "schemas/reserved-ids", Some(&body));
+        Ok(self.is_accepted(&format!("the highest id, {last}"), result)? && is_known)
+    }
+
+    fn read<T>(
         &mut self,
-        result: Result<Value, RegistryError>,
         what: &str,
-    ) -> Result<bool, RegistryError> {
+        request: impl Fn(&Registry) -> Result<T, RegistryError>,
+    ) -> Result<Option<T>, RegistryError> {
+        let result = with_retries(|| request(self.source));
+        self.outages = if result.as_ref().is_err_and(is_outage) {
+            self.outages + 1
+        } else {
+            0
+        };
         match result {
-            Err(error) if error.code.is_some_and(|it| it < 50000) => {
-                output::warn(format_args!("cannot copy {what}: {error}"));
-                self.summary.failures += 1;
-                Ok(false)
+            Ok(found) => Ok(Some(found)),
+            Err(error)
+                if self.outages >= OUTAGES_MAX || matches!(error.status, Some(401 | 429)) =>
+            {
+                Err(error)
             }
-            other => other.map(|_| true),
+            Err(error) => {
+                self.report(what, error);
+                Ok(None)
+            }
         }
     }
+
+    /// Takes a response of the target.
+    fn is_accepted(
+        &mut self,
+        what: &str,
+        result: Result<Value, RegistryError>,
+    ) -> Result<bool, RegistryError> {
+        match result {
+            Ok(_) => Ok(true),
+            Err(error) if error.code.is_none() || is_outage(&error) => Err(error),
+            Err(error) => {
+                self.report(what, error);
+                Ok(false)
+            }
+        }
+    }
+
+    fn report(&mut self, what: &str, why: impl Display) {
+        output::warn(format_args!("cannot copy {what}: {why}"));
+        self.summary.failures += 1;
+    }
+}
+
+struct Versions {
+    all: BTreeSet<i32>,
+    /// Those that are not deleted.
+    present: BTreeSet<i32>,
+}
+
+impl Versions {
+    fn of(registry: &Registry, subject: &str) -> Result<Self, RegistryError> {
+        let path = format!("subjects/{}/versions", segment(subject));
+        // In this order, a version that is registered meanwhile does not count as deleted.
+        let all = registry.list(&format!("{path}?deleted=true"))?;
+        let present = or_empty(registry.list(&format!("{path}?deleted=false")))?;
+        Ok(Self { all, present })
+    }
+}
+
+fn is_outage(error: &RegistryError) -> bool {
+    error.status.is_none_or(|status| status >= 500)
+}
+
+fn with_retries<T>(request: impl Fn() -> Result<T, RegistryError>) -> Result<T, RegistryError> {
+    for pause in RETRY_PAUSES {
+        match request() {
+            Err(error) if is_outage(&error) => sleep(pause),
+            other => return other,
+        }
+    }
+    request()
 }

@@ -1,5 +1,6 @@
 //! `laminarmq schema`: the subjects and versions of a schema registry.
 
+mod config;
 mod copy;
 mod file;
 
@@ -11,6 +12,7 @@ use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
+use self::config::ConfigArgs;
 use self::file::FileArgs;
 use super::confirm::ConfirmArgs;
 use super::registry::{Registered, Registry, RegistryArgs, SourceArgs, segment};
@@ -40,11 +42,16 @@ const DELETE_EXAMPLES: &str = "\
 Examples:
   laminarmq schema delete orders-value --version 1
   laminarmq schema delete orders-value --permanent --yes";
+const CONFIG_EXAMPLES: &str = "\
+Examples:
+  laminarmq schema config
+  laminarmq schema config orders-value --compatibility FULL
+  laminarmq schema config --mode READONLY";
 const COPY_EXAMPLES: &str = "\
 Examples:
   laminarmq schema copy --from http://registry:8081
 
-Copies all subjects with their ids, version numbers and compatibility levels. Run it again to copy
+Copies all subjects with their ids, version numbers and settings. Run it again to copy
 what was registered since.";
 
 #[derive(Debug, Subcommand)]
@@ -99,6 +106,14 @@ pub(super) enum SchemaCommand {
         #[command(flatten)]
         common: Common,
     },
+    /// Show or set the compatibility level and the mode
+    #[command(after_help = CONFIG_EXAMPLES)]
+    Config {
+        #[command(flatten)]
+        config: ConfigArgs,
+        #[command(flatten)]
+        common: Common,
+    },
     /// Copy the schemas of another registry, with their ids
     #[command(after_help = COPY_EXAMPLES)]
     Copy {
@@ -141,6 +156,7 @@ impl SchemaCommand {
             | Self::Register { common, .. }
             | Self::Check { common, .. }
             | Self::Delete { common, .. }
+            | Self::Config { common, .. }
             | Self::Copy { common, .. } => common,
         }
     }
@@ -150,36 +166,35 @@ impl SchemaCommand {
     }
 }
 
-pub(super) fn run(command: &SchemaCommand) -> Result<(), Failure> {
-    let (
-        Common {
-            brokers,
-            json,
-            registry,
-        },
-        mut out,
-    ) = (command.common(), Out::stdout());
-    let mut it = Session {
-        registry: registry.connect(brokers)?,
+pub(super) async fn run(command: SchemaCommand) -> Result<(), Failure> {
+    let Common {
+        brokers,
+        json,
+        registry,
+    } = command.common();
+    let mut out = Out::stdout();
+    let mut session = Session {
+        registry: registry.connect(brokers).await?,
         json: *json,
         out: &mut out,
     };
-    let result = match command {
-        SchemaCommand::List { subject, .. } => it.list(subject.as_deref()),
+    let result = match &command {
+        SchemaCommand::List { subject, .. } => session.list(subject.as_deref()),
         SchemaCommand::Get {
             subject,
             version,
             id,
             ..
-        } => it.get(subject.as_deref().unwrap_or_default(), *version, *id),
+        } => session.get(subject.as_deref().unwrap_or_default(), *version, *id),
         SchemaCommand::Register {
             file,
             compatibility,
             ..
-        } => it.register(file, compatibility.as_deref()),
-        SchemaCommand::Check { file, .. } => it.check(file),
-        SchemaCommand::Delete { deletion, .. } => it.delete(deletion),
-        SchemaCommand::Copy { source, .. } => it.copy(source),
+        } => session.register(file, compatibility.as_deref()),
+        SchemaCommand::Check { file, .. } => session.check(file),
+        SchemaCommand::Delete { deletion, .. } => session.delete(deletion),
+        SchemaCommand::Config { config, .. } => session.config(config),
+        SchemaCommand::Copy { source, .. } => session.copy(source),
     };
     result.and(out.flush())
 }
@@ -203,26 +218,24 @@ impl Session<'_> {
         let wanted: Vec<(String, Option<i32>)> = match subject {
             Some(it) => self
                 .registry
-                .get::<Vec<i32>>(&format!("subjects/{}/versions", segment(it)))?
+                .list::<i32>(&format!("subjects/{}/versions?deleted=false", segment(it)))?
                 .into_iter()
                 .map(|number| (it.to_owned(), Some(number)))
                 .collect(),
             None => self
                 .registry
-                .get::<Vec<String>>("subjects")?
+                .list::<String>("subjects?deleted=false")?
                 .into_iter()
                 .map(|it| (it, None))
                 .collect(),
         };
-        let (mut table, mut rows) = (
-            Table::new(&[
-                ("SUBJECT", Align::Left),
-                ("VERSION", Align::Right),
-                ("ID", Align::Right),
-                ("FORMAT", Align::Left),
-            ]),
-            Vec::new(),
-        );
+        let mut table = Table::new(&[
+            ("SUBJECT", Align::Left),
+            ("VERSION", Align::Right),
+            ("ID", Align::Right),
+            ("FORMAT", Align::Left),
+        ]);
+        let mut rows = Vec::new();
         for (subject, number) in wanted {
             let Registered {
                 version,
@@ -276,7 +289,8 @@ impl Session<'_> {
     }
 
     fn register(&mut self, file: &FileArgs, compatibility: Option<&str>) -> Result<(), Failure> {
-        let (body, subject) = (file.read()?, segment(&file.subject));
+        let body = file.read()?;
+        let subject = segment(&file.subject);
         if let Some(level) = compatibility {
             self.registry.send::<Value>(
                 "PUT",
@@ -333,7 +347,8 @@ impl Session<'_> {
     }
 
     fn delete(&mut self, args: &DeleteArgs) -> Result<(), Failure> {
-        let (subject, permanent) = (segment(&args.subject), args.permanent);
+        let subject = segment(&args.subject);
+        let permanent = args.permanent;
         let mut versions: Vec<i32> = self
             .registry
             .get(&format!("subjects/{subject}/versions?deleted={permanent}"))?;
@@ -342,14 +357,12 @@ impl Session<'_> {
             return Err(Failure::failed("the subject has no such version")
                 .hint("`laminarmq schema list SUBJECT` lists them"));
         }
-        let (what, mut plan) = (
-            format!(
-                "{} of `{}`",
-                human::plural(versions.len() as u64, "version"),
-                args.subject
-            ),
-            Page::default(),
+        let what = format!(
+            "{} of `{}`",
+            human::plural(versions.len() as u64, "version"),
+            args.subject
         );
+        let mut plan = Page::default();
         plan.line(format_args!(
             "{what}; records {} be decoded afterwards",
             if permanent {
@@ -377,6 +390,23 @@ impl Session<'_> {
             self.report(&json!({ "subject": args.subject, "versions": versions, "deleted": decision.applies() }), format_args!("deleted {what}"))?;
         }
         decision.finish("delete them", self.out)
+    }
+
+    fn config(&mut self, args: &ConfigArgs) -> Result<(), Failure> {
+        let settings = args.apply(&self.registry)?;
+        if self.json.json {
+            return self.out.json(&settings.into());
+        }
+        let mut table = Table::new(&[("SETTING", Align::Left), ("VALUE", Align::Left)]);
+        for (name, value) in settings {
+            table.row([
+                name,
+                value
+                    .as_str()
+                    .map_or_else(|| value.to_string(), str::to_owned),
+            ]);
+        }
+        self.out.table(&table)
     }
 
     fn copy(&mut self, source: &SourceArgs) -> Result<(), Failure> {

@@ -4,8 +4,8 @@ use super::types::{Field, Name, Schema, Type};
 use crate::comparison::{Comparison, Step};
 use std::collections::HashMap;
 
-pub(crate) fn compare(it: &mut Comparison<'_>, reader: &Schema, writer: &Schema) -> Step {
-    Schemas { reader, writer }.check(it, reader.root, writer.root)
+pub(crate) fn compare(comparison: &mut Comparison<'_>, reader: &Schema, writer: &Schema) -> Step {
+    Schemas { reader, writer }.check(comparison, reader.root, writer.root)
 }
 
 #[derive(Clone, Copy)]
@@ -15,27 +15,31 @@ struct Schemas<'a> {
 }
 
 impl Schemas<'_> {
-    fn check(self, it: &mut Comparison<'_>, reader: usize, writer: usize) -> Step {
-        it.budget.charge(1)?;
+    fn check(self, comparison: &mut Comparison<'_>, reader: usize, writer: usize) -> Step {
+        comparison.budget.charge(1)?;
         let types = (&self.reader.types[reader], &self.writer.types[writer]);
         match types {
             (_, Type::Union(branches)) => {
                 return branches
                     .iter()
-                    .try_for_each(|branch| self.check(it, reader, *branch));
+                    .try_for_each(|branch| self.check(comparison, reader, *branch));
             }
-            (Type::Union(branches), _) => return self.union(it, branches, writer),
+            (Type::Union(branches), _) => return self.union(comparison, branches, writer),
             (Type::Array(read), Type::Array(written)) | (Type::Map(read), Type::Map(written)) => {
-                return it.once(vec![reader, writer], |it| self.check(it, *read, *written));
+                return comparison.once(vec![reader, writer], |comparison| {
+                    self.check(comparison, *read, *written)
+                });
             }
             (Type::Record(own, _), Type::Record(other, _))
             | (Type::Enum(own, _), Type::Enum(other, _))
             | (Type::Fixed(own, ..), Type::Fixed(other, ..)) => {
-                it.budget.charge(own.aliases.len())?;
+                comparison.budget.charge(own.aliases.len())?;
                 if answers_to(own, other) {
-                    return it.once(vec![reader, writer], |it| self.named(it, types));
+                    return comparison.once(vec![reader, writer], |comparison| {
+                        self.named(comparison, types)
+                    });
                 }
-                it.fail(
+                comparison.fail(
                     "NAME_MISMATCH",
                     format_args!(
                         "the reader expects {}, and has no alias for {}",
@@ -44,7 +48,7 @@ impl Schemas<'_> {
                 );
             }
             (read, written) if is_promoted(read, written) => {}
-            (read, written) => it.fail(
+            (read, written) => comparison.fail(
                 "TYPE_MISMATCH",
                 format_args!(
                     "the reader expects {}, and the writer has {}",
@@ -56,8 +60,10 @@ impl Schemas<'_> {
         Ok(())
     }
 
-    fn union(self, it: &mut Comparison<'_>, branches: &[usize], writer: usize) -> Step {
-        if it.any(branches, |it, branch| self.check(it, *branch, writer))? {
+    fn union(self, comparison: &mut Comparison<'_>, branches: &[usize], writer: usize) -> Step {
+        if comparison.any(branches, |comparison, branch| {
+            self.check(comparison, *branch, writer)
+        })? {
             return Ok(());
         }
         let name = self.writer.types[writer].name();
@@ -66,8 +72,8 @@ impl Schemas<'_> {
             .find(|branch| self.reader.types[**branch].name() == name)
         {
             // It says which field is the cause.
-            Some(namesake) => self.check(it, *namesake, writer)?,
-            None => it.fail(
+            Some(namesake) => self.check(comparison, *namesake, writer)?,
+            None => comparison.fail(
                 "MISSING_UNION_BRANCH",
                 format_args!("the union of the reader has no branch for {name}"),
             ),
@@ -75,23 +81,25 @@ impl Schemas<'_> {
         Ok(())
     }
 
-    fn named(self, it: &mut Comparison<'_>, types: (&Type, &Type)) -> Step {
+    fn named(self, comparison: &mut Comparison<'_>, types: (&Type, &Type)) -> Step {
         match types {
-            (Type::Record(_, read), Type::Record(_, written)) => self.fields(it, read, written)?,
+            (Type::Record(_, read), Type::Record(_, written)) => {
+                self.fields(comparison, read, written)?;
+            }
             (Type::Fixed(_, read, _), Type::Fixed(_, written, _)) if read != written => {
-                it.fail(
+                comparison.fail(
                     "FIXED_SIZE_MISMATCH",
                     format_args!("the reader expects {read} bytes, and the writer has {written}"),
                 );
             }
             (Type::Enum(_, read), Type::Enum(_, written)) if !read.has_default => {
-                it.budget.charge(written.names.len())?;
+                comparison.budget.charge(written.names.len())?;
                 for symbol in written
                     .names
                     .iter()
-                    .filter(|it| !read.indexes.contains_key(*it))
+                    .filter(|symbol| !read.indexes.contains_key(*symbol))
                 {
-                    it.fail(
+                    comparison.fail(
                         "MISSING_ENUM_SYMBOLS",
                         format_args!("the enum of the reader has neither {symbol} nor a default"),
                     );
@@ -102,20 +110,23 @@ impl Schemas<'_> {
         Ok(())
     }
 
-    fn fields(self, it: &mut Comparison<'_>, read: &[Field], written: &[Field]) -> Step {
-        it.budget.charge(written.len())?;
-        let written: HashMap<_, _> = written.iter().map(|it| (&it.name, it.of)).collect();
+    fn fields(self, comparison: &mut Comparison<'_>, read: &[Field], written: &[Field]) -> Step {
+        comparison.budget.charge(written.len())?;
+        let written: HashMap<_, _> = written
+            .iter()
+            .map(|field| (&field.name, field.of))
+            .collect();
         for field in read {
-            it.budget.charge(field.aliases.len())?;
-            it.at(&field.name, |it| {
+            comparison.budget.charge(field.aliases.len())?;
+            comparison.at(&field.name, |comparison| {
                 match [&field.name]
                     .into_iter()
                     .chain(&field.aliases)
                     .find_map(|name| written.get(name))
                 {
-                    Some(written) => self.check(it, field.of, *written)?,
+                    Some(written) => self.check(comparison, field.of, *written)?,
                     None if field.default.is_some() => {}
-                    None => it.fail(
+                    None => comparison.fail(
                         "READER_FIELD_MISSING_DEFAULT_VALUE",
                         "the writer lacks this field, and the reader has no default for it",
                     ),

@@ -1,19 +1,32 @@
 //! Converts Avro's binary encoding to plain JSON: a union is its value, bytes are base64, and a decimal is a string of digits.
 
-use super::types::{Decimal, Field, Schema, Type};
+use super::decimal::Decimal;
+use super::types::{Field, Schema, Type};
 use crate::json_text::{Output, too_deep};
 use crate::limits::NESTING_MAX;
 use crate::wire::read_long;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-pub(crate) fn decode(schema: &Schema, input: &[u8]) -> Result<String, String> {
+/// The form of a record whose whole Avro schema is `bytes`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TopLevelBytes {
+    /// Only the bytes, as Confluent's serializers write them.
+    Raw,
+    /// After their length, as `produce` of release 25664db wrote them.
+    LengthPrefixed,
+}
+
+pub(crate) fn decode(schema: &Schema, input: &[u8], form: TopLevelBytes) -> Result<String, String> {
     let mut decoder = Decoder {
         schema,
         input,
         out: Output::default(),
     };
-    decoder.value(schema.root, 0)?;
+    match (&schema.types[schema.root], form) {
+        (Type::Bytes(decimal), TopLevelBytes::Raw) => decoder.bytes(input.len(), *decimal)?,
+        _ => decoder.value(schema.root, 0)?,
+    }
     match decoder.input.len() {
         0 => Ok(decoder.out.finish()),
         rest => Err(format!("{rest} bytes follow its end")),
@@ -38,29 +51,33 @@ impl<'a> Decoder<'a> {
             Type::Null => self.out.text("null"),
             Type::Boolean => self
                 .array::<1>()
-                .and_then(|[it]| self.out.value(&(it != 0))),
-            Type::Int | Type::Long => read_long(&mut self.input).and_then(|it| self.out.value(&it)),
+                .and_then(|[byte]| self.out.value(&(byte != 0))),
+            Type::Int | Type::Long => {
+                read_long(&mut self.input).and_then(|number| self.out.value(&number))
+            }
             Type::Float => self
                 .array()
                 .map(f32::from_le_bytes)
-                .and_then(|it| self.float(it)),
+                .and_then(|number| self.float(number)),
             Type::Double => self
                 .array()
                 .map(f64::from_le_bytes)
-                .and_then(|it| self.float(it)),
+                .and_then(|number| self.float(number)),
             Type::String => self.string(),
             Type::Bytes(decimal) => self.index().and_then(|size| self.bytes(size, *decimal)),
             Type::Fixed(_, size, decimal) => self.bytes(*size, *decimal),
             Type::Enum(_, symbols) => self
                 .one_of(&symbols.names)
-                .and_then(|it| self.out.value(it)),
-            Type::Union(branches) => self.one_of(branches).and_then(|it| self.value(*it, depth)),
+                .and_then(|symbol| self.out.value(symbol)),
+            Type::Union(branches) => self
+                .one_of(branches)
+                .and_then(|branch| self.value(*branch, depth)),
             Type::Record(_, fields) => self.record(fields, depth + 1),
-            Type::Array(of) => self.blocks(["[", "]"], |it| it.value(*of, depth + 1)),
-            Type::Map(of) => self.blocks(["{", "}"], |it| {
-                it.string()?;
-                it.out.text(":")?;
-                it.value(*of, depth + 1)
+            Type::Array(of) => self.blocks(["[", "]"], |decoder| decoder.value(*of, depth + 1)),
+            Type::Map(of) => self.blocks(["{", "}"], |decoder| {
+                decoder.string()?;
+                decoder.out.text(":")?;
+                decoder.value(*of, depth + 1)
             }),
         }
     }
@@ -86,7 +103,7 @@ impl<'a> Decoder<'a> {
 
     fn float<F: Copy + Into<f64> + serde::Serialize>(&mut self, number: F) -> Result<(), String> {
         match number.into() {
-            it if it.is_finite() => self.out.value(&number),
+            wide if wide.is_finite() => self.out.value(&number),
             f64::INFINITY => self.out.value("Infinity"),
             f64::NEG_INFINITY => self.out.value("-Infinity"),
             _ => self.out.value("NaN"),
@@ -98,13 +115,13 @@ impl<'a> Decoder<'a> {
         self.out.value(&String::from_utf8_lossy(bytes))
     }
 
-    fn bytes(&mut self, size: usize, decimal: Decimal) -> Result<(), String> {
+    fn bytes(&mut self, size: usize, decimal: Option<Decimal>) -> Result<(), String> {
         let bytes = self.take(size)?;
-        self.out.value(
-            &decimal
-                .and_then(|scale| digits(bytes, scale.into()))
-                .unwrap_or_else(|| STANDARD.encode(bytes)),
-        )
+        let text = match decimal {
+            Some(decimal) => decimal.decode(bytes)?,
+            None => STANDARD.encode(bytes),
+        };
+        self.out.value(&text)
     }
 
     fn record(&mut self, fields: &[Field], depth: usize) -> Result<(), String> {
@@ -140,17 +157,4 @@ impl<'a> Decoder<'a> {
             }
         }
     }
-}
-
-/// `None`: it does not fit into 128 bits.
-fn digits(bytes: &[u8], scale: usize) -> Option<String> {
-    let sign = if *bytes.first()? < 0x80 { 0 } else { -1_i128 };
-    let number = bytes.iter().try_fold(sign, |number, byte| {
-        Some(number.checked_mul(256)? | i128::from(*byte))
-    })?;
-    let mut text = format!("{:0width$}", number.unsigned_abs(), width = scale + 1);
-    if scale > 0 {
-        text.insert(text.len() - scale, '.');
-    }
-    Some(if number < 0 { format!("-{text}") } else { text })
 }

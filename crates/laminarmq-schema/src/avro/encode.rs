@@ -1,90 +1,121 @@
-//! Converts JSON to Avro's binary encoding: the form that [`decode`](super::decode()) writes, or unions as `{"type": value}`.
+//! Converts JSON to Avro's binary encoding. It reads the form that [`decode`](super::decode())
+//! writes, and also unions as `{"type": value}`.
 
-use super::types::{Decimal, Field, Schema, Type};
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::datum::Datum;
+use super::decimal::{Decimal, Digits};
+use super::types::{Field, Schema, Type};
 use crate::json_text::too_deep;
 use crate::limits::{NESTING_MAX, STEPS_MAX};
 use crate::wire::{write_length, write_long};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde_json::{Map, Value};
 
-pub(crate) fn encode(schema: &Schema, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
-    Encoder {
+pub(crate) fn encode(schema: &Schema, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
+    let value = Datum::parse(json)?;
+    let place = Place {
+        depth: 0,
+        origin: Origin::Record,
+    };
+    if let root @ Type::Bytes(decimal) = &schema.types[schema.root] {
+        // Confluent's serializers write no length here.
+        let bytes = bytes(&value, *decimal, None, place.origin);
+        out.extend(bytes.ok_or_else(|| mismatch(root, &value))?);
+        return Ok(());
+    }
+    let mut encoder = Encoder {
         schema,
         out,
         steps: 0,
-    }
-    .value(
-        schema.root,
-        value,
-        Place {
-            depth: 0,
-            is_default: false,
-        },
-    )
+    };
+    encoder.value(schema.root, &value, place).map(drop)
 }
 
 struct Encoder<'a> {
     schema: &'a Schema,
     out: &'a mut Vec<u8>,
-    /// Nested unions are tried in all combinations.
+    /// Bounds the work: nested unions are tried in all combinations, and defaults can nest.
     steps: usize,
 }
 
 #[derive(Clone, Copy)]
 struct Place {
     depth: usize,
+    origin: Origin,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Record,
     /// In a default, each character of a string stands for a byte.
-    is_default: bool,
+    Default,
+}
+
+/// How well a type holds a value, the best first. A composite value has the worst of its parts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    Exact,
+    /// Nothing is lost, but it is read in another form: 1 as 1.0, or with further fields.
+    Converted,
+    RoundedToDouble,
+    RoundedToFloat,
 }
 
 impl Encoder<'_> {
-    fn value(&mut self, of: usize, value: &Value, place: Place) -> Result<(), String> {
-        self.steps += 1;
+    fn value(&mut self, of: usize, value: &Datum, place: Place) -> Result<Fit, String> {
+        self.steps += match value {
+            Datum::String(text) | Datum::Number(text) => 1 + text.len() / 16,
+            _ => 1,
+        };
         if place.depth > NESTING_MAX || self.steps > STEPS_MAX {
             return Err(format!("{}, or its unions are too ambiguous", too_deep()));
         }
-        let (of, inner) = (
-            &self.schema.types[of],
-            Place {
-                depth: place.depth + 1,
-                ..place
-            },
-        );
-        match (of, value) {
-            (Type::Union(branches), _) => return self.union(branches, value, place),
-            (Type::Record(_, fields), Value::Object(members)) => {
-                return self.record(fields, members, inner);
+        let inner = Place {
+            depth: place.depth + 1,
+            ..place
+        };
+        match (&self.schema.types[of], value) {
+            (Type::Union(branches), _) => self.union(branches, value, place),
+            (Type::Record(_, fields), Datum::Object(members)) => {
+                self.record(fields, members, inner)
             }
-            (Type::Array(of), Value::Array(items)) => {
-                self.begin_block(items.len());
-                for (at, item) in items.iter().enumerate() {
-                    self.value(*of, item, inner)
-                        .map_err(|why| format!("item {at}: {why}"))?;
-                }
+            (Type::Array(of), Datum::Array(items)) => {
+                self.block(items.iter().enumerate(), |encoder, (index, item)| {
+                    encoder
+                        .value(*of, item, inner)
+                        .map_err(|why| format!("item {index}: {why}"))
+                })
             }
-            (Type::Map(of), Value::Object(members)) => {
-                self.begin_block(members.len());
-                for (name, member) in members {
-                    self.bytes(name.as_bytes());
-                    self.value(*of, member, inner)
-                        .map_err(|why| format!("{name}: {why}"))?;
-                }
+            (Type::Map(of), Datum::Object(members)) => {
+                self.block(members.iter(), |encoder, (name, member)| {
+                    encoder.bytes(name.as_bytes());
+                    encoder
+                        .value(*of, member, inner)
+                        .map_err(|why| format!("{name}: {why}"))
+                })
             }
-            _ => {
-                return self.scalar(of, value, place).ok_or_else(|| {
-                    format!("expected {}, not {}", expectation(of), outline(value))
-                });
-            }
+            (of, _) => self
+                .scalar(of, value, place.origin)
+                .ok_or_else(|| mismatch(of, value)),
         }
-        self.out.push(0);
-        Ok(())
     }
 
-    fn begin_block(&mut self, count: usize) {
-        if count > 0 {
-            write_length(count, self.out);
+    fn block<T>(
+        &mut self,
+        items: impl ExactSizeIterator<Item = T>,
+        write: impl Fn(&mut Self, T) -> Result<Fit, String>,
+    ) -> Result<Fit, String> {
+        if items.len() > 0 {
+            write_length(items.len(), self.out);
         }
+        let mut fit = Fit::Exact;
+        for item in items {
+            fit = fit.max(write(self, item)?);
+        }
+        write_length(0, self.out);
+        Ok(fit)
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
@@ -92,167 +123,195 @@ impl Encoder<'_> {
         self.out.extend_from_slice(bytes);
     }
 
-    fn scalar(&mut self, of: &Type, value: &Value, place: Place) -> Option<()> {
-        match of {
-            Type::Null => value.as_null()?,
-            Type::Boolean => self.out.push(value.as_bool()?.into()),
-            Type::Int => write_long(i32::try_from(value.as_i64()?).ok()?.into(), self.out),
-            Type::Long => write_long(value.as_i64()?, self.out),
-            #[expect(
-                clippy::cast_possible_truncation,
-                reason = "the type has no more precision"
-            )]
-            Type::Float => self.out.extend((float(value)? as f32).to_le_bytes()),
-            Type::Double => self.out.extend(float(value)?.to_le_bytes()),
-            Type::String => self.bytes(value.as_str()?.as_bytes()),
-            Type::Bytes(decimal) => self.bytes(&bytes(value, *decimal, None, place)?),
-            Type::Fixed(_, size, decimal) => self
-                .out
-                .extend(bytes(value, *decimal, Some(*size), place).filter(|it| it.len() == *size)?),
-            Type::Enum(_, symbols) => {
-                write_length(*symbols.indexes.get(value.as_str()?)?, self.out);
+    fn scalar(&mut self, of: &Type, value: &Datum, origin: Origin) -> Option<Fit> {
+        match (of, value) {
+            (Type::Null, Datum::Null) => {}
+            (Type::Boolean, Datum::Boolean(flag)) => self.out.push(u8::from(*flag)),
+            (Type::Int, Datum::Number(text)) => {
+                write_long(text.parse::<i32>().ok()?.into(), self.out);
             }
-            Type::Array(_) | Type::Map(_) | Type::Union(_) | Type::Record(..) => return None,
+            (Type::Long, Datum::Number(text)) => write_long(text.parse().ok()?, self.out),
+            (Type::Float, _) => return self.float(value),
+            (Type::Double, _) => {
+                let (number, fit) = double(value)?;
+                self.out.extend(number.to_le_bytes());
+                return Some(fit);
+            }
+            (Type::String, Datum::String(text)) => self.bytes(text.as_bytes()),
+            (Type::Bytes(decimal), _) => self.bytes(&bytes(value, *decimal, None, origin)?),
+            (Type::Fixed(_, size, decimal), _) => {
+                let bytes = bytes(value, *decimal, Some(*size), origin);
+                self.out.extend(bytes.filter(|bytes| bytes.len() == *size)?);
+            }
+            (Type::Enum(_, symbols), Datum::String(symbol)) => {
+                write_length(*symbols.indexes.get(symbol)?, self.out);
+            }
+            _ => return None,
         }
-        Some(())
+        Some(match (of, value) {
+            (Type::Bytes(_) | Type::Fixed(..), Datum::Number(_)) => Fit::Converted,
+            _ => Fit::Exact,
+        })
     }
 
-    /// Takes the first branch that fits.
-    fn union(&mut self, branches: &[usize], value: &Value, place: Place) -> Result<(), String> {
-        let (start, mut reasons) = (self.out.len(), Vec::new());
-        let wrapped = value
-            .as_object()
-            .filter(|it| it.len() == 1)
-            .and_then(|it| it.iter().next());
-        let named = wrapped.and_then(|(name, inner)| {
-            Some((
-                branches
-                    .iter()
-                    .position(|it| self.schema.types[*it].name() == name)?,
-                inner,
-            ))
-        });
-        for (at, value) in named
+    fn float(&mut self, value: &Datum) -> Option<Fit> {
+        let (wide, fit) = double(value)?;
+        #[expect(clippy::cast_possible_truncation, reason = "the fit reports the loss")]
+        let narrow = wide as f32;
+        if narrow.is_finite() != wide.is_finite() {
+            return None;
+        }
+        self.out.extend(narrow.to_le_bytes());
+        let is_unchanged = f64::from(narrow).to_bits() == wide.to_bits();
+        Some(if is_unchanged {
+            fit
+        } else {
+            Fit::RoundedToFloat
+        })
+    }
+
+    /// Takes the branch that the value names, or else the first of those that fit best.
+    fn union(&mut self, branches: &[usize], value: &Datum, place: Place) -> Result<Fit, String> {
+        let start = self.out.len();
+        let named = self.named_branch(branches, value);
+        let candidates = named
             .into_iter()
-            .chain((0..branches.len()).map(|at| (at, value)))
-        {
-            write_length(at, self.out);
-            match self.value(branches[at], value, place) {
-                Ok(()) => return Ok(()),
+            .chain((0..branches.len()).map(|index| (index, value)));
+        let mut best: Option<(Fit, Vec<u8>)> = None;
+        let mut reasons = Vec::new();
+        for (attempt, (index, value)) in candidates.enumerate() {
+            let is_chosen = place.origin == Origin::Default || (named.is_some() && attempt == 0);
+            write_length(index, self.out);
+            match self.value(branches[index], value, place) {
+                Ok(fit) if fit == Fit::Exact || is_chosen => return Ok(fit),
+                Ok(fit) if best.as_ref().is_none_or(|(other, _)| fit < *other) => {
+                    best = Some((fit, self.out.split_off(start)));
+                }
+                Ok(_) => {}
                 Err(why) if self.steps > STEPS_MAX => return Err(why),
                 Err(why) => reasons.push(why),
             }
             self.out.truncate(start);
         }
-        // The branch that got furthest has the longest path in its reason.
-        Err(reasons
-            .into_iter()
-            .max_by_key(|it| (it.matches(": ").count(), !it.starts_with("expected null")))
-            .unwrap_or_else(|| "the union is empty".to_owned()))
+        let (fit, bytes) = best.ok_or_else(|| most_specific(reasons))?;
+        self.out.extend(bytes);
+        Ok(fit)
+    }
+
+    /// The index of the branch and the value in `{"type": value}`.
+    fn named_branch<'v>(&self, branches: &[usize], value: &'v Datum) -> Option<(usize, &'v Datum)> {
+        let Datum::Object(members) = value else {
+            return None;
+        };
+        let (name, inner) = members.first_key_value().filter(|_| members.len() == 1)?;
+        let index = branches
+            .iter()
+            .position(|branch| self.schema.types[*branch].name() == name)?;
+        Some((index, inner))
     }
 
     fn record(
         &mut self,
         fields: &[Field],
-        members: &Map<String, Value>,
+        members: &BTreeMap<String, Datum>,
         place: Place,
-    ) -> Result<(), String> {
-        if fields
+    ) -> Result<Fit, String> {
+        let given = fields
             .iter()
-            .filter(|it| members.contains_key(&it.name))
-            .count()
-            < members.len()
-            && !place.is_default
-        {
-            let unknown = members
-                .keys()
-                .find(|name| fields.iter().all(|it| it.name != **name))
-                .expect("counted above");
+            .filter(|field| members.contains_key(&field.name))
+            .count();
+        if given < members.len() && place.origin == Origin::Record {
+            let is_unknown = |name: &&String| fields.iter().all(|field| field.name != **name);
+            let unknown = members.keys().find(is_unknown).expect("counted above");
             return Err(format!("{unknown}: the schema has no such field"));
         }
+        let mut fit = Fit::Exact;
         for field in fields {
-            let written = match (members.get(&field.name), &field.default) {
-                (Some(value), _) => self.value(field.of, value, place),
-                (None, Some(default)) => self.value(
-                    field.of,
-                    default,
-                    Place {
-                        is_default: true,
-                        ..place
-                    },
-                ),
-                (None, None) => self
-                    .value(field.of, &Value::Null, place)
-                    .map_err(|_| "it is missing, and has no default".to_owned()),
+            let written = match members.get(&field.name) {
+                Some(value) => self.value(field.of, value, place),
+                None => self.missing(field, place).map(|_| Fit::Converted),
             };
-            written.map_err(|why| format!("{}: {why}", field.name))?;
+            fit = fit.max(written.map_err(|why| format!("{}: {why}", field.name))?);
         }
-        Ok(())
+        Ok(fit)
+    }
+
+    /// Writes the default of the field, or else null if its type allows that.
+    fn missing(&mut self, field: &Field, place: Place) -> Result<Fit, String> {
+        let place = Place {
+            origin: Origin::Default,
+            ..place
+        };
+        match &field.default {
+            // Java also accepts such a default in quotes.
+            Some(Datum::String(text))
+                if matches!(self.schema.types[field.of], Type::Float | Type::Double)
+                    && Digits::parse(text).is_some() =>
+            {
+                self.value(field.of, &Datum::Number(text.clone()), place)
+            }
+            Some(default) => self.value(field.of, default, place),
+            None => self
+                .value(field.of, &Datum::Null, place)
+                .map_err(|_| "it is missing, and has no default".to_owned()),
+        }
     }
 }
 
-fn float(value: &Value) -> Option<f64> {
-    value.as_f64().or_else(|| {
-        value
-            .as_str()
-            .filter(|it| matches!(*it, "NaN" | "Infinity" | "-Infinity"))?
-            .parse()
-            .ok()
-    })
+/// The branch of a union that got furthest has the longest path in its reason.
+fn most_specific(reasons: Vec<String>) -> String {
+    reasons
+        .into_iter()
+        .max_by_key(|why| (why.matches(": ").count(), !why.starts_with("expected null")))
+        .unwrap_or_else(|| "the union is empty".to_owned())
 }
 
-fn bytes(value: &Value, decimal: Decimal, size: Option<usize>, place: Place) -> Option<Vec<u8>> {
-    match (value, decimal) {
-        (Value::String(text), _) if place.is_default => {
-            text.chars().map(|it| u8::try_from(it).ok()).collect()
+fn double(value: &Datum) -> Option<(f64, Fit)> {
+    match value {
+        Datum::Number(text) => {
+            let number = text
+                .parse()
+                .ok()
+                .filter(|number: &f64| number.is_finite())?;
+            let fit = if Digits::parse(text) != Digits::parse(&format!("{number:e}")) {
+                Fit::RoundedToDouble
+            } else if text.contains(['.', 'e', 'E']) {
+                Fit::Exact
+            } else {
+                Fit::Converted
+            };
+            Some((number, fit))
         }
-        (Value::String(text), None) => STANDARD.decode(text).ok(),
-        (Value::String(text), Some(scale)) => unscaled(text, scale.into(), size),
-        // The parser has rounded a longer number with a fraction.
-        (Value::Number(number), Some(scale))
-            if !number.is_f64() || number.to_string().len() <= 16 =>
-        {
-            unscaled(&number.to_string(), scale.into(), size)
+        Datum::String(text) if matches!(text.as_str(), "NaN" | "Infinity" | "-Infinity") => {
+            Some((text.parse().ok()?, Fit::Exact))
         }
         _ => None,
     }
 }
 
-/// Returns a decimal in two's complement. It is never rounded.
-fn unscaled(text: &str, scale: usize, size: Option<usize>) -> Option<Vec<u8>> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let fraction = Some(fraction.trim_end_matches('0'))
-        .filter(|it| it.len() <= scale && text.contains(|it: char| it.is_ascii_digit()))?;
-    let number: i128 = format!("{whole}{fraction:0<scale$}").parse().ok()?;
-    let needed = (number.leading_zeros().max(number.leading_ones()) as usize - 1) / 8;
-    let digits = &number.to_be_bytes()[needed..];
-    let mut bytes = vec![
-        if number < 0 { 0xff } else { 0 };
-        size.map_or(Some(0), |it| it
-            .checked_sub(digits.len())
-            .filter(|it| *it <= 256))?
-    ];
-    bytes.extend_from_slice(digits);
-    Some(bytes)
+fn bytes(
+    value: &Datum,
+    decimal: Option<Decimal>,
+    size: Option<usize>,
+    origin: Origin,
+) -> Option<Vec<u8>> {
+    match (value, decimal) {
+        (Datum::String(text), _) if origin == Origin::Default => {
+            text.chars().map(|byte| u8::try_from(byte).ok()).collect()
+        }
+        (Datum::String(text), None) => STANDARD.decode(text).ok(),
+        (Datum::String(text) | Datum::Number(text), Some(decimal)) => decimal.encode(text, size),
+        _ => None,
+    }
 }
 
-fn expectation(of: &Type) -> String {
-    match of {
-        Type::Bytes(Some(scale)) | Type::Fixed(_, _, Some(scale)) => {
-            format!("a decimal with at most {scale} places, in quotes if it is long")
-        }
+fn mismatch(of: &Type, value: &Datum) -> String {
+    let expected = match of {
+        Type::Bytes(Some(decimal)) | Type::Fixed(_, _, Some(decimal)) => decimal.to_string(),
         Type::Bytes(None) => "bytes in base64".to_owned(),
         Type::Fixed(_, size, None) => format!("{size} bytes in base64"),
         Type::Enum(name, _) => format!("a symbol of {}", name.full),
         other => other.name().to_owned(),
-    }
-}
-
-fn outline(value: &Value) -> String {
-    match value {
-        Value::Array(_) => "an array".to_owned(),
-        Value::Object(_) => "an object".to_owned(),
-        Value::String(text) if text.len() > 40 => "this string".to_owned(),
-        other => other.to_string(),
-    }
+    };
+    format!("expected {expected}, not {value}")
 }

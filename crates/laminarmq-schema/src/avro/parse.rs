@@ -1,11 +1,15 @@
 //! Parses a schema, and rewrites its JSON to the normal form: full names, sorted aliases, and primitives as strings. Unlike Avro's
 //! canonical form, that keeps defaults and documentation.
-//!
-//! Defaults are not checked against their types: connectors write some that do not match, and Confluent's registry accepts them.
 
-use super::types::{Decimal, Field, Name, Schema, Symbols, Type};
+use super::arrange::arrange;
+use super::datum::Datum;
+use super::decimal::Decimal;
+use super::defaults;
+use super::names::{check_name, full_name, name, qualify, split};
+use super::types::{Field, Name, Schema, Symbols, Type};
 use crate::json_text;
-use crate::limits::NAME_BYTES_MAX;
+use crate::notes::Notes;
+use crate::schema::Texts;
 use serde_json::{Map, Value};
 use std::collections::{HashMap, HashSet};
 
@@ -17,11 +21,12 @@ struct Parser {
     names: HashMap<String, usize>,
     /// The names of imports, which a schema may define again.
     imported: HashMap<String, usize>,
+    /// Those of the document that was parsed last.
+    notes: Notes,
 }
 
 impl Schema {
-    /// Also returns the normal form.
-    pub(crate) fn parse(text: &str, imports: &[(&str, &str)]) -> Result<(Self, Value), String> {
+    pub(crate) fn parse(text: &str, imports: &[(&str, &str)]) -> Result<(Self, Texts), String> {
         let mut parser = Parser::default();
         for (name, text) in imports {
             parser
@@ -29,25 +34,47 @@ impl Schema {
                 .map_err(|why| format!("the reference {name:?}: {why}"))?;
             parser.imported.extend(parser.names.drain());
         }
-        let (root, normal) = parser.document(text)?;
+        let first_own = parser.types.len();
+        let (root, mut texts) = parser.document(text)?;
+        if let Err(why) = defaults::check(&parser.types, first_own) {
+            texts.notes.add_defect(why);
+        }
         Ok((
             Self {
                 types: parser.types,
                 root,
             },
-            normal,
+            texts,
         ))
     }
 }
 
 impl Parser {
-    fn document(&mut self, text: &str) -> Result<(usize, Value), String> {
-        let mut json = json_text::parse(text)?;
-        Ok((self.parse(&mut json, "")?, json))
+    fn document(&mut self, text: &str) -> Result<(usize, Texts), String> {
+        let first_own = self.types.len();
+        self.standard_document(text).or_else(|why| {
+            self.types.truncate(first_own);
+            self.names.clear();
+            self.notes = Notes::default();
+            self.notes.add_extension(why);
+            self.standard_document(&arrange(text)?)
+        })
     }
 
-    fn add(&mut self, it: Type) -> usize {
-        self.types.push(it);
+    /// Parses plain JSON that defines each type once, and before its use.
+    fn standard_document(&mut self, text: &str) -> Result<(usize, Texts), String> {
+        let mut json = json_text::parse(text)?;
+        let root = self.parse(&mut json, "")?;
+        let texts = Texts {
+            given: json_text::compact(text),
+            normal: json.to_string(),
+            notes: std::mem::take(&mut self.notes),
+        };
+        Ok((root, texts))
+    }
+
+    fn add(&mut self, parsed: Type) -> usize {
+        self.types.push(parsed);
         self.types.len() - 1
     }
 
@@ -67,8 +94,8 @@ impl Parser {
     }
 
     fn named(&mut self, name: &mut String, namespace: &str) -> Result<usize, String> {
-        if let Some(it) = primitive(name) {
-            return Ok(self.add(it));
+        if let Some(primitive) = primitive(name) {
+            return Ok(self.add(primitive));
         }
         let find = |name: &str| {
             self.names
@@ -78,9 +105,7 @@ impl Parser {
         };
         let found = find(&qualify(name, namespace)).or_else(|| find(name));
         let found = found.ok_or_else(|| {
-            format!(
-                "the type {name:?} is not defined; define it before its use, or add a reference"
-            )
+            format!("the type {name:?} is not defined; define it, or add a reference")
         })?;
         self.types[found].name().clone_into(name);
         Ok(found)
@@ -89,10 +114,10 @@ impl Parser {
     fn union(&mut self, branches: &mut [Value], namespace: &str) -> Result<usize, String> {
         let branches = branches
             .iter_mut()
-            .map(|it| self.parse(it, namespace))
+            .map(|branch| self.parse(branch, namespace))
             .collect::<Result<Vec<_>, _>>()?;
         let mut names = HashSet::new();
-        for branch in branches.iter().map(|it| &self.types[*it]) {
+        for branch in branches.iter().map(|branch| &self.types[*branch]) {
             if matches!(branch, Type::Union(_)) {
                 return Err("a union cannot contain another union".to_owned());
             }
@@ -104,7 +129,8 @@ impl Parser {
     }
 
     fn object(&mut self, object: &mut Object, namespace: &str) -> Result<usize, String> {
-        let (decimal, kind) = (decimal(object), member(object, "type")?);
+        let decimal = Decimal::of_type(object);
+        let kind = member(object, "type")?;
         let parsed = match kind.as_str() {
             Some("record" | "error") => return self.record(object, namespace),
             Some("array") => Type::Array(self.parse(member(object, "items")?, namespace)?),
@@ -114,34 +140,34 @@ impl Parser {
             Some("fixed") => {
                 let size = member(object, "size")?
                     .as_u64()
-                    .and_then(|it| usize::try_from(it).ok());
+                    .and_then(|size| usize::try_from(size).ok());
                 Type::Fixed(
                     self.define(object, namespace)?,
                     size.ok_or("the size of a fixed type must be a number from 0")?,
                     decimal,
                 )
             }
-            _ => return self.parse(kind, namespace),
+            Some(name) if primitive(name).is_some() => return self.parse(kind, namespace),
+            _ => {
+                self.notes
+                    .add_defect("a type is wrapped in a further {\"type\": ...}");
+                return self.parse(kind, namespace);
+            }
         };
         Ok(self.add(parsed))
     }
 
     /// Gives its name to the type that is added next.
     fn define(&mut self, object: &mut Object, enclosing: &str) -> Result<Name, String> {
-        let namespace = object.remove("namespace");
-        let full = qualify(
-            name(object)?,
-            namespace
-                .as_ref()
-                .and_then(Value::as_str)
-                .unwrap_or(enclosing),
-        );
-        let (namespace, short) = full.rsplit_once('.').unwrap_or(("", &full));
-        check_name(short)?;
-        if full.len() > NAME_BYTES_MAX || primitive(&full).is_some() {
-            return Err(format!(
-                "{short:?} is the name of a primitive, or has more than {NAME_BYTES_MAX} bytes with its namespace"
-            ));
+        let full = full_name(object, enclosing)?;
+        object.remove("namespace");
+        if primitive(&full).is_some() {
+            return Err(format!("{full:?} is the name of a primitive"));
+        }
+        let (namespace, _) = split(&full);
+        if let Err(why) = namespace.split_terminator('.').try_for_each(check_name) {
+            self.notes
+                .add_defect(format!("the namespace of {full}: {why}"));
         }
         if self.names.insert(full.clone(), self.types.len()).is_some() {
             return Err(format!("{full} is defined twice"));
@@ -159,15 +185,14 @@ impl Parser {
     fn record(&mut self, object: &mut Object, enclosing: &str) -> Result<usize, String> {
         let name = self.define(object, enclosing)?;
         let full = name.full.clone();
-        let (at, namespace) = (
-            self.add(Type::Record(name, Vec::new())),
-            full.rsplit_once('.').map_or("", |it| it.0),
-        );
+        let (namespace, _) = split(&full);
+        let at = self.add(Type::Record(name, Vec::new()));
         let listed = object
             .get_mut("fields")
             .and_then(Value::as_array_mut)
             .ok_or_else(|| format!("the record {full} has no list of fields"))?;
-        let (mut parsed, mut names) = (Vec::new(), HashSet::new());
+        let mut parsed = Vec::new();
+        let mut names = HashSet::new();
         for field in listed {
             let field = self.field(
                 field.as_object_mut().ok_or("a field must be an object")?,
@@ -188,21 +213,26 @@ impl Parser {
         let name = name(object)?.to_owned();
         check_name(&name)?;
         let of = member(object, "type")
-            .and_then(|it| self.parse(it, namespace))
+            .and_then(|json| self.parse(json, namespace))
             .map_err(|why| format!("{name}: {why}"))?;
-        if object.get("order").is_some_and(|it| it == "ascending") {
-            object.remove("order");
+        match object.get("order") {
+            Some(order) if order == "ascending" => _ = object.remove("order"),
+            Some(order) if !is_order(order) => self.notes.add_defect(format!(
+                "the order of {name} is not ascending, descending or ignore"
+            )),
+            _ => {}
         }
+        let default = object.get("default").map(Value::to_string);
         Ok(Field {
             name,
             of,
             aliases: aliases(object, "")?,
-            default: object.get("default").cloned(),
+            default: default.as_deref().map(Datum::parse).transpose()?,
         })
     }
 }
 
-fn primitive(name: &str) -> Option<Type> {
+pub(super) fn primitive(name: &str) -> Option<Type> {
     let all = [
         Type::Null,
         Type::Boolean,
@@ -213,38 +243,13 @@ fn primitive(name: &str) -> Option<Type> {
         Type::Bytes(None),
         Type::String,
     ];
-    all.into_iter().find(|it| it.name() == name)
+    all.into_iter().find(|primitive| primitive.name() == name)
 }
 
 fn member<'a>(object: &'a mut Object, name: &str) -> Result<&'a mut Value, String> {
     object
         .get_mut(name)
         .ok_or_else(|| format!("{name:?} is missing"))
-}
-
-fn name(object: &Object) -> Result<&str, &'static str> {
-    object
-        .get("name")
-        .and_then(Value::as_str)
-        .ok_or("a record, a field, an enum or a fixed type has no name")
-}
-
-fn check_name(name: &str) -> Result<(), String> {
-    let is_valid = name.starts_with(|it: char| !it.is_numeric())
-        && name.chars().all(|it| it.is_alphanumeric() || it == '_');
-    match is_valid && name.len() <= NAME_BYTES_MAX {
-        true => Ok(()),
-        false => Err(format!(
-            "invalid name {name:?}: a name has letters, digits and underscores, no digit first, and at most {NAME_BYTES_MAX} bytes"
-        )),
-    }
-}
-
-fn qualify(name: &str, namespace: &str) -> String {
-    match name.contains('.') || namespace.is_empty() {
-        true => name.trim_start_matches('.').to_owned(),
-        false => format!("{namespace}.{name}"),
-    }
 }
 
 fn strings(list: &Value) -> Option<Vec<&str>> {
@@ -259,16 +264,16 @@ fn aliases(object: &mut Object, namespace: &str) -> Result<Vec<String>, String> 
         strings(&list)
             .ok_or("aliases must be a list of names")?
             .into_iter()
-            .map(|it| qualify(it, namespace)),
+            .map(|alias| qualify(alias, namespace)),
     );
     aliases.sort();
     if !aliases.is_empty() {
         // Without the dot, an alias without a namespace would get that of the type.
-        let spell = |it: &String| {
-            if it.contains('.') || namespace.is_empty() {
-                it.clone()
+        let spell = |alias: &String| {
+            if alias.contains('.') || namespace.is_empty() {
+                alias.clone()
             } else {
-                format!(".{it}")
+                format!(".{alias}")
             }
         };
         object.insert("aliases".to_owned(), aliases.iter().map(spell).collect());
@@ -289,7 +294,7 @@ fn symbols(object: &Object) -> Result<Symbols, String> {
         }
     }
     let default = object.get("default").and_then(Value::as_str);
-    if let Some(default) = default.filter(|it| !indexes.contains_key(*it)) {
+    if let Some(default) = default.filter(|symbol| !indexes.contains_key(*symbol)) {
         return Err(format!(
             "the default {default:?} of an enum is none of its symbols"
         ));
@@ -301,9 +306,7 @@ fn symbols(object: &Object) -> Result<Symbols, String> {
     })
 }
 
-fn decimal(object: &Object) -> Decimal {
-    object.get("logicalType").filter(|it| *it == "decimal")?;
-    object
-        .get("scale")
-        .map_or(Some(0), |it| u8::try_from(it.as_u64()?).ok())
+fn is_order(order: &Value) -> bool {
+    let order = order.as_str().unwrap_or_default().to_ascii_lowercase();
+    matches!(order.as_str(), "ascending" | "descending" | "ignore")
 }

@@ -2,6 +2,9 @@
 
 use std::collections::HashMap;
 
+use super::datum::Datum;
+use super::decimal::Decimal;
+
 #[derive(Debug, Default)]
 pub(crate) struct Schema {
     pub(super) types: Vec<Type>,
@@ -16,18 +19,16 @@ pub(super) enum Type {
     Long,
     Float,
     Double,
-    Bytes(Decimal),
+    Bytes(Option<Decimal>),
     String,
     Array(usize),
     Map(usize),
     Union(Vec<usize>),
     Record(Name, Vec<Field>),
     Enum(Name, Box<Symbols>),
-    Fixed(Name, usize, Decimal),
+    /// With its size in bytes.
+    Fixed(Name, usize, Option<Decimal>),
 }
-
-/// The scale, if the logical type is `decimal`.
-pub(super) type Decimal = Option<u8>;
 
 /// With their namespaces.
 #[derive(Debug)]
@@ -47,7 +48,7 @@ pub(super) struct Field {
     pub(super) name: String,
     pub(super) aliases: Vec<String>,
     pub(super) of: usize,
-    pub(super) default: Option<serde_json::Value>,
+    pub(super) default: Option<Datum>,
 }
 
 #[derive(Debug)]

@@ -1,6 +1,9 @@
 //! A schema and its imports, with the target of each `$ref`.
 
+use super::tidy::{DATA_KEYWORDS, MAP_KEYWORDS, escape_fragment, tidy};
 use crate::json_text;
+use crate::notes::Notes;
+use crate::schema::Texts;
 use jsonschema::{Draft, ValidationError};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -32,7 +35,7 @@ const META_SCHEMAS: [&str; 2] = ["http://json-schema.org/", "https://json-schema
 const PATH_BYTES_MAX: usize = 2048;
 
 impl Schema {
-    pub(crate) fn parse(text: &str, imports: &[(&str, &str)]) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str, imports: &[(&str, &str)]) -> Result<(Self, Texts), String> {
         let mut schema = Self {
             documents: Vec::new(),
         };
@@ -42,29 +45,35 @@ impl Schema {
                 .map_err(|why| format!("the reference {name:?}: {why}"))?;
         }
         schema.add("", text)?;
-        let own = schema.own();
-        let checked = match own.draft {
-            Draft::Draft4 => jsonschema::draft4::meta::validate(&own.root),
-            Draft::Draft6 => jsonschema::draft6::meta::validate(&own.root),
-            Draft::Draft201909 => jsonschema::draft201909::meta::validate(&own.root),
-            Draft::Draft202012 => jsonschema::draft202012::meta::validate(&own.root),
-            _ => jsonschema::draft7::meta::validate(&own.root),
+        // Its keys are sorted.
+        let normal = schema.own().root.to_string();
+        let (own, imported) = schema.documents.split_last_mut().expect("it was added");
+        for document in imported {
+            // Its registry has accepted it, and the schema may use only its valid parts.
+            let _ = tidy(&mut document.root, document.draft);
+        }
+        let notes = Notes {
+            extension: tidy(&mut own.root, own.draft)?,
+            defect: None,
         };
-        checked.map_err(|it| describe(&it))?;
-        Ok(schema)
+        let given = json_text::compact(text);
+        Ok((
+            schema,
+            Texts {
+                given,
+                normal,
+                notes,
+            },
+        ))
     }
 
     pub(super) fn own(&self) -> &Document {
         self.documents.last().expect("it was added")
     }
 
-    /// Its keys are sorted.
-    pub(crate) fn normal_form(&self) -> String {
-        self.own().root.to_string()
-    }
-
     fn add(&mut self, name: &str, text: &str) -> Result<(), String> {
-        let (root, mut found) = (json_text::parse(text)?, Found::default());
+        let root = json_text::parse(text)?;
+        let mut found = Found::default();
         found.visit(&root, &mut String::new())?;
         let at = self.documents.len();
         self.documents.push(Document {
@@ -77,10 +86,17 @@ impl Schema {
         for text in found
             .references
             .into_iter()
-            .filter(|text| !META_SCHEMAS.iter().any(|it| text.starts_with(it)))
+            .filter(|text| !META_SCHEMAS.iter().any(|prefix| text.starts_with(prefix)))
         {
-            let target = self.target(&text).ok_or_else(|| format!("the $ref {text:?} is neither in the schema nor among its references; the registry opens no files or URLs"))?;
-            self.documents[at].targets.insert(text, target);
+            let Some(target) = self.target(&text) else {
+                return Err(format!(
+                    "the $ref {text:?} is neither in the schema nor among its references; \
+                     the registry opens no files or URLs"
+                ));
+            };
+            self.documents[at]
+                .targets
+                .insert(escape_fragment(&text), target);
         }
         Ok(())
     }
@@ -93,10 +109,8 @@ impl Schema {
         } else {
             self.resource(base)?
         };
-        let (document, fragment) = (
-            &self.documents[at],
-            percent_decode_str(fragment).decode_utf8().ok()?,
-        );
+        let document = &self.documents[at];
+        let fragment = percent_decode_str(fragment).decode_utf8().ok()?;
         let path = match fragment.is_empty() || fragment.starts_with('/') {
             true => format!("{start}{fragment}"),
             false => document.named.get(&format!("#{fragment}"))?.clone(),
@@ -104,31 +118,33 @@ impl Schema {
         document
             .root
             .pointer(&path)
-            .filter(|it| it.is_object() || it.is_boolean())
+            .filter(|target| target.is_object() || target.is_boolean())
             .map(|_| (at, path))
     }
 
     /// Finds a document by its name, or a schema by its id. One of the two URLs may be relative.
     pub(super) fn resource(&self, url: &str) -> Option<(usize, &str)> {
         let all = || self.documents.iter().enumerate().rev();
-        let exact = all().find_map(|(at, it)| {
-            if it.name == url {
+        let exact = all().find_map(|(at, document)| {
+            if document.name == url {
                 Some((at, ""))
             } else {
-                Some((at, it.named.get(url)?.as_str()))
+                Some((at, document.named.get(url)?.as_str()))
             }
         });
         let is_end = |long: &str, short: &str| {
             !short.is_empty()
                 && long
                     .strip_suffix(short.trim_start_matches(['.', '/']))
-                    .is_some_and(|it| it.is_empty() || it.ends_with('/'))
+                    .is_some_and(|head| head.is_empty() || head.ends_with('/'))
         };
         let is_alike = |name: &str| is_end(name, url) || is_end(url, name);
         exact.or_else(|| {
             all()
-                .find(|(_, it)| is_alike(&it.name) || it.root["$id"].as_str().is_some_and(is_alike))
-                .map(|it| (it.0, ""))
+                .find(|(_, document)| {
+                    is_alike(&document.name) || document.root["$id"].as_str().is_some_and(is_alike)
+                })
+                .map(|(at, _)| (at, ""))
         })
     }
 }
@@ -143,8 +159,8 @@ fn draft(root: &Value) -> Draft {
     let named = root["$schema"].as_str().unwrap_or_default();
     drafts
         .into_iter()
-        .find(|it| named.contains(it.0))
-        .map_or(Draft::Draft7, |it| it.1)
+        .find(|(mark, _)| named.contains(mark))
+        .map_or(Draft::Draft7, |(_, draft)| draft)
 }
 
 pub(crate) fn describe(error: &ValidationError<'_>) -> String {
@@ -173,20 +189,17 @@ impl Found {
                 ("$anchor" | "$dynamicAnchor", Value::String(name)) => {
                     _ = self.named.insert(format!("#{name}"), path.clone());
                 }
-                ("enum" | "const" | "default" | "examples", _) => {}
-                (
-                    "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies"
-                    | "dependentSchemas",
-                    Value::Object(members),
-                ) => {
-                    members
-                        .iter()
-                        .try_for_each(|(name, it)| self.descend(it, path, &[keyword, name]))?;
+                (name, _) if DATA_KEYWORDS.contains(&name) => {}
+                (name, Value::Object(members)) if MAP_KEYWORDS.contains(&name) => {
+                    members.iter().try_for_each(|(name, member)| {
+                        self.descend(member, path, &[keyword, name])
+                    })?;
                 }
-                (_, Value::Array(items)) => items
-                    .iter()
-                    .enumerate()
-                    .try_for_each(|(at, it)| self.descend(it, path, &[keyword, &at.to_string()]))?,
+                (_, Value::Array(items)) => {
+                    items.iter().enumerate().try_for_each(|(at, item)| {
+                        self.descend(item, path, &[keyword, &at.to_string()])
+                    })?;
+                }
                 _ => self.descend(value, path, &[keyword])?,
             }
         }
@@ -197,7 +210,7 @@ impl Found {
         let length = path.len();
         steps
             .iter()
-            .for_each(|it| path.extend(["/", &it.replace('~', "~0").replace('/', "~1")]));
+            .for_each(|step| path.extend(["/", &step.replace('~', "~0").replace('/', "~1")]));
         if path.len() > PATH_BYTES_MAX {
             return Err(format!(
                 "the path to one of its parts has more than {PATH_BYTES_MAX} bytes"

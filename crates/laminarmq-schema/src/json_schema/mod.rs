@@ -1,11 +1,13 @@
 //! JSON Schema, drafts 4 to 2020-12. Without `$schema`, a schema has draft 7.
 
 mod compatibility;
+mod conditions;
 mod documents;
 mod node;
 mod objects;
 mod records;
 mod scalars;
+mod tidy;
 mod writer;
 
 pub(crate) use compatibility::compare;

@@ -39,7 +39,7 @@ impl<'a> Node<'a> {
             .as_array()
             .into_iter()
             .flatten()
-            .map(|it| self.with(it))
+            .map(|item| self.with(item))
             .collect()
     }
 
@@ -48,7 +48,7 @@ impl<'a> Node<'a> {
             .as_object()
             .into_iter()
             .flatten()
-            .map(move |(name, it)| (name.as_str(), self.with(it)))
+            .map(move |(name, member)| (name.as_str(), self.with(member)))
     }
 
     pub(super) fn required(self) -> impl Iterator<Item = &'a str> {
@@ -105,19 +105,29 @@ impl<'a> Node<'a> {
         let [first, others] = self.item_keywords();
         self.value[first]
             .get(at)
-            .map(|it| self.with(it))
+            .map(|item| self.with(item))
             .or_else(|| self.get(others))
+            .or_else(|| self.unevaluated("unevaluatedItems"))
     }
 
     /// The schema of the properties that it has neither a name nor a pattern for.
     pub(super) fn additional(self) -> Option<Self> {
-        self.get("additionalProperties").or_else(|| {
-            self.get("unevaluatedProperties")
-                .filter(|_| self.is_modern() && !self.has_applicators())
-        })
+        self.get("additionalProperties")
+            .or_else(|| self.unevaluated("unevaluatedProperties"))
     }
 
-    pub(super) fn has_applicators(self) -> bool {
+    /// The schema of `unevaluatedProperties` or `unevaluatedItems`, if no subschema evaluates any.
+    pub(super) fn unevaluated(self, keyword: &str) -> Option<Self> {
+        let has_contains = keyword == "unevaluatedItems" && self.get("contains").is_some();
+        self.get(keyword)
+            .filter(|_| self.is_modern() && !self.has_applicators() && !has_contains)
+    }
+
+    pub(super) fn draft(self) -> Draft {
+        self.document.draft
+    }
+
+    fn has_applicators(self) -> bool {
         [
             "$ref",
             "$dynamicRef",
@@ -129,12 +139,17 @@ impl<'a> Node<'a> {
             "dependentSchemas",
         ]
         .iter()
-        .any(|it| self.get(it).is_some())
+        .any(|keyword| self.get(keyword).is_some())
     }
 
     /// Whether both are written alike, and so is all that they refer to.
-    pub(super) fn is_same(self, other: Self, it: &mut Comparison<'_>) -> Result<bool, TooComplex> {
-        let (mut pending, mut followed) = (vec![(self, other)], HashSet::new());
+    pub(super) fn is_same(
+        self,
+        other: Self,
+        comparison: &mut Comparison<'_>,
+    ) -> Result<bool, TooComplex> {
+        let mut pending = vec![(self, other)];
+        let mut followed = HashSet::new();
         while let Some((own, other)) = pending.pop() {
             let before = pending.len();
             match (own.value, other.value) {
@@ -158,8 +173,8 @@ impl<'a> Node<'a> {
                     .zip(other.target())
                     .filter(|(a, b)| followed.insert((a.address(), b.address()))),
             );
-            it.budget.charge(
-                1 + pending.len() - before + own.value.as_str().map_or(0, |it| it.len() / 64),
+            comparison.budget.charge(
+                1 + pending.len() - before + own.value.as_str().map_or(0, |text| text.len() / 64),
             )?;
         }
         Ok(true)

@@ -25,14 +25,16 @@ enum Side {
 impl Patterns {
     fn matches(
         &self,
-        it: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
         pattern: &str,
         name: &str,
     ) -> Result<Option<bool>, TooComplex> {
         let mut all = self.0.borrow_mut();
-        it.budget.charge(1 + pattern.len() / 8 + name.len())?;
+        comparison
+            .budget
+            .charge(1 + pattern.len() / 8 + name.len())?;
         if !all.contains_key(pattern) {
-            it.budget.charge(PATTERN_STEPS)?;
+            comparison.budget.charge(PATTERN_STEPS)?;
             all.insert(
                 pattern.to_owned(),
                 RegexBuilder::new(pattern)
@@ -42,22 +44,22 @@ impl Patterns {
                     .ok(),
             );
         }
-        Ok(all[pattern].as_ref().map(|it| it.is_match(name)))
+        Ok(all[pattern].as_ref().map(|regex| regex.is_match(name)))
     }
 
     /// The subschemas that apply to a property.
     fn applying<'a>(
         &self,
-        it: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
         node: Node<'a>,
         name: &str,
         side: Side,
     ) -> Result<Vec<Node<'a>>, TooComplex> {
-        it.budget.charge(1)?;
-        let mut found = Vec::from_iter(node.get("properties").and_then(|it| it.get(name)));
+        comparison.budget.charge(1)?;
+        let mut found = Vec::from_iter(node.get("properties").and_then(|all| all.get(name)));
         let mut is_additional = found.is_empty();
         for (pattern, schema) in node.members("patternProperties") {
-            let matches = self.matches(it, pattern, name)?;
+            let matches = self.matches(comparison, pattern, name)?;
             found.extend(matches.unwrap_or(side == Side::Reader).then_some(schema));
             is_additional &= !matches.unwrap_or(side == Side::Writer);
         }
@@ -67,51 +69,52 @@ impl Patterns {
 
     pub(super) fn property<'a>(
         &self,
-        it: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
         writer: &Writer<'a>,
         name: &str,
     ) -> Result<Writer<'a>, TooComplex> {
         let nodes = writer
             .nodes
             .iter()
-            .map(|node| self.applying(it, *node, name, Side::Writer))
+            .map(|node| self.applying(comparison, *node, name, Side::Writer))
             .collect::<Result<Vec<_>, _>>()?;
-        Writer::of(it, nodes.into_iter().flatten())
+        Writer::of(comparison, nodes.into_iter().flatten())
     }
 
     /// `check` compares the subschemas.
     pub(super) fn check(
         &self,
-        it: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
         reader: Node<'_>,
         writer: &Writer<'_>,
         check: &impl Fn(&mut Comparison<'_>, Node<'_>, &Writer<'_>) -> Step,
     ) -> Step {
-        let required = HashSet::<&str>::from_iter(writer.nodes.iter().flat_map(|it| it.required()));
-        it.budget.charge(required.len())?;
-        for name in reader.required().filter(|it| !required.contains(it)) {
-            it.at(name, |it| {
-                it.fail(
-                    "REQUIRED_PROPERTY_ADDED",
-                    "the reader requires this property, and the writer does not",
-                );
-                Ok(())
-            })?;
+        let required =
+            HashSet::<&str>::from_iter(writer.nodes.iter().flat_map(|node| node.required()));
+        comparison.budget.charge(required.len())?;
+        for name in reader.required().filter(|name| !required.contains(name)) {
+            comparison.fail_at(
+                name,
+                "REQUIRED_PROPERTY_ADDED",
+                "the reader requires this property, and the writer does not",
+            )?;
         }
         let names = BTreeSet::from_iter(
             writer
                 .nodes
                 .iter()
-                .flat_map(|it| it.members("properties"))
+                .flat_map(|node| node.members("properties"))
                 .chain(reader.members("properties"))
-                .map(|it| it.0),
+                .map(|(name, _)| name),
         );
-        names
-            .into_iter()
-            .try_for_each(|name| it.at(name, |it| self.named(it, (reader, writer), name, check)))?;
+        names.into_iter().try_for_each(|name| {
+            comparison.at(name, |comparison| {
+                self.named(comparison, (reader, writer), name, check)
+            })
+        })?;
         for (pattern, schema) in reader.members("patternProperties") {
-            if !others_fit(it, writer, schema, Some(pattern), |_| false, check)? {
-                it.fail(
+            if !others_fit(comparison, writer, schema, Some(pattern), |_| false, check)? {
+                comparison.fail(
                     "PATTERN_PROPERTIES_NARROWED",
                     format_args!(
                         "the writer allows other values for the names that match {pattern}"
@@ -121,7 +124,7 @@ impl Patterns {
         }
         if let Some(schema) = reader.additional()
             && !others_fit(
-                it,
+                comparison,
                 writer,
                 schema,
                 None,
@@ -129,7 +132,7 @@ impl Patterns {
                 check,
             )?
         {
-            it.fail(
+            comparison.fail(
                 "ADDITIONAL_PROPERTIES_NARROWED",
                 "the writer allows additional properties that the reader does not",
             );
@@ -139,27 +142,31 @@ impl Patterns {
 
     fn named(
         &self,
-        it: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
         (reader, writer): (Node<'_>, &Writer<'_>),
         name: &str,
         check: &impl Fn(&mut Comparison<'_>, Node<'_>, &Writer<'_>) -> Step,
     ) -> Step {
-        let written = self.property(it, writer, name)?;
+        let written = self.property(comparison, writer, name)?;
         let is_open = written.nodes.is_empty()
             && writer
                 .nodes
                 .iter()
-                .all(|it| it.value["properties"].get(name).is_none());
-        for read in self.applying(it, reader, name, Side::Reader)? {
-            if is_open && !it.holds(|it| check(it, read, &written))? {
-                it.fail("PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "the writer lacks \"additionalProperties\": false, so its records may have any value here");
+                .all(|node| node.value["properties"].get(name).is_none());
+        for read in self.applying(comparison, reader, name, Side::Reader)? {
+            if is_open && !comparison.holds(|comparison| check(comparison, read, &written))? {
+                comparison.fail(
+                    "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+                    "the writer lacks \"additionalProperties\": false, \
+                     so its records may have any value here",
+                );
             } else if read.value == false && written.types != 0 {
-                it.fail(
+                comparison.fail(
                     "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
                     "the writer has this property, and the reader forbids it",
                 );
             } else {
-                check(it, read, &written)?;
+                check(comparison, read, &written)?;
             }
         }
         Ok(())
@@ -169,30 +176,33 @@ impl Patterns {
 /// Whether the properties that the writer does not name satisfy `schema`: those that match `pattern`, or else all but those whose
 /// pattern `is_exempt`.
 fn others_fit(
-    it: &mut Comparison<'_>,
+    comparison: &mut Comparison<'_>,
     writer: &Writer<'_>,
     schema: Node<'_>,
     pattern: Option<&str>,
     is_exempt: impl Fn(&str) -> bool,
     check: &impl Fn(&mut Comparison<'_>, Node<'_>, &Writer<'_>) -> Step,
 ) -> Result<bool, TooComplex> {
-    it.any(writer.nodes.iter().map(Some).chain([None]), |it, node| {
-        let own = node
-            .zip(pattern)
-            .and_then(|(node, pattern)| node.get("patternProperties")?.get(pattern));
-        let patterns = node
-            .into_iter()
-            .flat_map(|it| it.members("patternProperties"))
-            .filter(|it| !is_exempt(it.0));
-        let kinds = match own {
-            Some(own) => vec![Some(own)],
-            None => patterns
-                .map(|it| Some(it.1))
-                .chain([node.and_then(|it| it.additional())])
-                .collect(),
-        };
-        kinds.into_iter().try_for_each(|kind| {
-            Writer::of(it, kind).and_then(|written| check(it, schema, &written))
-        })
-    })
+    comparison.any(
+        writer.nodes.iter().map(Some).chain([None]),
+        |comparison, node| {
+            let own = node
+                .zip(pattern)
+                .and_then(|(node, pattern)| node.get("patternProperties")?.get(pattern));
+            let patterns = node
+                .into_iter()
+                .flat_map(|node| node.members("patternProperties"))
+                .filter(|(pattern, _)| !is_exempt(pattern));
+            let kinds = match own {
+                Some(own) => vec![Some(own)],
+                None => patterns
+                    .map(|(_, schema)| Some(schema))
+                    .chain([node.and_then(|node| node.additional())])
+                    .collect(),
+            };
+            kinds.into_iter().try_for_each(|kind| {
+                Writer::of(comparison, kind).and_then(|written| check(comparison, schema, &written))
+            })
+        },
+    )
 }

@@ -20,12 +20,17 @@ const BOUNDS: [(Types, &str, &str, f64); 8] = [
     (OBJECT, "maxProperties", "", 1.0),
 ];
 
-pub(super) fn check(it: &mut Comparison<'_>, reader: Node<'_>, writer: &Writer<'_>) -> Step {
-    it.budget
+pub(super) fn check(
+    comparison: &mut Comparison<'_>,
+    reader: Node<'_>,
+    writer: &Writer<'_>,
+) -> Step {
+    comparison
+        .budget
         .charge(8 * (writer.nodes.len() + writer.values.as_ref().map_or(0, Vec::len)))?;
     let lacking = writer.types & !types_of(reader);
     if lacking != 0 {
-        it.fail(
+        comparison.fail(
             "TYPE_NARROWED",
             format_args!(
                 "the writer allows the type {}, and the reader does not",
@@ -35,21 +40,23 @@ pub(super) fn check(it: &mut Comparison<'_>, reader: Node<'_>, writer: &Writer<'
         return Ok(());
     }
     match (values_of(reader), &writer.values) {
-        (Some(_), None) => it.fail(
+        (Some(_), None) => comparison.fail(
             "ENUM_ADDED",
             "the reader allows only the values that it lists",
         ),
         (Some(listed), Some(values)) => {
-            select(it, values, listed, false)?.iter().for_each(|value| {
-                it.fail(
-                    "ENUM_NARROWED",
-                    format_args!("the reader does not allow {value}"),
-                );
-            });
+            select(comparison, values, listed, false)?
+                .iter()
+                .for_each(|value| {
+                    comparison.fail(
+                        "ENUM_NARROWED",
+                        format_args!("the reader does not allow {value}"),
+                    );
+                });
         }
         (None, _) => {}
     }
-    check_bounds(it, reader, writer);
+    check_bounds(comparison, reader, writer);
     for (types, keyword, rule) in [
         (STRING, "pattern", "PATTERN_CHANGED"),
         (ARRAY, "uniqueItems", "UNIQUE_ITEMS_ADDED"),
@@ -57,9 +64,9 @@ pub(super) fn check(it: &mut Comparison<'_>, reader: Node<'_>, writer: &Writer<'
         let own = reader
             .value
             .get(keyword)
-            .filter(|it| *it != false && writer.types & types != 0);
-        if own.is_some_and(|own| !writer.nodes.iter().any(|it| it.value[keyword] == *own)) {
-            it.fail(
+            .filter(|value| *value != false && writer.types & types != 0);
+        if own.is_some_and(|own| !writer.nodes.iter().any(|node| node.value[keyword] == *own)) {
+            comparison.fail(
                 rule,
                 format_args!("the writer does not have the {keyword} of the reader"),
             );
@@ -68,9 +75,10 @@ pub(super) fn check(it: &mut Comparison<'_>, reader: Node<'_>, writer: &Writer<'
     Ok(())
 }
 
-fn check_bounds(it: &mut Comparison<'_>, reader: Node<'_>, writer: &Writer<'_>) {
-    for (types, keyword, exclusive, sign) in
-        BOUNDS.into_iter().filter(|it| writer.types & it.0 != 0)
+fn check_bounds(comparison: &mut Comparison<'_>, reader: Node<'_>, writer: &Writer<'_>) {
+    for (types, keyword, exclusive, sign) in BOUNDS
+        .into_iter()
+        .filter(|(types, ..)| writer.types & *types != 0)
     {
         let Some(limit) = bound(reader, keyword, exclusive, sign) else {
             continue;
@@ -79,12 +87,14 @@ fn check_bounds(it: &mut Comparison<'_>, reader: Node<'_>, writer: &Writer<'_>) 
         let mut limits = writer
             .nodes
             .iter()
-            .filter_map(|it| bound(*it, keyword, exclusive, sign))
+            .filter_map(|node| bound(*node, keyword, exclusive, sign))
             .chain(is_count.then_some((0.0, true)));
-        if !limits.any(|it| it <= limit)
-            && !all_values(writer, types, |it| (sign * measure(it), true) <= limit)
+        if !limits.any(|written| written <= limit)
+            && !all_values(writer, types, |value| {
+                (sign * measure(value), true) <= limit
+            })
         {
-            it.fail(
+            comparison.fail(
                 "BOUND_NARROWED",
                 format_args!("the {keyword} of the reader is stricter than that of the writer"),
             );
@@ -94,14 +104,16 @@ fn check_bounds(it: &mut Comparison<'_>, reader: Node<'_>, writer: &Writer<'_>) 
         .as_f64()
         .filter(|_| writer.types & NUMBER != 0)
     {
-        let is_multiple = |it: f64| (it / step).fract() == 0.0;
+        let is_multiple = |number: f64| (number / step).fract() == 0.0;
         let mut steps = writer
             .nodes
             .iter()
-            .filter_map(|it| it.value["multipleOf"].as_f64())
+            .filter_map(|node| node.value["multipleOf"].as_f64())
             .chain((writer.types & NUMBER == INTEGER).then_some(1.0));
-        if !steps.any(is_multiple) && !all_values(writer, NUMBER, |it| is_multiple(measure(it))) {
-            it.fail(
+        if !steps.any(is_multiple)
+            && !all_values(writer, NUMBER, |value| is_multiple(measure(value)))
+        {
+            comparison.fail(
                 "MULTIPLE_OF_CHANGED",
                 format_args!("the reader allows only multiples of {step}"),
             );
@@ -114,26 +126,29 @@ fn bound(node: Node<'_>, keyword: &str, exclusive: &str, sign: f64) -> Option<(f
     // In draft 4, the exclusive keyword is a flag for the other.
     let own = node.value[keyword]
         .as_f64()
-        .map(|it| (sign * it, node.value[exclusive] != true));
-    let open = node.value[exclusive].as_f64().map(|it| (sign * it, false));
+        .map(|limit| (sign * limit, node.value[exclusive] != true));
+    let open = node.value[exclusive]
+        .as_f64()
+        .map(|limit| (sign * limit, false));
     own.into_iter()
         .chain(open)
         .reduce(|a, b| if a < b { a } else { b })
 }
 
 fn all_values(writer: &Writer<'_>, types: Types, test: impl Fn(&Value) -> bool) -> bool {
-    writer
-        .values
-        .as_ref()
-        .is_some_and(|values| values.iter().all(|it| type_of(it) & types == 0 || test(it)))
+    writer.values.as_ref().is_some_and(|values| {
+        values
+            .iter()
+            .all(|value| type_of(value) & types == 0 || test(value))
+    })
 }
 
 /// What bounds apply to.
 fn measure(value: &Value) -> f64 {
     match value {
-        Value::String(it) => it.chars().count() as f64,
-        Value::Array(it) => it.len() as f64,
-        Value::Object(it) => it.len() as f64,
+        Value::String(text) => text.chars().count() as f64,
+        Value::Array(items) => items.len() as f64,
+        Value::Object(members) => members.len() as f64,
         other => other.as_f64().unwrap_or_default(),
     }
 }

@@ -27,10 +27,15 @@ const NAMES: [(&str, Types); 7] = [
 ];
 
 pub(super) fn types_of(node: Node<'_>) -> Types {
-    let named = |name: &Value| NAMES.iter().find(|it| name == it.0).map_or(ALL, |it| it.1);
+    let named = |name: &Value| {
+        NAMES
+            .iter()
+            .find(|(known, _)| name == *known)
+            .map_or(ALL, |(_, types)| *types)
+    };
     match &node.value["type"] {
         _ if node.value == false => 0,
-        Value::Array(names) => names.iter().fold(0, |all, it| all | named(it)),
+        Value::Array(names) => names.iter().fold(0, |all, name| all | named(name)),
         name => named(name),
     }
 }
@@ -39,21 +44,23 @@ pub(super) fn types_of(node: Node<'_>) -> Types {
 pub(super) fn type_name(types: Types) -> &'static str {
     NAMES
         .iter()
-        .find(|it| {
+        .find(|(_, named)| {
             if types & NUMBER == INTEGER {
-                it.1 == INTEGER
+                *named == INTEGER
             } else {
-                it.1 & types != 0
+                *named & types != 0
             }
         })
-        .map_or("none", |it| it.0)
+        .map_or("none", |(name, _)| name)
 }
 
 pub(super) fn type_of(value: &Value) -> Types {
     match value {
         Value::Null => NULL,
         Value::Bool(_) => BOOLEAN,
-        Value::Number(it) if it.as_f64().is_some_and(|it| it.fract() == 0.0) => INTEGER,
+        Value::Number(number) if number.as_f64().is_some_and(|number| number.fract() == 0.0) => {
+            INTEGER
+        }
         Value::Number(_) => FRACTION,
         Value::String(_) => STRING,
         Value::Array(_) => ARRAY,
@@ -71,20 +78,25 @@ pub(super) fn values_of(node: Node<'_>) -> Option<&[Value]> {
 
 /// Returns the values that are, or are not, among `others`.
 pub(super) fn select<'a>(
-    it: &mut Comparison<'_>,
+    comparison: &mut Comparison<'_>,
     values: &[&'a Value],
     others: &[Value],
     are_among: bool,
 ) -> Result<Vec<&'a Value>, TooComplex> {
     let texts = HashSet::<String>::from_iter(others.iter().map(Value::to_string));
-    let own = Vec::from_iter(values.iter().map(|it| it.to_string()));
-    it.budget
-        .charge(texts.iter().chain(&own).map(|it| 1 + it.len() / 8).sum())?;
+    let own = Vec::from_iter(values.iter().map(|value| value.to_string()));
+    comparison.budget.charge(
+        texts
+            .iter()
+            .chain(&own)
+            .map(|text| 1 + text.len() / 8)
+            .sum(),
+    )?;
     Ok(values
         .iter()
         .zip(own)
-        .filter(|it| texts.contains(&it.1) == are_among)
-        .map(|it| *it.0)
+        .filter(|(_, text)| texts.contains(text) == are_among)
+        .map(|(value, _)| *value)
         .collect())
 }
 
@@ -103,7 +115,7 @@ pub(super) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub(super) fn of(
-        it: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
         nodes: impl IntoIterator<Item = Node<'a>>,
     ) -> Result<Self, TooComplex> {
         let mut writer = Self {
@@ -113,14 +125,14 @@ impl<'a> Writer<'a> {
             choices: Vec::new(),
             excluded: Vec::new(),
         };
-        writer.add(it, nodes.into_iter().collect())?;
+        writer.add(comparison, nodes.into_iter().collect())?;
         Ok(writer)
     }
 
-    fn add(&mut self, it: &mut Comparison<'_>, mut pending: Vec<Node<'a>>) -> Step {
-        let mut known = HashSet::<usize>::from_iter(self.nodes.iter().map(|it| it.address()));
+    fn add(&mut self, comparison: &mut Comparison<'_>, mut pending: Vec<Node<'a>>) -> Step {
+        let mut known = HashSet::<usize>::from_iter(self.nodes.iter().map(|node| node.address()));
         while let Some(node) = pending.pop() {
-            it.budget.charge(8)?;
+            comparison.budget.charge(8)?;
             if !known.insert(node.address()) {
                 continue;
             }
@@ -132,22 +144,22 @@ impl<'a> Writer<'a> {
             self.choices.extend(
                 ["anyOf", "oneOf"]
                     .into_iter()
-                    .filter(|it| node.value[it].is_array())
-                    .map(|it| (node, it)),
+                    .filter(|keyword| node.value[keyword].is_array())
+                    .map(|keyword| (node, keyword)),
             );
             self.types &= types_of(node);
             if let Some(listed) = values_of(node) {
-                it.budget.charge(listed.len())?;
+                comparison.budget.charge(listed.len())?;
                 self.values = Some(self.values.take().map_or_else(
                     || Ok(listed.iter().collect()),
-                    |values| select(it, &values, listed, true),
+                    |values| select(comparison, &values, listed, true),
                 )?);
             }
             self.nodes.push(node);
         }
         if let Some(values) = &mut self.values {
-            values.retain(|it| type_of(it) & self.types != 0);
-            self.types = values.iter().fold(0, |all, it| all | type_of(it));
+            values.retain(|value| type_of(value) & self.types != 0);
+            self.types = values.iter().fold(0, |all, value| all | type_of(value));
         }
         Ok(())
     }
@@ -157,8 +169,8 @@ impl<'a> Writer<'a> {
         let only = self
             .values
             .iter()
-            .filter(|it| it.len() == 1)
-            .map(|it| std::ptr::from_ref(it[0]).addr());
+            .filter(|values| values.len() == 1)
+            .map(|values| std::ptr::from_ref(values[0]).addr());
         [self.types.into(), self.choices.len()]
             .into_iter()
             .chain(only)
@@ -166,12 +178,12 @@ impl<'a> Writer<'a> {
                 self.nodes
                     .iter()
                     .chain(&self.excluded)
-                    .map(|it| it.address()),
+                    .map(|node| node.address()),
             )
     }
 
-    fn copy(&self, it: &mut Comparison<'_>) -> Result<Self, TooComplex> {
-        it.budget.charge(
+    fn copy(&self, comparison: &mut Comparison<'_>) -> Result<Self, TooComplex> {
+        comparison.budget.charge(
             8 + 4 * (self.nodes.len() + self.excluded.len() + self.choices.len())
                 + self.values.as_ref().map_or(0, Vec::len),
         )?;
@@ -181,7 +193,7 @@ impl<'a> Writer<'a> {
     /// Calls `check` for each branch of one of its choices. Returns false if it has none.
     pub(super) fn each_case(
         &self,
-        it: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
         mut check: impl FnMut(&mut Comparison<'_>, &Self) -> Step,
     ) -> Result<bool, TooComplex> {
         let Some((node, keyword)) = self.choices.last() else {
@@ -189,17 +201,17 @@ impl<'a> Writer<'a> {
         };
         let branches = node.list(keyword);
         for branch in &branches {
-            let mut case = self.copy(it)?;
+            let mut case = self.copy(comparison)?;
             case.choices.pop();
             if *keyword == "oneOf" {
                 case.excluded.extend(
                     branches
                         .iter()
-                        .filter(|it| it.address() != branch.address()),
+                        .filter(|other| other.address() != branch.address()),
                 );
             }
-            case.add(it, vec![*branch])?;
-            check(it, &case)?;
+            case.add(comparison, vec![*branch])?;
+            check(comparison, &case)?;
         }
         Ok(true)
     }
@@ -207,14 +219,18 @@ impl<'a> Writer<'a> {
     /// Calls `check` for each of its values, or else for each of its types. Returns false if it has only one.
     pub(super) fn each_part(
         &self,
-        it: &mut Comparison<'_>,
+        comparison: &mut Comparison<'_>,
         mut check: impl FnMut(&mut Comparison<'_>, &Self) -> Step,
     ) -> Result<bool, TooComplex> {
         let parts = match &self.values {
-            Some(values) => Vec::from_iter(values.iter().map(|it| (type_of(it), Some(vec![*it])))),
+            Some(values) => Vec::from_iter(
+                values
+                    .iter()
+                    .map(|value| (type_of(value), Some(vec![*value]))),
+            ),
             None => (0..Types::BITS)
                 .map(|bit| (self.types & 1 << bit, None))
-                .filter(|it| it.0 != 0)
+                .filter(|(types, _)| *types != 0)
                 .collect(),
         };
         if parts.len() < 2 {
@@ -224,9 +240,9 @@ impl<'a> Writer<'a> {
             let part = Self {
                 types,
                 values,
-                ..self.copy(it)?
+                ..self.copy(comparison)?
             };
-            check(it, &part)?;
+            check(comparison, &part)?;
         }
         Ok(true)
     }

@@ -1,5 +1,10 @@
 //! The files that Confluent's serializers import without a reference. `prost-reflect` has those in `google/protobuf`.
 
+/// It declares the options that Confluent's converters write.
+pub(super) const META: &str = "confluent/meta.proto";
+/// The only file that needs feature level 14.
+pub(super) const PHONE_NUMBER: &str = "google/type/phone_number.proto";
+
 pub(super) fn text(name: &str) -> Option<String> {
     let package = name.rsplit_once('/')?.0.replace('/', ".");
     Some(format!(
@@ -53,6 +58,13 @@ fn google(name: &str) -> Option<&'static str> {
             "enum Month { MONTH_UNSPECIFIED = 0; JANUARY = 1; FEBRUARY = 2; MARCH = 3; APRIL = 4; MAY = 5; JUNE = 6; JULY = 7;
             AUGUST = 8; SEPTEMBER = 9; OCTOBER = 10; NOVEMBER = 11; DECEMBER = 12; }"
         }
+        PHONE_NUMBER => {
+            "message PhoneNumber {
+                message ShortCode { string region_code = 1; string number = 2; }
+                oneof kind { string e164_number = 1; ShortCode short_code = 2; }
+                string extension = 3;
+            }"
+        }
         "google/type/postal_address.proto" => {
             "message PostalAddress { int32 revision = 1; string region_code = 2; string language_code = 3; string postal_code =
             4; string sorting_code = 5; string administrative_area = 6; string locality = 7; string sublocality = 8; repeated
@@ -77,7 +89,7 @@ fn confluent(name: &str) -> Option<&'static str> {
             "message Variant { bytes metadata = 1; bytes value = 2; }"
         }
         "confluent/types/decimal.proto" => r#"import public "confluent/type/decimal.proto";"#,
-        "confluent/meta.proto" => {
+        META => {
             r#"import "google/protobuf/descriptor.proto"; message Meta { string doc = 1; map<string, string> params = 2; repeated
             string tags = 3; repeated Rule rules = 4; } message Rule { string name = 1; string doc = 2; string expr = 3; string
             sql = 4; } extend google.protobuf.FileOptions { Meta file_meta = 1088; } extend google.protobuf.MessageOptions {

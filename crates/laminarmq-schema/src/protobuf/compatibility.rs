@@ -3,17 +3,18 @@
 
 use super::Schema;
 use super::print::type_name;
+use super::repair::declared_name;
 use crate::comparison::{Comparison, Step};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor};
 
 pub(crate) fn compare(
-    it: &mut Comparison<'_>,
-    Schema(reader): &Schema,
-    Schema(writer): &Schema,
+    comparison: &mut Comparison<'_>,
+    Schema { file: reader, .. }: &Schema,
+    Schema { file: writer, .. }: &Schema,
 ) -> Step {
-    let packages = [reader, writer].map(|it| it.package_name());
+    let packages = [reader, writer].map(|file| file.package_name());
     if packages[0] != packages[1] {
-        it.fail(
+        comparison.fail(
             "PACKAGE_CHANGED",
             format_args!(
                 "the reader has the package {:?}, and the writer {:?}",
@@ -24,16 +25,20 @@ pub(crate) fn compare(
     }
     let mut pending = Vec::from_iter(writer.messages());
     while let Some(written) = pending.pop() {
-        it.at(written.full_name(), |it| {
+        comparison.at(written.full_name(), |comparison| {
             match reader
                 .parent_pool()
                 .get_message_by_name(written.full_name())
             {
                 Some(read) => {
-                    pending.extend(written.child_messages().filter(|it| !it.is_map_entry()));
-                    messages(it, &read, &written)?;
+                    pending.extend(
+                        written
+                            .child_messages()
+                            .filter(|child| !child.is_map_entry()),
+                    );
+                    messages(comparison, &read, &written)?;
                 }
-                None => it.fail("MESSAGE_REMOVED", "the reader lacks this message"),
+                None => comparison.fail("MESSAGE_REMOVED", "the reader lacks this message"),
             }
             Ok(())
         })?;
@@ -42,45 +47,59 @@ pub(crate) fn compare(
 }
 
 fn messages(
-    it: &mut Comparison<'_>,
+    comparison: &mut Comparison<'_>,
     reader: &MessageDescriptor,
     writer: &MessageDescriptor,
 ) -> Step {
-    let address = |it: &MessageDescriptor| std::ptr::from_ref(it.descriptor_proto()).addr();
-    it.once(vec![address(reader), address(writer)], |it| {
+    let address =
+        |message: &MessageDescriptor| std::ptr::from_ref(message.descriptor_proto()).addr();
+    comparison.once(vec![address(reader), address(writer)], |comparison| {
+        comparison.budget.charge(writer.fields().len())?;
+        for written in writer.fields().filter(FieldDescriptor::is_required) {
+            if reader.get_field(written.number()).is_none() {
+                comparison.fail_at(
+                    declared_name(written.name()),
+                    "REQUIRED_FIELD_REMOVED",
+                    "the writer requires this field, and the reader lacks it",
+                )?;
+            }
+        }
         for read in reader.fields() {
-            it.at(read.name(), |it| {
-                field(it, &read, writer.get_field(read.number()).as_ref())
+            comparison.at(declared_name(read.name()), |comparison| {
+                field(comparison, &read, writer.get_field(read.number()).as_ref())
             })?;
         }
         reader
             .oneofs()
-            .filter(|it| !it.is_synthetic())
-            .try_for_each(|read| it.at(read.name(), |it| oneof(it, &read, writer)))
+            .filter(|group| !group.is_synthetic())
+            .try_for_each(|read| {
+                comparison.at(read.name(), |comparison| oneof(comparison, &read, writer))
+            })
     })
 }
 
 fn field(
-    it: &mut Comparison<'_>,
+    comparison: &mut Comparison<'_>,
     reader: &FieldDescriptor,
     writer: Option<&FieldDescriptor>,
 ) -> Step {
     if reader.is_required() && !writer.is_some_and(FieldDescriptor::is_required) {
-        it.fail(
+        comparison.fail(
             "REQUIRED_FIELD_ADDED",
             "the reader requires this field, and the writer does not",
         );
     }
     let Some(writer) = writer else { return Ok(()) };
-    let (read, written) = (reader.kind(), writer.kind());
+    let read = reader.kind();
+    let written = writer.kind();
     let rule = match (&read, &written) {
         _ if reader.is_group() != writer.is_group() => "FIELD_KIND_CHANGED",
         (Kind::Message(read), Kind::Message(written))
-            if read.full_name() == written.full_name()
+            if local_name(read) == local_name(written)
                 || read.is_map_entry()
                 || written.is_map_entry() =>
         {
-            return messages(it, read, written);
+            return messages(comparison, read, written);
         }
         (Kind::Message(_), Kind::Message(_)) => "FIELD_NAMED_TYPE_CHANGED",
         (Kind::Message(_), _) | (_, Kind::Message(_)) => "FIELD_KIND_CHANGED",
@@ -91,7 +110,7 @@ fn field(
         }
         _ => {
             if reader.is_list() != writer.is_list() {
-                it.fail(
+                comparison.fail(
                     "FIELD_NUMERIC_LABEL_CHANGED",
                     "this number is repeated in only one of the schemas",
                 );
@@ -99,7 +118,7 @@ fn field(
             return Ok(());
         }
     };
-    it.fail(
+    comparison.fail(
         rule,
         format_args!(
             "the reader expects {} in field {}, and the writer has {}",
@@ -109,6 +128,11 @@ fn field(
         ),
     );
     Ok(())
+}
+
+/// The name without the package: the message of a field may move to another file.
+fn local_name(message: &MessageDescriptor) -> &str {
+    message.full_name()[message.package_name().len()..].trim_start_matches('.')
 }
 
 /// Numbers with the same encoding can be read as each other.
@@ -126,11 +150,15 @@ fn encoding(kind: &Kind) -> Option<&'static str> {
     })
 }
 
-fn oneof(it: &mut Comparison<'_>, reader: &OneofDescriptor, writer: &MessageDescriptor) -> Step {
+fn oneof(
+    comparison: &mut Comparison<'_>,
+    reader: &OneofDescriptor,
+    writer: &MessageDescriptor,
+) -> Step {
     let written = Vec::from_iter(
         reader
             .fields()
-            .filter_map(|it| writer.get_field(it.number())),
+            .filter_map(|field| writer.get_field(field.number())),
     );
     let Some(first) = written.first() else {
         return Ok(());
@@ -138,25 +166,25 @@ fn oneof(it: &mut Comparison<'_>, reader: &OneofDescriptor, writer: &MessageDesc
     let own = first.containing_oneof();
     if let Some(other) = written[1..]
         .iter()
-        .find(|it| own.is_none() || it.containing_oneof() != own)
+        .find(|field| own.is_none() || field.containing_oneof() != own)
     {
-        it.fail(
+        comparison.fail(
             "MULTIPLE_FIELDS_MOVED_TO_ONEOF",
             format_args!(
                 "the writer can set both {} and {}, and the reader keeps only one",
-                first.name(),
-                other.name()
+                declared_name(first.name()),
+                declared_name(other.name())
             ),
         );
     }
     for field in own.iter().flat_map(OneofDescriptor::fields) {
-        it.budget.charge(1)?;
+        comparison.budget.charge(1)?;
         if reader.parent_message().get_field(field.number()).is_none() {
-            it.fail(
+            comparison.fail(
                 "ONEOF_FIELD_REMOVED",
                 format_args!(
                     "the reader lacks {}, and would take it for no value",
-                    field.name()
+                    declared_name(field.name())
                 ),
             );
         }

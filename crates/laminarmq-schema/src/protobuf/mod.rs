@@ -2,9 +2,12 @@
 
 mod built_in;
 mod compatibility;
+mod extent;
+mod options;
 mod parse;
 mod print;
 mod records;
+mod repair;
 
 pub(crate) use compatibility::compare;
 pub(crate) use parse::Schema;

@@ -3,27 +3,33 @@
 //! A record starts with the path to its message: a count and the indexes, as zigzag varints. A count of 0 is the first message.
 
 use super::Schema;
-use crate::json_text::Output;
+use super::repair::{declared_name, restore_names};
+use crate::json_text::{self, Output};
 use crate::wire::{read_long, write_length, write_long};
 use prost::Message as _;
-use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions};
+use prost_reflect::{
+    DynamicMessage, MessageDescriptor, ReflectMessage as _, SerializeOptions, Value,
+};
 
 const NO_MESSAGE: &str = "the schema has no message with its index";
 
 impl Schema {
     pub(crate) fn decode(&self, mut input: &[u8]) -> Result<String, String> {
         let message = DynamicMessage::decode(self.read_path(&mut input)?, input)
-            .map_err(|it| it.to_string())?;
-        let (options, mut out) = (
-            SerializeOptions::new()
-                .use_proto_field_name(true)
-                .skip_default_fields(false),
-            Output::default(),
-        );
+            .map_err(|error| error.to_string())?;
+        let options = SerializeOptions::new()
+            .use_proto_field_name(true)
+            .skip_default_fields(false);
+        let mut out = Output::default();
         message
             .serialize_with_options(&mut out.serializer(), &options)
-            .map_err(|it| it.to_string())?;
-        Ok(out.finish())
+            .map_err(|error| error.to_string())?;
+        let json = out.finish();
+        Ok(if self.has_substitutes {
+            restore_names(&json)
+        } else {
+            json
+        })
     }
 
     fn read_path(&self, input: &mut &[u8]) -> Result<MessageDescriptor, String> {
@@ -31,7 +37,7 @@ impl Schema {
         let mut index =
             || Ok::<_, String>(usize::try_from(read_long(input)?).unwrap_or(usize::MAX));
         let mut message = self
-            .0
+            .file
             .messages()
             .nth(if count == 0 { 0 } else { index()? })
             .ok_or(NO_MESSAGE)?;
@@ -41,11 +47,11 @@ impl Schema {
             let child = message
                 .child_messages()
                 .nth(at)
-                .filter(|it| !it.is_map_entry());
+                .filter(|child| !child.is_map_entry());
             let child = child.or_else(|| {
                 message
                     .child_messages()
-                    .filter(|it| !it.is_map_entry())
+                    .filter(|child| !child.is_map_entry())
                     .nth(at)
             });
             message = child.ok_or(NO_MESSAGE)?;
@@ -60,22 +66,23 @@ impl Schema {
         out: &mut Vec<u8>,
     ) -> Result<MessageDescriptor, String> {
         let find = |name: &str| {
-            self.0
+            self.file
                 .parent_pool()
                 .get_message_by_name(name)
-                .filter(|it| it.parent_file() == self.0)
+                .filter(|message| message.parent_file() == self.file)
         };
         let message = match name {
             Some(name) => find(name)
-                .or_else(|| find(&format!("{}.{name}", self.0.package_name())))
+                .or_else(|| find(&format!("{}.{name}", self.file.package_name())))
                 .ok_or_else(|| format!("it has no message {name}"))?,
-            None => self.0.messages().next().ok_or("it has no message")?,
+            None => self.file.messages().next().ok_or("it has no message")?,
         };
         // The other elements are numbers of fields of the descriptor.
         let path = Vec::from_iter(message.path().iter().skip(1).step_by(2).copied());
         let path = if path == [0] { &[][..] } else { &path };
         write_length(path.len(), out);
-        path.iter().for_each(|it| write_long((*it).into(), out));
+        path.iter()
+            .for_each(|index| write_long((*index).into(), out));
         Ok(message)
     }
 }
@@ -85,10 +92,36 @@ pub(crate) fn encode(
     json: &str,
     out: &mut Vec<u8>,
 ) -> Result<(), String> {
-    let parsed = DynamicMessage::deserialize(
-        message.clone(),
-        &mut serde_json::Deserializer::from_str(json),
-    )
-    .map_err(|it| it.to_string())?;
-    parsed.encode(out).map_err(|it| it.to_string())
+    json_text::parse(json)?;
+    let mut deserializer = serde_json::Deserializer::from_str(json);
+    let parsed = DynamicMessage::deserialize(message.clone(), &mut deserializer)
+        .map_err(|error| error.to_string())?;
+    check_required(&parsed)?;
+    parsed.encode(out).map_err(|error| error.to_string())
+}
+
+/// Other libraries cannot read a record that lacks a required field.
+fn check_required(message: &DynamicMessage) -> Result<(), String> {
+    for field in message.descriptor().fields() {
+        let checked = if message.has_field(&field) {
+            check_nested(&message.get_field(&field))
+        } else if field.is_required() {
+            Err("it is missing, and required".to_owned())
+        } else {
+            Ok(())
+        };
+        checked.map_err(|why| format!("{}: {why}", declared_name(field.name())))?;
+    }
+    message
+        .extensions()
+        .try_for_each(|(_, value)| check_nested(value))
+}
+
+fn check_nested(value: &Value) -> Result<(), String> {
+    match value {
+        Value::Message(message) => check_required(message),
+        Value::List(items) => items.iter().try_for_each(check_nested),
+        Value::Map(entries) => entries.values().try_for_each(check_nested),
+        _ => Ok(()),
+    }
 }

@@ -49,9 +49,8 @@ impl Catalog {
 
     /// Also returns the number of bytes that it has parsed. The thread needs [`STACK_BYTES`](crate::limits::STACK_BYTES).
     pub fn parsed(&self, stored: &Stored) -> Result<(Arc<Schema>, usize), Error> {
-        let (key, cache) = ((stored.id, stored.fingerprint), || {
-            self.cache.lock().expect("no holder panics")
-        });
+        let key = (stored.id, stored.fingerprint);
+        let cache = || self.cache.lock().expect("no holder panics");
         if let Some(schema) = cache().get(key) {
             return Ok((schema, 0));
         }

@@ -96,6 +96,8 @@ pub enum Change {
     },
     /// Skips ids that may have been assigned before a restore. It is never stale, and has no result.
     SkipIds { count: u32 },
+    /// Gives new schemas only ids above `last`, except in imports.
+    ReserveIds { last: u32 },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,6 +114,7 @@ pub enum Applied {
     Registered { id: u32, version: i32 },
     Deleted(Vec<i32>),
     Configured { before: Settings },
+    Reserved,
 }
 
 #[derive(Debug)]

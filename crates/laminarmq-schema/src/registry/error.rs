@@ -1,16 +1,20 @@
-//! Why the registry rejects a request.
+//! Why the registry rejects a request. Clients look for the words with which the messages of
+//! Confluent's registry start, so these start alike.
 
+use super::state::Which;
 use crate::limits::{NAME_BYTES_MAX, VERSIONS_MAX};
-use crate::{TooComplex, TooManyReferences};
+use crate::{SchemaId, TooComplex, TooManyReferences};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("there is no subject {0:?}")]
+    #[error("Subject '{0}' not found.")]
     UnknownSubject(String),
-    #[error("the subject has no such version")]
-    UnknownVersion,
-    #[error("there is no such schema")]
+    #[error("Version {0} not found.")]
+    UnknownVersion(Which),
+    #[error("Schema not found")]
     UnknownSchema,
+    #[error("Schema {0} not found")]
+    UnknownId(SchemaId),
     #[error("the subject is deleted already; add permanent=true to remove it")]
     SubjectDeleted,
     #[error("the subject must be deleted without permanent=true first")]
@@ -23,20 +27,31 @@ pub enum Error {
     NoCompatibility,
     #[error("the subject has no mode of its own; add defaultToGlobal=true")]
     NoMode,
-    #[error("the schema is incompatible with an earlier version: {}. Change the schema, or the compatibility level of the subject", .0.join("; "))]
-    Incompatible(Vec<String>),
-    #[error("invalid schema: {0}")]
-    InvalidSchema(String),
-    #[error("invalid version: it must be a number from 1 to 2147483647, or \"latest\"")]
-    InvalidVersion,
     #[error(
-        "invalid compatibility level: it must be NONE, or BACKWARD, FORWARD or FULL with or without _TRANSITIVE"
+        "Schema being registered is incompatible with an earlier schema: {}. \
+         Change the schema, or the compatibility level of the subject",
+        .0.join("; ")
+    )]
+    Incompatible(Vec<String>),
+    #[error("Invalid schema: {0}")]
+    InvalidSchema(String),
+    #[error(
+        "The specified version '{0}' is not a valid version id. \
+         It must be a number from 1 to 2147483647, or \"latest\""
+    )]
+    InvalidVersion(String),
+    #[error("{0}")]
+    InvalidSetting(String),
+    #[error("{0} needs a later feature level; run `laminarmq cluster finalize-upgrade`")]
+    Level(String),
+    #[error(
+        "Invalid compatibility level: it must be NONE, or BACKWARD, FORWARD or FULL with or without _TRANSITIVE"
     )]
     InvalidCompatibility,
-    #[error("invalid mode: it must be READWRITE, READONLY, READONLY_OVERRIDE or IMPORT")]
+    #[error("Invalid mode: it must be READWRITE, READONLY, READONLY_OVERRIDE or IMPORT")]
     InvalidMode,
     #[error(
-        "invalid subject: it must have 1 to {NAME_BYTES_MAX} bytes, no control characters, and no context"
+        "Invalid subject: it must have 1 to {NAME_BYTES_MAX} bytes, no control characters, and no context"
     )]
     InvalidSubject,
     #[error("{0}")]

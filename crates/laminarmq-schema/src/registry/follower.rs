@@ -78,7 +78,8 @@ impl Follower {
             (Phase::Following, entry) => return Ok(self.follow(registry, entry, bytes.len())),
             (Phase::Searching { start }, Entry::End { checkpoint, at }) if at >= *start => {
                 let mut loaded = Box::<Registry>::default();
-                (loaded.position, self.position) = (at, at);
+                loaded.position = at;
+                self.position = at;
                 self.phase = Phase::Loading { checkpoint, loaded };
                 return Ok(Fed::Rewound);
             }
@@ -97,7 +98,8 @@ impl Follower {
                 Entry::End { checkpoint, .. },
             ) if checkpoint == *own => {
                 *registry = std::mem::take(loaded);
-                (self.position, self.phase) = (registry.position, Phase::Following);
+                self.position = registry.position;
+                self.phase = Phase::Following;
                 return Ok(Fed::Rewound);
             }
             _ => {}
@@ -113,7 +115,7 @@ impl Follower {
                 let token = command.token;
                 return registry
                     .apply(self.position - 1, command)
-                    .map_or(Fed::Nothing, |it| Fed::Applied(token, it));
+                    .map_or(Fed::Nothing, |applied| Fed::Applied(token, applied));
             }
             Entry::End { .. } => self.command_bytes = 0,
             Entry::Part { .. } => {}
@@ -130,13 +132,11 @@ impl Follower {
 impl Checkpoint {
     /// The token must be new.
     pub fn of(registry: &Registry, checkpoint: u64) -> Self {
-        let (at, parts) = (
-            registry.position,
-            registry
-                .parts()
-                .into_iter()
-                .map(|part| Entry::Part { checkpoint, part }),
-        );
+        let at = registry.position;
+        let parts = registry
+            .parts()
+            .into_iter()
+            .map(|part| Entry::Part { checkpoint, part });
         Self {
             at,
             entries: parts.chain([Entry::End { checkpoint, at }]).collect(),

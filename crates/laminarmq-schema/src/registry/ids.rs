@@ -46,8 +46,19 @@ impl Ids {
         self.counter.last += count.checked_rem(most).unwrap_or(0);
     }
 
+    pub(super) fn last(&self) -> u32 {
+        self.counter.last
+    }
+
+    pub(super) fn reserve(&mut self, last: u32) {
+        self.counter.last = self.counter.last.max(last);
+    }
+
     pub(super) fn next(&self) -> Option<u32> {
-        self.counter.last.checked_add(1).filter(|it| *it <= ID_MAX)
+        self.counter
+            .last
+            .checked_add(1)
+            .filter(|next| *next <= ID_MAX)
     }
 
     /// Whether an id that no schema has may be given to this one.
@@ -63,7 +74,7 @@ impl Ids {
     }
 
     pub(super) fn assign(&mut self, id: u32) {
-        self.counter.last = self.counter.last.max(id);
+        self.reserve(id);
         self.retired.remove(&id);
         if !self.is_used(id) {
             let first = self
@@ -71,7 +82,7 @@ impl Ids {
                 .range(..id)
                 .next_back()
                 .filter(|(_, last)| **last + 1 == id)
-                .map_or(id, |it| *it.0);
+                .map_or(id, |(first, _)| *first);
             let last = self.used.remove(&id.saturating_add(1)).unwrap_or(id);
             self.used.insert(first, last);
         }

@@ -5,10 +5,13 @@
 //!   what it depends on has changed since; the node then plans again.
 //! - An id never names two schemas.
 
+mod annexes;
 mod cache;
 mod catalog;
 mod command;
+mod draft;
 mod error;
+mod evolution;
 mod follower;
 mod ids;
 mod plans;
@@ -18,10 +21,12 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+pub use annexes::Annex;
 pub use catalog::Catalog;
 pub use command::{Applied, Change, Command, Deletion, Entry, Plan};
+pub use draft::{Features, Registration};
 pub use error::Error;
+pub use evolution::Against;
 pub use follower::{Checkpoint, Fed, Follower};
-pub use registration::{Against, Registration};
-pub use settings::{Compatibility, Mode, Settings};
+pub use settings::{Compatibility, ExtendedSettings, Mode, Settings};
 pub use state::{Deleted, Registry, Stored, Version, Which};

@@ -1,9 +1,11 @@
-//! Plans deletions and changes of settings.
+//! Plans deletions, changes of settings and reservations of ids.
 
 use super::command::{Applied, Change, Deletion, Plan};
+use super::draft::Features;
 use super::error::Error;
+use super::ids::ID_MAX;
 use super::settings::{Mode, Settings};
-use super::state::{Deleted, Registry, Which};
+use super::state::{Deleted, Registry, Which, settings_bytes};
 
 impl Registry {
     /// Returns the mode if it allows changes.
@@ -23,34 +25,25 @@ impl Registry {
         which: Option<Which>,
         deletion: Deletion,
     ) -> Result<Plan, Error> {
-        let (is_deleted, errors, version) = match which {
-            None => (
-                self.versions(subject, Deleted::Include)?
-                    .iter()
-                    .all(|it| it.is_deleted),
-                [Error::SubjectDeleted, Error::SubjectNotDeleted],
-                None,
-            ),
-            Some(which) => {
-                let seen = if (which, deletion) == (Which::Latest, Deletion::Soft) {
-                    Deleted::Hide
-                } else {
-                    Deleted::Include
-                };
-                let version = self.version(subject, which, seen)?;
-                (
-                    version.is_deleted,
-                    [Error::VersionDeleted, Error::VersionNotDeleted],
-                    Some(version.number),
-                )
-            }
+        let latest_among = if (which, deletion) == (Some(Which::Latest), Deletion::Soft) {
+            Deleted::Hide
+        } else {
+            Deleted::Include
+        };
+        let affected = match which {
+            Some(which) => vec![self.version(subject, which, latest_among)?],
+            None => self.versions(subject, Deleted::Include)?,
         };
         self.writable_mode(Some(subject))?;
-        if let (Deletion::Soft, true, [error, _]) | (Deletion::Permanent, false, [_, error]) =
-            (deletion, is_deleted, errors)
-        {
-            return Err(error);
+        let is_deleted = affected.iter().all(|version| version.is_deleted);
+        match (deletion, is_deleted, which) {
+            (Deletion::Soft, true, None) => return Err(Error::SubjectDeleted),
+            (Deletion::Soft, true, Some(_)) => return Err(Error::VersionDeleted),
+            (Deletion::Permanent, false, None) => return Err(Error::SubjectNotDeleted),
+            (Deletion::Permanent, false, Some(_)) => return Err(Error::VersionNotDeleted),
+            _ => {}
         }
+        let version = which.map(|_| affected[0].number);
         self.check_unreferenced(
             subject,
             &self.deleted_by(subject, version, deletion),
@@ -70,7 +63,7 @@ impl Registry {
     pub fn has_versions(&self, subject: Option<&str>) -> bool {
         subject.map_or_else(
             || self.subjects("", Deleted::Hide).next().is_some(),
-            |it| self.versions_if_any(it, Deleted::Hide).next().is_some(),
+            |name| self.versions_if_any(name, Deleted::Hide).next().is_some(),
         )
     }
 
@@ -79,6 +72,7 @@ impl Registry {
         &self,
         subject: Option<&str>,
         settings: Settings,
+        features: Features,
         bytes_max: usize,
     ) -> Result<Plan, Error> {
         let before = self.own_settings(subject);
@@ -88,11 +82,13 @@ impl Registry {
         if settings.mode == before.mode {
             self.writable_mode(subject)?;
         }
-        if subject.is_some()
-            && before == Settings::default()
-            && !self.has_versions(subject)
-            && self.bytes() > bytes_max
-        {
+        if settings.extended.is_some() {
+            features.require_extended("a setting other than compatibility and normalize")?;
+        }
+        let is_new_subject =
+            subject.is_some() && before == Settings::default() && !self.has_versions(subject);
+        let growth = settings_bytes(&settings).saturating_sub(settings_bytes(&before));
+        if (is_new_subject || growth > 0) && self.bytes() + growth > bytes_max {
             return Err(Error::Full);
         }
         Ok(Plan::Append {
@@ -101,6 +97,28 @@ impl Registry {
                 subject: subject.map(str::to_owned),
                 settings,
             },
+        })
+    }
+
+    /// Keeps the ids up to `last` for the schemas of another registry.
+    pub fn plan_reservation(&self, last: u32, features: Features) -> Result<Plan, Error> {
+        if last <= self.max_id() {
+            return Ok(Plan::Done(Applied::Reserved));
+        }
+        if last >= ID_MAX {
+            return Err(Error::NotPermitted(
+                "this would leave no id for new schemas",
+            ));
+        }
+        if self.writable_mode(None)? != Mode::Import {
+            return Err(Error::NotPermitted(
+                "ids can only be reserved in the mode IMPORT",
+            ));
+        }
+        features.require_extended("the reservation of ids")?;
+        Ok(Plan::Append {
+            seen: self.position,
+            change: Change::ReserveIds { last },
         })
     }
 }

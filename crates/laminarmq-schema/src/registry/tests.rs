@@ -94,6 +94,20 @@ fn random_plan(catalog: &Catalog, random: &mut ChaCha8Rng) -> Result<Plan, Error
                 version: -1,
             }];
         }
+        5 => {
+            let metadata = serde_json::json!({ "properties": { "owner": "billing" } });
+            let extended = ExtendedSettings {
+                default_metadata: random.random::<bool>().then(|| metadata.into()),
+                ..ExtendedSettings::default()
+            };
+            let settings = Settings::default().with_extended(extended);
+            return catalog.read().plan_settings(
+                Some(subject),
+                settings,
+                Features::Extended,
+                usize::MAX,
+            );
+        }
         _ => {}
     }
     catalog.plan_registration(&request)
@@ -138,12 +152,13 @@ fn check(registry: &Registry, ids: &mut BTreeMap<u32, Definition>, seed: u64) {
 
 /// Returns the numbers of ids and of trims.
 fn simulate(seed: u64) -> (usize, usize) {
-    let (mut random, mut nodes, mut whole) = (
-        ChaCha8Rng::seed_from_u64(seed),
-        [Node::new(), Node::new(), Node::new()],
-        Node::new(),
-    );
-    let (mut log, mut start, mut ids, mut trims) = (Vec::new(), 0, BTreeMap::new(), 0);
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let mut nodes = [Node::new(), Node::new(), Node::new()];
+    let mut whole = Node::new();
+    let mut log = Vec::new();
+    let mut start = 0;
+    let mut ids = BTreeMap::new();
+    let mut trims = 0;
     // The entries that each writer has left, and where it trims afterwards.
     let mut writers = Vec::<(VecDeque<Vec<u8>>, i64)>::new();
     for step in 0..600 {
@@ -163,10 +178,8 @@ fn simulate(seed: u64) -> (usize, usize) {
             ),
             _ if writers.is_empty() => {}
             _ => {
-                let (at, fault) = (
-                    random.random_range(0..writers.len()),
-                    random.random_range(0..40),
-                );
+                let at = random.random_range(0..writers.len());
+                let fault = random.random_range(0..40);
                 let (entries, trim) = &mut writers[at];
                 log.extend(if fault == 0 {
                     None
@@ -224,7 +237,8 @@ fn register(node: &mut Node, log: &mut Vec<Vec<u8>>, request: &Registration, clu
 
 #[test]
 fn a_recovered_cluster_skips_the_ids_of_its_lost_entries() {
-    let (mut old, mut log) = (Node::new(), Vec::new());
+    let mut old = Node::new();
+    let mut log = Vec::new();
     let assigned =
         [0, 1, 2].map(|it| register(&mut old, &mut log, &registration("a", it, 0), "old"));
     log.truncate(1);
@@ -237,7 +251,8 @@ fn a_recovered_cluster_skips_the_ids_of_its_lost_entries() {
 #[test]
 fn two_restores_of_one_backup_assign_different_ids() {
     let id_after = |skips: Vec<Command>| {
-        let (mut node, mut log) = (Node::new(), Vec::new());
+        let mut node = Node::new();
+        let mut log = Vec::new();
         register(&mut node, &mut log, &registration("a", 0, 0), "same");
         log.extend(skips.into_iter().map(|it| Entry::Command(it).encode()));
         node.read(&log, 0, usize::MAX);
@@ -253,4 +268,42 @@ fn two_restores_of_one_backup_assign_different_ids() {
         [700_002, 800_002]
     );
     assert!(id_after(vec![Command::skip_ids("same", 99_000_000); 1000]) < 1 << 31);
+}
+
+#[test]
+fn nothing_that_earlier_versions_cannot_read_is_planned_before_its_level() {
+    let mut node = Node::new();
+    let import = Settings {
+        mode: Some(Mode::Import),
+        ..Settings::default()
+    };
+    let plan = node
+        .catalog
+        .read()
+        .plan_settings(None, import, Features::Basic, usize::MAX);
+    node.read(&Vec::from_iter(command(plan, "one")), 0, 1);
+    let aliased = Settings::default().with_extended(ExtendedSettings {
+        alias: Some("b".to_owned()),
+        ..ExtendedSettings::default()
+    });
+    for features in [Features::Basic, Features::Extended] {
+        let mut request = Registration {
+            id: Some(1),
+            features,
+            ..registration("a", 0, 0)
+        };
+        request.definition.text += "// a comment";
+        let registered = node.catalog.plan_registration(&request);
+        let registry = node.catalog.read();
+        for plan in [
+            registered,
+            registry.plan_settings(Some("a"), aliased.clone(), features, usize::MAX),
+            registry.plan_reservation(9, features),
+        ] {
+            match features {
+                Features::Basic => assert!(matches!(plan, Err(Error::Level(_))), "{plan:?}"),
+                Features::Extended => assert!(matches!(plan, Ok(Plan::Append { .. })), "{plan:?}"),
+            }
+        }
+    }
 }

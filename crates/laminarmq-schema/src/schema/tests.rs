@@ -2,6 +2,8 @@ use super::*;
 use crate::Definition;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A schema, and a record in the form that decoding gives.
@@ -39,10 +41,8 @@ fn parse(format: Format, text: &str) -> Result<(Schema, Texts), String> {
 }
 
 fn mutate(bytes: &[u8], random: &mut ChaCha8Rng) -> Vec<u8> {
-    let (mut bytes, [at, from]) = (
-        bytes.to_vec(),
-        [(); 2].map(|()| random.random_range(0..bytes.len())),
-    );
+    let mut bytes = bytes.to_vec();
+    let [at, from] = [(); 2].map(|()| random.random_range(0..bytes.len()));
     match random.random_range(0..4) {
         0 => bytes[at] = random.random(),
         1 => bytes[at] = bytes[from],
@@ -60,10 +60,15 @@ fn records_are_decoded_as_they_were_written_and_damaged_ones_cause_no_panic() {
         let encoded = other.into_encoder(7, None).unwrap().encode(json).unwrap();
         let (prefix, record) = encoded.split_at(5);
         assert_eq!(
-            (prefix, schema.decode([record, &[]]).as_deref()),
+            (
+                prefix,
+                schema.decode([record, &[]], TopLevelBytes::Raw).as_deref()
+            ),
             (&[0, 0, 0, 0, 7][..], Ok(json))
         );
-        for decoded in (0..2000).flat_map(|_| schema.decode([&mutate(record, &mut random), &[]])) {
+        for decoded in (0..2000)
+            .flat_map(|_| schema.decode([&mutate(record, &mut random), &[]], TopLevelBytes::Raw))
+        {
             assert!(
                 serde_json::from_str::<serde::de::IgnoredAny>(&decoded).is_ok(),
                 "{decoded}"
@@ -89,7 +94,7 @@ fn a_schema_and_its_stored_texts_have_one_normal_form_and_read_each_other() {
             )
         });
         let mut count = 0;
-        for (schema, Texts { given, normal }) in variants {
+        for (schema, Texts { given, normal, .. }) in variants {
             for stored in [&given, &normal] {
                 let (again, texts) =
                     parse(format, stored).unwrap_or_else(|why| panic!("{why}: {stored}"));
@@ -110,4 +115,147 @@ fn a_schema_and_its_stored_texts_have_one_normal_form_and_read_each_other() {
         }
         assert!(count > 10);
     }
+}
+
+#[derive(Deserialize)]
+struct Change {
+    old: String,
+    new: String,
+    compatible: String,
+}
+
+#[test]
+fn each_change_has_the_verdict_of_its_table() {
+    let tables = [
+        (Format::Avro, include_str!("../../tables/avro.toml")),
+        (Format::Protobuf, include_str!("../../tables/protobuf.toml")),
+        (Format::Json, include_str!("../../tables/json.toml")),
+    ];
+    let reads = |reader: &Schema, writer: &Schema| {
+        reader
+            .incompatibilities(writer, &mut Budget::default())
+            .unwrap()
+            .is_empty()
+    };
+    for (format, table) in tables {
+        let changes: BTreeMap<String, Change> = toml::from_str(table).unwrap();
+        assert!(changes.len() > 30);
+        for (name, change) in changes {
+            let (old, _) = parse(format, &change.old).unwrap();
+            let (new, _) = parse(format, &change.new).unwrap();
+            let expected = ['B', 'F'].map(|direction| change.compatible.contains(direction));
+            assert_eq!([reads(&new, &old), reads(&old, &new)], expected, "{name}");
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Syntax {
+    schema: String,
+    verdict: String,
+    record: Option<String>,
+}
+
+#[test]
+fn unusual_schemas_have_the_verdicts_of_the_table() {
+    let table: BTreeMap<String, BTreeMap<String, Syntax>> =
+        toml::from_str(include_str!("../../tables/syntax.toml")).unwrap();
+    for (format, rows) in table {
+        let format = serde_json::from_value(format.into()).unwrap();
+        for (name, row) in rows {
+            let parsed = parse(format, &row.schema).map(|(_, texts)| texts);
+            let notes = parsed.as_ref().map(|texts| &texts.notes);
+            let verdict = match notes {
+                Err(_) => "invalid",
+                Ok(notes) if notes.defect.is_some() => "defect",
+                Ok(notes) if notes.extension.is_some() => "extension",
+                Ok(_) => "standard",
+            };
+            assert_eq!(verdict, row.verdict, "{name}: {notes:?}");
+            let Ok(texts) = parsed else { continue };
+            for stored in [&texts.given, &texts.normal] {
+                assert_eq!(parse(format, stored).unwrap().1.normal, texts.normal);
+                if let Some(record) = &row.record {
+                    assert_eq!(
+                        round_trip(format, stored, record).as_ref(),
+                        Ok(record),
+                        "{name}"
+                    );
+                }
+            }
+        }
+    }
+}
+
+/// Without the prefix that has the id.
+fn encode(format: Format, text: &str, json: &str) -> Result<Vec<u8>, String> {
+    let encoder = parse(format, text)?.0.into_encoder(1, None)?;
+    Ok(encoder.encode(json)?.split_off(5))
+}
+
+fn round_trip(format: Format, text: &str, json: &str) -> Result<String, String> {
+    let (schema, _) = parse(format, text)?;
+    schema.decode([&encode(format, text, json)?, &[]], TopLevelBytes::Raw)
+}
+
+#[test]
+fn a_union_takes_the_branch_that_holds_a_number_best() {
+    let with_decimal = r#"["double", {"type": "bytes", "logicalType": "decimal", "scale": 20}]"#;
+    for (union, json, branch) in [
+        (r#"["float", "double"]"#, "0.1", 1),
+        (r#"["float", "double"]"#, "0.5", 0),
+        (r#"["float", "double"]"#, "1e300", 1),
+        (r#"["float", "double"]"#, "0.12345678901234567891", 1),
+        (r#"["double", "float"]"#, r#"{"float": 0.1}"#, 1),
+        (r#"["double", "long"]"#, "9007199254740993", 1),
+        (r#"["int", "float", "long"]"#, "2147483648", 2),
+        (with_decimal, "0.12345678901234567891", 1),
+    ] {
+        let bytes = encode(Format::Avro, union, json).unwrap();
+        assert_eq!(bytes[0], 2 * branch, "{json} in {union}");
+    }
+    assert!(encode(Format::Avro, r#""float""#, "1e300").is_err());
+}
+
+#[test]
+fn decimals_keep_all_digits_within_their_precision() {
+    let schema = r#"{"type": "bytes", "logicalType": "decimal", "precision": 60, "scale": 2}"#;
+    let largest = format!("{}.99", "9".repeat(58));
+    for (json, read) in [
+        (largest.as_str(), largest.as_str()),
+        ("-1.28", "-1.28"),
+        ("5E-2", "0.05"),
+        ("\"1.500\"", "1.50"),
+        ("-0", "0.00"),
+    ] {
+        assert_eq!(
+            round_trip(Format::Avro, schema, json),
+            Ok(format!("\"{read}\""))
+        );
+    }
+    for json in ["1e58", "0.001", "1e999999999999", "\"1_0\"", "\".\""] {
+        let error = encode(Format::Avro, schema, json).unwrap_err();
+        assert!(error.contains("60 digits"), "{json}: {error}");
+    }
+}
+
+#[test]
+fn a_missing_required_field_is_rejected_at_any_depth() {
+    let schema = "message M { required int32 a = 1; repeated M more = 2; }";
+    assert!(encode(Format::Protobuf, schema, r#"{"a": 0}"#).is_ok());
+    let error = encode(Format::Protobuf, schema, r#"{"a": 0, "more": [{}]}"#).unwrap_err();
+    assert_eq!(error, "more: a: it is missing, and required");
+}
+
+#[test]
+fn repairs_change_neither_the_identity_nor_the_names_in_a_descriptor() {
+    let normal = |text: &str| parse(Format::Protobuf, text).unwrap().1.normal;
+    assert_ne!(
+        normal("message M { option (a) = 1; }"),
+        normal("message M { option (a) = 2; }")
+    );
+    let text = r#"syntax = "proto3";
+        message M { int32 id = 1 [(confluent.field_meta).doc = "d"]; int32 _id = 2; }"#;
+    let (schema, _) = parse(Format::Protobuf, text).unwrap();
+    assert_eq!(normal(&schema.serialized().unwrap()), normal(text));
 }

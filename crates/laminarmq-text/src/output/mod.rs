@@ -95,7 +95,9 @@ impl Out {
 pub fn note(text: impl Display) {
     let text = text.to_string();
     let (gap, text) = text.split_at(usize::from(text.starts_with('\n')));
-    let _ = writeln!(io::stderr(), "{gap}{}", shown::text(text, Keep::Nothing));
+    // In one write, so that no other output gets before the end of the line.
+    let line = format!("{gap}{}\n", shown::text(text, Keep::Nothing));
+    let _ = io::stderr().write_all(line.as_bytes());
 }
 
 /// Writes a warning to stderr, as one line.

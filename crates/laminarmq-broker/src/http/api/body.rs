@@ -48,8 +48,10 @@ pub(super) async fn receive(
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(too_large());
     }
-    let (budget, mut parts) = (&call.shared.requests, body.into_data_stream());
-    let (mut bytes, mut share) = (Vec::new(), budget.try_take(0)?);
+    let budget = &call.shared.requests;
+    let mut parts = body.into_data_stream();
+    let mut bytes = Vec::new();
+    let mut share = budget.try_take(0)?;
     let receiving = async {
         while let Some(part) = timeout(BODY_PAUSE_MAX, parts.next()).await.map_err(slow)? {
             let part =

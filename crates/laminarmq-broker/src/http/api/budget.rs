@@ -55,7 +55,8 @@ impl Budget {
 
     /// Never waits, because two holders that wait for more would block each other.
     pub(super) fn resize(&self, share: &mut Share, bytes: usize) -> Result<(), Problem> {
-        let (held, wanted) = (share.0[0].num_permits(), self.permits(bytes) as usize);
+        let held = share.0[0].num_permits();
+        let wanted = self.permits(bytes) as usize;
         if wanted <= held {
             share
                 .0

@@ -139,8 +139,9 @@ impl Call {
         partitions: Vec<i32>,
         query: &Q,
     ) -> ByPartition<Q::Result> {
-        let (deadline, mut results, mut pending) =
-            (self.deadline(), ByPartition::new(), partitions);
+        let deadline = self.deadline();
+        let mut results = ByPartition::new();
+        let mut pending = partitions;
         loop {
             for (partition, result) in self.ask_leaders_once(topic, &pending, query).await {
                 // A later rejection does not say that an earlier attempt has had no effect.
@@ -227,13 +228,11 @@ impl Call {
         group: &str,
         query: impl Fn(i32) -> F,
     ) -> Result<T, Problem> {
-        let (deadline, request) = (
-            self.deadline(),
-            FindCoordinatorRequest {
-                key: group.to_owned(),
-                ..Default::default()
-            },
-        );
+        let deadline = self.deadline();
+        let request = FindCoordinatorRequest {
+            key: group.to_owned(),
+            ..Default::default()
+        };
         loop {
             let found = self.ask(3, &request).await?;
             let result = match Problem::check(found.error_code, found.error_message) {

@@ -197,13 +197,11 @@ async fn partitions_of(
             .known_bounds(&topic, &Vec::from_iter(owners.keys().copied()))
             .await;
         rows.extend(owners.into_iter().map(|(partition, member)| {
-            let (committed, bounds) = (
-                committed
-                    .get(name)
-                    .and_then(|it| it.get(&partition))
-                    .copied(),
-                bounds.get(&partition),
-            );
+            let committed = committed
+                .get(name)
+                .and_then(|it| it.get(&partition))
+                .copied();
+            let bounds = bounds.get(&partition);
             let lag = bounds
                 .zip(committed)
                 .map(|(&(_, end), committed)| end.saturating_sub(committed).max(0));

@@ -38,7 +38,8 @@ struct Finding {
 pub(super) async fn check(call: Call, _: NoParameters, (): ()) -> Result<Json<Health>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
     wait_for_founding(call.node()).await;
-    let (seen, image) = (observe(&call).await, call.node().image());
+    let seen = observe(&call).await;
+    let image = call.node().image();
     let problems = Findings::of(&seen).problems();
     let of_users = image.topics().filter(|it| !is_internal(&it.topic.name));
     Ok(Json(Health {

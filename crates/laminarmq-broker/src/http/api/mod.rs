@@ -88,13 +88,11 @@ impl Api {
 
     /// Runs the operation that a request names.
     pub(super) async fn dispatch(&self, login: Login, request: Request) -> Response {
-        let (uri, method) = (
-            request.uri().clone(),
-            match request.method() {
-                &Method::HEAD => Method::GET,
-                other => other.clone(),
-            },
-        );
+        let uri = request.uri().clone();
+        let method = match request.method() {
+            &Method::HEAD => Method::GET,
+            other => other.clone(),
+        };
         let mut of_path = self.operations.iter().filter(|it| it.has_path(uri.path()));
         if let Some(operation) = of_path.clone().find(|it| it.method == method) {
             return operation

@@ -31,7 +31,8 @@ struct Move {
 
 pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Moves>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
-    let (node, image) = (call.node(), call.node().image());
+    let node = call.node();
+    let image = call.node().image();
     let all = image.topics().flat_map(|topic| {
         (0..)
             .zip(&topic.topic.partitions)
@@ -43,19 +44,16 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Mov
     }
     let sizes = node.cluster.replica_sizes(&node.router).await;
     let moves = moving.into_iter().map(|(topic, partition, it)| {
-        let (from, to) = (it.source_nodes().to_vec(), it.target_nodes().to_vec());
+        let from = it.source_nodes().to_vec();
+        let to = it.target_nodes().to_vec();
         let size_on = |node: &u32| sizes.get(&(it.group, *node)).copied().unwrap_or(0);
-        let (size, added) = (
-            from.iter().map(size_on).max().unwrap_or(0),
-            Vec::from_iter(to.iter().filter(|it| !from.contains(it))),
-        );
-        let (bytes, bytes_copied) = (
-            size.saturating_mul(added.len() as u64),
-            added
-                .into_iter()
-                .map(|it| size_on(it).min(size))
-                .fold(0, u64::saturating_add),
-        );
+        let size = from.iter().map(size_on).max().unwrap_or(0);
+        let added = Vec::from_iter(to.iter().filter(|it| !from.contains(it)));
+        let bytes = size.saturating_mul(added.len() as u64);
+        let bytes_copied = added
+            .into_iter()
+            .map(|it| size_on(it).min(size))
+            .fold(0, u64::saturating_add);
         Move {
             topic: topic.topic.name.clone(),
             partition,

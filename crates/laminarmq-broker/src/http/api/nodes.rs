@@ -34,11 +34,10 @@ struct Node {
 
 pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Nodes>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
-    let (reports, image) = (
-        call.control_all::<NodeUsage>(Request::Usage(UsageRequest::Node))
-            .await,
-        call.node().image(),
-    );
+    let reports = call
+        .control_all::<NodeUsage>(Request::Usage(UsageRequest::Node))
+        .await;
+    let image = call.node().image();
     let nodes = metadata::brokers(call.context()).into_iter().map(|it| {
         let usage = reports.get(&it.id).and_then(|it| it.as_ref().ok());
         let state = NodeId::new(it.id)

@@ -153,7 +153,8 @@ impl Operation {
                     ));
                 let parameters = parameters
                     .map_err(|why| Problem::malformed(format!("invalid parameter: {why}")))?;
-                let (shared, input) = (Arc::clone(&call.shared), I::read(&call, request).await?);
+                let shared = Arc::clone(&call.shared);
+                let input = I::read(&call, request).await?;
                 call.quota(QuotaKey::Request).admit(0).await?;
                 let _turn = match I::IS_BUDGETED {
                     true => None,

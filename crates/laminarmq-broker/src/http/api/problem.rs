@@ -98,10 +98,8 @@ impl Problem {
     }
 
     pub(super) fn kafka(code: ErrorCode, message: Option<String>) -> Self {
-        let (name, (status, retry)) = (
-            code.name().unwrap_or("ERROR").to_lowercase(),
-            classify(code),
-        );
+        let name = code.name().unwrap_or("ERROR").to_lowercase();
+        let (status, retry) = classify(code);
         let detail = message
             .filter(|it| !it.is_empty())
             .or(explanation(code).map(str::to_owned))

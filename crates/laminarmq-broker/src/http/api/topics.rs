@@ -90,7 +90,8 @@ impl Size {
 }
 
 fn summary(topic: &TopicImage, usage: Option<&LogUsage>) -> TopicSummary {
-    let (name, partitions) = (topic.topic.name.clone(), &topic.topic.partitions);
+    let name = topic.topic.name.clone();
+    let partitions = &topic.topic.partitions;
     TopicSummary {
         name,
         partitions: partitions.len(),
@@ -113,10 +114,8 @@ pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<To
     topics.sort_unstable_by(|a, b| a.topic.name.cmp(&b.topic.name));
     let rest =
         &topics[topics.partition_point(|it| Some(&it.topic.name) <= listing.after.as_ref())..];
-    let (page, mut usage) = (
-        &rest[..rest.len().min(listing.limit())],
-        BTreeMap::<String, LogUsage>::new(),
-    );
+    let page = &rest[..rest.len().min(listing.limit())];
+    let mut usage = BTreeMap::<String, LogUsage>::new();
     let [first, last] = [page.first(), page.last()].map(|it| it.map(|it| it.topic.name.clone()));
     if let (Some(first), Some(last)) = (first, last.clone()) {
         let reports = call
@@ -174,10 +173,8 @@ pub(super) async fn describe(
     let reports =
         call.control_all::<BTreeMap<i32, LogUsage>>(Request::Usage(UsageRequest::Partitions(name)));
     let (bounds, reports) = tokio::join!(call.known_bounds(&topic, &numbers), reports);
-    let (usage, mut sum) = (
-        BTreeMap::from_iter(reports.into_values().flatten().flatten()),
-        LogUsage::default(),
-    );
+    let usage = BTreeMap::from_iter(reports.into_values().flatten().flatten());
+    let mut sum = LogUsage::default();
     usage.values().for_each(|it| sum += *it);
     let permit = call
         .context()

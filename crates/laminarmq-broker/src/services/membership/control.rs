@@ -29,6 +29,7 @@ fn name(request: &Request) -> &'static str {
     match request {
         Request::Describe => "DescribeNodes",
         Request::Locate => "LocateNodes",
+        Request::ApiAddress => "LocateApi",
         Request::Join { .. } => "JoinNode",
         Request::SetState { .. } => "SetNodeState",
         Request::Progress(_) => "DescribeMoves",
@@ -128,6 +129,7 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
             let replicas = replicas.into();
             json!(membership::alter_replication(context, permit, &topic, replicas, dry_run).await?)
         }
+        Request::ApiAddress => json!(context.node.api_address),
         Request::Disk => json!(disk::report(context, describe()?).await),
         Request::Discard {
             topic,

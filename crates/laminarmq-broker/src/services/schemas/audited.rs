@@ -39,7 +39,7 @@ impl<'a> Audited<'a> {
                     format!("{action}: version {version}, id {id}")
                 }
                 Applied::Deleted(versions) => format!("{action}: versions {versions:?}"),
-                Applied::Configured { .. } => action.to_owned(),
+                Applied::Configured { .. } | Applied::Reserved => action.to_owned(),
             };
         }
     }

@@ -12,6 +12,7 @@ use laminarmq_kafka::ErrorCode;
 use laminarmq_schema::limits::ENTRY_BYTES_MAX;
 use laminarmq_schema::registry::{Applied, Catalog, Command, Entry, Error, Plan};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::timeout;
 
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +25,15 @@ pub(crate) enum ChangeError {
         "the change was not confirmed ({0}), and may still take effect; see `laminarmq cluster health`, and try again"
     )]
     Unconfirmed(ErrorCode),
+    #[error(
+        "the registry cannot store the change, because a disk is full or has failed; \
+         see `laminarmq cluster health`, free space, and try again"
+    )]
+    Storage,
 }
+
+/// How long appends may fail for lack of space. Meanwhile, a node with space can become the leader.
+const STORAGE_WAIT_MAX: Duration = Duration::from_secs(3);
 
 type Planner = dyn Fn(&Catalog) -> Result<Plan, Error> + Send + Sync;
 
@@ -50,7 +59,7 @@ pub(crate) async fn change(
     .await;
     let result = match (result, attempts.failed_append) {
         (Ok(Ok(applied)), _) => Ok(applied),
-        (Ok(Err(error)), None) => Err(error),
+        (Ok(Err(error)), None) | (Ok(Err(error @ ChangeError::Storage)), _) => Err(error),
         (_, code) => Err(ChangeError::Unconfirmed(
             code.unwrap_or(ErrorCode::REQUEST_TIMED_OUT),
         )),
@@ -71,6 +80,7 @@ struct Attempts<'a> {
 impl Attempts<'_> {
     async fn run(&mut self) -> Result<Applied, ChangeError> {
         catch_up(self.node, LEADER_WAIT_MAX).await?;
+        let began = self.node.env.monotonic();
         loop {
             let plan = Arc::clone(&self.plan);
             let planned = job(self.node, move |it| plan(it)).await?;
@@ -97,6 +107,10 @@ impl Attempts<'_> {
             self.audited.appending();
             if let Err(code) = log::append(self.node, &[entry]).await {
                 self.failed_append = Some(code);
+                let waited = self.node.env.monotonic().saturating_sub(began);
+                if code == ErrorCode::KAFKA_STORAGE_ERROR && waited > STORAGE_WAIT_MAX {
+                    return Err(ChangeError::Storage);
+                }
                 pause(RETRY_PAUSE).await;
             }
             catch_up(self.node, LEADER_WAIT_MAX)

@@ -43,7 +43,8 @@ async fn skip_ids(node: &NodeContext) {
     if !node.restore.is_pending(RestoreStep::SkipSchemaIds) {
         return;
     }
-    let (cluster, now_ms) = (&node.cluster_id, node.env.now_ms());
+    let cluster = &node.cluster_id;
+    let now_ms = node.env.now_ms();
     let commands = match node.image().level().has(Feature::Restores) {
         true => vec![Command::skip_ids(cluster, now_ms)],
         false => Command::skip_ids_as_recoveries(cluster, now_ms),
@@ -59,7 +60,8 @@ async fn skip_ids(node: &NodeContext) {
 }
 
 async fn apply_log(node: &NodeContext, is_due: &Notify) {
-    let (schemas, mut follower) = (&node.schemas, Follower::default());
+    let schemas = &node.schemas;
+    let mut follower = Follower::default();
     loop {
         let began = (node.env.monotonic(), follower.position());
         match log::fetch(node, follower.position()).await {
@@ -129,7 +131,9 @@ async fn write_checkpoints(node: &NodeContext, is_due: &Notify) {
 async fn write_checkpoint(node: &NodeContext) -> Result<(), ErrorCode> {
     let Checkpoint { at, entries } =
         Checkpoint::of(&node.schemas.catalog.read(), node.env.next_u64());
-    let (mut entries, mut batch, mut bytes) = (entries.into_iter().peekable(), Vec::new(), 0);
+    let mut entries = entries.into_iter().peekable();
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     while let Some(entry) = entries.next().map(|it| it.encode()) {
         bytes += entry.len();
         batch.push(entry);

@@ -88,7 +88,8 @@ pub(super) async fn confirmed_end(node: &NodeContext) -> Result<i64, ErrorCode> 
     let partition = image
         .partition(SCHEMAS_TOPIC, 0)
         .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
-    let (source, target) = (partition.source_voters(), partition.target_voters());
+    let source = partition.source_voters();
+    let target = partition.target_voters();
     confirm(node, source, leader, epoch).await?;
     if target != source {
         confirm(node, target, leader, epoch).await?;
@@ -185,7 +186,8 @@ pub(super) async fn fetch(
 
 /// Succeeds once the entries are on disk on a quorum. After an error, they may be stored too.
 pub(super) async fn append(node: &NodeContext, entries: &[Vec<u8>]) -> Result<(), ErrorCode> {
-    let (mut batch, timestamp) = (BatchBuilder::new(Compression::None), node.env.now_ms());
+    let mut batch = BatchBuilder::new(Compression::None);
+    let timestamp = node.env.now_ms();
     for entry in entries {
         batch
             .push(&NewRecord {

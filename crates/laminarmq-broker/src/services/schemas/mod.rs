@@ -8,4 +8,4 @@ mod reading;
 
 pub(crate) use change::{ChangeError, change};
 pub(crate) use follow::follow;
-pub(crate) use reading::{Unavailable, catch_up, job, may_read, resource};
+pub(crate) use reading::{Unavailable, catch_up, features, job, may_read, resource};

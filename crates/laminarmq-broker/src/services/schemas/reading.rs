@@ -9,7 +9,7 @@ use laminarmq_core::features::Feature;
 use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_schema::limits::STACK_BYTES;
-use laminarmq_schema::registry::{Catalog, Deleted, Registry};
+use laminarmq_schema::registry::{Catalog, Deleted, Features, Registry};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -70,11 +70,9 @@ pub(crate) async fn job<T: Send + 'static>(
     node: &NodeContext,
     work: impl FnOnce(&Catalog) -> T + Send + 'static,
 ) -> Result<T, Unavailable> {
-    let (permit, catalog, (reply, result)) = (
-        Arc::clone(&node.batch_jobs).acquire_owned().await,
-        Arc::clone(&node.schemas.catalog),
-        oneshot::channel(),
-    );
+    let permit = Arc::clone(&node.schemas.jobs).acquire_owned().await;
+    let catalog = Arc::clone(&node.schemas.catalog);
+    let (reply, result) = oneshot::channel();
     let started = std::thread::Builder::new()
         .name("schemas".to_owned())
         .stack_size(STACK_BYTES)
@@ -104,4 +102,12 @@ pub(crate) fn may_read(context: RequestContext<'_>, registry: &Registry, id: u32
     registry
         .uses(id, Deleted::Include)
         .any(|(subject, _)| context.may(op::Describe, resource(subject)).is_some())
+}
+
+pub(crate) fn features(node: &NodeContext) -> Features {
+    if node.image().level().has(Feature::ExtendedSchemas) {
+        Features::Extended
+    } else {
+        Features::Basic
+    }
 }

@@ -113,10 +113,8 @@ impl<'a> Batches<'a> {
             .builders
             .entry(partition)
             .or_insert_with(|| BatchBuilder::new(Compression::None));
-        let (size, size_max) = (
-            builder.estimated_size_with(record),
-            self.topic.settings.max_message_bytes,
-        );
+        let size = builder.estimated_size_with(record);
+        let size_max = self.topic.settings.max_message_bytes;
         if size > size_max as usize {
             return Err(Problem::too_large(format!(
                 "the records for partition {partition} need more than the {size_max} bytes of max.message.bytes; send less, or raise that config"

@@ -5,7 +5,7 @@ use crate::services::{Caller, NodeContext, RequestContext};
 use laminarmq_kafka::batch::Record;
 use laminarmq_schema::limits::DECODED_BYTES_MAX;
 use laminarmq_schema::registry::Error;
-use laminarmq_schema::{Format, Part, Schema, SchemaId};
+use laminarmq_schema::{Format, Part, Schema, SchemaId, TopLevelBytes};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
@@ -88,7 +88,7 @@ impl Decoder {
             ));
         }
         let json = last.as_ref()?.1.clone().and_then(|it| {
-            it.decode(pieces)
+            it.decode(pieces, TopLevelBytes::Raw)
                 .map_err(|why| format!("it does not match its schema: {why}"))
         });
         // An attempt may have failed at the limit.

@@ -172,11 +172,9 @@ async fn with_schemas(
     wanted: Wanted,
 ) -> Result<Result<Chunk, BatchError>, Problem> {
     let attempt = async || {
-        let (mut decoder, data, wanted) = (
-            Decoder::new(Arc::clone(&call.shared.node), call.caller.clone()),
-            data.clone(),
-            wanted.clone(),
-        );
+        let mut decoder = Decoder::new(Arc::clone(&call.shared.node), call.caller.clone());
+        let data = data.clone();
+        let wanted = wanted.clone();
         job(call.node(), move |_| {
             (
                 decode(data, end, &wanted, Some(&mut decoder)),
@@ -204,17 +202,13 @@ fn decode(
     wanted: &Wanted,
     mut decoder: Option<&mut Decoder>,
 ) -> Result<Chunk, BatchError> {
-    let (mut aborts, Range { start, end: until }) = (
-        AbortFilter::new(data.aborted_transactions.unwrap_or_default()),
-        wanted.offsets.clone(),
-    );
-    let (mut chunk, mut bytes) = (
-        Chunk {
-            next: start,
-            ..Chunk::default()
-        },
-        0,
-    );
+    let mut aborts = AbortFilter::new(data.aborted_transactions.unwrap_or_default());
+    let Range { start, end: until } = wanted.offsets.clone();
+    let mut chunk = Chunk {
+        next: start,
+        ..Chunk::default()
+    };
+    let mut bytes = 0;
     'batches: for batch in batches(data.records.into_bytes()) {
         let batch = batch?;
         chunk.scanned_bytes += batch.bytes().len();

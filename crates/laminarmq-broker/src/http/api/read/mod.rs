@@ -278,14 +278,12 @@ async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
     partitions(&topic, Some(at.partition))?;
     let quota = call.quota(QuotaKey::Consume);
     quota.admit(0).await?;
-    let (source, _share) = (
-        Source {
-            topic,
-            isolation: at.isolation.unwrap_or_default(),
-            decodes: at.decode == Some(true),
-        },
-        call.shared.responses.take(READ_MEMORY_BYTES).await?,
-    );
+    let source = Source {
+        topic,
+        isolation: at.isolation.unwrap_or_default(),
+        decodes: at.decode == Some(true),
+    };
+    let _share = call.shared.responses.take(READ_MEMORY_BYTES).await?;
     let found = match source
         .read(
             call,

@@ -80,7 +80,8 @@ async fn window(
     start: i64,
     page: &Page,
 ) -> Result<(VecDeque<Found>, i64), Problem> {
-    let (until, lanes) = (reader.cursor.offsets[at], reader.cursor.offsets.len());
+    let until = reader.cursor.offsets[at];
+    let lanes = reader.cursor.offsets.len();
     let limit = page.space();
     // Markers of transactions take offsets too.
     let width = if reader.filter.is_set() {
@@ -92,7 +93,10 @@ async fn window(
         .saturating_sub_unsigned(width as u64)
         .max(start)
         .min(until);
-    let (mut records, mut bytes, mut scanned_bytes, mut next) = (VecDeque::new(), 0, 0, from);
+    let mut records = VecDeque::new();
+    let mut bytes = 0;
+    let mut scanned_bytes = 0;
+    let mut next = from;
     let mut began = from;
     while next < until {
         let chunk = reader

@@ -141,10 +141,8 @@ impl Reader {
     async fn fetch(&mut self, at: usize, page: &mut Page) -> Result<bool, Problem> {
         self.lanes[at] = Lane::Behind;
         page.reserve(&self.call).await?;
-        let (partition, mut wanted) = (
-            self.cursor.partition(at),
-            Wanted::range(self.cursor.offsets[at]..i64::MAX, &self.filter),
-        );
+        let partition = self.cursor.partition(at);
+        let mut wanted = Wanted::range(self.cursor.offsets[at]..i64::MAX, &self.filter);
         wanted.limit = page.space();
         let chunk = self.source.read(&self.call, partition, wanted).await?;
         page.scanned_bytes += chunk.scanned_bytes;

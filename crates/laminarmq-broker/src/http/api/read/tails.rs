@@ -23,10 +23,8 @@ impl Subscription {
         partition: i32,
         offset: i64,
     ) -> Option<Self> {
-        let (key, mut tails) = (
-            (source.topic.topic.id, partition, source.isolation),
-            shared.tails.lock(),
-        );
+        let key = (source.topic.topic.id, partition, source.isolation);
+        let mut tails = shared.tails.lock();
         if !tails.contains_key(&key) && tails.len() >= TAILS_MAX {
             return None;
         }
@@ -84,12 +82,12 @@ impl Tail {
     }
 
     async fn advance(&self) -> Result<(), Problem> {
-        let (call, partition, from) = (&self.call, self.key.1, self.sender.borrow().next);
+        let call = &self.call;
+        let partition = self.key.1;
+        let from = self.sender.borrow().next;
         let is_local = call.leader(&self.source.topic, partition) == Some(call.node().node_id);
-        let (turn, mut wanted) = (
-            (!is_local).then(|| call.shared.remote_waits.try_acquire()),
-            Wanted::range(from..i64::MAX, &Filter::default()),
-        );
+        let turn = (!is_local).then(|| call.shared.remote_waits.try_acquire());
+        let mut wanted = Wanted::range(from..i64::MAX, &Filter::default());
         if turn.as_ref().is_none_or(Result::is_ok) {
             wanted.wait = TAIL_WAIT;
         }

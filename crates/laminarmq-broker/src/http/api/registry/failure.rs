@@ -43,14 +43,20 @@ impl Failure {
                        audit log, and can grant the right with `laminarmq acl create`";
         Self::new(StatusCode::FORBIDDEN, 40301, message)
     }
+
+    pub(super) fn hidden_alias() -> Self {
+        let message = "the subject is an alias, and the user lacks this right on the subject that \
+                       it stands for; an administrator finds that in the audit log";
+        Self::new(StatusCode::FORBIDDEN, 40301, message)
+    }
 }
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let code: u32 = match error {
             Error::UnknownSubject(_) => 40401,
-            Error::UnknownVersion => 40402,
-            Error::UnknownSchema => 40403,
+            Error::UnknownVersion(_) => 40402,
+            Error::UnknownSchema | Error::UnknownId(_) => 40403,
             Error::SubjectDeleted => 40404,
             Error::SubjectNotDeleted => 40405,
             Error::VersionDeleted => 40406,
@@ -61,10 +67,14 @@ impl From<Error> for Failure {
                 return Self::new(StatusCode::CONFLICT, 409, error.to_string());
             }
             Error::InvalidSchema(_) => 42201,
-            Error::InvalidVersion => 42202,
+            Error::InvalidVersion(_) => 42202,
             Error::InvalidCompatibility => 42203,
             Error::InvalidMode => 42204,
-            Error::NotPermitted(_) | Error::TooManyVersions | Error::Full => 42205,
+            Error::NotPermitted(_)
+            | Error::TooManyVersions
+            | Error::Full
+            | Error::InvalidSetting(_)
+            | Error::Level(_) => 42205,
             Error::Referenced(_) => 42206,
             Error::IdInUse(_) => 42207,
             Error::InvalidSubject => 42208,
@@ -97,6 +107,9 @@ impl From<ChangeError> for Failure {
         match error {
             ChangeError::Rejected(error) => error.into(),
             ChangeError::Unavailable(error) => error.into(),
+            ChangeError::Storage => {
+                Self::new(StatusCode::INTERNAL_SERVER_ERROR, 50001, error.to_string())
+            }
             ChangeError::Unconfirmed(_) => {
                 Self::new(StatusCode::GATEWAY_TIMEOUT, 50002, error.to_string())
             }

@@ -5,6 +5,7 @@ mod query;
 mod schemas;
 mod settings;
 mod subjects;
+mod update;
 mod view;
 
 pub(in crate::http) use failure::Failure;
@@ -19,6 +20,7 @@ use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use laminarmq_core::metadata::QuotaKey;
 use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
 use std::pin::pin;
 
 /// Also those of features that it lacks, for which clients expect its error 404.
@@ -84,8 +86,14 @@ async fn route(call: &Call, request: Request) -> Reply {
 
 async fn get(call: &Call, path: &[&str], query: &Query) -> Reply {
     match path {
-        [] => reply(&serde_json::json!({})),
+        [] => reply(&json!({})),
         ["contexts"] => reply(&["."]),
+        ["v1", "metadata", "id"] => reply(&identity(call)),
+        ["v1", "metadata", "version"] => {
+            let build = &call.node().config.build;
+            reply(&json!({ "version": build.version, "commitId": build.commit }))
+        }
+        ["subjects", subject, "metadata"] => subjects::with_metadata(call, subject, query).await,
         ["schemas"] => schemas::list(call, query).await,
         ["schemas", "types"] => reply(&["JSON", "PROTOBUF", "AVRO"]),
         ["schemas", kind @ ("ids" | "guids"), id, rest @ ..] => {
@@ -118,6 +126,7 @@ async fn other(call: &Call, method: &str, path: &[&str], query: &Query, body: Bo
         ) if version.len() < 2 => {
             subjects::check(call, subject, version.first().copied(), query, body).await
         }
+        ("PUT", ["schemas", "reserved-ids"]) => schemas::reserve(call, body).await,
         ("DELETE", ["subjects", subject]) => subjects::delete(call, subject, None, query).await,
         ("DELETE", ["subjects", subject, "versions", version]) => {
             subjects::delete(call, subject, Some(version), query).await
@@ -129,4 +138,12 @@ async fn other(call: &Call, method: &str, path: &[&str], query: &Query, body: Bo
         }
         _ => Err(Failure::unknown_path()),
     }
+}
+
+fn identity(call: &Call) -> Value {
+    let clusters = json!({
+        "kafka-cluster": call.node().cluster_id,
+        "schema-registry-cluster": "schema-registry",
+    });
+    json!({ "id": "", "scope": { "path": [], "clusters": clusters } })
 }

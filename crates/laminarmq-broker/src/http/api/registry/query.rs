@@ -1,15 +1,16 @@
-//! The parts of a request. Unknown parameters and fields are ignored, because clients send those of later versions.
+//! The parts of a request. Unknown parameters, and unknown fields beside a schema, are ignored,
+//! because clients send those of later versions.
 
 use super::Failure;
 use crate::http::api::operation::parse_object;
 use crate::http::api::{Call, Problem, body};
 use crate::limits::api::REGISTRY_BODY_BYTES_MAX;
 use axum::body::Body;
-use laminarmq_schema::limits::{ANNEX_BYTES_MAX, NAME_BYTES_MAX};
-use laminarmq_schema::registry::{Deleted, Error, Registration, Which};
+use laminarmq_schema::limits::NAME_BYTES_MAX;
+use laminarmq_schema::registry::{Annex, Deleted, Error, Features, Registration, Which};
 use laminarmq_schema::{Definition, Fingerprint, Format, Reference};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -24,11 +25,18 @@ impl Query {
         )
     }
 
-    pub(super) fn text(&self, name: &str) -> &str {
-        self.0.iter().find(|it| it.0 == name).map_or("", |it| &it.1)
+    pub(super) fn text(&self, name: &'static str) -> &str {
+        self.all(name).next().unwrap_or_default()
     }
 
-    pub(super) fn flag(&self, name: &str) -> bool {
+    pub(super) fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        self.0
+            .iter()
+            .filter(move |(given, _)| given == name)
+            .map(|(_, value)| value.as_str())
+    }
+
+    pub(super) fn flag(&self, name: &'static str) -> bool {
         self.text(name).eq_ignore_ascii_case("true")
     }
 
@@ -70,7 +78,7 @@ pub(super) fn version(given: &str) -> Result<Which, Error> {
         Ok(number @ 1..) => Ok(Which::Number(number)),
         Ok(-1) => Ok(Which::Latest),
         _ if given.trim().eq_ignore_ascii_case("latest") => Ok(Which::Latest),
-        _ => Err(Error::InvalidVersion),
+        _ => Err(Error::InvalidVersion(given.to_owned())),
     }
 }
 
@@ -90,7 +98,7 @@ pub(super) async fn json<T: DeserializeOwned>(
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SchemaBody {
-    schema: String,
+    schema: Option<String>,
     schema_type: Option<Format>,
     references: Option<Vec<Reference>>,
     metadata: Option<Box<RawValue>>,
@@ -99,6 +107,10 @@ pub(super) struct SchemaBody {
     id: Option<i32>,
     version: Option<i32>,
     guid: Option<Fingerprint>,
+    /// These three edit the text of the schema, which is not implemented.
+    schema_tags_to_add: Option<Vec<IgnoredAny>>,
+    schema_tags_to_remove: Option<Vec<IgnoredAny>>,
+    propagate_schema_tags: Option<bool>,
 }
 
 impl SchemaBody {
@@ -106,7 +118,9 @@ impl SchemaBody {
         self,
         subject: &str,
         query: &Query,
+        features: Features,
     ) -> Result<Registration, Error> {
+        self.check_no_tags()?;
         let mut references = self.references.unwrap_or_default();
         for it in &mut references {
             it.subject = self::subject(&it.subject)?.to_owned();
@@ -115,31 +129,38 @@ impl SchemaBody {
             subject: subject.to_owned(),
             definition: Definition {
                 format: self.schema_type.unwrap_or_default(),
-                text: self.schema,
+                text: self.schema.unwrap_or_default(),
                 references,
-                metadata: annex(self.metadata)?,
-                rule_set: annex(self.rule_set)?,
+                metadata: annex("metadata", self.metadata.as_deref())?,
+                rule_set: annex("ruleSet", self.rule_set.as_deref())?,
             },
             normalize: query.flag("normalize"),
             id: self.id.filter(|it| *it > 0).map(i32::unsigned_abs),
             version: self.version.filter(|it| *it > 0),
             guid: self.guid,
+            features,
         })
+    }
+
+    fn check_no_tags(&self) -> Result<(), Error> {
+        let has_any = |tags: &Option<Vec<IgnoredAny>>| tags.iter().flatten().next().is_some();
+        let name = if has_any(&self.schema_tags_to_add) {
+            "schemaTagsToAdd"
+        } else if has_any(&self.schema_tags_to_remove) {
+            "schemaTagsToRemove"
+        } else if self.propagate_schema_tags == Some(true) {
+            "propagateSchemaTags"
+        } else {
+            return Ok(());
+        };
+        Err(Error::InvalidSetting(format!(
+            "{name} is not supported; write the tags into the schema or its metadata"
+        )))
     }
 }
 
-/// Checks the size first, because parsed JSON takes much more memory.
-fn annex(text: Option<Box<RawValue>>) -> Result<Option<Box<Value>>, Error> {
-    let invalid = || {
-        Error::InvalidSchema(format!(
-            "its metadata and its rule set must be objects of at most {ANNEX_BYTES_MAX} bytes"
-        ))
-    };
-    text.map(|it| {
-        Some(it.get())
-            .filter(|it| it.len() <= ANNEX_BYTES_MAX && it.starts_with('{'))
-            .and_then(|it| serde_json::from_str(it).ok())
-            .ok_or_else(invalid)
-    })
-    .transpose()
+fn annex(name: &str, raw: Option<&RawValue>) -> Result<Option<Box<Value>>, Error> {
+    raw.map(|raw| Annex::parse(raw.get()).map(Box::new))
+        .transpose()
+        .map_err(|why| Error::InvalidSchema(format!("{name}: {why}")))
 }

@@ -1,13 +1,15 @@
 //! Schemas by their ids.
 
 use super::Failure;
-use super::query::Query;
+use super::query::{self, Query};
 use super::view::{Reply, SchemaView, reply};
 use crate::http::api::Call;
-use crate::services::schemas::{may_read, resource};
-use crate::services::security::access::op;
+use crate::services::schemas::{change, features, may_read, resource};
+use crate::services::security::access::{Cluster, op};
+use axum::body::Body;
 use laminarmq_schema::SchemaId;
 use laminarmq_schema::registry::{Deleted, Error};
+use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -16,7 +18,8 @@ const LISTED_MAX: usize = 1000;
 const LISTED_BYTES_MAX: usize = 8 << 20;
 
 pub(super) async fn list(call: &Call, query: &Query) -> Reply {
-    let (deleted, mut bytes) = (query.deleted(), 0);
+    let deleted = query.deleted();
+    let mut bytes = 0;
     reply(
         &call
             .registry(|registry| {
@@ -59,6 +62,9 @@ pub(super) async fn get(
         _ => text.parse().ok().map(SchemaId::Guid),
     };
     let id = readable(call, id.ok_or(Error::UnknownSchema)?).await?;
+    if query.flag("fetchMaxId") {
+        call.registry(|_| Ok(())).await?;
+    }
     let uses = async || {
         call.registry(|it| {
             Ok(Vec::from_iter(
@@ -69,7 +75,17 @@ pub(super) async fn get(
         })
         .await
     };
+    let subjects = async || {
+        let names = uses().await?.into_iter().map(|(subject, _)| subject);
+        Ok::<_, Failure>(BTreeSet::from_iter(names))
+    };
     match rest {
+        // A parameter of Karapace.
+        [] if query.flag("includeSubjects") => {
+            let mut view = json!(call.view(id, None, query).await?);
+            view["subjects"] = json!(subjects().await?);
+            reply(&view)
+        }
         [] => reply(&call.view(id, None, query).await?),
         ["schema"] => Ok(call
             .view(id, None, query)
@@ -78,9 +94,7 @@ pub(super) async fn get(
             .text
             .clone()
             .into_bytes()),
-        ["subjects"] => reply(&Vec::from_iter(query.page(
-            BTreeSet::from_iter(uses().await?.into_iter().map(|it| it.0)).into_iter(),
-        ))),
+        ["subjects"] => reply(&Vec::from_iter(query.page(subjects().await?.into_iter()))),
         ["versions"] => reply(&Vec::from_iter(
             query
                 .page(uses().await?.into_iter())
@@ -93,7 +107,7 @@ pub(super) async fn get(
 /// An id never changes its schema, so one that this node knows needs no leader.
 async fn readable(call: &Call, id: SchemaId) -> Result<u32, Failure> {
     let is_known = {
-        let registry = call.node().schemas.catalog.read();
+        let registry = call.catalog().read();
         registry
             .schema(id)
             .is_ok_and(|it| may_read(call.context(), &registry, it.id))
@@ -101,7 +115,7 @@ async fn readable(call: &Call, id: SchemaId) -> Result<u32, Failure> {
     if !is_known {
         call.registry(|_| Ok(())).await?;
     }
-    let registry = call.node().schemas.catalog.read();
+    let registry = call.catalog().read();
     let id = registry.schema(id)?.id;
     let subjects = || registry.uses(id, Deleted::Include).map(|it| it.0);
     let has_right = subjects().any(|it| call.context().has_right(op::Describe, resource(it)));
@@ -111,4 +125,23 @@ async fn readable(call: &Call, id: SchemaId) -> Result<u32, Failure> {
             .map_err(|_| Failure::hidden_schema())?;
     }
     Ok(id)
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Reservation {
+    max_id: u32,
+}
+
+/// Not a part of Confluent's API: keeps the ids of schemas that an import had to leave out.
+pub(super) async fn reserve(call: &Call, body: Body) -> Reply {
+    call.context().permit(op::AlterConfigs, Cluster)?;
+    let (Reservation { max_id }, _) = query::json(call, body).await?;
+    let features = features(call.node());
+    let action = format!("reserve the ids up to {max_id}");
+    change(call.context(), None, &action, move |catalog| {
+        catalog.read().plan_reservation(max_id, features)
+    })
+    .await?;
+    reply(&json!({ "maxId": max_id }))
 }

@@ -1,16 +1,17 @@
 //! `/config` and `/mode`, of the registry or of a subject.
 
-use super::Failure;
-use super::query::{self, Query};
-use super::view::{Reply, reply};
-use crate::http::api::Call;
-use crate::services::schemas::change;
-use crate::services::security::access::{Cluster, op};
 use axum::body::Body;
 use laminarmq_schema::registry::{Applied, Error, Mode, Registry, Settings};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+
+use super::Failure;
+use super::query::{self, Query};
+use super::update::{Update, named};
+use super::view::{Reply, reply};
+use crate::http::api::Call;
+use crate::services::schemas::{change, features};
+use crate::services::security::access::{Cluster, op};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -19,9 +20,7 @@ enum Kind {
 }
 
 #[derive(Deserialize)]
-struct Update {
-    compatibility: Option<String>,
-    normalize: Option<bool>,
+struct NewMode {
     mode: Option<String>,
 }
 
@@ -33,54 +32,31 @@ pub(super) async fn handle(
     query: &Query,
     body: Body,
 ) -> Reply {
-    let (kind, subject) = (
-        if kind == "mode" {
-            Kind::Mode
-        } else {
-            Kind::Config
-        },
-        subject.map(query::subject).transpose()?,
-    );
+    let kind = if kind == "mode" {
+        Kind::Mode
+    } else {
+        Kind::Config
+    };
+    let subject = subject.map(query::subject).transpose()?;
     match (method, subject) {
         ("GET", None) => {}
         ("GET", Some(subject)) => call.permit_subject(op::Describe, subject)?,
         (_, None) => _ = call.context().permit(op::AlterConfigs, Cluster)?,
         (_, Some(subject)) => call.permit_subject(op::AlterConfigs, subject)?,
     }
-    let shown = match method {
-        "GET" => kind.show(call.registry(|it| kind.get(it, subject, query)).await?),
-        "PUT" => {
-            put(
-                call,
-                kind,
-                subject,
-                query::json(call, body).await?.0,
-                query.flag("force"),
-            )
-            .await?
+    match (method, kind) {
+        ("GET", _) => {
+            let settings = call.registry(|registry| kind.get(registry, subject, query));
+            reply(&kind.show(&settings.await?))
         }
-        _ => {
-            let name = subject.map(str::to_owned);
-            let action = match kind {
-                Kind::Config => "reset config",
-                Kind::Mode => "reset mode",
-            };
-            kind.show(
-                edit(call, subject, action, move |registry| {
-                    let own = registry.own_settings(name.as_deref());
-                    (name.is_none() || kind.without(own) != own)
-                        .then(|| kind.without(own))
-                        .ok_or_else(|| Error::UnknownSubject(name.clone().unwrap_or_default()))
-                })
-                .await?,
-            )
-        }
-    };
-    reply(&shown)
+        ("PUT", Kind::Config) => set_config(call, subject, body).await,
+        ("PUT", Kind::Mode) => set_mode(call, subject, query, body).await,
+        _ => reset(call, kind, subject).await,
+    }
 }
 
 impl Kind {
-    fn without(self, settings: Settings) -> Settings {
+    fn without(self, settings: &Settings) -> Settings {
         match self {
             Self::Config => Settings {
                 mode: settings.mode,
@@ -88,7 +64,7 @@ impl Kind {
             },
             Self::Mode => Settings {
                 mode: None,
-                ..settings
+                ..settings.clone()
             },
         }
     }
@@ -99,94 +75,90 @@ impl Kind {
         subject: Option<&str>,
         query: &Query,
     ) -> Result<Settings, Error> {
+        let effective = registry.settings(subject);
+        if subject.is_none() || query.flag("defaultToGlobal") {
+            return Ok(effective);
+        }
         let own = registry.own_settings(subject);
         match self {
-            _ if subject.is_none() || query.flag("defaultToGlobal") || self.without(own) != own => {
-                Ok(registry.settings(subject))
-            }
+            // A copy of the subject's config must not fix the rules that it inherits.
+            _ if self.without(&own) != own => Ok(effective.with_extended(own.extended())),
             Self::Config => Err(Error::NoCompatibility),
             Self::Mode => Err(Error::NoMode),
         }
     }
 
-    fn show(self, settings: Settings) -> Value {
-        match (
-            self,
-            settings.compatibility.unwrap_or_default(),
-            settings.normalize,
-        ) {
-            (Self::Mode, ..) => json!({ "mode": settings.mode.unwrap_or_default() }),
-            (Self::Config, level, None) => json!({ "compatibilityLevel": level }),
-            (Self::Config, level, Some(normalize)) => {
-                json!({ "compatibilityLevel": level, "normalize": normalize })
-            }
+    fn show(self, settings: &Settings) -> Value {
+        if self == Self::Mode {
+            return json!({ "mode": settings.mode.unwrap_or_default() });
         }
+        let mut shown = json!(settings.extended());
+        shown["compatibilityLevel"] = json!(settings.compatibility.unwrap_or_default());
+        shown["normalize"] = json!(settings.normalize);
+        if let Some(members) = shown.as_object_mut() {
+            members.retain(|_, value| !value.is_null());
+        }
+        shown
     }
 }
 
-fn named<T: DeserializeOwned>(name: &str) -> Option<T> {
-    serde_json::from_value(name.trim().to_uppercase().into()).ok()
+async fn set_config(call: &Call, subject: Option<&str>, body: Body) -> Reply {
+    let (members, _memory) = query::json(call, body).await?;
+    let update = Update::parse(&members)?;
+    if let Some(target) = update.alias() {
+        if subject.is_none() {
+            return Err(Error::NotPermitted("only a subject can have an alias").into());
+        }
+        call.permit_subject(op::Describe, target)?;
+    }
+    let given = update.to_json();
+    edit(
+        call,
+        subject,
+        &update.summary(),
+        move |registry, subject| Ok(update.apply(registry.own_settings(subject))),
+    )
+    .await?;
+    reply(&given)
 }
 
-async fn put(
-    call: &Call,
-    kind: Kind,
-    subject: Option<&str>,
-    update: Update,
-    is_forced: bool,
-) -> Result<Value, Failure> {
-    let name = subject.map(str::to_owned);
-    if kind == Kind::Mode {
-        let mode: Mode = update
-            .mode
-            .as_deref()
-            .and_then(named)
-            .ok_or(Error::InvalidMode)?;
-        let given = json!({ "mode": mode });
-        edit(call, subject, &format!("set {given}"), move |registry| {
-            let own = registry.own_settings(name.as_deref());
-            match mode == Mode::Import
-                && own.mode != Some(mode)
-                && !is_forced
-                && registry.has_versions(name.as_deref())
-            {
-                true => Err(Error::NotPermitted(
-                    "there are schemas already; add force=true to import beside them",
-                )),
-                false => Ok(Settings {
-                    mode: Some(mode),
-                    ..own
-                }),
-            }
-        })
-        .await?;
-        return Ok(given);
-    }
-    let (compatibility, normalize) = (
-        update
-            .compatibility
-            .map(|it| named(&it).ok_or(Error::InvalidCompatibility))
-            .transpose()?,
-        update.normalize,
-    );
-    if compatibility.is_none() && normalize.is_none() {
-        return Err(Error::NotPermitted("only compatibility and normalize can be set").into());
-    }
-    let given = [
-        ("compatibility", json!(compatibility)),
-        ("normalize", json!(normalize)),
-    ];
-    let given: Value = given.into_iter().filter(|it| !it.1.is_null()).collect();
-    edit(call, subject, &format!("set {given}"), move |registry| {
-        let own = registry.own_settings(name.as_deref());
+async fn set_mode(call: &Call, subject: Option<&str>, query: &Query, body: Body) -> Reply {
+    let (NewMode { mode }, _) = query::json(call, body).await?;
+    let mode: Mode = mode.as_deref().and_then(named).ok_or(Error::InvalidMode)?;
+    let is_forced = query.flag("force");
+    let given = json!({ "mode": mode });
+    let action = format!("set {given}");
+    edit(call, subject, &action, move |registry, subject| {
+        let own = registry.own_settings(subject);
+        let begins_import = mode == Mode::Import && own.mode != Some(mode);
+        if begins_import && !is_forced && registry.has_versions(subject) {
+            return Err(Error::NotPermitted(
+                "there are schemas already; add force=true to import beside them",
+            ));
+        }
         Ok(Settings {
-            compatibility: compatibility.or(own.compatibility),
-            normalize: normalize.or(own.normalize),
+            mode: Some(mode),
             ..own
         })
     })
     .await?;
-    Ok(given)
+    reply(&given)
+}
+
+async fn reset(call: &Call, kind: Kind, subject: Option<&str>) -> Reply {
+    let action = match kind {
+        Kind::Config => "reset config",
+        Kind::Mode => "reset mode",
+    };
+    let before = edit(call, subject, action, move |registry, subject| {
+        let own = registry.own_settings(subject);
+        let rest = kind.without(&own);
+        match subject {
+            Some(name) if rest == own => Err(Error::UnknownSubject(name.to_owned())),
+            _ => Ok(rest),
+        }
+    });
+    reply(&kind.show(&before.await?))
 }
 
 /// Returns the settings before the change.
@@ -194,12 +166,14 @@ async fn edit(
     call: &Call,
     subject: Option<&str>,
     action: &str,
-    new: impl Fn(&Registry) -> Result<Settings, Error> + Send + Sync + 'static,
+    new: impl Fn(&Registry, Option<&str>) -> Result<Settings, Error> + Send + Sync + 'static,
 ) -> Result<Settings, Failure> {
     let name = subject.map(str::to_owned);
+    let features = features(call.node());
     let applied = change(call.context(), subject, action, move |catalog| {
         let registry = catalog.read();
-        registry.plan_settings(name.as_deref(), new(&registry)?, catalog.bytes_max())
+        let settings = new(&registry, name.as_deref())?;
+        registry.plan_settings(name.as_deref(), settings, features, catalog.bytes_max())
     });
     let Applied::Configured { before } = applied.await? else {
         unreachable!("the outcome of a change of settings")

@@ -3,19 +3,27 @@
 use super::Failure;
 use super::query::{self, Query, SchemaBody};
 use super::view::{Reply, reply};
-use crate::http::api::Call;
 use crate::http::api::body::Received;
-use crate::services::schemas::{change, job};
+use crate::http::api::{Call, Problem};
+use crate::services::schemas::{change, features, job};
 use crate::services::security::access::{Cluster, op};
 use axum::body::Body;
 use laminarmq_core::access::Op;
 use laminarmq_schema::registry::{Against, Applied, Deleted, Deletion, Registration, Version};
 use serde_json::json;
 
-fn permitted<'a>(call: &Call, operation: impl Op, given: &'a str) -> Result<&'a str, Failure> {
+/// Returns the subject that serves the request. An alias needs the right on both subjects.
+/// Afterwards, the copy of this node has all acknowledged changes.
+async fn permitted(call: &Call, operation: impl Op, given: &str) -> Result<String, Failure> {
     let subject = query::subject(given)?;
     call.permit_subject(operation, subject)?;
-    Ok(subject)
+    let alias = call.registry(|registry| Ok(registry.alias(subject).map(str::to_owned)));
+    let Some(target) = alias.await? else {
+        return Ok(subject.to_owned());
+    };
+    call.permit_subject(operation, &target)
+        .map_err(|_| Failure::hidden_alias())?;
+    Ok(target)
 }
 
 async fn registration(
@@ -25,13 +33,14 @@ async fn registration(
     body: Body,
 ) -> Result<(Registration, Received), Failure> {
     let (body, memory) = query::json::<SchemaBody>(call, body).await?;
-    let request = body.into_registration(subject, query)?;
+    call.check_login()?;
+    let request = body.into_registration(subject, query, features(call.node()))?;
     // Errors and decoded records would show what they contain.
     request
         .definition
         .references
         .iter()
-        .try_for_each(|it| permitted(call, op::Describe, &it.subject).map(drop))?;
+        .try_for_each(|reference| call.permit_subject(op::Describe, &reference.subject))?;
     Ok((request, memory))
 }
 
@@ -48,10 +57,8 @@ pub(super) async fn list(call: &Call, query: &Query) -> Reply {
 }
 
 pub(super) async fn versions(call: &Call, subject: &str, query: &Query) -> Reply {
-    let subject = permitted(call, op::Describe, subject)?;
-    let versions = call
-        .registry(|it| it.versions(subject, query.deleted()))
-        .await?;
+    let subject = &permitted(call, op::Describe, subject).await?;
+    let versions = call.catalog().read().versions(subject, query.deleted())?;
     reply(&Vec::from_iter(
         query.page(versions.iter().map(|it| it.number)),
     ))
@@ -64,13 +71,12 @@ pub(super) async fn get(
     rest: &[&str],
     query: &Query,
 ) -> Reply {
-    let (subject, which) = (
-        permitted(call, op::Describe, subject)?,
-        query::version(which)?,
-    );
+    let subject = &permitted(call, op::Describe, subject).await?;
+    let which = query::version(which)?;
     let version = call
-        .registry(|it| it.version(subject, which, query.deleted()))
-        .await?;
+        .catalog()
+        .read()
+        .version(subject, which, query.deleted())?;
     match rest {
         [] => reply(
             &call
@@ -85,7 +91,7 @@ pub(super) async fn get(
             .clone()
             .into_bytes()),
         ["referencedby"] => {
-            let registry = call.node().schemas.catalog.read();
+            let registry = call.catalog().read();
             reply(&Vec::from_iter(
                 query.page(
                     registry
@@ -98,10 +104,26 @@ pub(super) async fn get(
     }
 }
 
+/// The latest version with the properties of the query, which has a `key` and a `value` for each.
+pub(super) async fn with_metadata(call: &Call, subject: &str, query: &Query) -> Reply {
+    let subject = &permitted(call, op::Describe, subject).await?;
+    if query.all("key").count() != query.all("value").count() {
+        return Err(Problem::invalid("each key needs one value").into());
+    }
+    let properties = Vec::from_iter(query.all("key").zip(query.all("value")));
+    let version = call
+        .catalog()
+        .read()
+        .with_properties(subject, &properties, query.deleted())?;
+    let view = call.view(version.id, Some((subject, version)), query);
+    reply(&view.await?)
+}
+
 pub(super) async fn look_up(call: &Call, subject: &str, query: &Query, body: Body) -> Reply {
-    let (subject, deleted) = (permitted(call, op::Describe, subject)?, query.deleted());
+    let subject = &permitted(call, op::Describe, subject).await?;
+    let deleted = query.deleted();
     let (request, _memory) = registration(call, subject, query, body).await?;
-    call.registry(|_| Ok(())).await?;
+
     let version = job(call.node(), move |it| it.look_up(&request, deleted)).await??;
     reply(
         &call
@@ -111,7 +133,7 @@ pub(super) async fn look_up(call: &Call, subject: &str, query: &Query, body: Bod
 }
 
 pub(super) async fn register(call: &Call, subject: &str, query: &Query, body: Body) -> Reply {
-    let subject = permitted(call, op::Write, subject)?;
+    let subject = &permitted(call, op::Write, subject).await?;
     let (request, _memory) = registration(call, subject, query, body).await?;
     if request.id.is_some() {
         // Ids belong to the whole registry, and a high one would leave none for others.
@@ -156,17 +178,15 @@ pub(super) async fn check(
     query: &Query,
     body: Body,
 ) -> Reply {
-    let (subject, against) = (
-        permitted(call, op::Describe, subject)?,
-        which
-            .map(query::version)
-            .transpose()?
-            .map_or(Against::Level, Against::Version),
-    );
+    let subject = &permitted(call, op::Describe, subject).await?;
+    let against = which
+        .map(query::version)
+        .transpose()?
+        .map_or(Against::Level, Against::Version);
     let (request, _memory) = registration(call, subject, query, body).await?;
-    call.registry(|_| Ok(())).await?;
+
     let messages = job(call.node(), move |it| it.check(&request, against)).await??;
-    reply(&match query.flag("verbose") {
+    reply(&match query.flag("verbose") || !messages.is_empty() {
         true => json!({ "is_compatible": messages.is_empty(), "messages": messages }),
         false => json!({ "is_compatible": messages.is_empty() }),
     })
@@ -178,11 +198,9 @@ pub(super) async fn delete(
     which: Option<&str>,
     query: &Query,
 ) -> Reply {
-    let (subject, which) = (
-        permitted(call, op::DeleteRecords, subject)?,
-        which.map(query::version).transpose()?,
-    );
-    let name = subject.to_owned();
+    let subject = &permitted(call, op::DeleteRecords, subject).await?;
+    let which = which.map(query::version).transpose()?;
+    let name = subject.clone();
     let (deletion, action) = match query.flag("permanent") {
         true => (Deletion::Permanent, "permanent delete"),
         false => (Deletion::Soft, "soft delete"),

@@ -8,7 +8,7 @@ use crate::limits::api::LEADER_WAIT_MAX;
 use crate::services::schemas::{catch_up, job, resource};
 use crate::services::security::access::{Denied, op};
 use laminarmq_core::access::Op;
-use laminarmq_schema::registry::{Error, Registry, Stored, Version};
+use laminarmq_schema::registry::{Catalog, Error, Registry, Stored, Version};
 use laminarmq_schema::{Definition, Fingerprint, Format, SchemaId};
 use serde::Serialize;
 use std::sync::Arc;
@@ -31,6 +31,8 @@ pub(super) struct SchemaView {
     pub(super) definition: Arc<Definition>,
     #[serde(skip_serializing_if = "Option::is_none")]
     deleted: Option<bool>,
+    #[serde(rename = "maxId", skip_serializing_if = "Option::is_none")]
+    max_id: Option<u32>,
 }
 
 impl SchemaView {
@@ -42,11 +44,17 @@ impl SchemaView {
             guid: stored.guid,
             definition: stored.definition,
             deleted: place.map(|it| it.1.is_deleted),
+            max_id: None,
         }
     }
 }
 
 impl Call {
+    /// The copy of this node, which may lack the latest changes.
+    pub(super) fn catalog(&self) -> &Catalog {
+        &self.node().schemas.catalog
+    }
+
     /// Queries a copy that has all acknowledged changes.
     pub(super) async fn registry<T>(
         &self,
@@ -54,7 +62,7 @@ impl Call {
     ) -> Result<T, Failure> {
         catch_up(self.node(), LEADER_WAIT_MAX).await?;
         self.check_login()?;
-        Ok(query(&self.node().schemas.catalog.read())?)
+        Ok(query(&self.catalog().read())?)
     }
 
     pub(super) fn may_list(&self, subject: &str) -> bool {
@@ -77,7 +85,7 @@ impl Call {
         place: Option<(&str, Version)>,
         query: &Query,
     ) -> Result<SchemaView, Failure> {
-        let mut stored = self.node().schemas.catalog.stored(SchemaId::Number(id))?;
+        let mut stored = self.catalog().stored(SchemaId::Number(id))?;
         if stored.definition.format == Format::Protobuf && query.text("format") == "serialized" {
             let it = stored.clone();
             let text = job(self.node(), move |catalog| {
@@ -86,6 +94,10 @@ impl Call {
             .await??;
             Arc::make_mut(&mut stored.definition).text = text.unwrap_or_default();
         }
-        Ok(SchemaView::new(stored, place))
+        let max_id = || self.catalog().read().max_id();
+        Ok(SchemaView {
+            max_id: query.flag("fetchMaxId").then(max_id),
+            ..SchemaView::new(stored, place)
+        })
     }
 }

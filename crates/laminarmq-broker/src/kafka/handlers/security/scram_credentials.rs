@@ -95,7 +95,10 @@ async fn altered(
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<ByUser<()>, AdminError> {
     let count = request.deletions.len() + request.upsertions.len();
-    let detail = format!("credentials in the request: {count}");
+    let detail = match count {
+        0 => "no change: waits for earlier ones".to_owned(),
+        _ => format!("credentials in the request: {count}"),
+    };
     let permit = context.permit_for(op::Alter, Cluster, &detail)?;
     AdminError::check_count(count, "credentials")?;
     let deletions = request.deletions.iter().map(|it| Alteration {

@@ -46,6 +46,7 @@ fn needs(request: &Request) -> Needs {
         Request::Usage(UsageRequest::Partitions(_)) => (Describe, Topic),
         Request::Usage(UsageRequest::GroupHistory(_)) => (Describe, Group),
         Request::Usage(UsageRequest::Topics { .. } | UsageRequest::Groups { .. })
+        | Request::ApiAddress
         | Request::Authority(AuthorityRequest::List)
         | Request::Explain(ExplainRequest::Decision(Question {
             principal: None, ..
@@ -65,6 +66,7 @@ fn requests() -> Vec<Request> {
     vec![
         Request::Describe,
         Request::Locate,
+        Request::ApiAddress,
         Request::Join {
             node: None,
             address: "127.0.0.1:1".to_owned(),

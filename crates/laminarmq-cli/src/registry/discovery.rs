@@ -1,0 +1,97 @@
+//! Finds the registry of the brokers. Another cluster's registry has the same ids for other
+//! schemas, so no address is used before it has named the right cluster.
+
+use std::net::SocketAddr;
+
+use laminarmq_client::{BrokerAddress, Client, ClientOptions};
+use laminarmq_control::messages::Request;
+use laminarmq_text::failure::Failure;
+use serde_json::Value;
+
+use super::client::{Registry, RegistryError};
+use crate::bootstrap::{Bootstrap, is_this_machine};
+use crate::brokers::control;
+
+pub(super) const DEFAULT_PORT: u16 = 8080;
+
+/// `open` prepares the client for an address.
+pub(super) async fn find(
+    bootstrap: &Bootstrap,
+    open: impl Fn(&BrokerAddress) -> Result<Registry, Failure>,
+) -> Result<Registry, Failure> {
+    let client = bootstrap.connect(ClientOptions::default()).await?;
+    let expected = client.cluster().await?.id;
+    let broker = client.any().await?.broker().clone();
+    let mut failures = Vec::new();
+    for address in candidates(&client, &broker).await? {
+        let registry = open(&address)?;
+        let why = match cluster_id(&registry) {
+            Ok(Some(id)) if Some(&id) == expected.as_ref() => return Ok(registry),
+            Ok(Some(_)) => "belongs to another cluster than",
+            Ok(None) => "does not confirm that it belongs to",
+            Err(error) if error.is_rejected_login() => return Err(error.into()),
+            Err(error) => {
+                failures.push(error.into());
+                continue;
+            }
+        };
+        let message = format!("the server at {} {why} the broker {broker}", registry.url);
+        failures
+            .push(Failure::failed(message).hint("name the schema registry with --registry URL"));
+    }
+    Err(failures.into_iter().next().expect("there is a candidate"))
+}
+
+/// The most likely first.
+async fn candidates(
+    client: &Client,
+    broker: &BrokerAddress,
+) -> Result<Vec<BrokerAddress>, Failure> {
+    let with_port = |port| BrokerAddress {
+        port,
+        ..broker.clone()
+    };
+    let bound: SocketAddr = match control::call(client, broker, &Request::ApiAddress).await {
+        Ok(Some(bound)) => bound,
+        Ok(None) => {
+            let message = format!("the broker {broker} serves no schema registry");
+            return Err(Failure::failed(message)
+                .hint("start it with an HTTP port and --http-api true, or use --registry URL"));
+        }
+        // An earlier version, or another product.
+        Err(_) => return Ok(vec![with_port(DEFAULT_PORT)]),
+    };
+    let mut candidates = vec![with_port(bound.port())];
+    let is_reachable = !bound.ip().is_loopback() || is_this_machine(broker);
+    if !bound.ip().is_unspecified() && is_reachable {
+        candidates.push(BrokerAddress {
+            host: bound.ip().to_string(),
+            port: bound.port(),
+        });
+    }
+    // A container or a proxy may publish the port under this number.
+    candidates.push(with_port(DEFAULT_PORT));
+    candidates.dedup();
+    Ok(candidates)
+}
+
+fn cluster_id(registry: &Registry) -> Result<Option<String>, RegistryError> {
+    // Earlier versions have only the second route.
+    let places = [
+        ("v1/metadata/id", "/scope/clusters/kafka-cluster"),
+        ("v1/cluster", "/cluster_id"),
+    ];
+    for (path, pointer) in places {
+        match registry.get::<Value>(path) {
+            Ok(body) => {
+                return Ok(body
+                    .pointer(pointer)
+                    .and_then(Value::as_str)
+                    .map(str::to_owned));
+            }
+            Err(error) if matches!(error.status, Some(403 | 404)) && error.code.is_none() => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(None)
+}
