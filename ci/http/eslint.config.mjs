@@ -9,6 +9,9 @@ export default [
     languageOptions: { globals: globals.browser },
     rules: {
       eqeqeq: "error",
+      "no-sequences": ["error", { allowInParentheses: false }],
+      "no-return-assign": ["error", "always"],
+      "max-len": ["error", 100],
       "no-restricted-syntax": ["error", { selector: `MemberExpression[property.name=${PARSES_HTML}]`, message: "Build elements with h()." }],
     },
   },

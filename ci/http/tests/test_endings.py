@@ -230,5 +230,5 @@ def test_each_operation_has_its_row(node):
     of_api = {operation["operationId"] for methods in paths.values() for operation in methods.values()}
     router = (ROOT / "crates/laminarmq-broker/src/http/api/registry/mod.rs").read_text()
     of_registry = set(re.findall(r"(\w+::\w+)\(\s*call\b", router))
-    assert of_api | of_registry == {*ways.HTTP, *ways.REGISTRY, *ways.LISTINGS, *ways.ADMINISTRATION}
+    assert of_api | of_registry == {*ways.HTTP, *ways.REGISTRY, *ways.LISTINGS, *ways.ADMINISTRATION, *ways.SESSIONS}
     assert wire.Connection(node, None).apis() == {*ways.KAFKA, *ways.KAFKA_OTHERS}

@@ -155,10 +155,16 @@ LISTINGS = {
     "listTransactions": "/v1/transactions",
     "getSession": "/v1/session",
 }
+# They need only a login. test_sessions.py has their endings.
+SESSIONS = {"beginSession", "endSession"}
 ADMINISTRATION = {
     "schemas::reserve": ("PUT", "/schemas/reserved-ids", {"maxId": 1}),
     "subjects::with_metadata": ("GET", "/subjects/{out}-value/metadata?key=a&value=b"),
     "subjects::delete": ("DELETE", "/subjects/{out}-value"),
+    "listTopicGroups": ("GET", "/v1/topics/{out}/groups"),
+    "deleteOffsets": ("DELETE", "/v1/groups/other/offsets/{out}"),
+    "getNodeConfigs": ("GET", "/v1/nodes/1/configs"),
+    "changeClusterConfigs": ("PATCH", "/v1/cluster/configs", {"message.max.bytes": 5000}),
     "createTopic": ("POST", "/v1/topics", {"name": "other"}),
     "getTopic": ("GET", "/v1/topics/{out}"),
     "changeTopic": ("PATCH", "/v1/topics/{out}", {"partitions": 2}),

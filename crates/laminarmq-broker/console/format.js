@@ -3,6 +3,11 @@
 const UNKNOWN = "–";
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+const ZONE = new Intl.DateTimeFormat("en", { timeZoneName: "shortOffset" });
+const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+
+/** @type {Values} */
+export const FORMATS = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
 
 /** @param {number | null} value */
 export const count = (value) => (value === null ? UNKNOWN : WHOLE.format(value));
@@ -10,14 +15,17 @@ export const count = (value) => (value === null ? UNKNOWN : WHOLE.format(value))
 /** @param {number | null} value */
 export const short = (value) => (value === null ? UNKNOWN : SHORT.format(value));
 
-/** @param {number} value @param {string} noun */
+/**
+ * @param {number} value
+ * @param {string} noun
+ */
 export const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 
 /** @param {number | null} value */
 export function bytes(value) {
   if (value === null) return UNKNOWN;
   const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), 5);
-  return `${Number((value / 1024 ** power).toFixed(power && 1))} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][power]}`;
+  return `${Number((value / 1024 ** power).toFixed(power && 1))} ${SIZE_UNITS[power]}`;
 }
 
 /** @param {number} seconds */
@@ -27,24 +35,62 @@ export function duration(seconds) {
   return seconds < 172800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} d`;
 }
 
-/** In the time zone of the browser. @param {number} milliseconds */
-export function time(milliseconds) {
-  const local = new Date(milliseconds - new Date(milliseconds).getTimezoneOffset() * 60000);
-  return milliseconds < 0 || Number.isNaN(local.getTime()) ? String(milliseconds) : local.toISOString().replace("T", " ").slice(0, -1);
+/**
+ * In the form of ISO 8601, in the zone of the browser and without naming it.
+ * @param {number} milliseconds
+ */
+export function localTime(milliseconds) {
+  const shifted = milliseconds - new Date(milliseconds).getTimezoneOffset() * 60000;
+  return new Date(shifted).toISOString().slice(0, -"Z".length);
 }
 
-/** Shows the characters that would be invisible, or would reorder the text around them. @param {string} text */
+/** @param {number} milliseconds */
+export function zone(milliseconds) {
+  const name = ZONE.formatToParts(milliseconds).find((part) => part.type === "timeZoneName");
+  return name?.value.replace("GMT", "UTC").replace(/\+0$/, "");
+}
+
+/**
+ * In the zone of the browser.
+ * @param {number} milliseconds
+ */
+export function time(milliseconds) {
+  if (milliseconds < 0 || milliseconds >= Date.UTC(10_000)) return String(milliseconds);
+  return `${localTime(milliseconds).replace("T", " ")} ${zone(milliseconds)}`;
+}
+
+/**
+ * @param {string} text
+ * @param {string} separator
+ */
+export function splitOnce(text, separator) {
+  const [head, ...rest] = text.split(separator);
+  return [head, rest.join(separator)];
+}
+
+/** @param {number[]} data */
+export const hex = (data) => data.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
+
+/**
+ * Shows the characters that would be invisible, or would reorder the text around them.
+ * @param {string} text
+ */
 export const visible = (text) =>
-  text.replace(/(?![\n\t])[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  text.replace(
+    /(?![\n\t])[\p{Cc}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 
 /** @param {Uint8Array} data */
 export function hexDump(data) {
   const lines = [];
   for (let start = 0; start < data.length; start += 16) {
     const row = [...data.subarray(start, start + 16)];
-    const digits = row.map((it) => it.toString(16).padStart(2, "0")).join(" ");
-    const letters = String.fromCharCode(...row.map((it) => (it >= 32 && it < 127 ? it : 46)));
-    lines.push(`${start.toString(16).padStart(8, "0")}  ${digits.padEnd(47)}  ${letters}`);
+
+    const letters = String.fromCharCode(
+      ...row.map((byte) => (byte >= 32 && byte < 127 ? byte : 46)),
+    );
+    lines.push(`${start.toString(16).padStart(8, "0")}  ${hex(row).padEnd(47)}  ${letters}`);
   }
   return lines.join("\n");
 }

@@ -1,71 +1,108 @@
 // Shows the page that the address names, after a login if the broker needs one.
 
-import { access } from "./access.js";
-import { get, hasLogin, setLogin } from "./api.js";
+import { accessPage } from "./access.js";
+import { credentials } from "./api.js";
 import { button, h, links, problem, update } from "./dom.js";
-import { group, groups } from "./groups.js";
-import { login } from "./login.js";
-import { overview } from "./overview.js";
-import { subject, subjects } from "./schemas.js";
-import { topic } from "./topic.js";
-import { topics } from "./topics.js";
+import { splitOnce } from "./format.js";
+import { groupPage, groupsPage } from "./groups.js";
+import { currentSession, logOut, loginForm, loginMethods } from "./login.js";
+import { nodePage, nodesPage } from "./nodes.js";
+import { overviewPage } from "./overview.js";
+import { subjectPage, subjectsPage } from "./schemas.js";
+import { topicPage } from "./topic.js";
+import { topicsPage } from "./topics.js";
 
-const PAGES = { Overview: "#/", Topics: "#/topics", Groups: "#/groups", Schemas: "#/schemas", Access: "#/access" };
-const [main, nav, identity] = ["main", "nav", "#session"].map((it) => /** @type {HTMLElement} */ (document.querySelector(it)));
+/** @typedef {(visit: Visit) => unknown} Page */
+/** @typedef {{title: string, list: Page, item?: Page, needsCluster?: boolean}} Section */
+
+/** @type {Section[]} */
+const SECTIONS = [
+  { title: "Overview", list: overviewPage, needsCluster: true },
+  { title: "Topics", list: topicsPage, item: topicPage },
+  { title: "Groups", list: groupsPage, item: groupPage },
+  { title: "Schemas", list: subjectsPage, item: subjectPage },
+  { title: "Nodes", list: nodesPage, item: nodePage, needsCluster: true },
+  { title: "Access", list: accessPage },
+];
+
+/** @param {string} selector */
+const part = (selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
+const main = part("main");
 
 let leaving = new AbortController();
 /** @type {Session | null} */
 let session = null;
 
-/** @param {string[]} path @returns {(visit: Visit) => unknown} */
-function pageOf([section, name]) {
-  if (section === "topics") return name ? topic : topics;
-  if (section === "groups") return name ? group : groups;
-  if (section === "schemas") return name ? subject : subjects;
-  return section === "access" ? access : overview;
+async function route() {
+  leaving.abort();
+  leaving = new AbortController();
+  const { signal } = leaving;
+  document.querySelector("dialog")?.close();
+  try {
+    session ??= await admit();
+    if (session && !signal.aborted) await showPage(session, signal);
+  } catch (error) {
+    if (signal.aborted) return;
+    update(main, h("div", {}, h("h1", {}, "This page cannot be shown"), problem(error)));
+  }
 }
 
-/** @param {AbortSignal} signal @returns {Promise<Session>} */
-async function logIn(signal) {
-  /** @type {string[]} */
-  const methods = await (await fetch("console/logins.json", { signal })).json();
-  if (methods.length === 0 || hasLogin()) return get("session", signal);
-  update(nav);
-  update(identity);
-  return login(main, methods);
+/** Shows who is logged in, or else the form for that. */
+async function admit() {
+  const methods = await loginMethods();
+  const found = await currentSession(methods);
+  if (found) {
+    const exit = button("Log out", () => logOut().then(forgetSession), "small");
+    const name = found.has_logins ? found.principal : `node ${found.node}`;
+    update(part("#session"), name, methods.length > 0 && exit);
+  } else {
+    update(part("nav"));
+    update(part("#session"));
+    update(main, loginForm(methods, route));
+    main.querySelector("input")?.focus();
+  }
+  return found;
 }
 
-function logOut() {
-  setLogin(null);
+function forgetSession() {
+  if (session === null) return;
   session = null;
   route();
 }
 
-async function route() {
-  leaving.abort();
-  leaving = new AbortController();
-  document.querySelector("dialog")?.close();
-  const [{ signal }, root, [address, query]] = [leaving, h("div", {}), location.hash.slice(2).split("?")];
-  try {
-    const path = address.split("/").map(decodeURIComponent);
-    session ??= await logIn(signal);
-    update(nav, links(PAGES, path[0] || "overview"));
-    update(identity, session.has_logins ? [session.principal, hasLogin() && button("Log out", logOut, "small")] : `node ${session.node}`);
-    document.title = [path[1] ?? path[0], "laminarmq"].filter(Boolean).join(" · ");
-    main.replaceChildren(root);
-    main.focus({ preventScroll: true });
-    await pageOf(path)({ root, signal, path, query: new URLSearchParams(query), session });
-  } catch (error) {
-    if (!signal.aborted) update(main, h("div", {}, h("h1", {}, "This page cannot be shown"), problem(error)));
-  }
+/**
+ * @param {Session} session
+ * @param {AbortSignal} signal
+ */
+function showPage(session, signal) {
+  const [address, query] = splitOnce(location.hash.slice("#/".length), "?");
+  const path = address.split("/").map(decodeURIComponent);
+  const allowed = SECTIONS.filter(
+    ({ needsCluster }) => session.may_describe_cluster || !needsCluster,
+  );
+  const named = allowed.find(({ title }) => title.toLowerCase() === path[0]);
+  const section = named ?? allowed[0];
+  const targets = allowed.map(({ title }) => [title, `#/${title.toLowerCase()}`]);
+  update(part("nav"), links(Object.fromEntries(targets), section.title.toLowerCase()));
+  document.title = `${path[1] ?? section.title} · laminarmq`;
+
+  const root = h("div", {});
+  main.replaceChildren(root);
+  main.focus({ preventScroll: true });
+  const page = (path[1] && named?.item) || section.list;
+  return page({ root, signal, path, query: new URLSearchParams(query), session, reload: route });
 }
 
-addEventListener("hashchange", route);
-addEventListener("logout", () => session !== null || !main.querySelector("form") ? logOut() : undefined);
-addEventListener("keydown", (event) => {
+/** @param {KeyboardEvent} event */
+function focusSearchOnSlash(event) {
   const search = main.querySelector("input[type=search]");
-  if (event.key !== "/" || document.activeElement?.matches("input, textarea, select") || !(search instanceof HTMLElement)) return;
+  const isTyping = document.activeElement?.matches("input, textarea, select");
+  if (event.key !== "/" || isTyping || !(search instanceof HTMLElement)) return;
   event.preventDefault();
   search.focus();
-});
+}
+
+credentials.onRejected = forgetSession;
+addEventListener("hashchange", route);
+addEventListener("keydown", focusSearchOnSlash);
 route();

@@ -1,35 +1,71 @@
 // Fields for a place in a topic.
 
-import { choice, field, h, problem, update, valuesOf } from "./dom.js";
+import { localTime } from "./format.js";
+import { choice, field, withDependent } from "./forms.js";
 
 /**
- * Fields for a position in a topic, with a preview of what it means.
- * @param {Child} before further fields @param {string[][]} kinds @param {(position: string, values: Values) => Promise<Child>} preview
+ * The field has the browser's zone.
+ * @param {string} label
+ * @param {string} name
+ * @param {string} [instant]
  */
-export function positionFields(before, kinds, preview) {
-  const [offset, time] = [field("Offset", "offset", { type: "number", min: 0 }), field("Time", "time", { type: "datetime-local", step: 1 })];
-  const result = h("div", { class: "stack", "aria-live": "polite" });
-  const fields = h("div", { class: "stack", input: show }, before, choice("Position", "kind", kinds), offset, time, result);
-  let newest = 0;
-  async function show() {
-    const [form, turn] = [fields.closest("form"), ++newest];
-    if (!form) return;
-    const values = valuesOf(form);
-    [offset.hidden, time.hidden] = [values.kind !== "offset", values.kind !== "time"];
-    update(result);
-    const shown = await preview(position(values), values).catch(problem);
-    if (turn === newest) update(result, shown);
-  }
-  queueMicrotask(show);
-  return fields;
+export function timeField(label, name, instant, required = false) {
+  const milliseconds = Date.parse(instant ?? "");
+  const value = Number.isNaN(milliseconds) ? "" : localTime(milliseconds).slice(0, -".000".length);
+  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
+  return field(`${label} (${timeZone})`, name, {
+    type: "datetime-local",
+    step: 1,
+    value,
+    required,
+  });
 }
 
-/** @param {Values} values */
-export function position({ kind, offset, time }) {
-  if (kind === "time") return `@${Math.max(new Date(time).getTime() || 0, 0)}`;
-  return kind === "offset" ? offset || "0" : kind;
+/**
+ * The same moment for everyone who opens a link.
+ * @param {string} [local]
+ */
+export const toInstant = (local) => local && new Date(local).toISOString();
+
+/**
+ * @param {string} label
+ * @param {string[][]} kinds
+ * @param {Values} values
+ */
+export const positionFields = (label, kinds, values = {}) =>
+  withDependent(choice(label, "kind", kinds, values.kind), {
+    offset: field("Offset", "offset", {
+      type: "number",
+      min: 0,
+      value: values.offset,
+      required: true,
+    }),
+    time: timeField("Time", "time", values.time, true),
+  });
+
+/** @param {string} text */
+export function timePosition(text) {
+  const milliseconds = Date.parse(text);
+  if (!(milliseconds >= 0)) throw new Error("Enter a time from 1970 on.");
+  return `@${milliseconds}`;
 }
+
+/**
+ * As the API writes it.
+ * @param {Values} values
+ */
+export function position({ kind, offset, time }) {
+  if (kind === "time") return timePosition(time);
+  if (kind === "offset" && !offset) throw new Error("Enter an offset.");
+  return kind === "offset" ? offset : kind;
+}
+
+/** @param {number[]} numbers */
+export const partitionChoice = (numbers, selected = "") =>
+  choice("Partition", "partition", [["", "all"], ...numbers.map(String)], selected);
 
 /** @param {Topic} topic */
-export const partitionChoice = (topic, selected = "") =>
-  choice("Partition", "partition", [["", "all"], ...topic.partition_states.map((it) => String(it.partition))], selected);
+export const partitionNumbers = (topic) => topic.partition_states.map((state) => state.partition);
+
+/** @param {string} chosen */
+export const partitionOrAll = (chosen) => (chosen ? Number(chosen) : null);

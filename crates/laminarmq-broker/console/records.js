@@ -1,157 +1,275 @@
-// The records of a topic: pages, a search, and the live tail. The address has the query, so that it can be passed on.
+// The records of a topic: pages, a search, and the live tail. The address has the query, so that it
+// can be passed on.
 
-import { Problem, events, get, path, send, withQuery } from "./api.js";
-import { ask, button, card, choice, field, form, frame, h, notify, problem, update } from "./dom.js";
-import { plural, time } from "./format.js";
-import { partitionChoice, position } from "./position.js";
-import { details, keyOf, preview } from "./record.js";
+import { hasStatus, path, withQuery } from "./api.js";
+import { NUMBER_FORMS } from "./content.js";
+import {
+  bar,
+  button,
+  card,
+  frame,
+  h,
+  heading,
+  hint,
+  link,
+  problem,
+  sleep,
+  stack,
+  update,
+  warning,
+} from "./dom.js";
+import { exportRecords } from "./export.js";
+import { count, plural, time } from "./format.js";
+import { checkbox, choice, controlOf, field, form } from "./forms.js";
+import { importFile } from "./import.js";
+import {
+  partitionChoice,
+  partitionNumbers,
+  positionFields,
+  timeField,
+  toInstant,
+} from "./position.js";
+import { Reading } from "./reading.js";
+import { details, keyPreview, preview } from "./record.js";
+import { writeRecord } from "./write.js";
 
 const PAGE = 50;
-/** A search stops after this many pages without a full result, and offers to go on. */
-const SCANS_MAX = 20;
 const LIVE_ROWS = 200;
-/** The live tail reads no more often, so that a busy topic cannot freeze the page. */
-const LIVE_PAUSE_MS = 100;
-const RECONNECT_MS = 1000;
+const LIVE_PAUSE_MS = 500;
+const LIVE_DELAY_MS = 5000;
+/** Beyond this many offsets, a live tail that fills its pages skips to the end. */
+const LIVE_LAG_MAX = 10_000;
 
 /** @type {[string, string?][]} */
 const COLUMNS = [["Partition", "number"], ["Offset", "number"], ["Time"], ["Key"], ["Value"], [""]];
+const KINDS = [
+  ["end", "newest first"],
+  ["live", "live"],
+  ["start", "oldest first"],
+  ["offset", "from an offset"],
+  ["time", "from a time"],
+];
 
-/** @param {number} milliseconds */
-const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
+/**
+ * @typedef {object} View
+ * @property {string} topic
+ * @property {Values} values
+ * @property {HTMLElement} body
+ * @property {HTMLElement} status
+ * @property {AbortSignal} signal
+ * @property {() => unknown} onWritten
+ */
 
-/** @param {string} topic @param {LogRecord} record */
-function row(topic, record) {
+/**
+ * @param {Visit} visit
+ * @param {Topic} topic
+ */
+export function recordsCard(visit, topic) {
+  /** @type {Values} */
+  const values = { kind: "end", ...Object.fromEntries(visit.query) };
+  const isLive = values.kind === "live";
+  const body = h("tbody", {});
+  const status = h("div", { class: "stack", "aria-live": "polite" });
+  const onWritten = () => isLive || visit.reload();
+  const view = { topic: topic.name, values, body, status, signal: visit.signal, onWritten };
+  (isLive ? follow : showPages)(view).catch((error) => update(status, problem(error)));
+  const list = h("div", { class: "records" }, frame("Records", COLUMNS, body));
+  const title = heading(
+    "h2",
+    "Records",
+    button("Import", () => importFile(topic.name, onWritten)),
+    !isLive && button("Export", () => exportRecords(topic.name, values)),
+    button("Write record", () => writeRecord(topic.name, onWritten), "primary"),
+  );
+  return card(title, searchForm(visit, topic, values), isLive ? [status, list] : [list, status]);
+}
+
+/**
+ * @param {Visit} visit
+ * @param {Topic} topic
+ * @param {Values} values
+ */
+function searchForm({ reload }, topic, values) {
+  /** @param {Values} chosen */
+  function go(chosen) {
+    const before = location.hash;
+    location.hash = withQuery(path`#/topics/${topic.name}`, {
+      ...chosen,
+      time: toInstant(chosen.time),
+      until: toInstant(chosen.until),
+    });
+    if (location.hash === before) reload();
+  }
+  const usual = bar(
+    positionFields("Show", KINDS, values),
+    partitionChoice(partitionNumbers(topic), values.partition),
+    field("Text", "text", {
+      type: "search",
+      value: values.text,
+      placeholder: "in key, value or headers",
+    }),
+    field("Key", "key", { value: values.key, placeholder: "exactly" }),
+    checkbox("Ignore case", "ignore_case", values.ignore_case === "true"),
+    h("button", {}, "Search"),
+    values.kind !== "live" && button("Live tail", () => go({ ...values, kind: "live" })),
+  );
+  return form("stack tight", [usual, moreFilters(values)], null, go);
+}
+
+/** @param {Values} values */
+function moreFilters(values) {
+  const fields = [
+    field("Field", "field", { value: values.field, placeholder: "customer.id=7" }),
+    field("Header", "header", { value: values.header, placeholder: "source=web" }),
+    timeField("Stop at", "until", values.until),
+    choice(
+      "Each key is",
+      "keys",
+      [["", "detected"], ["bytes", "text or bytes"], ...NUMBER_FORMS],
+      values.keys,
+    ),
+    choice(
+      "Transactions",
+      "isolation",
+      [
+        ["", "only committed"],
+        ["read_uncommitted", "also open and aborted"],
+      ],
+      values.isolation,
+    ),
+  ];
+  const open = fields.some((label) => controlOf(label).value !== "");
+  return h("details", { open }, h("summary", {}, "More filters"), bar(fields));
+}
+
+/**
+ * @param {View} view
+ * @param {LogRecord} record
+ */
+function row({ topic, values, onWritten }, record) {
+  const address = path`#/topics/${topic}/records/${record.partition}/${record.offset}`;
   const more = h("tr", {});
-  const toggle = h("button", { type: "button", class: "small", "aria-expanded": "false" }, "Details");
-  const element = h("tr", {},
+  const toggle = button("Details", toggleDetails, "small");
+  toggle.ariaExpanded = "false";
+  const element = h(
+    "tr",
+    {},
     h("td", { class: "number" }, record.partition),
-    h("td", { class: "number" }, h("a", { href: path`#/topics/${topic}/records/${record.partition}/${record.offset}` }, record.offset)),
+    h(
+      "td",
+      { class: "number" },
+      link(withQuery(address, { isolation: values.isolation }), record.offset),
+    ),
     h("td", { class: "muted" }, time(record.timestamp)),
-    h("td", { class: "mono clip" }, preview(keyOf(record))),
+    h("td", { class: "mono clip" }, keyPreview(record, values.keys)),
     h("td", { class: "mono clip wide" }, preview(record)),
-    h("td", {}, toggle));
-  toggle.addEventListener("click", () => {
+    h("td", {}, toggle),
+  );
+  function toggleDetails() {
     toggle.ariaExpanded = String(!more.isConnected);
     if (more.isConnected) return more.remove();
-    update(more, h("td", { colspan: COLUMNS.length, class: "wrap" }, details(topic, record)));
+    const content = details(topic, record, onWritten);
+    update(more, h("td", { colspan: COLUMNS.length, class: "wrap" }, content));
     element.after(more);
-  });
+  }
   return element;
 }
 
-/** @param {Visit} visit @param {Topic} topic */
-export function records({ query, signal }, topic) {
-  const values = { kind: "end", ...Object.fromEntries(query) };
-  const [body, status] = [h("tbody", {}), h("div", { class: "bar", "aria-live": "polite" })];
-  const view = { topic: topic.name, target: target(topic.name, values), body, status, signal };
-  if (values.kind === "live") follow(view);
-  else pages(view, values.kind === "end" ? { order: "newest" } : { offset: position(values) });
-  const list = h("div", { class: "records" }, frame("Records", COLUMNS, body));
-  return card(toolbar(topic, values), values.kind === "live" ? [status, list] : [list, status]);
-}
+/** @param {View} view */
+async function showPages(view) {
+  const reading = new Reading(view.topic, view.values);
+  const gaps = stack();
+  let found = 0;
 
-/** @typedef {{topic: string, target: (query: Query) => string, body: HTMLElement, status: HTMLElement, signal: AbortSignal}} View */
-
-/** @param {string} topic @param {Values} values @returns {(query: Query) => string} */
-const target = (topic, { partition, key, text: contains }) => (query) => withQuery(path`topics/${topic}/records`, { partition, key, contains, decode: "true", ...query });
-
-/** @param {Topic} topic @param {Values} values */
-function toolbar(topic, values) {
-  const kinds = [["end", "newest first"], ["live", "live"], ["start", "oldest first"], ["offset", "from an offset"], ["time", "from a time"]];
-  const kind = choice("Show", "kind", kinds, values.kind);
-  const offset = field("Offset", "offset", { type: "number", min: 0, value: values.offset });
-  const since = field("Time", "time", { type: "datetime-local", step: 1, value: values.time });
-  const reveal = (/** @type {string | undefined} */ chosen) => ([offset.hidden, since.hidden] = [chosen !== "offset", chosen !== "time"]);
-  kind.addEventListener("change", () => reveal(kind.querySelector("select")?.value));
-  reveal(values.kind);
-  const fields = [
-    kind, offset, since, partitionChoice(topic, values.partition),
-    field("Text", "text", { type: "search", value: values.text, placeholder: "in key, value or headers" }),
-    field("Key", "key", { value: values.key, placeholder: "exactly" }),
-  ];
-  const go = (/** @type {Values} */ chosen) => {
-    const hash = withQuery(path`#/topics/${topic.name}`, chosen);
-    if (location.hash === hash) dispatchEvent(new Event("hashchange"));
-    else location.hash = hash;
-  };
-  const tail = values.kind !== "live" && button("Live tail", () => go({ ...values, kind: "live" }));
-  return form("bar", fields, [h("button", {}, "Search"), tail, button("Write record", () => write(topic, values.kind === "live"), "primary")], go);
-}
-
-/** @param {View} view @param {Query} start */
-function pages({ topic, target, body, status, signal }, start) {
-  let [cursor, found] = ["", 0];
-  async function more() {
-    update(status, h("p", { class: "muted" }, "Reading…"));
-    let isAtEnd = false;
+  async function readMore() {
+    const stopping = new AbortController();
+    const signal = AbortSignal.any([view.signal, stopping.signal]);
+    const state = hint("Reading…");
+    const progress = h("progress", { "aria-label": "Searched" });
+    update(
+      view.status,
+      bar(
+        progress,
+        state,
+        button("Stop", () => stopping.abort(), "small"),
+      ),
+    );
+    const wanted = found + PAGE;
     try {
-      for (let [scans, wanted] = [0, found + PAGE]; scans < SCANS_MAX && found < wanted && !isAtEnd; scans++) {
-        /** @type {RecordPage} */
-        const page = await get(target({ ...start, cursor, limit: wanted - found }), signal);
-        body.append(...page.records.map((it) => row(topic, it)));
-        [cursor, found, isAtEnd] = [page.cursor, found + page.records.length, page.end];
-      }
-      update(status, h("p", { class: "muted grow" }, plural(found, "record"), isAtEnd ? "; there are no more." : " so far."), !isAtEnd && button("Read more", more, "small"));
+      do {
+        const records = await reading.next(wanted - found, signal);
+        view.body.append(...records.map((record) => row(view, record)));
+        found += records.length;
+        progress.value = reading.progress;
+        update(state, `Reading… ${count(found)} found, ${count(reading.remaining)} offsets left.`);
+      } while (found < wanted && reading.remaining > 0);
+      showResult(null);
     } catch (error) {
-      update(status, problem(error));
+      showResult(signal.aborted ? hint("Stopped.") : problem(error));
     }
   }
-  more();
+
+  /** @param {Child} interruption */
+  function showResult(interruption) {
+    const isComplete = reading.remaining === 0 && reading.gaps.length === 0;
+    const summary = hint(plural(found, "record"), isComplete ? "; there are no more." : " so far.");
+    update(gaps, reading.gaps.map(warning));
+    view.body.closest(".records")?.before(gaps);
+    update(
+      view.status,
+      bar(interruption, summary, reading.remaining > 0 && button("Read more", readMore, "small")),
+    );
+  }
+
+  await readMore();
 }
 
 /** @param {View} view */
-function follow({ topic, target, body, status, signal }) {
-  let [cursor, pausing] = ["", new AbortController()];
-  const [state, toggle] = [h("p", { class: "muted grow" }), button("Pause", () => (pausing.signal.aborted ? run() : pause()), "small")];
-  function pause() {
-    pausing.abort();
-    update(toggle, "Resume");
-    update(state, "Paused. It resumes with the next record.");
+async function follow(view) {
+  const { topic, values, body, status, signal } = view;
+  let reading = new Reading(topic, values, { offset: "-10" });
+  let isPaused = false;
+  let hasSkipped = false;
+  const state = hint();
+  const gaps = warning("");
+  const toggle = button("Pause", togglePause, "small");
+  update(status, bar(toggle, state), gaps);
+
+  function togglePause() {
+    isPaused = !isPaused;
+    update(toggle, isPaused ? "Resume" : "Pause");
+    update(state, isPaused && "Paused. It resumes with the next record.");
   }
-  /** @param {AbortSignal} until */
-  async function read(until) {
-    for await (const batch of events(target({ offset: "-10", cursor }), until)) {
-      if (until.aborted) return;
-      update(state, `Live. New records appear at the top; the last ${LIVE_ROWS} stay.`);
-      const rows = batch.filter((it) => it.data && !it.event).slice(-LIVE_ROWS);
-      body.prepend(...rows.reverse().map((it) => row(topic, JSON.parse(it.data))));
-      while (body.children.length > LIVE_ROWS) body.lastElementChild?.remove();
-      cursor = batch.findLast((it) => it.id)?.id ?? cursor;
-      const failure = JSON.parse(batch.find((it) => it.event)?.data ?? "null");
-      if (failure) throw new Problem(failure.status, failure.detail);
-      await sleep(LIVE_PAUSE_MS);
+
+  async function poll() {
+    const delay = setTimeout(() => setText(state, "Waiting for the broker…"), LIVE_DELAY_MS);
+    const records = await reading.next(LIVE_ROWS, signal).finally(() => clearTimeout(delay));
+    while (isPaused && !signal.aborted) await sleep(LIVE_PAUSE_MS);
+    body.prepend(...records.reverse().map((record) => row(view, record)));
+    while (body.children.length > LIVE_ROWS) body.lastElementChild?.remove();
+    setText(state, `Live. New records appear at the top; the last ${LIVE_ROWS} stay.`);
+    const skipped = hasSkipped ? ["Records came too fast, so some were skipped."] : [];
+    setText(gaps, [...reading.gaps, ...skipped].join(" "));
+    if (records.length === LIVE_ROWS && reading.remaining > LIVE_LAG_MAX) {
+      reading = new Reading(topic, values);
+      hasSkipped = true;
     }
   }
-  async function run() {
-    pausing = new AbortController();
-    const until = AbortSignal.any([signal, pausing.signal]);
-    update(toggle, "Pause");
-    while (!until.aborted) {
-      const error = await read(until).catch((it) => it);
-      if (until.aborted) return;
-      if (error instanceof Problem && error.status >= 400 && error.status < 500) return update(status, problem(error));
-      update(state, "Connecting again…");
-      await sleep(RECONNECT_MS);
-    }
+
+  while (!signal.aborted) {
+    await poll().catch((error) => {
+      if (!hasStatus(error, 0, 429, 502, 503, 504)) throw error;
+      setText(state, "Connecting again…");
+    });
+    await sleep(LIVE_PAUSE_MS);
   }
-  update(status, state, toggle);
-  run();
 }
 
-/** @param {Topic} topic @param {boolean} isLive */
-function write(topic, isLive) {
-  const area = (/** @type {string} */ label, /** @type {string} */ name, /** @type {number} */ rows) => h("label", {}, label, h("textarea", { name, rows, spellcheck: "false" }));
-  ask(`Write to ${topic.name}`, "Write", [
-    field("Key", "key", { placeholder: "none" }),
-    area("Value", "value", 7),
-    area("Headers, one name=value on each line", "headers", 2),
-    choice("Partition", "partition", [["", "by the key"], ...topic.partition_states.map((it) => String(it.partition))]),
-  ], async ({ key, value, headers, partition }) => {
-    const pairs = headers.split(/\r?\n/).filter((it) => it.trim()).map((it) => it.split("="));
-    const line = { key: key || null, value, headers: pairs.map(([name, ...rest]) => ({ key: name.trim(), value: rest.join("=") })) };
-    const [place] = (await send("POST", withQuery(path`topics/${topic.name}/records`, { partition }), line, "application/jsonl")).records;
-    notify(`Written to partition ${place.partition} at offset ${place.offset}.`);
-    if (!isLive) dispatchEvent(new Event("hashchange"));
-  });
+/**
+ * A screen reader announces each change, also to the same text.
+ * @param {Element} element
+ * @param {string} text
+ */
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
 }

@@ -1,49 +1,126 @@
 // The list of topics.
 
-import { get, path, send, withQuery } from "./api.js";
-import { ask, button, card, choice, field, h, heading, searchable, table, update } from "./dom.js";
+import { BASE, get, path, send, withQuery } from "./api.js";
+import { button, card, h, heading, hint, link, pair, table, update } from "./dom.js";
 import { bytes, count, plural, short } from "./format.js";
+import { ask, choice, field } from "./forms.js";
+import { searchable } from "./live.js";
+import { withoutUnit } from "./units.js";
+
+/** @typedef {{topics: TopicSummary[], total: number, next: string | null}} TopicPage */
+
+const PAGE = 100;
+/** @type {[keyof TopicSummary, ...Column<TopicSummary>][]} */
+const COLUMNS = [
+  ["name", "Name", (topic) => link(path`#/topics/${topic.name}`, topic.name), "wrap"],
+  ["partitions", "Partitions", (topic) => count(topic.partitions), "number"],
+  ["replication_factor", "Replicas", (topic) => topic.replication_factor, "number"],
+  ["records", "Records", (topic) => count(topic.records), "number"],
+  ["bytes", "Size", (topic) => bytes(topic.bytes), "number"],
+  ["records_per_second", "Records/s", (topic) => short(topic.records_per_second), "number"],
+];
 
 /** @param {Visit} visit */
-export function topics(visit) {
-  /** @type {(query: Query) => Promise<{topics: TopicSummary[], total: number, next: string | null}>} */
-  const load = (query) => get(withQuery("topics", query), visit.signal);
-  update(visit.root,
-    heading("h1", "Topics", button("Create topic", create, "primary")),
-    searchable(visit, "Search topics", load, (page, search) =>
-      page.total === 0 && !search ? firstRecord(visit.session) : [list(page.topics), h("p", { class: "muted" }, plural(page.total, "topic"))]));
+export function topicsPage(visit) {
+  // The name of a column, after a minus sign for descending order.
+  const sort = visit.query.get("sort") ?? "name";
+  /** @type {(query: Query) => Promise<TopicPage>} */
+  const load = (query) =>
+    sort === "name"
+      ? get(withQuery("topics", query), visit.signal)
+      : loadSorted(query, sort, visit.signal);
+  const list = searchable(visit, "Search topics", load, (page, search) => {
+    if (page.total === 0 && !search) return firstRecord(visit.session);
+    return [
+      table("Topics", page.topics, "No topic has such a name.", sortableColumns(sort, search)),
+      hint(plural(page.total, "topic")),
+    ];
+  });
+  update(visit.root, heading("h1", "Topics", button("Create topic", create, "primary")), list);
 }
 
-/** @param {TopicSummary[]} rows */
-const list = (rows) => table("Topics", rows, "No topic has such a name.", [
-  ["Name", (it) => h("a", { href: path`#/topics/${it.name}` }, it.name), "wrap"],
-  ["Partitions", (it) => count(it.partitions), "number"],
-  ["Replicas", (it) => it.replication_factor, "number"],
-  ["Records", (it) => count(it.records), "number"],
-  ["Size", (it) => bytes(it.bytes), "number"],
-  ["Records/s", (it) => short(it.records_per_second), "number"],
-]);
+/**
+ * The API sorts only by name, so this reads all of its pages.
+ * @param {Query} query
+ * @param {string} sort
+ * @param {AbortSignal} signal
+ * @returns {Promise<TopicPage>}
+ */
+async function loadSorted({ search, after }, sort, signal) {
+  const all = [];
+  /** @type {TopicPage | undefined} */
+  let page;
+  while (page?.next !== null) {
+    page = await get(withQuery("topics", { search, after: page?.next, limit: 1000 }), signal);
+    all.push(...(page?.topics ?? []));
+  }
+  const [column] = COLUMNS.find(([name]) => sort.endsWith(name)) ?? COLUMNS[0];
+  const sign = sort.startsWith("-") ? -1 : 1;
+  if (column === "name") all.reverse();
+  else all.sort((a, b) => sign * ((a[column] ?? -1) - (b[column] ?? -1)));
+  const start = Number(after ?? 0);
+  const end = start + PAGE;
+  return {
+    topics: all.slice(start, end),
+    total: all.length,
+    next: end < all.length ? String(end) : null,
+  };
+}
+
+/**
+ * @param {string} sort
+ * @param {string} search
+ * @returns {Column<TopicSummary>[]}
+ */
+const sortableColumns = (sort, search) =>
+  COLUMNS.map(([name, title, cell, kind]) => {
+    const [first, second] = name === "name" ? [name, `-${name}`] : [`-${name}`, name];
+    const address = withQuery("#/topics", { search, sort: sort === first ? second : first });
+    const arrow = { [name]: " ↑", [`-${name}`]: " ↓" }[sort];
+    return [[link(address, title), arrow], cell, kind];
+  });
 
 /** @param {Session} session */
 export function firstRecord(session) {
-  const url = new URL("v1/topics/greetings/records", location.href);
-  return card("Write the first record",
+  if (!session.may_describe_cluster) return hint("There is no topic that this user may see.");
+  const login = session.has_logins ? "-u USER " : "";
+  return card(
+    "Write the first record",
     h("p", {}, "There are no topics yet. This creates one, with a record:"),
-    h("pre", {}, `curl ${session.has_logins ? "-u USER " : ""}--json '{"hello": "world"}' ${url}`),
+    h("pre", {}, `curl ${login}--json '{"hello": "world"}' ${BASE}v1/topics/greetings/records`),
     h("p", {}, "So does the command line, or any Kafka client:"),
-    h("pre", {}, "echo hello | laminarmq produce greetings"));
+    h("pre", {}, "echo hello | laminarmq produce greetings"),
+  );
 }
 
 function create() {
   const number = { type: "number", min: 1, placeholder: "default" };
-  ask("Create topic", "Create", [
+  const fields = [
     field("Name", "name", { required: true }),
-    field("Partitions", "partitions", number),
-    field("Replicas", "replicas", number),
-    choice("Old records", "cleanup", [["", "are deleted after the retention time"], ["compact", "are kept until their key has a newer one"]]),
-  ], async ({ name, partitions, replicas, cleanup }) => {
-    const [configs, topic] = [{ "cleanup.policy": cleanup || null }, name.trim()];
-    await send("POST", "topics", { name: topic, partitions: Number(partitions) || null, replication_factor: Number(replicas) || null, configs });
-    location.hash = path`#/topics/${topic}`;
+    pair(field("Partitions", "partitions", number), field("Replicas", "replicas", number)),
+    choice("Old records", "cleanup.policy", [
+      ["", "are deleted by the retention"],
+      ["compact", "are kept until their key has a newer one"],
+      ["compact,delete", "both"],
+    ]),
+    pair(
+      field("Retention time", "retention.ms", { placeholder: "such as 7 d, or unlimited" }),
+      field("Retention size of a partition", "retention.bytes", { placeholder: "such as 10 GiB" }),
+    ),
+    field("Largest batch", "max.message.bytes", { placeholder: "such as 8 MiB" }),
+  ];
+  ask({ title: "Create topic", action: "Create" }, fields, async (values) => {
+    const { name, partitions, replicas, ...typed } = values;
+    const given = Object.entries(typed).filter(([, text]) => text.trim());
+    const configs = Object.fromEntries(
+      given.map(([config, text]) => [config, withoutUnit(config, text)]),
+    );
+    await send("POST", "topics", {
+      name: name.trim(),
+      partitions: Number(partitions) || null,
+      replication_factor: Number(replicas) || null,
+      configs,
+    });
+    location.hash = path`#/topics/${name.trim()}`;
   });
 }

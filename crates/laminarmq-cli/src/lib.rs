@@ -47,6 +47,7 @@ mod time;
 mod token;
 mod topic;
 mod topic_config;
+mod topic_log;
 mod transaction;
 mod transfer;
 mod user;

@@ -40,6 +40,10 @@ pub enum Request {
     Locate,
     /// Returns the socket address of the HTTP API and the schema registry, or nothing if they are off.
     ApiAddress,
+    /// Ends the caller's session of the console that has this expiry. Returns nothing.
+    EndSession {
+        expires_ms: i64,
+    },
     /// Returns the id of the node and the [`Registry`]. A node with a known id or address gets the same id again.
     Join {
         node: Option<NodeId>,

@@ -26,6 +26,8 @@ pub enum UsageRequest {
     },
     /// Returns the lag of a group in the last hour, by the time of the sample.
     GroupHistory(String),
+    /// Returns the [`GroupUsage`]s of the groups that read a topic, with their lag in it. From level 15.
+    GroupsOfTopic(String),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -72,6 +72,8 @@ pub enum Feature {
     PendingDeletions,
     /// Further syntax of schemas, further settings of the schema registry, and reserved schema ids.
     ExtendedSchemas,
+    /// Requests between nodes that end a session, and that list the groups of a topic.
+    ConsoleQueries,
 }
 
 impl Feature {
@@ -101,6 +103,7 @@ impl Feature {
             Self::Schemas => FeatureLevel(12),
             Self::Restores | Self::PendingDeletions => FeatureLevel(13),
             Self::ExtendedSchemas => FeatureLevel(14),
+            Self::ConsoleQueries => FeatureLevel(15),
         }
     }
 }
@@ -109,7 +112,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(14);
+    pub const SUPPORTED: Self = Self(15);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

@@ -21,5 +21,5 @@ mod wire;
 pub use avro::TopLevelBytes;
 pub use comparison::{Budget, TooComplex};
 pub use definition::{Definition, Fingerprint, Format, Reference, Source, TooManyReferences};
-pub use schema::{Encoder, Schema};
+pub use schema::{Choices, Encoder, Schema};
 pub use wire::{Part, SchemaId};

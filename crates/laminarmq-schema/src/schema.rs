@@ -17,6 +17,15 @@ enum Parsed {
     Json(json_schema::Schema),
 }
 
+/// What the plain JSON of a record does not say.
+#[derive(Debug)]
+pub enum Choices {
+    /// Avro: the JSON with unions as `{"type": value}`.
+    JsonWithBranches(String),
+    /// Protobuf: its message, which is not the first.
+    Message(String),
+}
+
 /// The texts of a schema that is registered.
 pub(crate) struct Texts {
     /// As close to what the client has sent as all clients can read.
@@ -89,6 +98,19 @@ impl Schema {
         }
     }
 
+    /// For a record that can be [decoded](Self::decode): what an encoder needs to write the same types.
+    pub fn choices(&self, pieces: [&[u8]; 2]) -> Option<Choices> {
+        match &self.0 {
+            Parsed::Avro(schema) => {
+                avro::decode_with_branches(schema, &pieces.concat()).map(Choices::JsonWithBranches)
+            }
+            Parsed::Protobuf(schema) => {
+                schema.other_message(&pieces.concat()).map(Choices::Message)
+            }
+            Parsed::Json(_) => None,
+        }
+    }
+
     /// `message` names a message of a Protobuf schema; the default is its first.
     pub fn into_encoder(self, id: u32, message: Option<&str>) -> Result<Encoder, String> {
         let mut prefix = SchemaId::prefix(id);
@@ -98,6 +120,17 @@ impl Schema {
             Parsed::Json(schema) => Target::Json(schema.validator()?),
         };
         Ok(Encoder { prefix, target })
+    }
+
+    /// The same for a broker, where no schema may take unbounded time or stack.
+    pub fn into_guarded_encoder(self, id: u32, message: Option<&str>) -> Result<Encoder, String> {
+        match self.0 {
+            Parsed::Json(schema) => Ok(Encoder {
+                prefix: SchemaId::prefix(id),
+                target: Target::GuardedJson(json_schema::GuardedValidator::new(schema)?),
+            }),
+            _ => self.into_encoder(id, message),
+        }
     }
 }
 
@@ -128,6 +161,7 @@ enum Target {
     Avro(avro::Schema),
     Protobuf(prost_reflect::MessageDescriptor),
     Json(jsonschema::Validator),
+    GuardedJson(json_schema::GuardedValidator),
 }
 
 impl Encoder {
@@ -136,6 +170,10 @@ impl Encoder {
         match &self.target {
             Target::Avro(schema) => avro::encode(schema, json, &mut out)?,
             Target::Protobuf(message) => protobuf::encode(message, json, &mut out)?,
+            Target::GuardedJson(validator) => {
+                validator.validate(&json_text::parse(json)?)?;
+                out.extend_from_slice(json_text::compact(json).as_bytes());
+            }
             Target::Json(validator) => {
                 validator
                     .validate(&json_text::parse(json)?)
@@ -144,6 +182,14 @@ impl Encoder {
             }
         }
         Ok(out)
+    }
+
+    /// A string needs no quotes here.
+    pub fn encode_json_or_text(&self, text: &str) -> Result<Vec<u8>, String> {
+        self.encode(text).or_else(|why| {
+            self.encode(&serde_json::Value::from(text).to_string())
+                .map_err(|_| why)
+        })
     }
 }
 

@@ -26,7 +26,7 @@ impl Part {
     }
 
     /// The header that has its id instead of a prefix.
-    fn header(self) -> &'static [u8] {
+    pub fn header(self) -> &'static [u8] {
         match self {
             Self::Key => b"__key_schema_id",
             Self::Value => b"__value_schema_id",

@@ -10,9 +10,11 @@ pub mod http;
 pub mod node;
 pub mod oauth;
 pub mod sasl;
+mod seal;
 mod secret;
 mod stream;
 pub mod tls;
 
+pub use seal::Seal;
 pub use secret::{Secret, SecretFileError, random, write_private};
 pub use stream::{BlockingStream, ReadAhead, ReadHalf, Stream, WriteHalf};

@@ -18,30 +18,61 @@ const FILES: &[(&str, &str)] = files![
     "icon.svg",
     "style.css",
     "access.js",
+    "acls.js",
     "api.js",
     "chart.js",
+    "configs.js",
+    "content.js",
     "diff.js",
     "dom.js",
+    "export.js",
+    "files.js",
     "format.js",
+    "forms.js",
     "groups.js",
+    "import.js",
+    "json.js",
+    "live.js",
     "login.js",
     "main.js",
+    "nodes.js",
+    "offsets.js",
     "overview.js",
     "position.js",
+    "reading.js",
     "record.js",
     "records.js",
+    "register.js",
     "schemas.js",
     "topic.js",
-    "topics.js"
+    "topics.js",
+    "units.js",
+    "write.js"
 ];
 
-pub(super) fn file(path: &str, logins: Logins) -> Option<Response> {
+/// What the page must know before its first request.
+#[derive(Clone, Copy)]
+pub(super) struct Visitor {
+    pub(super) logins: Logins,
+    /// Whether the browser has the cookie, which the page cannot see.
+    pub(super) has_session: bool,
+}
+
+pub(super) fn file(
+    path: &str,
+    Visitor {
+        logins,
+        has_session,
+    }: Visitor,
+) -> Option<Response> {
     let name = if path == "/" {
         "index.html"
     } else {
         path.strip_prefix("/console/")?
     };
     let content = match (name, logins) {
+        ("has-session.json", _) if has_session => "true",
+        ("has-session.json", _) => "false",
         ("logins.json", Logins::None | Logins::Certificates) => "[]",
         ("logins.json", Logins::Passwords) => r#"["password"]"#,
         ("logins.json", Logins::PasswordsAndTokens) => r#"["password","token"]"#,

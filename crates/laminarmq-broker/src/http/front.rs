@@ -1,14 +1,16 @@
 //! Admits requests to the API, the schema registry and the console: by their host, their origin and their login.
 
-use super::api::{Api, Problem, registry};
-use super::console;
+use super::api::problem::Problem;
+use super::api::{Api, read, registry};
+use super::console::{self, Visitor};
+use super::cookie;
 use super::login::{Claim, Login};
 use super::peer::Peer;
 use super::rejection::{Logins, Rejection};
 use super::routes::AppState;
 use crate::limits::api::SPACE_WAIT_MAX;
 use axum::extract::Request;
-use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -46,53 +48,81 @@ pub(super) async fn serve(
     peer: Arc<Peer>,
     request: Request,
 ) -> Result<Response, Request> {
-    let interface = Interface::of(&request);
-    let Some(api) = state.api() else {
-        return match interface.filter(|_| state.awaits_api()) {
-            Some(it) => Ok(it.reject(Problem::unavailable("the broker is starting; try again"))),
-            None => Err(request),
-        };
-    };
-    if let Some(interface) = interface {
-        return Ok(with_origin(state, (api, interface), peer, request).await);
+    match (Interface::of(&request), state.api()) {
+        (Some(interface), api) if api.is_some() || state.awaits_api() => {
+            Ok(with_origin(state, interface, peer, request).await)
+        }
+        (None, Some(api)) => console_file(state, api, &peer, &request).ok_or(request),
+        _ => Err(request),
     }
-    console_file(state, &peer, &request).ok_or(request)
 }
 
-fn console_file(state: &AppState, peer: &Peer, request: &Request) -> Option<Response> {
+fn console_file(state: &AppState, api: &Api, peer: &Peer, request: &Request) -> Option<Response> {
     // The page must not ask for a password that the API would reject, or that others could read.
     let logins = state.guard.logins_of(peer).ok()?;
     let is_known_host =
         logins != Logins::None || state.origins.check_host(request.headers()).is_ok();
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    console::file(request.uri().path(), logins).filter(|_| is_known_host && is_read)
+    let has_session = cookie::session(api.node(), request.headers()).is_some();
+    console::file(
+        request.uri().path(),
+        Visitor {
+            logins,
+            has_session,
+        },
+    )
+    .filter(|_| is_known_host && is_read)
 }
 
 async fn with_origin(
     state: &AppState,
-    (api, interface): (&Api, Interface),
+    interface: Interface,
     peer: Arc<Peer>,
     request: Request,
 ) -> Response {
-    let claim = state.guard.claim(&peer, request.headers());
-    let host = match claim {
-        Ok(None) => state.origins.check_host(request.headers()),
-        Ok(Some(_)) | Err(_) => Ok(()),
+    let headers = request.headers();
+    let mut origin = state.origins.check_origin(headers);
+    // The pages of `--http-origins` need a login of their own.
+    let session = state
+        .node()
+        .filter(|_| origin == Ok(None))
+        .and_then(|node| cookie::session(node, headers));
+    let claim = state.guard.claim(&peer, headers, session);
+    if matches!(claim, Ok(None)) {
+        origin = state.origins.check_host(headers).and(origin);
+    }
+    let wants_events = request.method() == Method::GET
+        && request.uri().path().ends_with("/records")
+        && read::wants_events(headers);
+    // After a challenge, a browser would open its own dialog over the console.
+    let is_script = headers
+        .get("x-requested-with")
+        .is_some_and(|name| name == "laminarmq-console");
+    let logins = state.guard.logins;
+    let mut response = match (&origin, state.api()) {
+        (Err(why), _) => interface.reject(Problem::new(StatusCode::FORBIDDEN, "foreign_site", why)),
+        (Ok(Some(_)), _) if request.method() == Method::OPTIONS => preflight(),
+        (Ok(_), None) => {
+            interface.reject(Problem::unavailable("the broker is starting; try again"))
+        }
+        (Ok(_), Some(api)) => match with_login(state, (api, interface), peer, claim, request).await
+        {
+            Ok(response) => response,
+            Err(rejection) if is_script => interface.reject(rejection.problem(logins)),
+            Err(rejection) => {
+                rejection.with_challenges(logins, interface.reject(rejection.problem(logins)))
+            }
+        },
     };
-    let origin = host.and_then(|()| state.origins.check_origin(request.headers()));
-    let mut response = match &origin {
-        Err(why) => interface.reject(Problem::new(StatusCode::FORBIDDEN, "foreign_site", why)),
-        Ok(Some(_)) if request.method() == Method::OPTIONS => preflight(),
-        Ok(_) => with_login(state, (api, interface), peer, claim, request)
-            .await
-            .unwrap_or_else(|it| {
-                it.with_challenges(
-                    state.guard.logins,
-                    interface.reject(it.problem(state.guard.logins)),
-                )
-            }),
-    };
-    let headers = response.headers_mut();
+    if wants_events {
+        response = read::keep_reconnecting(response);
+    }
+    add_headers(response.headers_mut(), origin.ok().flatten());
+    response
+}
+
+/// `origin` is that of a permitted page of another site.
+fn add_headers(headers: &mut HeaderMap, origin: Option<HeaderValue>) {
     // A record that a browser opens must not run as a page with the origin of the console.
     headers.insert(
         header::CONTENT_SECURITY_POLICY,
@@ -103,14 +133,13 @@ async fn with_origin(
         HeaderValue::from_static("nosniff"),
     );
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    if let Ok(Some(origin)) = origin {
+    if let Some(origin) = origin {
         headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
         headers.insert(
             header::ACCESS_CONTROL_EXPOSE_HEADERS,
             header::RETRY_AFTER.into(),
         );
     }
-    response
 }
 
 fn preflight() -> Response {
@@ -121,7 +150,7 @@ fn preflight() -> Response {
         ),
         (
             header::ACCESS_CONTROL_ALLOW_HEADERS,
-            "Authorization, Content-Type, Last-Event-ID",
+            "Authorization, Content-Encoding, Content-Type, Last-Event-ID",
         ),
         (header::ACCESS_CONTROL_MAX_AGE, "600"),
     ];

@@ -12,6 +12,7 @@ use crate::config::BrokerConfig;
 use crate::services::security::access::{Cluster, op};
 use crate::services::{NodeContext, RequestContext};
 use axum::http::{HeaderMap, header};
+use laminarmq_security::Secret;
 use std::sync::Arc;
 
 /// Who may use a route of a secured broker.
@@ -65,7 +66,7 @@ impl Guard {
         if access == Access::Probe || (access == Access::Metrics && self.open_metrics) {
             return Ok(());
         }
-        let claim = self.claim(peer, headers)?;
+        let claim = self.claim(peer, headers, None)?;
         if self.logins == Logins::None {
             return Ok(());
         }
@@ -97,11 +98,12 @@ impl Guard {
         self,
         peer: &Peer,
         headers: &HeaderMap,
+        session: Option<Secret>,
     ) -> Result<Option<Claim>, Rejection> {
         let claim = match self.logins_of(peer)? {
             Logins::None => return Ok(None),
             Logins::Certificates => peer.certificate().cloned().map(Claim::Certificate),
-            _ if !headers.contains_key(header::AUTHORIZATION) => None,
+            _ if !headers.contains_key(header::AUTHORIZATION) => session.map(Claim::Session),
             Logins::Passwords | Logins::PasswordsAndTokens => {
                 Some(Claim::of(headers).ok_or(Rejection::NeedsLogin)?)
             }

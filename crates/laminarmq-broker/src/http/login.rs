@@ -1,13 +1,14 @@
 //! The login of one request. It ends as that of a connection of Kafka's protocol does, and has the same lines in the audit log.
 
 use super::authorization::Authorization;
-use super::peer::Peer;
+use super::peer::{Peer, Transport};
 use crate::limits::HTTP_LOGIN_WAIT_MAX;
 use crate::services::security::audit::{self, Outcome};
 use crate::services::security::logins::{self, Ending, Identity, LoginError};
 use crate::services::{Caller, NodeContext, Origin, RequestContext};
 use axum::http::{HeaderMap, header};
 use laminarmq_core::access::Principal;
+use laminarmq_security::Secret;
 use laminarmq_security::tls::ClientCertificate;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,6 +21,8 @@ const NO_LOGIN: &str = "no login";
 pub(super) enum Claim {
     Certificate(ClientCertificate),
     Header(Authorization),
+    /// From the cookie of the console.
+    Session(Secret),
 }
 
 impl Claim {
@@ -34,6 +37,7 @@ impl Claim {
     fn method(&self) -> &'static str {
         match self {
             Self::Certificate(_) => "certificate",
+            Self::Session(_) => "session",
             Self::Header(Authorization::Basic { .. }) => "Basic",
             Self::Header(Authorization::Bearer(_)) => "Bearer",
         }
@@ -42,6 +46,7 @@ impl Claim {
     async fn verify(&self, node: &NodeContext, remote: SocketAddr) -> Result<Identity, LoginError> {
         let verifying = Box::pin(async {
             match self {
+                Self::Session(sealed) => logins::verify_session(node, remote, sealed).await,
                 Self::Certificate(it) => logins::verify_certificate(node, remote, it).await,
                 Self::Header(Authorization::Basic { user, password }) => {
                     logins::verify_password(node, remote, user, password).await
@@ -102,6 +107,14 @@ impl Login {
             }
             Some(_) | None => {}
         }
+    }
+
+    pub(super) fn claim(&self) -> Option<&Claim> {
+        self.proof.as_ref().map(|proof| &proof.claim)
+    }
+
+    pub(super) fn has_tls(&self) -> bool {
+        matches!(self.peer.transport, Transport::Tls(_))
     }
 
     pub(super) fn caller(&self) -> Caller {

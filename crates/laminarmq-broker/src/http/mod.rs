@@ -20,6 +20,7 @@
 mod api;
 mod authorization;
 mod console;
+mod cookie;
 mod front;
 mod guard;
 mod health;

@@ -30,6 +30,8 @@ pub(super) struct Peer {
     pub(super) transport: Transport,
     pub(super) standing: Arc<Standing>,
     pub(super) activity: Arc<Activity>,
+    /// Whether its last request was rejected, maybe before the end of its body.
+    pub(super) has_unread_body: AtomicBool,
     /// One of the port's own connections, until it has a place among the clients.
     slot: Mutex<Option<OwnedSemaphorePermit>>,
     place: OnceCell<Place>,
@@ -49,6 +51,7 @@ impl Peer {
             transport,
             standing,
             activity: Arc::default(),
+            has_unread_body: AtomicBool::new(false),
             slot: Mutex::new(Some(slot)),
             place: OnceCell::new(),
             last_login: Mutex::default(),

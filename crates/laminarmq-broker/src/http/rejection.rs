@@ -1,6 +1,6 @@
 //! The response to a request that is not admitted.
 
-use super::api::Problem;
+use super::api::problem::Problem;
 use crate::services::security::logins::LoginError;
 use axum::http::{StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};

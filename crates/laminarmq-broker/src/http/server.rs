@@ -7,6 +7,7 @@ use super::routes::{AppState, router};
 use super::stall::Watched;
 use crate::base::env::pause;
 use crate::base::supervisor::Supervisor;
+use crate::limits::api::{BODY_PAUSE_MAX, BODY_WAIT_MAX};
 use crate::limits::{
     HTTP_BUFFER_BYTES, HTTP_CONNECTION_LIFE_MAX, HTTP_FINISH_MAX, HTTP_HANDSHAKE_WAIT_MAX,
     HTTP_HEADERS_MAX, HTTP_IDLE_MAX,
@@ -17,6 +18,8 @@ use crate::services::Origin;
 use crate::services::security::logins::{Failure, Identity};
 use axum::Router;
 use axum::body::Body;
+use axum::http::StatusCode;
+use hyper::body::Body as _;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -30,6 +33,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
@@ -229,13 +233,41 @@ async fn certificate_expired(peer: &Peer, state: &AppState) {
 }
 
 async fn serve(stream: Stream, peer: Peer, state: Arc<AppState>, router: Router) {
-    let (peer, router) = (Arc::new(peer), TowerToHyperService::new(router));
+    let mut stream = Watched::new(stream);
+    let peer = Arc::new(peer);
+    serve_requests(&mut stream, Arc::clone(&peer), state, router).await;
+    if peer.has_unread_body.load(Ordering::Relaxed) {
+        let _ = timeout(BODY_WAIT_MAX, Box::pin(discard_input(stream))).await;
+    }
+}
+
+/// Closing a socket with unread bytes resets it, and a client that is still sending would then
+/// never see the response (RFC 9112, 9.6).
+async fn discard_input(mut stream: Watched<Stream>) {
+    let mut buffer = vec![0; HTTP_BUFFER_BYTES];
+    while let Ok(Ok(1..)) = timeout(BODY_PAUSE_MAX, stream.read(&mut buffer)).await {}
+}
+
+async fn serve_requests(
+    stream: &mut Watched<Stream>,
+    peer: Arc<Peer>,
+    state: Arc<AppState>,
+    router: Router,
+) {
+    let router = TowerToHyperService::new(router);
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
         let (state, peer, router) = (Arc::clone(&state), Arc::clone(&peer), router.clone());
         // Boxed, so that a connection does not keep the state of its largest request.
         Box::pin(async move {
+            let has_body = !request.body().is_end_stream();
             match front::serve(&state, Arc::clone(&peer), request.map(Body::new)).await {
-                Ok(response) => Ok(response),
+                Ok(response) => {
+                    let is_unread = has_body
+                        && !response.status().is_success()
+                        && response.status() != StatusCode::REQUEST_TIMEOUT;
+                    peer.has_unread_body.store(is_unread, Ordering::Relaxed);
+                    Ok(response)
+                }
                 Err(mut request) => {
                     request.extensions_mut().insert(peer);
                     router.call(request).await
@@ -248,7 +280,7 @@ async fn serve(stream: Stream, peer: Peer, state: Arc<AppState>, router: Router)
         .header_read_timeout(HTTP_IDLE_MAX)
         .max_headers(HTTP_HEADERS_MAX)
         .max_buf_size(HTTP_BUFFER_BYTES)
-        .serve_connection(TokioIo::new(Watched::new(stream)), service);
+        .serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
     let must_end = async {
         tokio::select! {

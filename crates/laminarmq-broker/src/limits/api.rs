@@ -60,3 +60,11 @@ pub(crate) const HISTORY_GROUPS_MAX: usize = 500;
 pub(crate) const REGISTRY_BODY_BYTES_MAX: usize = 2 << 20;
 /// Maximum time that a read of records waits for the schemas that this node does not know.
 pub(crate) const DECODE_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Maximum number of topics or groups on a page.
+pub(crate) const LISTED_MAX: usize = 1000;
+/// Maximum size of a key or a value that is encoded with a schema, in bytes. Parsed JSON can take
+/// 80 times as much memory.
+pub(crate) const ENCODED_JSON_BYTES_MAX: usize = 256 << 10;
+/// Maximum time for encoding the records of an append.
+pub(crate) const ENCODING_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -122,3 +122,19 @@ pub(crate) async fn create_missing(
     }
     failed
 }
+
+/// The topic that [`create_missing`] would create, if any.
+pub(crate) async fn preview_missing(
+    context: RequestContext<'_>,
+    name: &str,
+) -> Option<Arc<TopicImage>> {
+    if !context.node.config.auto_create_topics || is_internal(name) {
+        return None;
+    }
+    let topic = NewTopic {
+        name: name.to_owned(),
+        ..NewTopic::default()
+    };
+    let planned = context.node.controller.create_topics(vec![topic], true);
+    planned.await.ok()?.pop()?.ok()
+}

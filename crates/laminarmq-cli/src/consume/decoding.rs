@@ -47,14 +47,19 @@ impl Decoding {
         &self,
         delivery: &'a Delivery,
     ) -> impl Iterator<Item = Result<Record, ClientError>> + use<'a> {
-        let decoder = self.0.clone();
-        delivery.records().map(move |record| match &decoder {
-            None => record,
-            Some(it) => it
-                .borrow_mut()
-                .decode(delivery.partition, record?)
-                .map_err(|error| ClientError::NoRecord(error.to_string())),
-        })
+        let decoding = self.clone();
+        delivery
+            .records()
+            .map(move |record| decoding.record(delivery.partition, record?))
+    }
+
+    #[inline]
+    pub(super) fn record(&self, partition: i32, record: Record) -> Result<Record, ClientError> {
+        let Some(decoder) = &self.0 else {
+            return Ok(record);
+        };
+        let decoded = decoder.borrow_mut().decode(partition, record);
+        decoded.map_err(|error| ClientError::NoRecord(error.to_string()))
     }
 }
 
@@ -89,17 +94,16 @@ impl Decoder {
 
     fn schema(&mut self, id: SchemaId) -> Result<&Result<Schema, String>, RegistryError> {
         if !self.schemas.contains_key(&id) {
-            let parsed = match self.registry.get(&format!(
-                "schemas/{}/{id}",
-                if matches!(id, SchemaId::Number(_)) {
-                    "ids"
-                } else {
-                    "guids"
-                }
-            )) {
-                Err(error) if error.is_not_found() => Err(error.to_string()),
-                found => self.registry.parse(found?)?,
+            let path = match id {
+                SchemaId::Number(id) => format!("schemas/ids/{id}"),
+                SchemaId::Guid(guid) => format!("schemas/guids/{guid}"),
             };
+            let parsed = self
+                .registry
+                .on_any_node(|registry| match registry.get(&path) {
+                    Err(error) if error.is_not_found() => Ok(Err(error.to_string())),
+                    found => registry.parse(found?),
+                })?;
             if self.schemas.len() == SCHEMAS_MAX {
                 self.schemas.clear();
             }

@@ -21,7 +21,7 @@ use super::ConsumeArgs;
 use super::render::{Filled, Renderer};
 use super::stop::StopSignal;
 use crate::gaps::Gaps;
-use crate::offset_position::{self, Known, OffsetPosition};
+use crate::offset_position::{self, Known, Position};
 
 /// Interval of offset commits while records arrive.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
@@ -93,7 +93,7 @@ struct Reader<'a> {
     group: &'a str,
     topic: &'a Topic,
     /// Start position in a partition without a committed offset.
-    begin: OffsetPosition,
+    begin: Position,
     /// The start position is a default, so it is reported.
     tells_begin: Cell<bool>,
     /// End offsets at the start of the command, if reading stops there.

@@ -7,8 +7,8 @@ mod export_format;
 mod export_line;
 mod group;
 mod last_per_key;
-mod newest;
 mod offsets;
+mod ordered;
 mod render;
 mod stop;
 
@@ -17,6 +17,7 @@ use std::time::Duration;
 use clap::Args;
 use laminarmq_client::clock;
 use laminarmq_client::{Assignment, Client, Consumer, Missing, Topic};
+use laminarmq_query::merge::Order;
 use laminarmq_schema::TopLevelBytes;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out};
@@ -31,7 +32,7 @@ use self::stop::StopSignal;
 use super::gaps::Gaps;
 use super::isolation::{self, IsolationArgs};
 use super::registry::RegistryArgs;
-use super::{BrokerArgs, JsonArgs, names, offset_position, partitions};
+use super::{BrokerArgs, JsonArgs, names, offset_position, partitions, topic_log};
 use crate::values::quantity;
 
 pub(super) const EXAMPLES: &str = "\
@@ -69,9 +70,12 @@ pub(super) struct ConsumeArgs {
     #[arg(value_parser = names::topic)]
     topic: String,
     /// Start position: start, end, N (offset), +N (after the start), -N (before the end), @TIME;
-    /// FROM:TO stops before TO [default: end; start for a search]
+    /// FROM:TO stops before TO [default: end; start for a search or --order]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true)]
     offset: Option<OffsetSpec>,
+    /// Merge the partitions by time, oldest or newest first, and stop at the end [default: as the records arrive]
+    #[arg(long, value_name = "ORDER", value_parser = ordered::parse_order, conflicts_with_all = ["group", "follow", "last_per_key"])]
+    order: Option<Order>,
     /// Stop after this number of records
     #[arg(
         short,
@@ -138,14 +142,14 @@ impl ConsumeArgs {
 
     fn offset(&self) -> OffsetSpec {
         self.offset.unwrap_or(match self.search_flag() {
-            Some(_) => OffsetSpec::START,
-            None => OffsetSpec::END,
+            None if self.order.is_none() => OffsetSpec::END,
+            _ => OffsetSpec::START,
         })
     }
 
     fn stops_at_end(&self) -> bool {
         let searches_all = self.search_flag().is_some() && self.offset.is_none() && !self.follow;
-        self.exit_at_end || self.last_per_key || searches_all
+        self.exit_at_end || self.last_per_key || searches_all || self.order.is_some()
     }
 }
 
@@ -172,17 +176,16 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
     let mut out = Out::stdout();
     let mut renderer = Renderer::new(&args, out.is_terminal());
     let mut stop = StopSignal::listen()?;
-    let newest = newest::Plan::of(&args, &assignments);
+    let ordered = ordered::Plan::of(&args, &assignments);
     let has_records = assignments.iter().any(|(_, end)| *end > 0);
     let assignments: Vec<Assignment> = assignments.into_iter().map(|(it, _)| it).collect();
-    if newest.is_none() && assignments.iter().any(|it| it.to.is_none()) {
+    if ordered.is_none() && assignments.iter().any(|it| it.to.is_none()) {
         announce_waiting(&args, &gaps, has_records, out.is_terminal());
     }
     let printing = async {
-        if let Some(newest) = newest {
-            let mut consumer = Consumer::open(&client, &topic.name, &newest.assignments);
-            let printed = newest.print(&mut consumer, &mut renderer, &mut out).await;
-            printed.map(|()| Ended::Input)
+        if let Some(ordered) = ordered {
+            renderer.count = ordered.print(&client, &args, &filter, &mut out).await?;
+            Ok(Ended::Input)
         } else if args.last_per_key {
             let range = LastPerKey {
                 client: &client,
@@ -238,7 +241,8 @@ async fn assign(
 ) -> Result<Vec<(Assignment, i64)>, Failure> {
     let chosen = partitions::choose(topic, &args.partition)?;
     let positions = args.offset().positions();
-    let known = offset_position::look_up(client, &topic.name, &chosen, positions, gaps).await?;
+    let mut known = offset_position::look_up(client, &topic.name, &chosen, positions, gaps).await?;
+    topic_log::skip_to_records(client, &topic.name, &mut known).await?;
     let assignments = known.into_iter().map(|(partition, (bounds, found))| {
         let span = args.offset().resolve(bounds, &found, args.stops_at_end());
         if let Some(asked) = span.outside {

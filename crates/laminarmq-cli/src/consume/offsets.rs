@@ -1,14 +1,14 @@
-//! The `-o` argument of `consume`: an [`OffsetPosition`], or a range `FROM:TO`, which stops before TO.
+//! The `-o` argument of `consume`: an [`Position`], or a range `FROM:TO`, which stops before TO.
 
 use std::str::FromStr;
 
-use crate::offset_position::{Bounds, OffsetPosition, OffsetsByTime};
+use crate::offset_position::{self, Bounds, Lookups, Position};
 
 /// Start position, and optional stop position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct OffsetSpec {
-    from: OffsetPosition,
-    to: Option<OffsetPosition>,
+    from: Position,
+    to: Option<Position>,
 }
 
 /// An offset range of one partition.
@@ -24,19 +24,19 @@ pub(super) struct Span {
 impl OffsetSpec {
     /// Only new records.
     pub(super) const END: Self = Self {
-        from: OffsetPosition::End,
+        from: Position::End,
         to: None,
     };
 
     /// All records.
     pub(super) const START: Self = Self {
-        from: OffsetPosition::Start,
+        from: Position::Start,
         to: None,
     };
 
     /// Resolves the range for a partition with these bounds. `stop_at_end` ends a range without an
     /// end at the current end of the partition.
-    pub(super) fn resolve(self, bounds: Bounds, found: &OffsetsByTime, stop_at_end: bool) -> Span {
+    pub(super) fn resolve(self, bounds: Bounds, found: &Lookups, stop_at_end: bool) -> Span {
         let from = self.from.resolve(bounds, found);
         let to = match self.to {
             Some(position) => Some(position.resolve(bounds, found).max(from)),
@@ -48,11 +48,11 @@ impl OffsetSpec {
     }
 
     /// The start position of a range without an end.
-    pub(super) fn open_position(self) -> Option<OffsetPosition> {
+    pub(super) fn open_position(self) -> Option<Position> {
         self.to.is_none().then_some(self.from)
     }
 
-    pub(super) fn positions(self) -> impl Iterator<Item = OffsetPosition> {
+    pub(super) fn positions(self) -> impl Iterator<Item = Position> {
         std::iter::once(self.from).chain(self.to)
     }
 }
@@ -72,7 +72,7 @@ impl FromStr for OffsetSpec {
             .filter(|from| is_number(from))
             .unwrap_or(text);
         // A timestamp may contain colons too, so the first colon is not always the separator.
-        let whole = text.parse().map(|from| Self { from, to: None });
+        let whole = offset_position::parse(text).map(|from| Self { from, to: None });
         if whole.is_ok() || !text.contains(':') || looks_like_a_time_of_day(text) {
             return whole;
         }
@@ -82,10 +82,10 @@ impl FromStr for OffsetSpec {
         let mut ranges = halves.filter_map(|(from, to)| {
             // `:TO` reads from the start, as in a slice.
             let from = match from {
-                "" => OffsetPosition::Start,
-                from => from.parse().ok()?,
+                "" => Position::Start,
+                from => offset_position::parse(from).ok()?,
             };
-            Some((from, to.parse().ok()?))
+            Some((from, offset_position::parse(to).ok()?))
         });
         let Some((from, to)) = ranges.next() else {
             return Err(format!(
@@ -93,11 +93,12 @@ impl FromStr for OffsetSpec {
             ));
         };
         let backwards = match (from, to) {
-            (_, OffsetPosition::Start) => {
+            (_, Position::Start) => {
                 return Err(String::from("a range cannot end at `start`"));
             }
-            (OffsetPosition::At(from), OffsetPosition::At(to))
-            | (OffsetPosition::Time(from), OffsetPosition::Time(to)) => to < from,
+            (Position::At(from), Position::At(to)) | (Position::Time(from), Position::Time(to)) => {
+                to < from
+            }
             _ => false,
         };
         if backwards {
@@ -126,8 +127,7 @@ mod tests {
 
     fn resolve(text: &str, stop_at_end: bool) -> (i64, Option<i64>) {
         let spec: OffsetSpec = text.parse().expect(text);
-        let found =
-            OffsetsByTime::from([(0, Some(10)), (54_000_000, Some(13)), (64_800_000, None)]);
+        let found = Lookups::from([(Position::Time(0), 10), (Position::Time(54_000_000), 13)]);
         let span = spec.resolve(BOUNDS, &found, stop_at_end);
         (span.from, span.to)
     }

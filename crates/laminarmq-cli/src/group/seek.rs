@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::to_group::{self, OffsetCopy};
 use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
-use crate::offset_position::{self, OffsetPosition};
+use crate::offset_position::{self, Position};
 use crate::topic::existing;
 use crate::{BrokerArgs, JsonArgs, names, partitions};
 
@@ -41,9 +41,8 @@ pub(crate) struct SeekArgs {
         long,
         value_name = "PLACE",
         allow_hyphen_values = true,
-        required_unless_present_any = ["by", "to_group"]
-    )]
-    to: Option<OffsetPosition>,
+        required_unless_present_any = ["by", "to_group"], value_parser = offset_position::parse)]
+    to: Option<Position>,
     /// Move the committed offsets by this number of records: -N back, N forward
     #[arg(
         long,
@@ -163,7 +162,7 @@ async fn targets(
             let place = match (to, args.by, committed(partition)) {
                 (Some(to), _, _) => to,
                 (None, Some(by), Some(committed)) => {
-                    OffsetPosition::At(committed.saturating_add(by).max(0))
+                    Position::At(committed.saturating_add(by).max(0))
                 }
                 (None, ..) => {
                     skipped.push(partition);

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use clap::Args;
-use laminarmq_schema::Encoder;
+use laminarmq_schema::{Encoder, Part};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::read::record::Parsed;
 
@@ -71,6 +71,14 @@ impl Encoders {
         record: &mut Parsed<'_>,
         empty_is_null: bool,
     ) -> Result<(), String> {
+        // Readers would take the id from such a header, and the new prefix for data.
+        for (part, encoder) in [(Part::Key, &self.key), (Part::Value, &self.value)] {
+            if encoder.is_some() {
+                record
+                    .headers
+                    .retain(|(name, _)| name.as_bytes() != part.header());
+            }
+        }
         if let Some(key) = record
             .key
             .as_mut()
@@ -97,13 +105,7 @@ impl Encoders {
         let Some(encoder) = &self.key else {
             return Ok(());
         };
-        let encoded = text(key).and_then(|it| {
-            encoder.encode(it).or_else(|why| {
-                encoder
-                    .encode(&serde_json::Value::from(it).to_string())
-                    .map_err(|_| why)
-            })
-        });
+        let encoded = text(key).and_then(|text| encoder.encode_json_or_text(text));
         *key = encoded
             .map_err(|why| format!("the key does not match its schema: {why}"))?
             .into();

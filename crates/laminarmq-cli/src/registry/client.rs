@@ -25,8 +25,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 const PAUSES_MAX: Duration = Duration::from_secs(300);
 /// A pause of this length is announced.
 const LONG_PAUSE: Duration = Duration::from_secs(5);
+const NODE_CHANGES_MAX: usize = 10;
+const NODE_CHANGE_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of subjects or versions in a list.
 const LISTED_MAX: usize = 5_000_000;
+
+pub(super) type FindAgain = Box<dyn Fn() -> Option<Registry> + Send>;
 
 pub(crate) struct Registry {
     pub(super) client: Client,
@@ -35,6 +39,8 @@ pub(crate) struct Registry {
     pub(super) login: Option<Credentials>,
     /// That of the URL. The others start with it.
     pub(super) flag: &'static str,
+    /// Finds the registry on another node, unless the user has named its URL.
+    pub(super) find_again: Option<FindAgain>,
 }
 
 #[derive(Clone)]
@@ -75,6 +81,10 @@ impl RegistryError {
             status: None,
             message,
         }
+    }
+
+    pub(crate) fn is_outage(&self) -> bool {
+        self.status.is_none_or(|status| status >= 500)
     }
 
     pub(crate) fn is_rejected_login(&self) -> bool {
@@ -118,6 +128,25 @@ pub(crate) fn segment(text: &str) -> impl std::fmt::Display {
 impl Registry {
     pub(crate) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, RegistryError> {
         self.send("GET", path, None)
+    }
+
+    /// For commands that run longer than a node may: repeats a failed read on another node.
+    pub(crate) fn on_any_node<T>(
+        &mut self,
+        read: impl Fn(&Self) -> Result<T, RegistryError>,
+    ) -> Result<T, RegistryError> {
+        for _ in 0..NODE_CHANGES_MAX {
+            match (read(self), &self.find_again) {
+                (Err(error), Some(find)) if error.is_outage() => {
+                    sleep(NODE_CHANGE_PAUSE);
+                    if let Some(other) = find() {
+                        *self = other;
+                    }
+                }
+                (result, _) => return result,
+            }
+        }
+        read(self)
     }
 
     /// Reads all pages of a list. `path` has a query. A registry may end a page at any length.
@@ -191,6 +220,9 @@ impl Registry {
                 message.unwrap_or("unauthorized")
             ),
             (_, Some(_), Some(message)) => message.to_owned(),
+            (403 | 429 | 500.., ..) => {
+                format!("{url} responds with the status {}", response.status())
+            }
             _ => format!(
                 "{url} responds with the status {status}, and not as a schema registry; \
                  check {flag} URL, and that the broker has --http-api true"

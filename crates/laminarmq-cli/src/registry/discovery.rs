@@ -2,6 +2,7 @@
 //! schemas, so no address is used before it has named the right cluster.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use laminarmq_client::{BrokerAddress, Client, ClientOptions};
 use laminarmq_control::messages::Request;
@@ -9,24 +10,63 @@ use laminarmq_text::failure::Failure;
 use serde_json::Value;
 
 use super::client::{Registry, RegistryError};
-use crate::bootstrap::{Bootstrap, is_this_machine};
+use crate::bootstrap::is_this_machine;
 use crate::brokers::control;
 
 pub(super) const DEFAULT_PORT: u16 = 8080;
 
-/// `open` prepares the client for an address.
-pub(super) async fn find(
-    bootstrap: &Bootstrap,
-    open: impl Fn(&BrokerAddress) -> Result<Registry, Failure>,
-) -> Result<Registry, Failure> {
-    let client = bootstrap.connect(ClientOptions::default()).await?;
-    let expected = client.cluster().await?.id;
+/// Prepares the client for an address.
+type Open = Arc<dyn Fn(&BrokerAddress) -> Result<Registry, Failure> + Send + Sync>;
+
+pub(super) async fn find(client: &Client, open: Open) -> Result<Registry, Failure> {
+    let cluster = client.cluster().await?;
+    let nodes = Nodes {
+        addresses: cluster.nodes.into_iter().map(|node| node.address).collect(),
+        cluster_id: cluster.id,
+        options: client.options().clone(),
+        open,
+    };
+    find_among(client, Arc::new(nodes)).await
+}
+
+struct Nodes {
+    addresses: Vec<BrokerAddress>,
+    cluster_id: Option<String>,
+    options: ClientOptions,
+    open: Open,
+}
+
+/// Its caller blocks the runtime of the command, so it needs another.
+fn find_again(nodes: Arc<Nodes>) -> Option<Registry> {
+    let search = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .ok()?;
+        runtime.block_on(async {
+            let client = Client::connect(&nodes.addresses, nodes.options.clone())
+                .await
+                .ok()?;
+            find_among(&client, nodes).await.ok()
+        })
+    };
+    std::thread::Builder::new()
+        .spawn(search)
+        .ok()?
+        .join()
+        .ok()?
+}
+
+async fn find_among(client: &Client, nodes: Arc<Nodes>) -> Result<Registry, Failure> {
     let broker = client.any().await?.broker().clone();
     let mut failures = Vec::new();
-    for address in candidates(&client, &broker).await? {
-        let registry = open(&address)?;
+    for address in candidates(client, &broker).await? {
+        let mut registry = (nodes.open)(&address)?;
         let why = match cluster_id(&registry) {
-            Ok(Some(id)) if Some(&id) == expected.as_ref() => return Ok(registry),
+            Ok(Some(id)) if Some(&id) == nodes.cluster_id.as_ref() => {
+                registry.find_again = Some(Box::new(move || find_again(Arc::clone(&nodes))));
+                return Ok(registry);
+            }
             Ok(Some(_)) => "belongs to another cluster than",
             Ok(None) => "does not confirm that it belongs to",
             Err(error) if error.is_rejected_login() => return Err(error.into()),

@@ -1,10 +1,11 @@
 //! Selects a registry and its login. The password or token of the brokers goes only to their own HTTP port, and only with TLS.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use laminarmq_client::{BrokerAddress, SecretSource, Tls};
+use laminarmq_client::{BrokerAddress, ClientOptions, SecretSource, Security, Tls};
 use laminarmq_security::http;
 use laminarmq_security::tls::{ClientSettings, Pem};
 use laminarmq_text::failure::Failure;
@@ -13,7 +14,7 @@ use ureq::http::Uri;
 use super::client::{Credentials, Registry};
 use super::discovery::{self, DEFAULT_PORT};
 use crate::BrokerArgs;
-use crate::bootstrap::Bootstrap;
+
 use crate::login::{of_file, parse_path, password_to_save};
 use crate::values::typed;
 
@@ -91,9 +92,12 @@ impl RegistryArgs {
         };
         let Some(url) = self.registry.clone().or_else(of_variable) else {
             let bootstrap = brokers.bootstrap()?;
-            let open =
-                |address: &_| connect_to_broker(&bootstrap, address, login.clone(), tls.clone());
-            return discovery::find(&bootstrap, open).await;
+            let security = bootstrap.security.clone();
+            let open = move |address: &_| {
+                connect_to_broker(&security, address, login.clone(), tls.clone())
+            };
+            let client = bootstrap.connect(ClientOptions::default()).await?;
+            return discovery::find(&client, Arc::new(open)).await;
         };
         if login.is_none() && tls.certificate.is_none() {
             // Unlike a password, a certificate gives the server nothing that it could use elsewhere.
@@ -107,12 +111,11 @@ impl RegistryArgs {
 
 /// What the flags of the registry leave open is as for Kafka's protocol.
 fn connect_to_broker(
-    bootstrap: &Bootstrap,
+    security: &Security,
     address: &BrokerAddress,
     login: Option<Credentials>,
     mut tls: ClientSettings,
 ) -> Result<Registry, Failure> {
-    let security = &bootstrap.security;
     let Some(shared) = security.tls.as_ref().map(Tls::settings) else {
         return connect(&format!("http://{address}"), login, &tls);
     };
@@ -216,5 +219,6 @@ fn connect(
         url,
         login,
         flag,
+        find_again: None,
     })
 }

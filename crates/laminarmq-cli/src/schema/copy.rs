@@ -229,7 +229,7 @@ impl Copy<'_> {
         request: impl Fn(&Registry) -> Result<T, RegistryError>,
     ) -> Result<Option<T>, RegistryError> {
         let result = with_retries(|| request(self.source));
-        self.outages = if result.as_ref().is_err_and(is_outage) {
+        self.outages = if result.as_ref().is_err_and(RegistryError::is_outage) {
             self.outages + 1
         } else {
             0
@@ -256,7 +256,7 @@ impl Copy<'_> {
     ) -> Result<bool, RegistryError> {
         match result {
             Ok(_) => Ok(true),
-            Err(error) if error.code.is_none() || is_outage(&error) => Err(error),
+            Err(error) if error.code.is_none() || error.is_outage() => Err(error),
             Err(error) => {
                 self.report(what, error);
                 Ok(false)
@@ -286,14 +286,13 @@ impl Versions {
     }
 }
 
-fn is_outage(error: &RegistryError) -> bool {
-    error.status.is_none_or(|status| status >= 500)
-}
-
 fn with_retries<T>(request: impl Fn() -> Result<T, RegistryError>) -> Result<T, RegistryError> {
     for pause in RETRY_PAUSES {
         match request() {
-            Err(error) if is_outage(&error) => sleep(pause),
+            Err(error) if error.is_outage() => {
+                output::note(format_args!("trying again: {error}"));
+                sleep(pause);
+            }
             other => return other,
         }
     }

@@ -371,6 +371,15 @@ impl Session<'_> {
                 "can still"
             }
         ));
+        let config: Value = self
+            .registry
+            .get(&format!("config/{subject}"))
+            .unwrap_or_default();
+        if let Some(target) = config["alias"].as_str() {
+            plan.line(format_args!(
+                "it is an alias, so these are versions of `{target}`"
+            ));
+        }
         let decision = args.confirm.decide(&plan, "Delete?", self.json, self.out)?;
         if decision.applies() {
             let path = args.version.map_or(format!("subjects/{subject}"), |it| {
@@ -430,7 +439,7 @@ impl Session<'_> {
                 "the copy is incomplete after {}",
                 human::plural(failures, "failure")
             ))
-            .hint("see the warnings, and run the command again")),
+            .hint("see the warnings; another run copies what has become possible")),
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use laminarmq_client::Client;
+use laminarmq_client::clock;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::existing;
 use crate::gaps::Gaps;
-use crate::offset_position::{self, Bounds, OffsetPosition};
+use crate::offset_position::{self, Bounds, Position};
 use crate::{BrokerArgs, JsonArgs, partitions};
 
 pub(super) const EXAMPLES: &str = "\
@@ -37,9 +38,8 @@ pub(crate) struct TrimArgs {
         alias = "offset",
         short_alias = 'o',
         value_name = "PLACE",
-        allow_hyphen_values = true
-    )]
-    to: OffsetPosition,
+        allow_hyphen_values = true, value_parser = offset_position::parse)]
+    to: Position,
     /// Trim only these partitions; may be repeated or separated by commas
     #[arg(short, long, alias = "partitions", value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
@@ -62,12 +62,8 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
     let mut rows = Vec::new();
     for (&partition, (bounds, found)) in &known {
         let target = args.to.resolve(*bounds, found);
-        // An offset after the end would silently delete everything.
-        if let Some(asked) = args.to.outside(target).filter(|asked| *asked > bounds.end) {
-            let what = format_args!(
-                "partition {partition} of `{}` has {bounds}, nothing near {asked}",
-                topic.name
-            );
+        if let Err(mistake) = args.to.check(*bounds, found, clock::wall_ms()) {
+            let what = format_args!("partition {partition} of `{}` {mistake}", topic.name);
             return Err(Failure::failed(what)
                 .hint("name an offset that is there, or other partitions with --partition"));
         }

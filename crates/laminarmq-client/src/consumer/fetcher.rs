@@ -70,6 +70,7 @@ pub(super) struct Fetcher {
     order: VecDeque<i32>,
     /// Leaders with a request in flight.
     busy: BTreeSet<i32>,
+    partition_bytes: i32,
 }
 
 impl Fetcher {
@@ -94,7 +95,20 @@ impl Fetcher {
             order: slots.keys().copied().collect(),
             slots,
             busy: BTreeSet::new(),
+            partition_bytes: PARTITION_BYTES_MAX,
         }
+    }
+
+    /// Returns the first delivery, of about this size, and fetches nothing ahead.
+    pub(super) async fn first(mut self, bytes: usize) -> Result<Option<Delivery>, ClientError> {
+        self.partition_bytes = i32::try_from(bytes).unwrap_or(PARTITION_BYTES_MAX);
+        // Nothing receives during a step. The one response bounds the deliveries.
+        let (out, mut deliveries) = mpsc::channel(tokio::sync::Semaphore::MAX_PERMITS);
+        let mut requests = JoinSet::new();
+        while !self.slots.is_empty() && deliveries.is_empty() {
+            self.step(&mut requests, &out).await?;
+        }
+        deliveries.try_recv().ok().transpose()
     }
 
     /// Runs until every partition is finished, an error is permanent, or the receiver is dropped.
@@ -107,24 +121,33 @@ impl Fetcher {
     async fn fetch_all(&mut self, out: &Out) -> Result<(), ClientError> {
         let mut requests = JoinSet::new();
         while !self.slots.is_empty() {
-            self.ask_idle_leaders(&mut requests).await?;
-            let idle = self.slots.values().filter(|slot| !slot.in_flight);
-            let again = idle
-                .filter_map(|slot| Some(slot.trouble.as_ref()?.again_at))
-                .min();
-            let pause = again.map_or(WAIT, |at| at.saturating_duration_since(clock::now()));
-            let answer = tokio::select! {
-                answer = requests.join_next(), if !requests.is_empty() => answer,
-                () = clock::pause(pause), if again.is_some() => continue,
-                else => unreachable!("a partition is asked for, or waits after some trouble"),
-            };
-            let answer = answer.expect("there are requests");
-            let answer = answer.expect("a request neither panics nor is aborted");
-            if self.take(answer, out).await? == Progress::NobodyListens {
-                return Ok(());
+            if self.step(&mut requests, out).await? == Progress::NobodyListens {
+                break;
             }
         }
         Ok(())
+    }
+
+    /// Sends the requests that are due, and takes one response.
+    async fn step(
+        &mut self,
+        requests: &mut JoinSet<Answer>,
+        out: &Out,
+    ) -> Result<Progress, ClientError> {
+        self.ask_idle_leaders(requests).await?;
+        let idle = self.slots.values().filter(|slot| !slot.in_flight);
+        let again = idle
+            .filter_map(|slot| Some(slot.trouble.as_ref()?.again_at))
+            .min();
+        let pause = again.map_or(WAIT, |at| at.saturating_duration_since(clock::now()));
+        let answer = tokio::select! {
+            answer = requests.join_next(), if !requests.is_empty() => answer,
+            () = clock::pause(pause), if again.is_some() => return Ok(Progress::None),
+            else => unreachable!("a partition is asked for, or waits after some trouble"),
+        };
+        let answer = answer.expect("there are requests");
+        let answer = answer.expect("a request neither panics nor is aborted");
+        self.take(answer, out).await
     }
 
     /// Sends a request to each leader that has none in flight and has partitions to fetch.
@@ -201,7 +224,7 @@ impl Fetcher {
         let wanted = partitions.iter().map(|partition| FetchPartition {
             partition: *partition,
             fetch_offset: self.slots[partition].position,
-            partition_max_bytes: PARTITION_BYTES_MAX,
+            partition_max_bytes: self.partition_bytes,
             ..FetchPartition::default()
         });
         FetchRequest {

@@ -46,6 +46,18 @@ impl Consumer {
         }
     }
 
+    /// Fetches about `bytes` from the start of an assignment. `None`: it has no offsets.
+    pub async fn fetch_once(
+        client: &Client,
+        topic: &str,
+        assignment: Assignment,
+        bytes: usize,
+    ) -> Result<Option<Delivery>, ClientError> {
+        Fetcher::new(client.clone(), topic.to_owned(), &[assignment])
+            .first(bytes)
+            .await
+    }
+
     /// Returns the next records of any partition. Those of one partition are in order. `None`:
     /// every partition was read to its end. Nothing is returned after an error.
     pub async fn next(&mut self) -> Option<Result<Delivery, ClientError>> {

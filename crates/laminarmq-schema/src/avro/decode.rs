@@ -1,7 +1,7 @@
 //! Converts Avro's binary encoding to plain JSON: a union is its value, bytes are base64, and a decimal is a string of digits.
 
 use super::decimal::Decimal;
-use super::types::{Field, Schema, Type};
+use super::types::{Field, Schema, Type, is_choice};
 use crate::json_text::{Output, too_deep};
 use crate::limits::NESTING_MAX;
 use crate::wire::read_long;
@@ -17,8 +17,32 @@ pub enum TopLevelBytes {
     LengthPrefixed,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unions {
+    Plain,
+    /// As `{"type": value}`, if they have a choice other than null.
+    Named,
+}
+
 pub(crate) fn decode(schema: &Schema, input: &[u8], form: TopLevelBytes) -> Result<String, String> {
+    decode_with(schema, input, form, Unions::Plain)
+}
+
+/// `None`: no union of the schema has a choice, or the record cannot be decoded.
+pub(crate) fn decode_with_branches(schema: &Schema, input: &[u8]) -> Option<String> {
+    schema
+        .has_choices
+        .then(|| decode_with(schema, input, TopLevelBytes::Raw, Unions::Named).ok())?
+}
+
+fn decode_with(
+    schema: &Schema,
+    input: &[u8],
+    form: TopLevelBytes,
+    unions: Unions,
+) -> Result<String, String> {
     let mut decoder = Decoder {
+        unions,
         schema,
         input,
         out: Output::default(),
@@ -35,6 +59,7 @@ pub(crate) fn decode(schema: &Schema, input: &[u8], form: TopLevelBytes) -> Resu
 
 /// Each value adds to the output, whose limit so bounds the time too.
 struct Decoder<'a> {
+    unions: Unions,
     schema: &'a Schema,
     input: &'a [u8],
     out: Output,
@@ -69,9 +94,7 @@ impl<'a> Decoder<'a> {
             Type::Enum(_, symbols) => self
                 .one_of(&symbols.names)
                 .and_then(|symbol| self.out.value(symbol)),
-            Type::Union(branches) => self
-                .one_of(branches)
-                .and_then(|branch| self.value(*branch, depth)),
+            Type::Union(branches) => self.union(branches, depth),
             Type::Record(_, fields) => self.record(fields, depth + 1),
             Type::Array(of) => self.blocks(["[", "]"], |decoder| decoder.value(*of, depth + 1)),
             Type::Map(of) => self.blocks(["{", "}"], |decoder| {
@@ -80,6 +103,22 @@ impl<'a> Decoder<'a> {
                 decoder.value(*of, depth + 1)
             }),
         }
+    }
+
+    fn union(&mut self, branches: &'a [usize], depth: usize) -> Result<(), String> {
+        let branch = *self.one_of(branches)?;
+        let types = &self.schema.types;
+        if self.unions == Unions::Plain
+            || matches!(types[branch], Type::Null)
+            || !is_choice(types, branches)
+        {
+            return self.value(branch, depth);
+        }
+        self.out.text("{")?;
+        self.out.value(types[branch].name())?;
+        self.out.text(":")?;
+        self.value(branch, depth + 1)?;
+        self.out.text("}")
     }
 
     fn take(&mut self, size: usize) -> Result<&'a [u8], String> {

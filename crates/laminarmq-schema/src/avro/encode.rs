@@ -10,7 +10,7 @@ use super::datum::Datum;
 use super::decimal::{Decimal, Digits};
 use super::types::{Field, Schema, Type};
 use crate::json_text::too_deep;
-use crate::limits::{NESTING_MAX, STEPS_MAX};
+use crate::limits::{DECODED_BYTES_MAX, NESTING_MAX, STEPS_MAX};
 use crate::wire::{write_length, write_long};
 
 pub(crate) fn encode(schema: &Schema, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
@@ -29,6 +29,7 @@ pub(crate) fn encode(schema: &Schema, json: &str, out: &mut Vec<u8>) -> Result<(
         schema,
         out,
         steps: 0,
+        bytes_max: DECODED_BYTES_MAX + 8 * json.len(),
     };
     encoder.value(schema.root, &value, place).map(drop)
 }
@@ -38,6 +39,8 @@ struct Encoder<'a> {
     out: &'a mut Vec<u8>,
     /// Bounds the work: nested unions are tried in all combinations, and defaults can nest.
     steps: usize,
+    /// Defaults and decimals can take many more bytes than their JSON.
+    bytes_max: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -57,7 +60,7 @@ enum Origin {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
     Exact,
-    /// Nothing is lost, but it is read in another form: 1 as 1.0, or with further fields.
+    /// Nothing is lost, but it is read in another form: 1 as 1.0, text as bytes, or with further fields.
     Converted,
     RoundedToDouble,
     RoundedToFloat,
@@ -71,6 +74,13 @@ impl Encoder<'_> {
         };
         if place.depth > NESTING_MAX || self.steps > STEPS_MAX {
             return Err(format!("{}, or its unions are too ambiguous", too_deep()));
+        }
+        if self.out.len() > self.bytes_max {
+            self.steps += STEPS_MAX;
+            return Err(format!(
+                "its encoding is larger than {} bytes",
+                self.bytes_max
+            ));
         }
         let inner = Place {
             depth: place.depth + 1,
@@ -148,8 +158,8 @@ impl Encoder<'_> {
             }
             _ => return None,
         }
-        Some(match (of, value) {
-            (Type::Bytes(_) | Type::Fixed(..), Datum::Number(_)) => Fit::Converted,
+        Some(match of {
+            Type::Bytes(_) | Type::Fixed(..) => Fit::Converted,
             _ => Fit::Exact,
         })
     }
@@ -283,7 +293,7 @@ fn double(value: &Datum) -> Option<(f64, Fit)> {
             Some((number, fit))
         }
         Datum::String(text) if matches!(text.as_str(), "NaN" | "Infinity" | "-Infinity") => {
-            Some((text.parse().ok()?, Fit::Exact))
+            Some((text.parse().ok()?, Fit::Converted))
         }
         _ => None,
     }

@@ -14,6 +14,6 @@ mod types;
 pub(crate) use arrange::inline;
 pub(crate) use compatibility::compare;
 pub use decode::TopLevelBytes;
-pub(crate) use decode::decode;
+pub(crate) use decode::{decode, decode_with_branches};
 pub(crate) use encode::encode;
 pub(crate) use types::Schema;

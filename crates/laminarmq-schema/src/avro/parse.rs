@@ -6,7 +6,7 @@ use super::datum::Datum;
 use super::decimal::Decimal;
 use super::defaults;
 use super::names::{check_name, full_name, name, qualify, split};
-use super::types::{Field, Name, Schema, Symbols, Type};
+use super::types::{Field, Name, Schema, Symbols, Type, is_choice};
 use crate::json_text;
 use crate::notes::Notes;
 use crate::schema::Texts;
@@ -39,13 +39,16 @@ impl Schema {
         if let Err(why) = defaults::check(&parser.types, first_own) {
             texts.notes.add_defect(why);
         }
-        Ok((
-            Self {
-                types: parser.types,
-                root,
-            },
-            texts,
-        ))
+        let types = parser.types;
+        let has_choices = types
+            .iter()
+            .any(|of| matches!(of, Type::Union(branches) if is_choice(&types, branches)));
+        let schema = Self {
+            types,
+            root,
+            has_choices,
+        };
+        Ok((schema, texts))
     }
 }
 

@@ -9,6 +9,8 @@ use super::decimal::Decimal;
 pub(crate) struct Schema {
     pub(super) types: Vec<Type>,
     pub(super) root: usize,
+    /// Whether one of its unions [is a choice](is_choice).
+    pub(super) has_choices: bool,
 }
 
 #[derive(Debug)]
@@ -76,4 +78,12 @@ impl Type {
             Self::Record(name, _) | Self::Enum(name, _) | Self::Fixed(name, ..) => &name.full,
         }
     }
+}
+
+/// Whether a union has several branches other than null, of which plain JSON may fit more than one.
+pub(super) fn is_choice(types: &[Type], branches: &[usize]) -> bool {
+    let mut others = branches
+        .iter()
+        .filter(|branch| !matches!(types[**branch], Type::Null));
+    others.nth(1).is_some()
 }

@@ -9,13 +9,13 @@ use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use std::collections::{BTreeSet, HashMap};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Schema {
     /// The last is the schema itself.
     pub(super) documents: Vec<Document>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Document {
     /// That of its reference.
     name: String,

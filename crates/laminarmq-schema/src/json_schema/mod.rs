@@ -3,6 +3,7 @@
 mod compatibility;
 mod conditions;
 mod documents;
+mod guarded;
 mod node;
 mod objects;
 mod records;
@@ -13,3 +14,5 @@ mod writer;
 pub(crate) use compatibility::compare;
 pub(crate) use documents::{Schema, describe};
 pub(crate) use records::decode;
+
+pub(crate) use guarded::GuardedValidator;

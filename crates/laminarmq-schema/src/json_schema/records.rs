@@ -1,6 +1,7 @@
 //! Records with a JSON Schema are JSON text.
 
 use super::documents::{Schema, describe};
+use super::tidy::escape_hyphens;
 use crate::json_text;
 use jsonschema::{PatternOptions, PatternSyntax, Retrieve, Uri, Validator};
 use serde::de::IgnoredAny;
@@ -20,15 +21,23 @@ pub(crate) fn decode(bytes: Vec<u8>) -> Result<String, String> {
 
 impl Schema {
     pub(crate) fn validator(self) -> Result<Validator, String> {
+        self.validator_with(PatternOptions::fancy_regex)
+    }
+
+    pub(super) fn validator_with<E>(
+        self,
+        patterns: impl Fn() -> PatternOptions<E>,
+    ) -> Result<Validator, String> {
         let root = self.own().root.clone();
         let options = jsonschema::options()
             .with_draft(self.own().draft)
             .should_validate_formats(false)
+            .with_pattern_options(patterns())
             .with_retriever(self);
         // The library checks only the root against its meta-schema, which forbids some liberties.
         let wrapper = json!({ "$ref": OWN_URI });
         // The engine's own syntax is close to Java's, with flags such as `(?i)`.
-        let like_java = PatternOptions::fancy_regex().syntax(PatternSyntax::Engine);
+        let like_java = patterns().syntax(PatternSyntax::Engine);
         options
             .build(&root)
             .or_else(|_| options.with_pattern_options(like_java).build(&wrapper))
@@ -39,7 +48,9 @@ impl Schema {
 impl Retrieve for Schema {
     fn retrieve(&self, uri: &Uri<String>) -> Result<Value, Box<dyn Error + Send + Sync>> {
         if uri.as_str() == OWN_URI {
-            return Ok(self.own().root.clone());
+            let mut root = self.own().root.clone();
+            escape_hyphens(&mut root);
+            return Ok(root);
         }
         let found = self
             .resource(uri.as_str())

@@ -169,3 +169,18 @@ fn is_balanced(pattern: &str) -> bool {
     }
     open.is_empty() && !pattern.starts_with(['*', '+', '?'])
 }
+
+/// In Java, the hyphen of `[\w-.]` stands for itself. Other engines see an invalid range.
+pub(super) fn escape_hyphens(root: &mut Value) {
+    visit(root, |keywords| {
+        if let Some(Value::String(pattern)) = keywords.get_mut("pattern") {
+            let escape = |piece: &str| {
+                piece
+                    .replace(r"\w-", r"\w\-")
+                    .replace(r"\d-", r"\d\-")
+                    .replace(r"\s-", r"\s\-")
+            };
+            *pattern = Vec::from_iter(pattern.split(r"\\").map(escape)).join(r"\\");
+        }
+    });
+}

@@ -3,11 +3,13 @@
 mod built_in;
 mod compatibility;
 mod extent;
+mod numbers;
 mod options;
 mod parse;
 mod print;
 mod records;
 mod repair;
+mod respell;
 
 pub(crate) use compatibility::compare;
 pub(crate) use parse::Schema;

@@ -9,6 +9,7 @@ use prost_reflect::{Cardinality, DescriptorPool, FieldDescriptor, FileDescriptor
 
 use super::print::{Order, print};
 use super::repair::{Draft, KeptOptions, Repairs};
+use super::respell::respell;
 use super::{built_in, extent};
 use crate::notes::Notes;
 use crate::schema::Texts;
@@ -75,14 +76,11 @@ impl Linker {
     }
 
     fn add_text(&mut self, name: &str, text: &str) -> Result<Schema, String> {
-        extent::check_nesting(text)?;
-        let mut file = protox_parse::parse(name, text).map_err(|error| {
-            match error.span().and_then(|span| text.get(..span.start)) {
-                Some(before) => format!("line {}: {error}", before.matches('\n').count() + 1),
-                None => error.to_string(),
-            }
+        let file = parse_text(name, text).or_else(|why| {
+            let respelled = respell(text).and_then(|text| parse_text(name, &text).ok());
+            self.notes.add_extension(&why);
+            respelled.ok_or(why)
         })?;
-        file.source_code_info = None;
         self.add(&file, None)
     }
 
@@ -144,20 +142,20 @@ impl Linker {
         })
     }
 
-    /// Sets aside as few options as possible. A failed attempt leaves the pool unchanged.
+    /// Removes as few options as possible. A failed attempt leaves the pool unchanged.
     fn add_repaired(&mut self, mut draft: Draft, missing: &[String]) -> Result<Repairs, String> {
         if !missing.is_empty() {
             // A reference may have another name than the import that it stands for.
             draft.replace_imports(missing, &self.references);
         }
-        if draft.has_confluent_options() && self.import(built_in::META).is_ok() {
+        if draft.qualify_confluent_options() && self.import(built_in::META).is_ok() {
             draft.replace_imports(&[], &[built_in::META.to_owned()]);
         }
         draft.substitute_similar_names();
         let mut linked = self.link(&draft.encode());
         for kept in [KeptOptions::BuiltIn, KeptOptions::Encoding] {
             if linked.is_err() {
-                draft.set_options_aside(kept);
+                draft.remove_options_except(kept);
                 linked = self.link(&draft.encode());
             }
         }
@@ -190,6 +188,18 @@ impl Linker {
             None => Ok(false),
         }
     }
+}
+
+fn parse_text(name: &str, text: &str) -> Result<FileDescriptorProto, String> {
+    extent::check_nesting(text)?;
+    let mut file = protox_parse::parse(name, text).map_err(|error| {
+        match error.span().and_then(|span| text.get(..span.start)) {
+            Some(before) => format!("line {}: {error}", before.matches('\n').count() + 1),
+            None => error.to_string(),
+        }
+    })?;
+    file.source_code_info = None;
+    Ok(file)
 }
 
 fn missing_import(name: &str) -> String {

@@ -60,7 +60,7 @@ impl Printer<'_> {
         self.line("}");
     }
 
-    /// The options of the declaration at `path`, with those that a repair has set aside.
+    /// The options of the declaration at `path`, with those that a repair has removed.
     fn options(&self, path: &[i32], interpreted: &DynamicMessage) -> Vec<String> {
         let mut others = self.repairs.options(path).to_vec();
         // The values of a repeated option keep their order.

@@ -3,6 +3,7 @@
 //! A record starts with the path to its message: a count and the indexes, as zigzag varints. A count of 0 is the first message.
 
 use super::Schema;
+use super::numbers;
 use super::repair::{declared_name, restore_names};
 use crate::json_text::{self, Output};
 use crate::wire::{read_long, write_length, write_long};
@@ -30,6 +31,12 @@ impl Schema {
         } else {
             json
         })
+    }
+
+    /// `None` for the first message of the file.
+    pub(crate) fn other_message(&self, mut input: &[u8]) -> Option<String> {
+        let message = self.read_path(&mut input).ok()?;
+        (self.file.messages().next()? != message).then(|| message.full_name().to_owned())
     }
 
     fn read_path(&self, input: &mut &[u8]) -> Result<MessageDescriptor, String> {
@@ -92,10 +99,10 @@ pub(crate) fn encode(
     json: &str,
     out: &mut Vec<u8>,
 ) -> Result<(), String> {
-    json_text::parse(json)?;
-    let mut deserializer = serde_json::Deserializer::from_str(json);
-    let parsed = DynamicMessage::deserialize(message.clone(), &mut deserializer)
-        .map_err(|error| error.to_string())?;
+    let mut json = json_text::parse(json)?;
+    numbers::check(message, &mut json)?;
+    let parsed =
+        DynamicMessage::deserialize(message.clone(), json).map_err(|error| error.to_string())?;
     check_required(&parsed)?;
     parsed.encode(out).map_err(|error| error.to_string())
 }

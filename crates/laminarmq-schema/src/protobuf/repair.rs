@@ -108,14 +108,10 @@ impl KeptOptions {
     fn contains(self, name: &str, standard: &MessageDescriptor) -> bool {
         let is_standard = standard.get_field_by_name(name).is_some();
         match self {
-            Self::BuiltIn => is_standard || is_confluent_option(name),
+            Self::BuiltIn => is_standard || name.starts_with("(.confluent."),
             Self::Encoding => is_standard && matches!(name, "packed" | "allow_alias" | "map_entry"),
         }
     }
-}
-
-fn is_confluent_option(name: &str) -> bool {
-    name.starts_with("(confluent.") || name.starts_with("(.confluent.")
 }
 
 /// A file that is being repaired.
@@ -162,25 +158,36 @@ impl Draft {
         self.repairs.missing_imports.extend_from_slice(missing);
     }
 
-    pub(super) fn has_confluent_options(&mut self) -> bool {
+    /// Without a dot before it, a package such as `io.confluent` hides such a name. Returns whether
+    /// the file has any of these options.
+    pub(super) fn qualify_confluent_options(&mut self) -> bool {
         let mut is_found = false;
-        self.retain_options(|name, _| {
-            is_found |= is_confluent_option(name);
-            true
+        self.visit(|declaration, _, _| {
+            let Some(all) = options_of(declaration) else {
+                return;
+            };
+            for option in list(all, "uninterpreted_option")
+                .iter_mut()
+                .filter_map(Value::as_message_mut)
+            {
+                let first = list(option, "name")
+                    .first_mut()
+                    .and_then(Value::as_message_mut);
+                let name =
+                    first.and_then(|part| part.get_field_by_name_mut("name_part")?.as_string_mut());
+                let Some(name) = name else { continue };
+                if name.starts_with("confluent.") {
+                    name.insert(0, '.');
+                }
+                is_found |= name.starts_with(".confluent.");
+            }
         });
         is_found
     }
 
-    pub(super) fn set_options_aside(&mut self, kept: KeptOptions) {
-        self.retain_options(|name, standard| kept.contains(name, standard));
-    }
-
-    fn retain_options(&mut self, mut keeps: impl FnMut(&str, &MessageDescriptor) -> bool) {
+    pub(super) fn remove_options_except(&mut self, kept: KeptOptions) {
         self.visit(|declaration, path, repairs| {
-            if !declaration.has_field_by_name("options") {
-                return;
-            }
-            let Some(Value::Message(all)) = declaration.get_field_by_name_mut("options") else {
+            let Some(all) = options_of(declaration) else {
                 return;
             };
             let standard = all.descriptor();
@@ -190,7 +197,7 @@ impl Draft {
                     .and_then(|option| option.transcode_to().ok());
                 let option: UninterpretedOption = option.unwrap_or_default();
                 let (name, value) = options::uninterpreted(&option);
-                let is_kept = keeps(&name, &standard);
+                let is_kept = kept.contains(&name, &standard);
                 if !is_kept {
                     repairs
                         .options
@@ -266,4 +273,13 @@ fn list<'a>(message: &'a mut DynamicMessage, name: &str) -> &'a mut Vec<Value> {
         .get_field_by_name_mut(name)
         .and_then(Value::as_list_mut)
         .expect("a repeated field of descriptor.proto")
+}
+
+fn options_of(declaration: &mut DynamicMessage) -> Option<&mut DynamicMessage> {
+    if !declaration.has_field_by_name("options") {
+        return None;
+    }
+    declaration
+        .get_field_by_name_mut("options")?
+        .as_message_mut()
 }

@@ -29,25 +29,40 @@ impl Annex {
         json_text::parse(text)
     }
 
-    /// Rejects a member that clients would ignore or fail on, such as a misspelled list of rules.
-    pub fn check_members(self, annex: &Value) -> Result<(), String> {
+    /// Rejects a member that clients would ignore, such as a misspelled list of rules.
+    pub fn check_names(self, annex: &Value) -> Result<(), String> {
+        let known: &[&str] = match self {
+            Self::Metadata => &["tags", "properties", "sensitive"],
+            Self::RuleSet => &["migrationRules", "domainRules", "encodingRules", "enableAt"],
+        };
+        let mut members = annex.as_object().into_iter().flatten();
+        match members.find(|(name, value)| !value.is_null() && !known.contains(&name.as_str())) {
+            Some((name, _)) => Err(format!("its member {name:?} is unknown")),
+            None => Ok(()),
+        }
+    }
+
+    /// Rejects a member that clients would fail on.
+    pub fn check_forms(annex: &Value) -> Result<(), String> {
         for (name, value) in annex.as_object().into_iter().flatten() {
-            let is_valid = match (self, name.as_str(), value) {
-                (_, _, Value::Null)
-                | (Self::Metadata, "tags" | "properties", Value::Object(_))
-                | (Self::Metadata, "sensitive", Value::Array(_))
-                | (Self::RuleSet, "enableAt", Value::String(_)) => true,
-                (
-                    Self::RuleSet,
-                    "migrationRules" | "domainRules" | "encodingRules",
-                    Value::Array(rules),
-                ) => rules.iter().all(|rule| rule["name"].is_string()),
-                _ => false,
+            let (is_valid, form) = match name.as_str() {
+                _ if value.is_null() => continue,
+                "tags" => (
+                    value
+                        .as_object()
+                        .is_some_and(|tags| tags.values().all(Value::is_array)),
+                    "an object of lists",
+                ),
+                "properties" => (value.is_object(), "an object"),
+                "sensitive" => (value.is_array(), "a list"),
+                "migrationRules" | "domainRules" | "encodingRules" => (
+                    are_rules(value),
+                    "a list of rules with different names, and valid kinds and modes",
+                ),
+                _ => continue,
             };
             if !is_valid {
-                return Err(format!(
-                    "its member {name:?} is unknown, or has the wrong form"
-                ));
+                return Err(format!("{name} must be {form}"));
             }
         }
         Ok(())
@@ -174,4 +189,27 @@ fn merge(layers: [Option<&Value>; 3]) -> Option<Box<Value>> {
 /// An item is a rule, or the name of a sensitive property.
 fn item_name(item: &Value) -> &Value {
     item.get("name").unwrap_or(item)
+}
+
+fn are_rules(list: &Value) -> bool {
+    const KINDS: [&str; 2] = ["TRANSFORM", "CONDITION"];
+    const MODES: [&str; 6] = [
+        "WRITE",
+        "READ",
+        "WRITEREAD",
+        "UPGRADE",
+        "DOWNGRADE",
+        "UPDOWN",
+    ];
+    let is_among =
+        |value: &Value, known: &[&str]| value.is_null() || known.iter().any(|name| value == name);
+    let mut names = HashSet::new();
+    let Some(rules) = list.as_array() else {
+        return false;
+    };
+    rules.iter().all(|rule| {
+        rule["name"].as_str().is_some_and(|name| names.insert(name))
+            && is_among(&rule["kind"], &KINDS)
+            && is_among(&rule["mode"], &MODES)
+    })
 }

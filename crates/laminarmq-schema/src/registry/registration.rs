@@ -13,7 +13,7 @@ use super::settings::Mode;
 use super::state::{Deleted, Registry, Version, Which, schema_bytes, unknown_reference};
 use crate::limits::VERSIONS_MAX;
 use crate::schema::check_size;
-use crate::{Definition, Schema};
+use crate::{Budget, Definition, Schema};
 
 impl Catalog {
     /// It needs a thread with [`STACK_BYTES`](crate::limits::STACK_BYTES).
@@ -22,11 +22,8 @@ impl Catalog {
         let seen = self.read().position();
         request.check_not_empty()?;
         let draft = self.draft(request)?;
-        if let Some(Version { id, number, .. }) = self.repeated(request, &draft) {
-            return Ok(Plan::Done(Applied::Registered {
-                id,
-                version: number,
-            }));
+        if let Some(found) = self.repeated(request, &draft) {
+            return Ok(done(found));
         }
         let mode = self.read().writable_mode(Some(&request.subject))?;
         let version = new_version(&self.read(), request, mode)?;
@@ -35,10 +32,16 @@ impl Catalog {
         self.read().id_for(fingerprint, request.id)?;
         self.check_storable(request, &draft, &definition)?;
         if mode != Mode::Import {
+            for annex in draft.sent.metadata.iter().chain(&draft.sent.rule_set) {
+                Annex::check_forms(annex).map_err(Error::InvalidSchema)?;
+            }
             check_references_are_present(&self.read(), &definition)?;
             let findings = self.check_draft(&request.subject, &draft, Against::Level)?;
             if !findings.is_empty() {
-                return Err(Error::Incompatible(findings));
+                return self
+                    .with_same_text(request, &draft)
+                    .map(done)
+                    .ok_or(Error::Incompatible(findings));
             }
         }
         let change = Change::Register {
@@ -79,6 +82,19 @@ impl Catalog {
         is_requested.then_some(found)
     }
 
+    /// A serializer with an earlier text keeps working after the annexes of its subject have changed.
+    fn with_same_text(&self, request: &Registration, draft: &Draft) -> Option<Version> {
+        if request.definition.has_annexes() || request.version.is_some() {
+            return None;
+        }
+        let history = Vec::from_iter(self.read().history(&request.subject, Deleted::Hide));
+        let mut budget = Budget::default();
+        let (found, _) = history
+            .iter()
+            .find(|(_, stored)| draft.has_text_of(stored, &mut budget))?;
+        Some(*found)
+    }
+
     /// Checks that the definition is within the limits, and that every node can parse it.
     fn check_storable(
         &self,
@@ -104,6 +120,13 @@ impl Catalog {
         }
         Ok(())
     }
+}
+
+fn done(found: Version) -> Plan {
+    Plan::Done(Applied::Registered {
+        id: found.id,
+        version: found.number,
+    })
 }
 
 fn stored_definition(

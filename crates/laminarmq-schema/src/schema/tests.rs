@@ -199,7 +199,7 @@ fn round_trip(format: Format, text: &str, json: &str) -> Result<String, String> 
 }
 
 #[test]
-fn a_union_takes_the_branch_that_holds_a_number_best() {
+fn a_union_takes_the_branch_that_holds_a_value_best() {
     let with_decimal = r#"["double", {"type": "bytes", "logicalType": "decimal", "scale": 20}]"#;
     for (union, json, branch) in [
         (r#"["float", "double"]"#, "0.1", 1),
@@ -209,6 +209,7 @@ fn a_union_takes_the_branch_that_holds_a_number_best() {
         (r#"["double", "float"]"#, r#"{"float": 0.1}"#, 1),
         (r#"["double", "long"]"#, "9007199254740993", 1),
         (r#"["int", "float", "long"]"#, "2147483648", 2),
+        (r#"["bytes", "double", "string"]"#, r#""Infinity""#, 2),
         (with_decimal, "0.12345678901234567891", 1),
     ] {
         let bytes = encode(Format::Avro, union, json).unwrap();
@@ -254,8 +255,25 @@ fn repairs_change_neither_the_identity_nor_the_names_in_a_descriptor() {
         normal("message M { option (a) = 1; }"),
         normal("message M { option (a) = 2; }")
     );
-    let text = r#"syntax = "proto3";
-        message M { int32 id = 1 [(confluent.field_meta).doc = "d"]; int32 _id = 2; }"#;
+    let text = r#"syntax = "proto3"; package io.confluent.x;
+        message M { int32 id = 1 [(confluent.field_meta).tags = ["a", "b"]]; int32 _id = 2; }"#;
     let (schema, _) = parse(Format::Protobuf, text).unwrap();
     assert_eq!(normal(&schema.serialized().unwrap()), normal(text));
+}
+
+#[test]
+fn protobuf_numbers_are_neither_clamped_nor_rounded_to_other_integers() {
+    let schema = "message M { repeated uint64 a = 1; optional float b = 2; map<int32, M> c = 3; }";
+    for json in [
+        r#"{"a": [18446744073709551616]}"#,
+        r#"{"c": {"1": {"a": [9007199254740993.0]}}}"#,
+        r#"{"b": "1e39"}"#,
+    ] {
+        assert!(encode(Format::Protobuf, schema, json).is_err(), "{json}");
+    }
+    let largest = r#"{"a":["18446744073709551615"],"b":3.4028235e+38,"c":{}}"#;
+    assert_eq!(
+        round_trip(Format::Protobuf, schema, largest).as_deref(),
+        Ok(largest)
+    );
 }

@@ -1,16 +1,17 @@
-//! `consume --key`, `--grep` and `--header`: selects records.
+//! `consume --key`, `--grep` and the other flags of a search: selects records.
 
-use std::collections::HashSet;
 use std::ffi::OsString;
 
 use clap::Args;
-use laminarmq_kafka::batch::{Header, Record};
+pub use laminarmq_query::Filter;
+use laminarmq_query::{Case, FieldCondition, Search};
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Search")]
+#[command(group = clap::ArgGroup::new("text").args(["grep", "contains", "field"]).multiple(true))]
 pub struct FilterArgs {
     /// Only records with exactly this key; may be repeated for any of several keys
     #[arg(short, long, value_name = "KEY", allow_negative_numbers = true)]
@@ -18,8 +19,14 @@ pub struct FilterArgs {
     /// Only records whose value contains a match of this regular expression; may be repeated for any of several
     #[arg(long, value_name = "REGEX", allow_negative_numbers = true)]
     grep: Vec<String>,
-    /// Ignore the case of letters in --grep
-    #[arg(short, long, requires = "grep")]
+    /// Only records with this text in their key, value or headers, whatever the spacing and escapes of JSON
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
+    contains: Option<String>,
+    /// Only records whose JSON value has this field, as in .customer.id=7; may be repeated for all of several
+    #[arg(long, value_name = "PATH=VALUE")]
+    field: Vec<String>,
+    /// Ignore the case of letters in --grep, --contains and the values of --field
+    #[arg(short, long, requires = "text")]
     ignore_case: bool,
     /// Take the argument of --grep as plain text
     #[arg(short = 'F', long, requires = "grep")]
@@ -36,6 +43,8 @@ impl FilterArgs {
             ("--key", self.key.len()),
             ("--grep", self.grep.len()),
             ("--header", self.header.len()),
+            ("--contains", usize::from(self.contains.is_some())),
+            ("--field", self.field.len()),
         ];
         let given = flags.into_iter().find(|(_, count)| *count > 0);
         given.map(|(flag, _)| flag)
@@ -44,7 +53,21 @@ impl FilterArgs {
     pub fn compile(&self) -> Result<Filter, Failure> {
         let bytes = |text: &OsString| text.as_encoded_bytes().to_vec();
         let patterns = self.grep.iter().map(|pattern| self.regex(pattern));
+        let case = if self.ignore_case {
+            Case::Ignore
+        } else {
+            Case::Match
+        };
+        let fields = self
+            .field
+            .iter()
+            .map(|text| FieldCondition::parse(text, case));
         Ok(Filter {
+            text: self
+                .contains
+                .as_deref()
+                .map(|text| Box::new(Search::new(text, case))),
+            fields: fields.collect::<Result<_, _>>().map_err(Failure::usage)?,
             keys: self.key.iter().map(bytes).collect(),
             patterns: patterns.collect::<Result<_, _>>()?,
             headers: self.header.iter().map(bytes).collect(),
@@ -70,46 +93,11 @@ impl FilterArgs {
     }
 }
 
-/// Conditions that a record must all meet. An empty list is no condition.
-#[derive(Debug)]
-pub struct Filter {
-    keys: HashSet<Vec<u8>>,
-    patterns: Vec<Regex>,
-    /// As typed, because a name may contain the separator.
-    headers: Vec<Vec<u8>>,
-}
-
-impl Filter {
-    pub fn matches(&self, record: &Record) -> bool {
-        let has = |typed: &Vec<u8>| record.headers.iter().any(|it| is_header(it, typed));
-        self.matches_key(record.key.as_deref())
-            && self.headers.iter().all(has)
-            && self.matches_value(record.value.as_deref())
-    }
-
-    pub(super) fn matches_key(&self, key: Option<&[u8]>) -> bool {
-        self.keys.is_empty() || key.is_some_and(|key| self.keys.contains(key))
-    }
-
-    fn matches_value(&self, value: Option<&[u8]>) -> bool {
-        let is_found = |value| self.patterns.iter().any(|it| it.is_match(value));
-        self.patterns.is_empty() || value.is_some_and(is_found)
-    }
-}
-
-/// `typed` is `NAME`, `NAME=VALUE`, or `NAME:VALUE` as for `produce`.
-fn is_header(header: &Header, typed: &[u8]) -> bool {
-    match typed.strip_prefix(&header.key[..]) {
-        Some([]) => true,
-        Some([b'=' | b':', value @ ..]) => header.value.as_deref() == Some(value),
-        _ => false,
-    }
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use bytes::Bytes;
     use clap::FromArgMatches as _;
+    use laminarmq_kafka::batch::{Header, Record};
 
     use super::*;
 

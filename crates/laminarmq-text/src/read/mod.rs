@@ -5,12 +5,12 @@ mod compressed;
 pub mod csv;
 mod documents;
 pub mod envelope;
-pub mod field_path;
 mod framer;
 pub mod guess;
 pub mod input;
-pub mod json;
 pub mod record;
 pub mod splitter;
 mod transcoder;
 pub mod warnings;
+
+pub use laminarmq_query::{field_path, json};

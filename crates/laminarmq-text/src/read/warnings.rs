@@ -5,13 +5,10 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex, PoisonError};
 
+pub use laminarmq_query::quoting::{listed, quoted};
+
 use crate::output;
 use crate::output::shown::{self, Keep};
-
-/// Limit of a name or a value from the input in a message, in characters.
-const QUOTED_CHARS_MAX: usize = 40;
-/// Limit of a list of names in a message.
-const LISTED_MAX: usize = 8;
 
 /// Clones share the warnings that were printed.
 #[derive(Debug, Clone)]
@@ -54,21 +51,4 @@ impl Warnings {
         let printed = self.printed.lock().expect("no panic");
         printed.values().map(|text| format!("{text}\n")).collect()
     }
-}
-
-/// Text from the input, in backticks and shortened.
-pub fn quoted(text: &str) -> String {
-    match text.char_indices().nth(QUOTED_CHARS_MAX) {
-        Some((end, _)) => format!("`{}...`", &text[..end]),
-        None => format!("`{text}`"),
-    }
-}
-
-/// `` `a`, `b`, ... ``
-pub fn listed(names: impl IntoIterator<Item: AsRef<str>>) -> String {
-    let mut names = names.into_iter();
-    let first = names.by_ref().take(LISTED_MAX);
-    let mut list: Vec<_> = first.map(|name| quoted(name.as_ref())).collect();
-    list.extend(names.next().map(|_| String::from("...")));
-    list.join(", ")
 }

@@ -1,8 +1,9 @@
 //! Lists, creates, deletes and explains ACLs.
 
+use super::call::Call;
 use super::gateway::only;
 use super::operation::{Json, NoParameters};
-use super::{Call, Problem};
+use super::problem::Problem;
 use crate::cluster::control::Request;
 use crate::cluster::control::explain::{self, ExplainRequest, Question, Reason, Rule};
 use crate::services::security::explain::flaw;
@@ -27,7 +28,7 @@ macro_rules! names {
 
         impl $name {
             fn of(code: i8) -> Option<Self> {
-                [$(Self::$variant),+].into_iter().find(|it| *it as i8 == code)
+                [$(Self::$variant),+].into_iter().find(|known| *known as i8 == code)
             }
         }
     };
@@ -113,21 +114,21 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Acl
     let response = call.ask(3, &request).await?;
     Problem::check(response.error_code, response.error_message)?;
     let rules = response.resources.into_iter().flat_map(|resource| {
-        resource.acls.into_iter().map(move |it| Rule {
+        resource.acls.into_iter().map(move |entry| Rule {
             resource_type: resource.resource_type,
             pattern_type: resource.pattern_type,
             name: resource.resource_name.clone(),
-            principal: it.principal,
-            host: it.host,
-            operation: it.operation,
-            permission: it.permission_type,
+            principal: entry.principal,
+            host: entry.host,
+            operation: entry.operation,
+            permission: entry.permission_type,
         })
     });
     let rules = Vec::from_iter(rules);
-    let flaws = rules.iter().filter_map(|it| {
+    let flaws = rules.iter().filter_map(|rule| {
         Some(Flaw {
-            reason: flaw(call.node(), it)?,
-            acl: Acl::of(it.clone())?,
+            reason: flaw(call.node(), rule)?,
+            acl: Acl::of(rule.clone())?,
         })
     });
     Ok(Json(Acls {
@@ -141,40 +142,28 @@ pub(super) async fn create(
     _: NoParameters,
     Json(acl): Json<Acl>,
 ) -> Result<(), Problem> {
-    let result = only(
-        call.ask(
-            3,
-            &CreateAclsRequest {
-                creations: vec![acl.into_creation()],
-            },
-        )
-        .await?
-        .results,
-    )?;
+    let request = CreateAclsRequest {
+        creations: vec![acl.into_creation()],
+    };
+    let result = only(call.ask(3, &request).await?.results)?;
     Problem::check(result.error_code, result.error_message)
 }
 
 pub(super) async fn delete(call: Call, acl: Acl, (): ()) -> Result<(), Problem> {
-    let it = acl.into_creation();
+    let rule = acl.into_creation();
     let filter = DeleteAclsFilter {
-        resource_type_filter: it.resource_type,
-        resource_name_filter: Some(it.resource_name),
-        pattern_type_filter: it.resource_pattern_type,
-        principal_filter: Some(it.principal),
-        host_filter: Some(it.host),
-        operation: it.operation,
-        permission_type: it.permission_type,
+        resource_type_filter: rule.resource_type,
+        resource_name_filter: Some(rule.resource_name),
+        pattern_type_filter: rule.resource_pattern_type,
+        principal_filter: Some(rule.principal),
+        host_filter: Some(rule.host),
+        operation: rule.operation,
+        permission_type: rule.permission_type,
     };
-    let result = only(
-        call.ask(
-            3,
-            &DeleteAclsRequest {
-                filters: vec![filter],
-            },
-        )
-        .await?
-        .filter_results,
-    )?;
+    let request = DeleteAclsRequest {
+        filters: vec![filter],
+    };
+    let result = only(call.ask(3, &request).await?.filter_results)?;
     Problem::check(result.error_code, result.error_message)?;
     let deleted = only(result.matching_acls).map_err(|_| {
         Problem::kafka(
@@ -224,7 +213,7 @@ pub(super) async fn explain(
 ) -> Result<Json<Explanation>, Problem> {
     let host = asked
         .host
-        .map(|it| it.parse())
+        .map(|host| host.parse())
         .transpose()
         .map_err(|_| Problem::invalid("the host is not an IP address"))?;
     let question = Question {
@@ -234,22 +223,22 @@ pub(super) async fn explain(
         resource_type: asked.resource_type as i8,
         name: asked.name,
     };
-    let it: explain::Explanation = call
+    let decision: explain::Explanation = call
         .control(
             call.node().node_id,
             &Request::Explain(ExplainRequest::Decision(question)),
         )
         .await?;
-    let (reason, acl) = match it.reason {
+    let (reason, acl) = match decision.reason {
         Reason::AuthorizerOff => (Ground::NoLogins, None),
         Reason::SuperUser => (Ground::SuperUser, None),
         Reason::Rule(rule) => (Ground::Acl, Acl::of(rule)),
         Reason::NoRule => (Ground::NoAcl, None),
     };
     Ok(Json(Explanation {
-        principal: it.principal,
-        allowed: it.is_allowed,
-        enforced: it.is_enforced,
+        principal: decision.principal,
+        allowed: decision.is_allowed,
+        enforced: decision.is_enforced,
         reason,
         acl,
     }))

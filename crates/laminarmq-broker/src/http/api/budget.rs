@@ -1,6 +1,6 @@
 //! The memory of bodies. It is part of that for Kafka's requests and responses, of which at least half stays free for those.
 
-use super::Problem;
+use super::problem::Problem;
 use crate::limits::api::{SMALL_RESPONSE_BYTES, SPACE_WAIT_MAX};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ impl Budget {
             share
                 .0
                 .iter_mut()
-                .for_each(|it| drop(it.split(held - wanted)));
+                .for_each(|permit| drop(permit.split(held - wanted)));
         } else {
             share
                 .0

@@ -1,8 +1,9 @@
 //! One request to the API, and who has sent it.
 
-use super::Problem;
+use super::problem::Problem;
 use super::shared::Shared;
 use crate::http::login::Login;
+use crate::limits::api::LEADER_WAIT_MAX;
 use crate::services::security::access::{Topic, op};
 use crate::services::security::throttles::Quota;
 use crate::services::{Caller, NodeContext, RequestContext};
@@ -11,6 +12,7 @@ use laminarmq_core::metadata::{QuotaKey, TopicImage};
 use laminarmq_kafka::ErrorCode;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Quotas and the audit log know the API by this name.
 pub(super) const CLIENT_ID: &str = "laminarmq-http";
@@ -22,6 +24,8 @@ pub(super) struct Call {
     pub(super) name: &'static str,
     /// `None` for the broker.
     pub(super) login: Option<Login>,
+    /// How long each of its steps waits for a leader or a coordinator.
+    pub(super) leader_wait: Duration,
 }
 
 impl Call {
@@ -30,6 +34,7 @@ impl Call {
             shared,
             caller: login.caller(),
             name: "",
+            leader_wait: LEADER_WAIT_MAX,
             login: Some(login),
         }
     }
@@ -40,6 +45,7 @@ impl Call {
             shared,
             caller: Caller::RELAYED_BROKER,
             name: "",
+            leader_wait: LEADER_WAIT_MAX,
             login: None,
         }
     }
@@ -63,7 +69,7 @@ impl Call {
         Ok(self
             .login
             .as_ref()
-            .map_or(Ok(()), |it| it.check(self.node()))?)
+            .map_or(Ok(()), |login| login.check(self.node()))?)
     }
 
     /// Runs a long wait, which ends with the login or with the node.
@@ -78,7 +84,7 @@ impl Call {
         tokio::select! {
             biased;
             ending = ended => Err(ending.into()),
-            _ = stopping.wait_for(|it| *it) => Err(Problem::unavailable("the node is stopping; try again")),
+            _ = stopping.wait_for(|is_stopping| *is_stopping) => Err(Problem::unavailable("the node is stopping; try again")),
             output = waiting => Ok(output),
         }
     }

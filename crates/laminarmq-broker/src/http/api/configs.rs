@@ -1,9 +1,11 @@
-//! The configs of topics.
+//! The configs of topics and of nodes.
 
+use super::call::Call;
 use super::gateway::only;
-use super::operation::Json;
-use super::topics::OfTopic;
-use super::{Call, Problem};
+use super::nodes::{OfNode, known};
+use super::operation::{Json, NoParameters};
+use super::parameters::OfTopic;
+use super::problem::Problem;
 use laminarmq_kafka::messages::describe_configs::DescribeConfigsResource;
 use laminarmq_kafka::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use laminarmq_kafka::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
@@ -11,9 +13,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Kafka's number of the resource type, and that of a topic as the source of a value.
+/// Kafka's numbers of the resource types.
 const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+/// Its numbers of the sources of a value.
 const SET_FOR_TOPIC: i8 = 1;
+const SET_FOR_BROKER: i8 = 2;
+const SET_FOR_ALL_BROKERS: i8 = 3;
 
 /// Values by the name of the config.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -30,9 +36,9 @@ enum ConfigValue {
 impl Configs {
     pub(super) fn texts(self) -> impl Iterator<Item = (String, Option<String>)> {
         let text = |value| match value {
-            ConfigValue::Text(it) => it,
-            ConfigValue::Number(it) => it.to_string(),
-            ConfigValue::Switch(it) => it.to_string(),
+            ConfigValue::Text(value) => value,
+            ConfigValue::Number(value) => value.to_string(),
+            ConfigValue::Switch(value) => value.to_string(),
         };
         self.0
             .into_iter()
@@ -49,8 +55,10 @@ pub(super) struct ConfigList {
 struct Config {
     name: String,
     value: Option<String>,
-    /// Whether the topic has a value of its own.
+    /// Whether the topic has a value of its own, or a client has changed that of the node.
     is_set: bool,
+    /// Whether only the settings at the start of a node can change it.
+    is_read_only: bool,
     documentation: String,
 }
 
@@ -59,29 +67,45 @@ pub(super) async fn describe(
     OfTopic { topic }: OfTopic,
     (): (),
 ) -> Result<Json<ConfigList>, Problem> {
+    describe_at(&call, call.node().node_id, TOPIC, topic).await
+}
+
+pub(super) async fn of_node(
+    call: Call,
+    OfNode { node }: OfNode,
+    (): (),
+) -> Result<Json<ConfigList>, Problem> {
+    known(&call, node)?;
+    describe_at(&call, node, BROKER, node.to_string()).await
+}
+
+async fn describe_at(
+    call: &Call,
+    node: i32,
+    resource_type: i8,
+    resource_name: String,
+) -> Result<Json<ConfigList>, Problem> {
     let resources = vec![DescribeConfigsResource {
-        resource_type: TOPIC,
-        resource_name: topic,
+        resource_type,
+        resource_name,
         configuration_keys: None,
     }];
-    let result = only(
-        call.ask(
-            4,
-            &DescribeConfigsRequest {
-                resources,
-                include_synonyms: false,
-                include_documentation: true,
-            },
-        )
-        .await?
-        .results,
-    )?;
+    let request = DescribeConfigsRequest {
+        resources,
+        include_synonyms: false,
+        include_documentation: true,
+    };
+    let result = only(call.ask_node(node, 4, &request).await?.results)?;
     Problem::check(result.error_code, result.error_message)?;
-    let configs = result.configs.into_iter().map(|it| Config {
-        name: it.name,
-        value: it.value,
-        is_set: it.config_source == SET_FOR_TOPIC,
-        documentation: it.documentation.unwrap_or_default(),
+    let configs = result.configs.into_iter().map(|config| Config {
+        name: config.name,
+        value: config.value,
+        is_set: matches!(
+            (resource_type, config.config_source),
+            (TOPIC, SET_FOR_TOPIC) | (BROKER, SET_FOR_BROKER | SET_FOR_ALL_BROKERS)
+        ),
+        is_read_only: config.read_only,
+        documentation: config.documentation.unwrap_or_default(),
     });
     Ok(Json(ConfigList {
         configs: configs.collect(),
@@ -93,6 +117,24 @@ pub(super) async fn change(
     OfTopic { topic }: OfTopic,
     Json(configs): Json<Configs>,
 ) -> Result<(), Problem> {
+    alter(&call, TOPIC, topic, configs).await
+}
+
+pub(super) async fn change_cluster(
+    call: Call,
+    _: NoParameters,
+    Json(configs): Json<Configs>,
+) -> Result<(), Problem> {
+    // The empty name stands for all brokers.
+    alter(&call, BROKER, String::new(), configs).await
+}
+
+async fn alter(
+    call: &Call,
+    resource_type: i8,
+    resource_name: String,
+    configs: Configs,
+) -> Result<(), Problem> {
     // Kafka's operations are 0 to set, and 1 to delete.
     let configs = configs
         .texts()
@@ -103,20 +145,14 @@ pub(super) async fn change(
         })
         .collect();
     let resources = vec![AlterConfigsResource {
-        resource_type: TOPIC,
-        resource_name: topic,
+        resource_type,
+        resource_name,
         configs,
     }];
-    let result = only(
-        call.ask(
-            1,
-            &IncrementalAlterConfigsRequest {
-                resources,
-                validate_only: false,
-            },
-        )
-        .await?
-        .responses,
-    )?;
+    let request = IncrementalAlterConfigsRequest {
+        resources,
+        validate_only: false,
+    };
+    let result = only(call.ask(1, &request).await?.responses)?;
     Problem::check(result.error_code, result.error_message)
 }

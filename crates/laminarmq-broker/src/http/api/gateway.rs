@@ -1,7 +1,7 @@
 //! Sends requests to this node or another on behalf of the caller, and repeats them while leaders and coordinators change.
 
-use super::problem::Retry;
-use super::{Call, Problem};
+use super::call::Call;
+use super::problem::{Problem, Retry};
 use crate::base::env::pause;
 use crate::cluster::RelayError;
 use crate::cluster::control::{self, ControlError};
@@ -48,10 +48,10 @@ pub(super) fn only<T>(items: Vec<T>) -> Result<T, Problem> {
 pub(super) fn all<T>(results: ByPartition<T>) -> Result<BTreeMap<i32, T>, Problem> {
     results
         .into_iter()
-        .map(|(partition, it)| {
+        .map(|(partition, result)| {
             Ok((
                 partition,
-                it.map_err(|it| it.about(format_args!("partition {partition}")))?,
+                result.map_err(|error| error.about(format_args!("partition {partition}")))?,
             ))
         })
         .collect()
@@ -101,7 +101,7 @@ impl Call {
         let nodes = Vec::from_iter(
             metadata::brokers(self.context())
                 .into_iter()
-                .map(|it| it.id),
+                .map(|broker| broker.id),
         );
         let results = join_all(Vec::from_iter(
             nodes
@@ -112,10 +112,10 @@ impl Call {
         nodes
             .into_iter()
             .zip(results)
-            .map(|(node, it)| {
+            .map(|(node, result)| {
                 (
                     node,
-                    it.unwrap_or_else(|_| Err(RelayError::NotServed.into())),
+                    result.unwrap_or_else(|_| Err(RelayError::NotServed.into())),
                 )
             })
             .collect()
@@ -129,7 +129,14 @@ impl Call {
     }
 
     pub(super) fn leader(&self, topic: &TopicImage, partition: i32) -> Option<i32> {
-        Some(metadata::leader(self.context(), topic.topic.partition(partition)?.group)?.0)
+        let (leader, _) =
+            metadata::leader(self.context(), topic.topic.partition(partition)?.group)?;
+        // If it had the only replica, no other reports that it is gone.
+        let is_reachable = leader == self.node().node_id
+            || !metadata::unreachable_nodes(self.context())
+                .iter()
+                .any(|node| node.get() == leader);
+        is_reachable.then_some(leader)
     }
 
     /// Waits for leaders for a limited time.
@@ -145,16 +152,23 @@ impl Call {
         loop {
             for (partition, result) in self.ask_leaders_once(topic, &pending, query).await {
                 // A later rejection does not say that an earlier attempt has had no effect.
-                let was_unconfirmed = matches!(results.get(&partition), Some(Err(it)) if it.retry == Retry::IfIdempotent);
-                if !(was_unconfirmed && result.as_ref().is_err_and(|it| it.retry == Retry::Always))
+                let earlier = results
+                    .get(&partition)
+                    .and_then(|result| result.as_ref().err());
+                let was_unconfirmed =
+                    earlier.is_some_and(|problem| problem.retry == Retry::IfIdempotent);
+                if !(was_unconfirmed
+                    && result
+                        .as_ref()
+                        .is_err_and(|problem| problem.retry == Retry::Always))
                 {
                     results.insert(partition, result);
                 }
             }
-            pending.retain(|it| {
-                results[it]
+            pending.retain(|partition| {
+                results[partition]
                     .as_ref()
-                    .is_err_and(|it| it.retry <= query.retries())
+                    .is_err_and(|problem| problem.retry <= query.retries())
             });
             if pending.is_empty()
                 || self.node().image().topic_by_id(topic.topic.id).is_none()
@@ -239,7 +253,9 @@ impl Call {
                 Ok(()) => query(found.node_id).await,
                 Err(problem) => Err(problem),
             };
-            if !result.as_ref().is_err_and(|it| it.retry != Retry::Never)
+            if !result
+                .as_ref()
+                .is_err_and(|problem| problem.retry != Retry::Never)
                 || !self.may_retry(deadline).await
             {
                 return result;
@@ -248,11 +264,14 @@ impl Call {
     }
 
     fn deadline(&self) -> Duration {
-        self.node().env.monotonic() + LEADER_WAIT_MAX
+        self.node().env.monotonic() + self.leader_wait
     }
 
     async fn may_retry(&self, deadline: Duration) -> bool {
+        if self.node().env.monotonic() >= deadline {
+            return false;
+        }
         pause(RETRY_PAUSE).await;
-        self.node().env.monotonic() < deadline && !*self.node().stopping.borrow()
+        !*self.node().stopping.borrow()
     }
 }

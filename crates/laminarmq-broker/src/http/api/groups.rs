@@ -1,25 +1,22 @@
 //! Lists, describes and deletes groups.
 
+use super::call::Call;
 use super::gateway::only;
 use super::offsets::Committed;
 use super::operation::Json;
-use super::topics::Listing;
-use super::{Call, Problem};
+use super::parameters::{Listing, OfGroup, OfTopic};
+use super::problem::Problem;
 use crate::cluster::control::Request;
 use crate::cluster::control::usage::{GroupUsage, LagHistory, UsageRequest};
+use crate::limits::api::LISTED_MAX;
+use laminarmq_core::features::Feature;
 use laminarmq_core::groups::assigned_partitions;
 use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_kafka::messages::describe_groups::DescribedGroup;
 use laminarmq_kafka::messages::{DeleteGroupsRequest, DescribeGroupsRequest};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::BTreeMap;
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct OfGroup {
-    pub(super) group: String,
-}
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct GroupPage {
@@ -47,42 +44,65 @@ pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<Gr
             "search and after must have at most 600 bytes together",
         ));
     }
+    let request = UsageRequest::Groups {
+        after: listing.after,
+        search: listing.search,
+        limit: limit + 1,
+    };
+    Ok(Json(page(&call, request, limit).await))
+}
+
+pub(super) async fn of_topic(
+    call: Call,
+    OfTopic { topic }: OfTopic,
+    (): (),
+) -> Result<Json<GroupPage>, Problem> {
+    call.topic(&topic)?;
+    if !call.node().cluster.is_alone() && !call.node().image().level().has(Feature::ConsoleQueries)
+    {
+        return Err(Problem::invalid(
+            "this list needs a later feature level; run `laminarmq cluster finalize-upgrade`",
+        ));
+    }
+    Ok(Json(
+        page(&call, UsageRequest::GroupsOfTopic(topic), LISTED_MAX).await,
+    ))
+}
+
+/// Each node reports more than `limit` groups if it has them.
+async fn page(call: &Call, request: UsageRequest, limit: usize) -> GroupPage {
     let reports = call
-        .control_all::<Vec<GroupUsage>>(Request::Usage(UsageRequest::Groups {
-            after: listing.after,
-            search: listing.search,
-            limit: limit + 1,
-        }))
+        .control_all::<Vec<GroupUsage>>(Request::Usage(request))
         .await;
     let silent_nodes = reports
         .iter()
-        .filter(|it| it.1.is_err())
-        .map(|it| *it.0)
+        .filter(|(_, report)| report.is_err())
+        .map(|(node, _)| *node)
         .collect();
     let all = BTreeMap::from_iter(
         reports
             .into_values()
             .flatten()
             .flatten()
-            .map(|it| (it.name.clone(), it)),
+            .map(|group| (group.name.clone(), group)),
     );
     let next = all
         .keys()
         .nth(limit - 1)
         .filter(|_| all.len() > limit)
         .cloned();
-    let groups = all.into_values().take(limit).map(|it| GroupSummary {
-        name: it.name,
-        state: it.state,
-        members: it.members,
-        lag: it.lag,
+    let groups = all.into_values().take(limit).map(|group| GroupSummary {
+        name: group.name,
+        state: group.state,
+        members: group.members,
+        lag: group.lag,
     });
-    Ok(Json(GroupPage {
+    GroupPage {
         groups: groups.collect(),
         next,
         silent_nodes,
-        leaderless_partitions: leaderless_partitions(&call, GROUPS_TOPIC),
-    }))
+        leaderless_partitions: leaderless_partitions(call, GROUPS_TOPIC),
+    }
 }
 
 /// A node lists only what it coordinates, so no response shows that these partitions of an internal topic are missing.
@@ -147,11 +167,11 @@ pub(super) async fn describe(
         })
         .await?;
     let partitions = partitions_of(&call, &group, &call.committed(&name).await?).await;
-    let members = group.members.into_iter().map(|it| Member {
-        id: it.member_id,
-        instance: it.group_instance_id,
-        client_id: it.client_id,
-        host: it.client_host.trim_start_matches('/').to_owned(),
+    let members = group.members.into_iter().map(|member| Member {
+        id: member.member_id,
+        instance: member.group_instance_id,
+        client_id: member.client_id,
+        host: member.client_host.trim_start_matches('/').to_owned(),
     });
     Ok(Json(Group {
         name,
@@ -172,7 +192,7 @@ async fn partitions_of(
     let mut owners = BTreeMap::from_iter(committed.iter().map(|(topic, offsets)| {
         (
             topic.as_str(),
-            BTreeMap::from_iter(offsets.keys().map(|it| (*it, None))),
+            BTreeMap::from_iter(offsets.keys().map(|number| (*number, None))),
         )
     }));
     for member in group
@@ -181,10 +201,11 @@ async fn partitions_of(
         .filter(|_| group.protocol_type == "consumer")
     {
         for (topic, numbers) in assigned_partitions(&member.member_assignment) {
-            owners
-                .entry(topic)
-                .or_default()
-                .extend(numbers.into_iter().map(|it| (it, Some(&member.member_id))));
+            owners.entry(topic).or_default().extend(
+                numbers
+                    .into_iter()
+                    .map(|number| (number, Some(&member.member_id))),
+            );
         }
     }
     let mut rows = Vec::new();
@@ -199,7 +220,7 @@ async fn partitions_of(
         rows.extend(owners.into_iter().map(|(partition, member)| {
             let committed = committed
                 .get(name)
-                .and_then(|it| it.get(&partition))
+                .and_then(|offsets| offsets.get(&partition))
                 .copied();
             let bounds = bounds.get(&partition);
             let lag = bounds
@@ -210,7 +231,7 @@ async fn partitions_of(
                 partition,
                 member: member.cloned(),
                 committed,
-                end_offset: bounds.map(|it| it.1),
+                end_offset: bounds.map(|(_, end)| *end),
                 lag,
             }
         }));

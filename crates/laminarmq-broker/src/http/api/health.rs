@@ -1,7 +1,9 @@
 //! Checks the health of the cluster, as the node that responds sees it. The rules are those of [`laminarmq_control::health`].
 
+use super::call::Call;
 use super::operation::{Json, NoParameters};
-use super::{Call, Problem, transactions};
+use super::problem::Problem;
+use super::transactions;
 use crate::cluster::control::usage::{NodeUsage, UsageRequest};
 use crate::cluster::control::{DiskReport, Request};
 use crate::limits::{FOUNDING_WAIT_MAX, TICK};
@@ -41,20 +43,22 @@ pub(super) async fn check(call: Call, _: NoParameters, (): ()) -> Result<Json<He
     let seen = observe(&call).await;
     let image = call.node().image();
     let problems = Findings::of(&seen).problems();
-    let of_users = image.topics().filter(|it| !is_internal(&it.topic.name));
+    let of_users = image
+        .topics()
+        .filter(|topic| !is_internal(&topic.topic.name));
     Ok(Json(Health {
         cluster_id: call.node().cluster_id.clone(),
         healthy: problems.is_empty(),
         problems: problems
             .into_iter()
-            .map(|it| Finding {
-                kind: it.kind,
-                summary: it.summary,
-                next_step: it.next_step,
+            .map(|problem| Finding {
+                kind: problem.kind,
+                summary: problem.summary,
+                next_step: problem.next_step,
             })
             .collect(),
         nodes: seen.nodes.len(),
-        partitions: of_users.map(|it| it.topic.partitions.len()).sum(),
+        partitions: of_users.map(|topic| topic.topic.partitions.len()).sum(),
     }))
 }
 
@@ -64,7 +68,7 @@ async fn wait_for_founding(node: &NodeContext) {
         let uptime =
             TICK.saturating_mul(u32::try_from(node.cluster.liveness.ticks()).unwrap_or(u32::MAX));
         let mut image = node.image.clone();
-        let founded = image.wait_for(|it| it.registry().is_founded());
+        let founded = image.wait_for(|image| image.registry().is_founded());
         let _ = timeout(FOUNDING_WAIT_MAX.saturating_sub(uptime), founded).await;
     }
 }
@@ -79,7 +83,7 @@ async fn observe(call: &Call) -> Observation {
     let mut seen = Observation {
         nodes: metadata::brokers(call.context())
             .iter()
-            .map(|it| (it.id, it.address.to_string()))
+            .map(|broker| (broker.id, broker.address.to_string()))
             .collect(),
         controller: Some(metadata::controller(call.context())),
         partitions: health::partitions(call.context(), Visibility::Visible),
@@ -94,8 +98,8 @@ async fn observe(call: &Call) -> Observation {
                     .extend((!usage.accepts_writes).then_some(node));
                 let report = reports
                     .remove(&node)
-                    .map(|it| it.map_err(|problem| problem.detail().to_owned()));
-                seen.reports.extend(report.map(|it| (node, it)));
+                    .map(|report| report.map_err(|problem| problem.detail().to_owned()));
+                seen.reports.extend(report.map(|report| (node, report)));
             }
             Err(problem) => drop(seen.silent.insert(node, problem.detail().to_owned())),
         }
@@ -109,10 +113,10 @@ async fn long_transactions(call: &Call) -> Vec<TransactionView> {
         .transactions;
     let now_ms = call.node().env.now_ms();
     open.into_iter()
-        .map(|it| TransactionView {
-            id: it.transactional_id,
-            age: health::age(it.started, now_ms),
-            timeout: Duration::from_millis(it.timeout_ms.unsigned_abs().into()),
+        .map(|transaction| TransactionView {
+            id: transaction.transactional_id,
+            age: health::age(transaction.started, now_ms),
+            timeout: Duration::from_millis(transaction.timeout_ms.unsigned_abs().into()),
         })
         .collect()
 }

@@ -16,20 +16,22 @@ mod nodes;
 mod offsets;
 mod openapi;
 mod operation;
+mod parameters;
 mod positions;
-mod problem;
-mod read;
+pub(super) mod problem;
+pub(super) mod read;
 pub(super) mod registry;
+mod sessions;
 mod shared;
 mod table;
 mod topics;
 mod transactions;
+mod trim;
 mod users;
-
-pub(super) use problem::Problem;
 
 use self::call::Call;
 use self::operation::Operation;
+use self::problem::Problem;
 use self::shared::Shared;
 use super::login::Login;
 use crate::services::NodeContext;
@@ -93,14 +95,18 @@ impl Api {
             &Method::HEAD => Method::GET,
             other => other.clone(),
         };
-        let mut of_path = self.operations.iter().filter(|it| it.has_path(uri.path()));
-        if let Some(operation) = of_path.clone().find(|it| it.method == method) {
+        let mut of_path = self
+            .operations
+            .iter()
+            .filter(|operation| operation.has_path(uri.path()));
+        if let Some(operation) = of_path.clone().find(|operation| operation.method == method) {
             return operation
                 .run(Call::new(Arc::clone(&self.shared), login), request)
                 .await
                 .unwrap_or_else(IntoResponse::into_response);
         }
-        let allowed = Vec::from_iter(of_path.by_ref().map(|it| it.method.as_str())).join(", ");
+        let allowed =
+            Vec::from_iter(of_path.by_ref().map(|operation| operation.method.as_str())).join(", ");
         if allowed.is_empty() {
             return Problem::new(
                 StatusCode::NOT_FOUND,

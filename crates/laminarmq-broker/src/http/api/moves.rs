@@ -1,9 +1,9 @@
 //! Lists, starts and cancels moves of partitions.
 
-use super::call::partitions;
+use super::call::{Call, partitions};
 use super::gateway::{only, timeout_ms};
 use super::operation::{Json, NoParameters};
-use super::{Call, Problem};
+use super::problem::Problem;
 use crate::cluster::control::{PartitionMove, Request};
 use crate::services::security::access::{Cluster, op};
 use laminarmq_kafka::messages::AlterPartitionReassignmentsRequest;
@@ -36,23 +36,23 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Mov
     let all = image.topics().flat_map(|topic| {
         (0..)
             .zip(&topic.topic.partitions)
-            .map(move |(number, it)| (topic, number, it))
+            .map(move |(number, state)| (topic, number, state))
     });
-    let moving = Vec::from_iter(all.filter(|it| it.2.moving.is_some()));
+    let moving = Vec::from_iter(all.filter(|(_, _, state)| state.moving.is_some()));
     if moving.is_empty() {
         return Ok(Json(Moves { moves: Vec::new() }));
     }
     let sizes = node.cluster.replica_sizes(&node.router).await;
-    let moves = moving.into_iter().map(|(topic, partition, it)| {
-        let from = it.source_nodes().to_vec();
-        let to = it.target_nodes().to_vec();
-        let size_on = |node: &u32| sizes.get(&(it.group, *node)).copied().unwrap_or(0);
+    let moves = moving.into_iter().map(|(topic, partition, state)| {
+        let from = state.source_nodes().to_vec();
+        let to = state.target_nodes().to_vec();
+        let size_on = |node: &u32| sizes.get(&(state.group, *node)).copied().unwrap_or(0);
         let size = from.iter().map(size_on).max().unwrap_or(0);
-        let added = Vec::from_iter(to.iter().filter(|it| !from.contains(it)));
+        let added = Vec::from_iter(to.iter().filter(|node| !from.contains(node)));
         let bytes = size.saturating_mul(added.len() as u64);
         let bytes_copied = added
             .into_iter()
-            .map(|it| size_on(it).min(size))
+            .map(|node| size_on(node).min(size))
             .fold(0, u64::saturating_add);
         Move {
             topic: topic.topic.name.clone(),
@@ -103,16 +103,12 @@ async fn reassign(call: &Call, of: OfPartition, replicas: Option<Vec<i32>>) -> R
             replicas,
         }],
     }];
-    let response = call
-        .ask(
-            0,
-            &AlterPartitionReassignmentsRequest {
-                timeout_ms: timeout_ms(),
-                topics,
-                ..Default::default()
-            },
-        )
-        .await?;
+    let request = AlterPartitionReassignmentsRequest {
+        timeout_ms: timeout_ms(),
+        topics,
+        ..Default::default()
+    };
+    let response = call.ask(0, &request).await?;
     Problem::check(response.error_code, response.error_message)?;
     let result = only(only(response.responses)?.partitions)?;
     Problem::check(result.error_code, result.error_message)
@@ -131,21 +127,17 @@ pub(super) async fn rebalance(
     _: NoParameters,
     Json(Rebalance { dry_run }): Json<Rebalance>,
 ) -> Result<Json<Moves>, Problem> {
-    let plan: Vec<PartitionMove> = call
-        .control(
-            call.node().node_id,
-            &Request::Rebalance {
-                dry_run,
-                includes_pinned: false,
-            },
-        )
-        .await?;
-    let moves = plan.into_iter().map(|it| Move {
-        topic: it.topic,
-        partition: it.partition,
-        from: it.from,
-        to: it.to,
-        bytes: it.bytes,
+    let request = Request::Rebalance {
+        dry_run,
+        includes_pinned: false,
+    };
+    let plan: Vec<PartitionMove> = call.control(call.node().node_id, &request).await?;
+    let moves = plan.into_iter().map(|planned| Move {
+        topic: planned.topic,
+        partition: planned.partition,
+        from: planned.from,
+        to: planned.to,
+        bytes: planned.bytes,
         bytes_copied: 0,
     });
     Ok(Json(Moves {

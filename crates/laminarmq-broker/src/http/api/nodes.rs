@@ -1,7 +1,8 @@
 //! The nodes, their clients and their throughput.
 
+use super::call::Call;
 use super::operation::{Json, NoParameters};
-use super::{Call, Problem};
+use super::problem::Problem;
 use crate::cluster::control::usage::{NodeUsage, Sample, UsageRequest};
 use crate::cluster::control::{self, ConnectionPage, NodeId, Request};
 use crate::services::metadata;
@@ -38,22 +39,24 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Nod
         .control_all::<NodeUsage>(Request::Usage(UsageRequest::Node))
         .await;
     let image = call.node().image();
-    let nodes = metadata::brokers(call.context()).into_iter().map(|it| {
-        let usage = reports.get(&it.id).and_then(|it| it.as_ref().ok());
-        let state = NodeId::new(it.id)
+    let nodes = metadata::brokers(call.context()).into_iter().map(|broker| {
+        let usage = reports
+            .get(&broker.id)
+            .and_then(|report| report.as_ref().ok());
+        let state = NodeId::new(broker.id)
             .and_then(|id| image.registry().nodes.get(&id))
-            .map(|it| it.state)
+            .map(|member| member.state)
             .unwrap_or_default();
         Node {
-            id: it.id,
-            address: it.address.to_string(),
-            rack: it.rack,
+            id: broker.id,
+            address: broker.address.to_string(),
+            rack: broker.rack,
             state: format!("{state:?}").to_lowercase(),
-            version: usage.map(|it| it.version.clone()),
-            disk_free_bytes: usage.map(|it| it.disk_free_bytes),
-            disk_total_bytes: usage.map(|it| it.disk_total_bytes),
-            replicas: usage.map(|it| it.replicas),
-            leaders: usage.map(|it| it.leaders),
+            version: usage.map(|usage| usage.version.clone()),
+            disk_free_bytes: usage.map(|usage| usage.disk_free_bytes),
+            disk_total_bytes: usage.map(|usage| usage.disk_total_bytes),
+            replicas: usage.map(|usage| usage.replicas),
+            leaders: usage.map(|usage| usage.leaders),
         }
     });
     Ok(Json(Nodes {
@@ -64,7 +67,7 @@ pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Nod
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OfNode {
-    node: i32,
+    pub(super) node: i32,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -82,12 +85,12 @@ enum NodeState {
     Leaving,
 }
 
-fn known(call: &Call, node: i32) -> Result<NodeId, Problem> {
+pub(super) fn known(call: &Call, node: i32) -> Result<NodeId, Problem> {
     call.context().permit(op::Describe, Cluster)?;
     let id = NodeId::new(node).filter(|_| {
         metadata::brokers(call.context())
             .iter()
-            .any(|it| it.id == node)
+            .any(|broker| broker.id == node)
     });
     id.ok_or_else(|| {
         Problem::new(
@@ -108,14 +111,11 @@ pub(super) async fn change(
         NodeState::Draining => control::NodeState::Draining,
         NodeState::Leaving => control::NodeState::Leaving,
     };
-    call.control(
-        call.node().node_id,
-        &Request::SetState {
-            node: known(&call, node)?,
-            state,
-        },
-    )
-    .await
+    let request = Request::SetState {
+        node: known(&call, node)?,
+        state,
+    };
+    call.control(call.node().node_id, &request).await
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -154,17 +154,17 @@ pub(super) async fn clients(
     let page: ConnectionPage = call
         .control(known(&call, node)?.get(), &Request::Connections { before })
         .await?;
-    let clients = page.connections.into_iter().map(|it| Client {
-        address: it.peer.to_string(),
-        principal: it.principal,
-        client_id: it.client_id,
-        software: it
+    let clients = page.connections.into_iter().map(|client| Client {
+        address: client.peer.to_string(),
+        principal: client.principal,
+        client_id: client.client_id,
+        software: client
             .software_name
-            .map(|name| format!("{name} {}", it.software_version.unwrap_or_default())),
-        age_seconds: it.age_seconds,
-        requests: it.requests,
-        bytes_in: it.bytes_in,
-        bytes_out: it.bytes_out,
+            .map(|name| format!("{name} {}", client.software_version.unwrap_or_default())),
+        age_seconds: client.age_seconds,
+        requests: client.requests,
+        bytes_in: client.bytes_in,
+        bytes_out: client.bytes_out,
     });
     Ok(Json(Clients {
         clients: clients.collect(),

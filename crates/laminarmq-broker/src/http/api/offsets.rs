@@ -1,14 +1,17 @@
-//! Reads, commits and resets the offsets of groups.
+//! Reads, commits, resets and deletes the offsets of groups.
 
-use super::call::partitions;
-use super::groups::OfGroup;
+use super::call::{Call, partitions};
+use super::gateway::all;
 use super::isolation::Isolation;
 use super::operation::Json;
-use super::positions::Position;
-use super::topics::OffsetChange;
-use super::{Call, Problem};
+use super::parameters::OfGroup;
+use super::positions::{GivenPosition, OffsetChange, mistakes, offsets_of};
+use super::problem::Problem;
 use laminarmq_kafka::messages::offset_commit::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use laminarmq_kafka::messages::offset_delete::{
+    OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use laminarmq_kafka::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use schemars::JsonSchema;
@@ -44,9 +47,9 @@ impl Call {
             .at_coordinator(group, |node| {
                 let asking = self.ask_node(node, 7, &request);
                 async {
-                    asking
-                        .await
-                        .and_then(|it| Problem::check(it.error_code, None).map(|()| it.topics))
+                    asking.await.and_then(|response| {
+                        Problem::check(response.error_code, None).map(|()| response.topics)
+                    })
                 }
             })
             .await?;
@@ -54,11 +57,11 @@ impl Call {
             let partitions = topic
                 .partitions
                 .iter()
-                .filter(|it| it.committed_offset >= 0);
+                .filter(|partition| partition.committed_offset >= 0);
             (
                 topic.name.clone(),
                 partitions
-                    .map(|it| (it.partition_index, it.committed_offset))
+                    .map(|partition| (partition.partition_index, partition.committed_offset))
                     .collect(),
             )
         });
@@ -90,8 +93,8 @@ impl Call {
                     .await?
                     .topics
                     .iter()
-                    .flat_map(|it| &it.partitions)
-                    .try_for_each(|it| Problem::check(it.error_code, None))
+                    .flat_map(|topic| &topic.partitions)
+                    .try_for_each(|result| Problem::check(result.error_code, None))
             }
         })
         .await
@@ -147,7 +150,7 @@ pub(super) struct Reset {
     topic: String,
     /// Without it, all.
     partition: Option<i32>,
-    to: Position,
+    to: GivenPosition,
     /// Only says what would change.
     #[serde(default)]
     dry_run: bool,
@@ -164,14 +167,17 @@ pub(super) async fn reset(
     Json(reset): Json<Reset>,
 ) -> Result<Json<ResetOffsets>, Problem> {
     let topic = call.topic(&reset.topic)?;
-    let targets = call
-        .resolve(
-            &topic,
-            &partitions(&topic, reset.partition)?,
-            reset.to,
-            Isolation::ReadCommitted,
-        )
-        .await?;
+    let numbers = partitions(&topic, reset.partition)?;
+    let places = all(call
+        .resolve(&topic, &numbers, reset.to.0, Isolation::ReadCommitted)
+        .await)?;
+    // Partitions differ in their lengths, so an offset that one of them has is no mistake.
+    if mistakes(&places).count() == places.len()
+        && let Some(mistake) = mistakes(&places).next()
+    {
+        return Err(mistake.about("no offset was changed"));
+    }
+    let targets = offsets_of(&places);
     let before = call
         .committed(&group)
         .await?
@@ -189,4 +195,39 @@ pub(super) async fn reset(
         call.commit(&group, [(reset.topic, targets)].into()).await?;
     }
     Ok(Json(ResetOffsets { partitions }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfGroupAndTopic {
+    group: String,
+    topic: String,
+}
+
+pub(super) async fn delete(
+    call: Call,
+    OfGroupAndTopic { group, topic }: OfGroupAndTopic,
+    (): (),
+) -> Result<(), Problem> {
+    let numbers = partitions(&*call.topic(&topic)?, None)?;
+    let partitions = numbers
+        .into_iter()
+        .map(|partition_index| OffsetDeleteRequestPartition { partition_index });
+    let request = OffsetDeleteRequest {
+        group_id: group.clone(),
+        topics: vec![OffsetDeleteRequestTopic {
+            name: topic,
+            partitions: partitions.collect(),
+        }],
+    };
+    call.at_coordinator(&group, |node| {
+        let asking = call.ask_node(node, 0, &request);
+        async {
+            let response = asking.await?;
+            Problem::check(response.error_code, None)?;
+            let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
+            results.try_for_each(|result| Problem::check(result.error_code, None))
+        }
+    })
+    .await
 }

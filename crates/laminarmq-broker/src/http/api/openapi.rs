@@ -1,7 +1,7 @@
 //! Generates the OpenAPI document from the types of the operations.
 
-use super::Problem;
 use super::operation::Operation;
+use super::problem::Problem;
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
@@ -11,7 +11,7 @@ const DESCRIPTION: &str = "Records, topics, groups, nodes, users and ACLs. Times
 
 pub(super) fn document(operations: &[Operation], version: &str) -> Value {
     let mut generator = SchemaSettings::draft2020_12()
-        .with(|it| it.definitions_path = "/components/schemas".into())
+        .with(|settings| settings.definitions_path = "/components/schemas".into())
         .into_generator();
     let mut paths = json!({});
     for operation in operations {
@@ -36,7 +36,7 @@ fn describe(operation: &Operation, generator: &mut SchemaGenerator) -> Value {
     let all = (operation.parameters)(generator).to_value();
     let parameters = all["properties"].as_object().into_iter().flatten().map(|(name, schema)| {
 let is_in_path = operation.path.contains(&format!("{{{name}}}"));
-let is_required = is_in_path || all["required"].as_array().is_some_and(|it| it.contains(&json!(name)));
+let is_required = is_in_path || all["required"].as_array().is_some_and(|required| required.contains(&json!(name)));
 let mut parameter = json!({ "name": name, "in": if is_in_path { "path" } else { "query" }, "required": is_required, "schema": without_null(schema.clone()) });
 if let Some(description) = schema.get("description") { parameter["description"] = description.clone(); }
 parameter
@@ -51,15 +51,19 @@ parameter
 
 /// A parameter is left out, and never null.
 fn without_null(mut schema: Value) -> Value {
-    if let Some(first) = schema["type"].as_array().and_then(|it| it.first()).cloned() {
+    if let Some(first) = schema["type"]
+        .as_array()
+        .and_then(|types| types.first())
+        .cloned()
+    {
         schema["type"] = first;
     }
     if let Some(values) = schema.get_mut("enum").and_then(Value::as_array_mut) {
-        values.retain(|it| !it.is_null());
+        values.retain(|value| !value.is_null());
     }
     schema
         .get("anyOf")
-        .and_then(|it| it.get(0))
+        .and_then(|branches| branches.get(0))
         .cloned()
         .unwrap_or(schema)
 }

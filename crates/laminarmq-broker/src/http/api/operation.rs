@@ -1,6 +1,8 @@
 //! An operation is a function of its parameters and its input. Their types parse the request, and describe it in the OpenAPI document.
 
-use super::{Call, Problem, body};
+use super::body;
+use super::call::Call;
+use super::problem::Problem;
 use crate::limits::api::JSON_BYTES_MAX;
 use axum::extract::Request;
 use axum::http::{Method, StatusCode, Uri, header};
@@ -60,7 +62,7 @@ impl<T: DeserializeOwned + JsonSchema + Send + 'static> Input for Json<T> {
     }
 
     async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
-        let body = body::receive(call, request.into_body(), JSON_BYTES_MAX).await?;
+        let body = body::receive_decoded(call, request, JSON_BYTES_MAX).await?;
         parse_object(body.text())
             .map(Json)
             .map_err(|why| Problem::malformed(format!("invalid body: {why}")))
@@ -74,8 +76,11 @@ pub(super) fn parse_object<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Result<T, 
         return Err("it is not a JSON object".to_owned());
     }
     let mut parser = serde_json::Deserializer::from_slice(text);
-    let value = serde_path_to_error::deserialize(&mut parser).map_err(|it| it.to_string())?;
-    parser.end().map(|()| value).map_err(|it| it.to_string())
+    let value = serde_path_to_error::deserialize(&mut parser).map_err(|error| error.to_string())?;
+    parser
+        .end()
+        .map(|()| value)
+        .map_err(|error| error.to_string())
 }
 
 pub(super) fn json_response<T: JsonSchema>(generator: &mut SchemaGenerator) -> Value {
@@ -186,9 +191,9 @@ impl Operation {
     pub(super) fn has_path(&self, path: &str) -> bool {
         let mut given = path.split('/');
         let fits = |own: &str| {
-            given
-                .next()
-                .is_some_and(|it| it == own || own.starts_with('{') && !it.is_empty())
+            given.next().is_some_and(|segment| {
+                segment == own || own.starts_with('{') && !segment.is_empty()
+            })
         };
         self.path.split('/').all(fits) && given.next().is_none()
     }
@@ -213,7 +218,7 @@ impl Operation {
             .path
             .split('/')
             .zip(uri.path().split('/'))
-            .filter(|it| it.0.starts_with('{'))
+            .filter(|(own, _)| own.starts_with('{'))
         {
             let _ = write!(
                 all,

@@ -1,50 +1,49 @@
 //! Places in partitions as clients write them, and their offsets.
 
-use super::gateway::{ByPartition, LeaderQuery, all};
+use super::call::Call;
+use super::gateway::{ByPartition, LeaderQuery};
 use super::isolation::Isolation;
-use super::{Call, Problem};
+use super::problem::Problem;
+use super::read::fetch::{Scan, Source};
+use crate::limits::api::READ_MEMORY_BYTES;
+use crate::services::security::access::{Topic, op};
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_kafka::messages::list_offsets::{
     EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsTopic,
 };
 use laminarmq_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse};
+use laminarmq_query::merge::{first_at_time, start_of_last};
+use laminarmq_query::{Bounds, Lookups, Mistake, Position};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+/// Any number with this many digits fits into 64 bits.
+const DIGITS_MAX: usize = 18;
+
+#[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(try_from = "String")]
-pub(super) enum Position {
-    Start,
-    End,
-    Offset(i64),
-    BeforeEnd(i64),
-    Time(i64),
-}
+pub(super) struct GivenPosition(pub(super) Position);
 
-impl TryFrom<String> for Position {
+impl TryFrom<String> for GivenPosition {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let number = |digits: &str| {
-            Some(digits)
-                .filter(|it| it.len() <= 18 && it.bytes().all(|it| it.is_ascii_digit()))?
-                .parse()
-                .ok()
-        };
-        let position = match (text.as_str(), text.split_at_checked(1)) {
-            ("start", _) => Some(Self::Start),
-            ("end", _) => Some(Self::End),
-            (_, Some(("-", count))) => number(count).map(Self::BeforeEnd),
-            (_, Some(("@", time))) => number(time).map(Self::Time),
-            (offset, _) => number(offset).map(Self::Offset),
-        };
-        position.ok_or("write start, end, an offset, -N for N before the end, or @ and milliseconds since 1970")
+        // In a URL, a plus sign would be a space.
+        let is_described =
+            !text.starts_with('+') && text.trim_start_matches(['-', '@']).len() <= DIGITS_MAX;
+        Position::from_plain(&text)
+            .filter(|_| is_described)
+            .map(Self)
+            .ok_or(
+                "write start, end, an offset, -N for the last N, or @ and milliseconds since 1970",
+            )
     }
 }
 
-impl JsonSchema for Position {
+impl JsonSchema for GivenPosition {
     fn inline_schema() -> bool {
         true
     }
@@ -74,8 +73,8 @@ impl LeaderQuery for OffsetAt {
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> ListOffsetsRequest {
         let partitions = partitions
             .iter()
-            .map(|it| ListOffsetsPartition {
-                partition_index: *it,
+            .map(|partition| ListOffsetsPartition {
+                partition_index: *partition,
                 timestamp: self.0,
                 ..Default::default()
             })
@@ -92,12 +91,15 @@ impl LeaderQuery for OffsetAt {
     }
 
     fn results(response: ListOffsetsResponse) -> ByPartition<i64> {
-        let partitions = response.topics.into_iter().flat_map(|it| it.partitions);
+        let partitions = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
         partitions
-            .map(|it| {
+            .map(|result| {
                 (
-                    it.partition_index,
-                    Problem::check(it.error_code, None).map(|()| it.offset),
+                    result.partition_index,
+                    Problem::check(result.error_code, None).map(|()| result.offset),
                 )
             })
             .collect()
@@ -105,13 +107,30 @@ impl LeaderQuery for OffsetAt {
 }
 
 impl Call {
-    pub(super) async fn offsets(
+    /// Waits for leaders for a limited time.
+    pub(super) async fn bounds(
         &self,
         topic: &TopicImage,
         partitions: &[i32],
-        at: OffsetAt,
-    ) -> Result<BTreeMap<i32, i64>, Problem> {
-        all(self.ask_leaders(topic, partitions.to_vec(), &at).await)
+        isolation: Isolation,
+    ) -> ByPartition<Bounds> {
+        let end = OffsetAt(LATEST_TIMESTAMP, isolation);
+        let (starts, ends) = tokio::join!(
+            self.ask_leaders(topic, partitions.to_vec(), &OffsetAt::START),
+            self.ask_leaders(topic, partitions.to_vec(), &end)
+        );
+        let combine = |start: Result<i64, Problem>, end: Result<i64, Problem>| {
+            let start = start?;
+            Ok(Bounds {
+                start,
+                end: end?.max(start),
+            })
+        };
+        starts
+            .into_iter()
+            .zip(ends.into_values())
+            .map(|((partition, start), end)| (partition, combine(start, end)))
+            .collect()
     }
 
     /// The start and the end of the partitions whose leaders respond now.
@@ -136,32 +155,154 @@ impl Call {
     /// A position outside of a log stands for its nearest end.
     pub(super) async fn resolve(
         &self,
-        topic: &TopicImage,
+        topic: &Arc<TopicImage>,
         partitions: &[i32],
         position: Position,
         isolation: Isolation,
-    ) -> Result<BTreeMap<i32, i64>, Problem> {
-        let starts = self.offsets(topic, partitions, OffsetAt::START).await?;
-        let ends = self
-            .offsets(topic, partitions, OffsetAt(LATEST_TIMESTAMP, isolation))
-            .await?;
-        let found = match position {
+    ) -> ByPartition<Place> {
+        let all_bounds = self.bounds(topic, partitions, isolation).await;
+        let available = available(&all_bounds);
+        let mut offsets = match position {
             Position::Time(time) => {
-                self.offsets(topic, partitions, OffsetAt(time, isolation))
-                    .await?
+                self.ask_leaders(
+                    topic,
+                    available.into_keys().collect(),
+                    &OffsetAt(time, isolation),
+                )
+                .await
             }
-            _ => BTreeMap::new(),
+            Position::BeforeEnd(count) => {
+                let source = Source {
+                    topic: Arc::clone(topic),
+                    isolation,
+                    decodes: false,
+                };
+                Box::pin(self.starts_of_last(&source, &available, count)).await
+            }
+            _ => ByPartition::new(),
         };
-        let offset = |(partition, end): (i32, i64)| {
-            let offset = match position {
-                Position::Start => 0,
-                Position::End => end,
-                Position::Offset(offset) => offset,
-                Position::BeforeEnd(count) => end.saturating_sub(count),
-                Position::Time(_) => Some(found[&partition]).filter(|it| *it >= 0).unwrap_or(end),
-            };
-            (partition, offset.min(end).max(starts[&partition]))
+        let mut place = |partition, bounds: Result<Bounds, Problem>| {
+            let bounds = bounds?;
+            let offset = offsets
+                .remove(&partition)
+                .transpose()?
+                .filter(|offset| *offset >= 0);
+            let found = Lookups::from_iter(offset.map(|offset| (position, offset)));
+            Ok(Place {
+                offset: position.resolve(bounds, &found),
+                bounds,
+                mistake: position
+                    .check(bounds, &found, self.node().env.now_ms())
+                    .err(),
+            })
         };
-        Ok(ends.into_iter().map(offset).collect())
+        all_bounds
+            .into_iter()
+            .map(|(partition, bounds)| (partition, place(partition, bounds)))
+            .collect()
     }
+
+    /// Like [`Self::resolve`], and a time stands for a record that the reader gets.
+    pub(super) async fn resolve_to_read(
+        &self,
+        source: &Source,
+        partitions: &[i32],
+        position: Position,
+    ) -> Result<ByPartition<Place>, Problem> {
+        let mut places = self
+            .resolve(&source.topic, partitions, position, source.isolation)
+            .await;
+        let Position::Time(time) = position else {
+            return Ok(places);
+        };
+        let source = &Source {
+            decodes: false,
+            ..source.clone()
+        };
+        let scan = Scan {
+            call: self,
+            source,
+            filter: &Arc::default(),
+        };
+        let _share = self.shared.responses.take(READ_MEMORY_BYTES).await?;
+        for (&partition, place) in &mut places {
+            let Ok(place) = place else { continue };
+            let offsets = place.offset..place.bounds.end;
+            place.offset = first_at_time(&scan, partition, offsets, time, partitions.len()).await?;
+        }
+        Ok(places)
+    }
+
+    /// For a caller who may not read the records, there is no result, so offsets count.
+    async fn starts_of_last(
+        &self,
+        source: &Source,
+        partitions: &BTreeMap<i32, Bounds>,
+        count: i64,
+    ) -> ByPartition<i64> {
+        let mut starts = ByPartition::new();
+        if self
+            .context()
+            .may(op::Read, Topic(&source.topic.topic.name))
+            .is_none()
+        {
+            return starts;
+        }
+        let scan = Scan {
+            call: self,
+            source,
+            filter: &Arc::default(),
+        };
+        let share = self.shared.responses.take(READ_MEMORY_BYTES).await;
+        for (&partition, &bounds) in partitions {
+            let start = match &share {
+                Ok(_) => start_of_last(&scan, partition, bounds, count, partitions.len()).await,
+                Err(busy) => Err(busy.clone()),
+            };
+            starts.insert(partition, start);
+        }
+        starts
+    }
+}
+
+/// A position in one partition.
+pub(super) struct Place {
+    pub(super) offset: i64,
+    pub(super) bounds: Bounds,
+    mistake: Option<Mistake>,
+}
+
+pub(super) fn available(results: &ByPartition<Bounds>) -> BTreeMap<i32, Bounds> {
+    results
+        .iter()
+        .filter_map(|(partition, bounds)| Some((*partition, *bounds.as_ref().ok()?)))
+        .collect()
+}
+
+pub(super) fn offsets_of(places: &BTreeMap<i32, Place>) -> BTreeMap<i32, i64> {
+    places
+        .iter()
+        .map(|(partition, place)| (*partition, place.offset))
+        .collect()
+}
+
+/// For each partition in which the position was probably not meant.
+pub(super) fn mistakes(places: &BTreeMap<i32, Place>) -> impl Iterator<Item = Problem> {
+    places.iter().filter_map(|(partition, place)| {
+        let mistake = place.mistake.as_ref()?;
+        let hint = match mistake {
+            Mistake::BeyondEnd(..) => "; name an offset that is there, `end`, or a time with @",
+            _ => "",
+        };
+        Some(Problem::invalid(format!(
+            "partition {partition} {mistake}{hint}"
+        )))
+    })
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct OffsetChange {
+    pub(super) partition: i32,
+    pub(super) from: Option<i64>,
+    pub(super) to: i64,
 }

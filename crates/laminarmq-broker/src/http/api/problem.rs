@@ -101,7 +101,7 @@ impl Problem {
         let name = code.name().unwrap_or("ERROR").to_lowercase();
         let (status, retry) = classify(code);
         let detail = message
-            .filter(|it| !it.is_empty())
+            .filter(|text| !text.is_empty())
             .or(explanation(code).map(str::to_owned))
             .unwrap_or_else(|| name.replace('_', " "));
         Self {
@@ -119,6 +119,11 @@ impl Problem {
 
     pub(super) fn status(&self) -> StatusCode {
         StatusCode::from_u16(self.status).expect("it was one")
+    }
+
+    /// Whether the node that could serve the request is missing for now.
+    pub(super) fn is_outage(&self) -> bool {
+        self.retry != Retry::Never && self.status().is_server_error()
     }
 
     pub(super) fn detail(&self) -> &str {
@@ -158,6 +163,7 @@ fn final_status(code: ErrorCode) -> StatusCode {
         }
         E::TOPIC_ALREADY_EXISTS
         | E::NON_EMPTY_GROUP
+        | E::GROUP_SUBSCRIBED_TO_TOPIC
         | E::UNKNOWN_MEMBER_ID
         | E::REBALANCE_IN_PROGRESS
         | E::INVALID_PRODUCER_EPOCH
@@ -188,6 +194,7 @@ fn explanation(code: ErrorCode) -> Option<&'static str> {
         E::NON_EMPTY_GROUP | E::UNKNOWN_MEMBER_ID | E::REBALANCE_IN_PROGRESS => {
             "the group has members; stop them first"
         }
+        E::GROUP_SUBSCRIBED_TO_TOPIC => "members of the group read this topic; stop them first",
         E::GROUP_ID_NOT_FOUND => "there is no such group",
         E::UNKNOWN_TOPIC_OR_PARTITION => "there is no such topic or partition",
         E::INVALID_GROUP_ID => "the name of the group is empty or too long",
@@ -281,9 +288,19 @@ impl IntoResponse for Problem {
             body,
         )
             .into_response();
-        response
-            .headers_mut()
-            .extend(self.retry_after.map(|it| (header::RETRY_AFTER, it.into())));
+        let headers = response.headers_mut();
+        headers.extend(
+            self.retry_after
+                .map(|seconds| (header::RETRY_AFTER, seconds.into())),
+        );
+        if status == StatusCode::PAYLOAD_TOO_LARGE {
+            headers.insert(
+                header::CONNECTION,
+                header::HeaderValue::from_static("close"),
+            );
+        }
+        // A live read sends it as an event instead.
+        response.extensions_mut().insert(self);
         response
     }
 }

@@ -1,7 +1,7 @@
 //! What all requests to the API share.
 
 use super::budget::Budget;
-use super::read::Tails;
+use super::read::recent::Tails;
 
 use crate::limits::api::{ADMINISTRATION_MAX, REMOTE_WAITS_MAX};
 use crate::services::NodeContext;
@@ -17,6 +17,7 @@ pub(super) struct Shared {
     pub(super) responses: Budget,
     pub(super) administration: Semaphore,
     pub(super) remote_waits: Semaphore,
+    pub(super) decompressions: Arc<Semaphore>,
     pub(super) tails: Tails,
     /// Counts the appends that may go to any partition.
     pub(super) turn: AtomicUsize,
@@ -27,6 +28,7 @@ impl Shared {
         Self {
             requests: Budget::half_of(&node.frame_bytes, node.config.limits.bytes_in_flight),
             responses: Budget::half_of(&node.fetch_bytes, node.config.limits.fetch_bytes_in_flight),
+            decompressions: Arc::new(Semaphore::new(node.memory.searches)),
             node,
             administration: Semaphore::new(ADMINISTRATION_MAX),
             remote_waits: Semaphore::new(REMOTE_WAITS_MAX),

@@ -2,7 +2,8 @@
 
 use super::operation::Operation;
 use super::{
-    acls, append, configs, groups, health, moves, nodes, offsets, read, topics, transactions, users,
+    acls, append, configs, groups, health, moves, nodes, offsets, read, sessions, topics,
+    transactions, trim, users,
 };
 use axum::http::Method;
 
@@ -26,9 +27,10 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/topics/{topic}" getTopic "Describe a topic and its partitions" => topics::describe;
         PATCH "/v1/topics/{topic}" changeTopic "Add partitions, or change the number of replicas" => topics::change;
         DELETE "/v1/topics/{topic}" deleteTopic "Delete a topic with all its records" => topics::delete;
-        POST "/v1/topics/{topic}/trim" trimTopic "Delete the records before a position" => topics::trim;
+        POST "/v1/topics/{topic}/trim" trimTopic "Delete the records before a position" => trim::handle;
         GET "/v1/topics/{topic}/configs" getConfigs "List the configs of a topic" => configs::describe;
         PATCH "/v1/topics/{topic}/configs" changeConfigs "Set configs of a topic; null restores the default" => configs::change;
+        GET "/v1/topics/{topic}/groups" listTopicGroups "List the first 1000 groups that read a topic" => groups::of_topic;
 
         GET "/v1/groups" listGroups "List groups with their lag" => groups::list;
         GET "/v1/groups/{group}" getGroup "Describe a group, its members and its lag" => groups::describe;
@@ -36,6 +38,7 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/groups/{group}/history" getGroupHistory "Get the lag of a group in the last hour" => groups::history;
         GET "/v1/groups/{group}/offsets" getOffsets "List the committed offsets of a group" => offsets::list;
         POST "/v1/groups/{group}/offsets" commitOffsets "Commit offsets of a group without members" => offsets::commit;
+        DELETE "/v1/groups/{group}/offsets/{topic}" deleteOffsets "Delete the offsets of a group in one topic" => offsets::delete;
         POST "/v1/groups/{group}/reset" resetOffsets "Move a group without members to a position" => offsets::reset;
         GET "/v1/transactions" listTransactions "List open transactions" => transactions::list;
 
@@ -43,13 +46,17 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/cluster/history" getHistory "Get the throughput and the lag of the last hour" => nodes::history;
         GET "/v1/nodes" listNodes "List the nodes with their disks and versions" => nodes::list;
         PATCH "/v1/nodes/{node}" changeNode "Drain or remove a node, or stop that" => nodes::change;
+        GET "/v1/nodes/{node}/configs" getNodeConfigs "List the configs of a node" => configs::of_node;
+        PATCH "/v1/cluster/configs" changeClusterConfigs "Set configs of all nodes; null restores the default" => configs::change_cluster;
         GET "/v1/nodes/{node}/clients" listClients "List the Kafka clients that are connected to a node" => nodes::clients;
         GET "/v1/moves" listMoves "List the partitions that are moving" => moves::list;
         PUT "/v1/topics/{topic}/partitions/{partition}/move" startMove "Move a partition to other nodes" => moves::start;
         DELETE "/v1/topics/{topic}/partitions/{partition}/move" cancelMove "Cancel a move" => moves::cancel;
         POST "/v1/cluster/rebalance" rebalance "Spread the partitions evenly over the nodes" => moves::rebalance;
 
-        GET "/v1/session" getSession "Say who the caller is" => users::session;
+        GET "/v1/session" getSession "Say who the caller is" => sessions::describe;
+        POST "/v1/session" beginSession "Exchange a password or a token for a cookie" => sessions::begin;
+        DELETE "/v1/session" endSession "End the session of a cookie" => sessions::end;
         GET "/v1/users" listUsers "List the users that have a password" => users::list;
         PUT "/v1/users/{user}" setUser "Create a user, or change its password" => users::set;
         DELETE "/v1/users/{user}" deleteUser "Delete a user" => users::delete;

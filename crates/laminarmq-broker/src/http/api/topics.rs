@@ -1,12 +1,11 @@
-//! Lists, describes, creates, changes, trims and deletes topics.
+//! Lists, describes, creates, changes and deletes topics.
 
-use super::call::partitions;
+use super::call::{Call, partitions};
 use super::configs::Configs;
-use super::gateway::{ByPartition, LeaderQuery, all, only, timeout_ms};
-use super::isolation::Isolation;
+use super::gateway::{only, timeout_ms};
 use super::operation::{Created, Json, NoParameters};
-use super::positions::Position;
-use super::{Call, Problem};
+use super::parameters::{Listing, OfTopic};
+use super::problem::Problem;
 use crate::cluster::control::usage::{LogUsage, UsageRequest};
 use crate::cluster::control::{PartitionMove, Request};
 use crate::services::metadata::describe_partitions;
@@ -16,39 +15,13 @@ use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::messages::create_partitions::CreatePartitionsTopic;
 use laminarmq_kafka::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
-use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteRecordsResponse,
-    DeleteTopicsRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::num::{NonZeroU16, NonZeroU32};
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct OfTopic {
-    pub(super) topic: String,
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Listing {
-    /// Only names with this text, in either case.
-    #[serde(default)]
-    pub(super) search: String,
-    /// The field `next` of the previous page.
-    pub(super) after: Option<String>,
-    /// By default 100, and never more than 1000.
-    limit: Option<NonZeroU32>,
-}
-
-impl Listing {
-    pub(super) fn limit(&self) -> usize {
-        self.limit.map_or(100, |it| it.get().min(1000) as usize)
-    }
-}
+use std::num::NonZeroU16;
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct TopicPage {
@@ -80,11 +53,11 @@ struct Size {
 
 impl Size {
     fn of(usage: Option<&LogUsage>, partitions: usize) -> Self {
-        let usage = usage.filter(|it| it.partitions == partitions);
+        let usage = usage.filter(|usage| usage.partitions == partitions);
         Self {
-            records: usage.map(|it| it.records),
-            bytes: usage.map(|it| it.bytes),
-            records_per_second: usage.map(|it| it.records_per_second),
+            records: usage.map(|usage| usage.records),
+            bytes: usage.map(|usage| usage.bytes),
+            records_per_second: usage.map(|usage| usage.records_per_second),
         }
     }
 }
@@ -110,13 +83,14 @@ pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<To
                 .may_in(&image, op::Describe, access::Topic(name))
                 .is_some()
     };
-    let mut topics = Vec::from_iter(image.topics().filter(|it| is_listed(&it.topic.name)));
+    let mut topics = Vec::from_iter(image.topics().filter(|topic| is_listed(&topic.topic.name)));
     topics.sort_unstable_by(|a, b| a.topic.name.cmp(&b.topic.name));
-    let rest =
-        &topics[topics.partition_point(|it| Some(&it.topic.name) <= listing.after.as_ref())..];
+    let rest = &topics
+        [topics.partition_point(|topic| Some(&topic.topic.name) <= listing.after.as_ref())..];
     let page = &rest[..rest.len().min(listing.limit())];
     let mut usage = BTreeMap::<String, LogUsage>::new();
-    let [first, last] = [page.first(), page.last()].map(|it| it.map(|it| it.topic.name.clone()));
+    let [first, last] =
+        [page.first(), page.last()].map(|topic| topic.map(|topic| topic.topic.name.clone()));
     if let (Some(first), Some(last)) = (first, last.clone()) {
         let reports = call
             .control_all::<BTreeMap<String, LogUsage>>(Request::Usage(UsageRequest::Topics {
@@ -129,11 +103,11 @@ pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<To
             .into_values()
             .flatten()
             .flatten()
-            .for_each(|(name, it)| *usage.entry(name).or_default() += it);
+            .for_each(|(name, part)| *usage.entry(name).or_default() += part);
     }
     let summaries = page
         .iter()
-        .map(|it| summary(it, usage.get(&it.topic.name)))
+        .map(|topic| summary(topic, usage.get(&topic.topic.name)))
         .collect();
     Ok(Json(TopicPage {
         topics: summaries,
@@ -175,7 +149,7 @@ pub(super) async fn describe(
     let (bounds, reports) = tokio::join!(call.known_bounds(&topic, &numbers), reports);
     let usage = BTreeMap::from_iter(reports.into_values().flatten().flatten());
     let mut sum = LogUsage::default();
-    usage.values().for_each(|it| sum += *it);
+    usage.values().for_each(|part| sum += *part);
     let permit = call
         .context()
         .permit(op::Describe, access::Topic(&*topic))?;
@@ -185,13 +159,13 @@ pub(super) async fn describe(
             permit,
             0..numbers.len(),
         ))
-        .map(|(partition, it)| Partition {
+        .map(|(partition, state)| Partition {
             partition,
-            leader: it.leader.ok().map(|it| it.0),
-            replicas: it.replicas,
-            in_sync: it.in_sync,
-            start_offset: bounds.get(&partition).map(|it| it.0),
-            end_offset: bounds.get(&partition).map(|it| it.1),
+            leader: state.leader.ok().map(|(node, _)| node),
+            replicas: state.replicas,
+            in_sync: state.in_sync,
+            start_offset: bounds.get(&partition).map(|(start, _)| *start),
+            end_offset: bounds.get(&partition).map(|(_, end)| *end),
             size: Size::of(usage.get(&partition), 1),
         });
     Ok(Json(Topic {
@@ -225,30 +199,24 @@ pub(super) async fn create(
 ) -> Result<Created<CreatedTopic>, Problem> {
     let topic = CreatableTopic {
         name: new.name,
-        num_partitions: new.partitions.map_or(-1, |it| it.get().into()),
+        num_partitions: new.partitions.map_or(-1, |count| count.get().into()),
         replication_factor: new
             .replication_factor
-            .map_or(-1, |it| it.get().try_into().unwrap_or(i16::MAX)),
+            .map_or(-1, |count| count.get().try_into().unwrap_or(i16::MAX)),
         assignments: Vec::new(),
         configs: new
             .configs
             .texts()
-            .filter(|it| it.1.is_some())
+            .filter(|(_, value)| value.is_some())
             .map(|(name, value)| CreatableTopicConfig { name, value })
             .collect(),
     };
-    let result = only(
-        call.ask(
-            7,
-            &CreateTopicsRequest {
-                topics: vec![topic],
-                timeout_ms: timeout_ms(),
-                validate_only: false,
-            },
-        )
-        .await?
-        .topics,
-    )?;
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: timeout_ms(),
+        validate_only: false,
+    };
+    let result = only(call.ask(7, &request).await?.topics)?;
     Problem::check(result.error_code, result.error_message)?;
     Ok(Created(CreatedTopic {
         name: result.name,
@@ -273,37 +241,29 @@ pub(super) async fn change(
     let count = call.topic(&topic)?.topic.partitions.len();
     if let Some(wanted) = change
         .partitions
-        .filter(|it| usize::from(it.get()) != count)
+        .filter(|wanted| usize::from(wanted.get()) != count)
     {
         let topics = vec![CreatePartitionsTopic {
             name: topic.clone(),
             count: wanted.get().into(),
             assignments: None,
         }];
-        let result = only(
-            call.ask(
-                3,
-                &CreatePartitionsRequest {
-                    topics,
-                    timeout_ms: timeout_ms(),
-                    validate_only: false,
-                },
-            )
-            .await?
-            .results,
-        )?;
+        let request = CreatePartitionsRequest {
+            topics,
+            timeout_ms: timeout_ms(),
+            validate_only: false,
+        };
+        let result = only(call.ask(3, &request).await?.results)?;
         Problem::check(result.error_code, result.error_message)?;
     }
     if let Some(replicas) = change.replication_factor {
-        call.control::<Vec<PartitionMove>>(
-            call.node().node_id,
-            &Request::AlterReplication {
-                topic,
-                replicas: replicas.get(),
-                dry_run: false,
-            },
-        )
-        .await?;
+        let request = Request::AlterReplication {
+            topic,
+            replicas: replicas.get(),
+            dry_run: false,
+        };
+        call.control::<Vec<PartitionMove>>(call.node().node_id, &request)
+            .await?;
     }
     Ok(())
 }
@@ -316,106 +276,4 @@ pub(super) async fn delete(call: Call, OfTopic { topic }: OfTopic, (): ()) -> Re
     };
     let result = only(call.ask(5, &request).await?.responses)?;
     Problem::check(result.error_code, result.error_message)
-}
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Trim {
-    /// The first record that stays.
-    before: Position,
-    /// Without it, all.
-    partition: Option<i32>,
-    /// Only says what would be deleted.
-    #[serde(default)]
-    dry_run: bool,
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Trimmed {
-    partitions: Vec<OffsetChange>,
-}
-
-#[derive(Serialize, JsonSchema)]
-pub(super) struct OffsetChange {
-    pub(super) partition: i32,
-    pub(super) from: Option<i64>,
-    pub(super) to: i64,
-}
-
-pub(super) async fn trim(
-    call: Call,
-    OfTopic { topic }: OfTopic,
-    Json(trim): Json<Trim>,
-) -> Result<Json<Trimmed>, Problem> {
-    let topic = call.topic(&topic)?;
-    let numbers = partitions(&topic, trim.partition)?;
-    let starts = call
-        .resolve(
-            &topic,
-            &numbers,
-            Position::Start,
-            Isolation::ReadUncommitted,
-        )
-        .await?;
-    let mut targets = call
-        .resolve(&topic, &numbers, trim.before, Isolation::ReadUncommitted)
-        .await?;
-    if !trim.dry_run {
-        targets = all(call
-            .ask_leaders(&topic, numbers, &DeleteBefore(targets))
-            .await)?;
-    }
-    Ok(Json(Trimmed {
-        partitions: targets
-            .into_iter()
-            .map(|(partition, to)| OffsetChange {
-                partition,
-                from: Some(starts[&partition]),
-                to,
-            })
-            .collect(),
-    }))
-}
-
-struct DeleteBefore(BTreeMap<i32, i64>);
-
-impl LeaderQuery for DeleteBefore {
-    type Request = DeleteRecordsRequest;
-    type Result = i64;
-    const VERSION: i16 = 2;
-
-    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> DeleteRecordsRequest {
-        let partitions = partitions
-            .iter()
-            .map(|it| DeleteRecordsPartition {
-                partition_index: *it,
-                offset: self.0[it],
-            })
-            .collect();
-        DeleteRecordsRequest {
-            topics: vec![DeleteRecordsTopic {
-                name: topic.topic.name.clone(),
-                partitions,
-            }],
-            timeout_ms: timeout_ms(),
-        }
-    }
-
-    fn results(response: DeleteRecordsResponse) -> ByPartition<i64> {
-        let explain = |code| {
-            (code == laminarmq_kafka::ErrorCode::POLICY_VIOLATION).then(|| {
-                "the topic has cleanup.policy=compact; add `delete` to it first".to_owned()
-            })
-        };
-        let partitions = response.topics.into_iter().flat_map(|it| it.partitions);
-        partitions
-            .map(|it| {
-                (
-                    it.partition_index,
-                    Problem::check(it.error_code, explain(it.error_code))
-                        .map(|()| it.low_watermark),
-                )
-            })
-            .collect()
-    }
 }

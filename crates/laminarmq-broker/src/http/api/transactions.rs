@@ -1,8 +1,9 @@
 //! Lists the open transactions.
 
+use super::call::Call;
 use super::groups::leaderless_partitions;
 use super::operation::{Json, NoParameters};
-use super::{Call, Problem};
+use super::problem::Problem;
 use laminarmq_core::topics::TRANSACTIONS_TOPIC;
 use laminarmq_kafka::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use schemars::JsonSchema;
@@ -43,11 +44,11 @@ pub(super) async fn open(call: &Call, age_ms: i64) -> Transactions {
     let reports = call.on_all_nodes(|node| of_node(call, node, age_ms)).await;
     let silent_nodes = reports
         .iter()
-        .filter(|it| it.1.is_err())
-        .map(|it| *it.0)
+        .filter(|(_, report)| report.is_err())
+        .map(|(node, _)| *node)
         .collect();
     let mut transactions = Vec::from_iter(reports.into_values().flatten().flatten());
-    transactions.sort_by_key(|it| it.started);
+    transactions.sort_by_key(|transaction| transaction.started);
     Transactions {
         transactions,
         silent_nodes,
@@ -60,38 +61,31 @@ async fn of_node(
     node: i32,
     duration_filter: i64,
 ) -> Result<Vec<Transaction>, Problem> {
-    let listed = call
-        .ask_node(
-            node,
-            1,
-            &ListTransactionsRequest {
-                state_filters: OPEN.map(str::to_owned).into(),
-                duration_filter,
-                ..Default::default()
-            },
-        )
-        .await?;
+    let request = ListTransactionsRequest {
+        state_filters: OPEN.map(str::to_owned).into(),
+        duration_filter,
+        ..Default::default()
+    };
+    let listed = call.ask_node(node, 1, &request).await?;
     Problem::check(listed.error_code, None)?;
     let transactional_ids = listed
         .transaction_states
         .into_iter()
         .take(PER_NODE_MAX)
-        .map(|it| it.transactional_id)
+        .map(|listed| listed.transactional_id)
         .collect();
-    let described = call
-        .ask_node(node, 0, &DescribeTransactionsRequest { transactional_ids })
-        .await?
-        .transaction_states;
+    let request = DescribeTransactionsRequest { transactional_ids };
+    let described = call.ask_node(node, 0, &request).await?.transaction_states;
     let open = described
         .into_iter()
-        .filter(|it| OPEN.contains(&it.transaction_state.as_str()));
+        .filter(|state| OPEN.contains(&state.transaction_state.as_str()));
     Ok(open
-        .map(|it| Transaction {
-            transactional_id: it.transactional_id,
-            state: it.transaction_state,
-            started: it.transaction_start_time_ms,
-            timeout_ms: it.transaction_timeout_ms,
-            topics: it.topics.into_iter().map(|it| it.topic).collect(),
+        .map(|state| Transaction {
+            transactional_id: state.transactional_id,
+            state: state.transaction_state,
+            started: state.transaction_start_time_ms,
+            timeout_ms: state.transaction_timeout_ms,
+            topics: state.topics.into_iter().map(|topic| topic.topic).collect(),
         })
         .collect())
 }

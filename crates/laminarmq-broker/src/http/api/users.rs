@@ -1,8 +1,9 @@
-//! The caller, and the users that have a password.
+//! The users that have a password.
 
+use super::call::Call;
 use super::gateway::only;
 use super::operation::{Json, NoParameters};
-use super::{Call, Problem};
+use super::problem::Problem;
 use crate::base::supervisor::blocking;
 use crate::services::security::access::{Cluster, op};
 use crate::services::security::logins::hash_of;
@@ -21,26 +22,6 @@ use serde::{Deserialize, Serialize};
 const PASSWORD_BYTES_MAX: usize = 1024;
 
 #[derive(Serialize, JsonSchema)]
-pub(super) struct Session {
-    /// Such as `User:shop`.
-    principal: String,
-    has_logins: bool,
-    /// The node that responds.
-    node: i32,
-    version: String,
-}
-
-pub(super) async fn session(call: Call, _: NoParameters, (): ()) -> Result<Json<Session>, Problem> {
-    let config = &call.node().config;
-    Ok(Json(Session {
-        principal: call.caller.principal.to_string(),
-        has_logins: config.has_logins(),
-        node: call.node().node_id,
-        version: config.build.version.clone(),
-    }))
-}
-
-#[derive(Serialize, JsonSchema)]
 pub(super) struct Users {
     users: Vec<User>,
 }
@@ -51,15 +32,14 @@ struct User {
 }
 
 pub(super) async fn list(call: Call, _: NoParameters, (): ()) -> Result<Json<Users>, Problem> {
-    let response = call
-        .ask(0, &DescribeUserScramCredentialsRequest { users: None })
-        .await?;
+    let request = DescribeUserScramCredentialsRequest { users: None };
+    let response = call.ask(0, &request).await?;
     Problem::check(response.error_code, response.error_message)?;
     Ok(Json(Users {
         users: response
             .results
             .into_iter()
-            .map(|it| User { name: it.user })
+            .map(|result| User { name: result.user })
             .collect(),
     }))
 }
@@ -106,14 +86,11 @@ pub(super) async fn set(
     })
     .await
     .ok_or_else(|| Problem::unavailable("the node is stopping"))?;
-    alter(
-        &call,
-        &AlterUserScramCredentialsRequest {
-            upsertions: upsertions.into(),
-            deletions: Vec::new(),
-        },
-    )
-    .await
+    let request = AlterUserScramCredentialsRequest {
+        upsertions: upsertions.into(),
+        deletions: Vec::new(),
+    };
+    alter(&call, &request).await
 }
 
 pub(super) async fn delete(call: Call, OfUser { user }: OfUser, (): ()) -> Result<(), Problem> {
@@ -124,7 +101,7 @@ pub(super) async fn delete(call: Call, OfUser { user }: OfUser, (): ()) -> Resul
         .security()
         .users
         .get(&user)
-        .map(|it| Vec::from_iter(it.keys().copied()));
+        .map(|credentials| Vec::from_iter(credentials.keys().copied()));
     let mechanisms = mechanisms.ok_or_else(|| {
         Problem::kafka(
             ErrorCode::RESOURCE_NOT_FOUND,
@@ -133,19 +110,16 @@ pub(super) async fn delete(call: Call, OfUser { user }: OfUser, (): ()) -> Resul
     })?;
     let deletions = mechanisms
         .into_iter()
-        .map(|it| ScramCredentialDeletion {
+        .map(|mechanism| ScramCredentialDeletion {
             name: user.clone(),
-            mechanism: it as i8,
+            mechanism: mechanism as i8,
         })
         .collect();
-    alter(
-        &call,
-        &AlterUserScramCredentialsRequest {
-            deletions,
-            upsertions: Vec::new(),
-        },
-    )
-    .await
+    let request = AlterUserScramCredentialsRequest {
+        deletions,
+        upsertions: Vec::new(),
+    };
+    alter(&call, &request).await
 }
 
 async fn alter(call: &Call, request: &AlterUserScramCredentialsRequest) -> Result<(), Problem> {

@@ -4,6 +4,7 @@ use crate::cluster::control::{self, ControlError, Request};
 use crate::services::monitoring::usage;
 use crate::services::security::access::{Cluster, Denied, Permit, Topic, op};
 use crate::services::security::audit::Outcome;
+use crate::services::security::logins::sessions;
 use crate::services::security::{authorities, explain, tokens};
 use crate::services::{Origin, Principal, RequestContext, connections, disk, membership};
 use bytes::Bytes;
@@ -30,6 +31,7 @@ fn name(request: &Request) -> &'static str {
         Request::Describe => "DescribeNodes",
         Request::Locate => "LocateNodes",
         Request::ApiAddress => "LocateApi",
+        Request::EndSession { .. } => "EndSession",
         Request::Join { .. } => "JoinNode",
         Request::SetState { .. } => "SetNodeState",
         Request::Progress(_) => "DescribeMoves",
@@ -130,6 +132,10 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
             json!(membership::alter_replication(context, permit, &topic, replicas, dry_run).await?)
         }
         Request::ApiAddress => json!(context.node.api_address),
+        Request::EndSession { expires_ms } => {
+            sessions::end(context, expires_ms);
+            Value::Null
+        }
         Request::Disk => json!(disk::report(context, describe()?).await),
         Request::Discard {
             topic,

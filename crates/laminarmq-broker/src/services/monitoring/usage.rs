@@ -3,6 +3,7 @@
 use super::history::total_lag;
 use crate::cluster::control::ControlError;
 use crate::cluster::control::usage::{GroupUsage, LogUsage, NodeUsage, UsageRequest};
+use crate::limits::api::LISTED_MAX;
 use crate::services::security::access::{Cluster, Group, Topic, op};
 use crate::services::{NodeContext, RequestContext, groups};
 use laminarmq_core::metadata::TopicImage;
@@ -46,14 +47,12 @@ pub(crate) async fn handle(
             search,
             limit,
         } => {
-            json!(
-                of_groups(
-                    context,
-                    |name| after.as_deref() < Some(name) && matches(name, &search),
-                    limit
-                )
-                .await?
-            )
+            let is_wanted = |name: &str| after.as_deref() < Some(name) && matches(name, &search);
+            json!(of_groups(context, is_wanted, None, limit).await?)
+        }
+        UsageRequest::GroupsOfTopic(topic) => {
+            context.permit(op::Describe, Topic(&topic))?;
+            json!(of_groups(context, |_| true, Some(&topic), LISTED_MAX + 1).await?)
         }
         UsageRequest::GroupHistory(group) => json!(
             context
@@ -128,6 +127,7 @@ fn of_partitions<'a>(
 async fn of_groups(
     context: RequestContext<'_>,
     is_wanted: impl Fn(&str) -> bool,
+    topic: Option<&str>,
     limit: usize,
 ) -> Result<Vec<GroupUsage>, ControlError> {
     let mut listed = groups::list(context)
@@ -135,10 +135,17 @@ async fn of_groups(
         .map_err(ControlError::unavailable)?;
     listed.retain(|it| is_wanted(&it.group));
     listed.sort_unstable_by(|a, b| a.group.cmp(&b.group));
-    let lags = groups::lag(context, &context.node.monitoring.end_offsets)
+    let mut lags = groups::lag(context, &context.node.monitoring.end_offsets)
         .await
         .map_err(ControlError::unavailable)?;
+    if let Some(topic) = topic {
+        for lag in &mut lags {
+            lag.topics.retain(|name, _| name == topic);
+        }
+        lags.retain(|lag| !lag.topics.is_empty());
+    }
     let lags = BTreeMap::from_iter(lags.iter().map(|it| (&it.group, it)));
+    listed.retain(|listing| topic.is_none() || lags.contains_key(&listing.group));
     let usage = listed.into_iter().take(limit).map(|it| {
         let lag = lags.get(&it.group);
         GroupUsage {

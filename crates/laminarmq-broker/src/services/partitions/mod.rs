@@ -22,7 +22,7 @@ pub(crate) use error::{ProduceError, TrimError};
 pub(crate) use fetch::Fetch;
 pub(crate) use fetch_set::FetchSet;
 pub(crate) use plan::Target;
-pub(crate) use produce::{Appending, Wait};
+pub(crate) use produce::{Appending, Wait, check_batch};
 pub(crate) use read::Batches;
 pub(crate) use service::{PartitionService, Pending};
 pub(crate) use trim::Compacted;

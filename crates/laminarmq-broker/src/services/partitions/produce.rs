@@ -188,6 +188,17 @@ fn check_in_transaction(
     Ok((batch, Some(Box::new(join))))
 }
 
+/// Says why a topic with these settings would reject a batch.
+pub(crate) fn check_batch(
+    context: &NodeContext,
+    settings: &TopicSettings,
+    batch: Bytes,
+) -> Result<(), String> {
+    check(context, settings, batch, validate)
+        .map(drop)
+        .map_err(|error| error.to_string())
+}
+
 fn check(
     context: &NodeContext,
     settings: &TopicSettings,

@@ -9,8 +9,10 @@ mod conversation;
 mod ending;
 mod failures;
 mod log_limit;
+mod logouts;
 mod outcome;
 mod passwords;
+pub(crate) mod sessions;
 mod state;
 mod tokens;
 mod verify;
@@ -67,6 +69,15 @@ pub(crate) async fn verify_certificate(
             )),
         });
     conclude(node, remote, std::future::ready(verified)).await
+}
+
+/// Like [`verify_password`], for a sealed session.
+pub(crate) async fn verify_session(
+    node: &NodeContext,
+    remote: SocketAddr,
+    sealed: &Secret,
+) -> Result<Identity, LoginError> {
+    conclude(node, remote, sessions::verify(node, remote.ip(), sealed)).await
 }
 
 async fn conclude(

@@ -8,7 +8,7 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 
 use crate::gaps::Gaps;
-use crate::offset_position::{self, OffsetPosition};
+use crate::offset_position::{self, Position};
 use crate::{BrokerArgs, ClientCommand, on_client_runtime};
 
 /// `consume`, in which `-o` takes precedence over committed offsets.
@@ -44,7 +44,7 @@ pub(super) fn consume_from(
     let (_, consume) = matches.subcommand().expect("`consume` was parsed");
     let brokers = BrokerArgs::from_arg_matches(consume)?;
     let text = |name| consume.get_raw(name)?.next()?.to_str();
-    let position = text("offset").and_then(|text| text.parse().ok());
+    let position = text("offset").and_then(|text| offset_position::parse(text).ok());
     let command = ClientCommand::from_arg_matches(&matches)?;
     let moved = match (text("group"), text("topic"), position) {
         (Some(group), Some(topic), Some(to)) => on_client_runtime(seek(&brokers, group, topic, to)),
@@ -54,12 +54,7 @@ pub(super) fn consume_from(
     Ok(moved.and_then(|()| command.run()))
 }
 
-async fn seek(
-    brokers: &BrokerArgs,
-    group: &str,
-    topic: &str,
-    to: OffsetPosition,
-) -> Result<(), Failure> {
+async fn seek(brokers: &BrokerArgs, group: &str, topic: &str, to: Position) -> Result<(), Failure> {
     let client = brokers.connect().await?;
     client.topic(topic, Missing::Refuse).await?;
     let coordinator = Coordinator::of(&client, group);

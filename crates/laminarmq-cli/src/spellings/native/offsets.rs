@@ -10,7 +10,7 @@ use laminarmq_text::output::Out;
 
 use super::topics::{Pattern, pattern};
 use crate::gaps::Gaps;
-use crate::offset_position::{self, OffsetPosition};
+use crate::offset_position::{self, Position};
 use crate::{BrokerArgs, partitions};
 
 #[derive(Debug, Args)]
@@ -28,7 +28,7 @@ pub(super) struct GetOffsetsArgs {
     topic_partitions: Vec<Selection>,
     /// `latest` or -1, `earliest` or -2, or milliseconds since the Unix epoch
     #[arg(long, default_value = "latest", allow_negative_numbers = true, value_parser = time)]
-    time: OffsetPosition,
+    time: Position,
     /// Leave out internal topics
     #[arg(long, alias = "exclude-internal")]
     exclude_internal_topics: bool,
@@ -40,7 +40,7 @@ pub(super) struct GetOffsetsArgs {
 pub(super) struct QueryArgs {
     /// TIME is -1 for the end, -2 for the start, or milliseconds since the Unix epoch
     #[arg(long, required = true, value_name = "TOPIC:PARTITION:TIME", value_parser = question)]
-    topic: Vec<(String, i32, OffsetPosition)>,
+    topic: Vec<(String, i32, Position)>,
     #[command(flatten)]
     brokers: BrokerArgs,
 }
@@ -67,18 +67,18 @@ fn selection(text: &str) -> Result<Selection, String> {
     Ok(Selection { topics, partitions })
 }
 
-fn time(text: &str) -> Result<OffsetPosition, String> {
+fn time(text: &str) -> Result<Position, String> {
     match (text, text.parse()) {
-        ("latest" | "-1", _) => Ok(OffsetPosition::End),
-        ("earliest" | "-2", _) => Ok(OffsetPosition::Start),
-        (_, Ok(millis @ 0..)) => Ok(OffsetPosition::Time(millis)),
+        ("latest" | "-1", _) => Ok(Position::End),
+        ("earliest" | "-2", _) => Ok(Position::Start),
+        (_, Ok(millis @ 0..)) => Ok(Position::Time(millis)),
         _ => Err(String::from(
             "want -1 for the end, -2 for the start, or milliseconds since the Unix epoch",
         )),
     }
 }
 
-fn question(text: &str) -> Result<(String, i32, OffsetPosition), String> {
+fn question(text: &str) -> Result<(String, i32, Position), String> {
     let wrong = || String::from("kcat -Q needs -t TOPIC:PARTITION:TIMESTAMP");
     let [topic, partition, at] = text.split(':').collect::<Vec<_>>()[..] else {
         return Err(wrong());
@@ -150,14 +150,14 @@ async fn offsets(
     client: &Client,
     topic: &str,
     partitions: &[i32],
-    at: OffsetPosition,
+    at: Position,
     gaps: &mut Gaps,
 ) -> Result<BTreeMap<i32, Option<i64>>, Failure> {
     let known = offset_position::look_up(client, topic, partitions, [at], gaps).await?;
     let offsets = known
         .into_iter()
         .map(|(partition, (bounds, found))| match at.time() {
-            Some(time) => (partition, found.get(&time).copied().flatten()),
+            Some(time) => (partition, found.get(&Position::Time(time)).copied()),
             None => (partition, Some(at.resolve(bounds, &found))),
         });
     Ok(offsets.collect())

@@ -130,7 +130,17 @@ impl Credential {
         self.has_client_key(&self.hash.client_key(&salted))
     }
 
-    pub(super) fn has_client_key(&self, client_key: &[u8]) -> bool {
+    /// What a client derives from its password to log in. The credential has only a hash of it.
+    pub fn client_key_of(&self, password: &str) -> Zeroizing<Vec<u8>> {
+        self.hash.client_key(&salted_password(
+            self.hash,
+            password,
+            &self.salt,
+            self.iterations,
+        ))
+    }
+
+    pub fn has_client_key(&self, client_key: &[u8]) -> bool {
         verify_slices_are_equal(&self.hash.digest(client_key), &self.stored_key).is_ok()
     }
 }

@@ -1,12 +1,15 @@
 //! Sorts the records of an append into one batch for each partition.
 
-use crate::http::api::call::partitions;
-use crate::http::api::{Call, Problem};
+use super::draft::{Draft, Headers, blame};
+use crate::http::api::call::{Call, partitions};
+use crate::http::api::problem::Problem;
 use crate::limits::api::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use bytes::Bytes;
 use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::topics::TimestampType;
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use laminarmq_kafka::partitioner;
+use laminarmq_query::is_in_seconds;
 use siphasher::sip::SipHasher24;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -62,6 +65,12 @@ impl Sequence {
     }
 }
 
+pub(super) struct Sorted {
+    /// The partition of each record, and its number in that batch.
+    pub(super) places: Vec<(i32, i64)>,
+    pub(super) batches: BTreeMap<i32, Bytes>,
+}
+
 pub(super) struct Batches<'a> {
     topic: &'a TopicImage,
     sequence: Option<Sequence>,
@@ -71,14 +80,12 @@ pub(super) struct Batches<'a> {
     /// The partition of each record, and its number in that batch.
     places: Vec<(i32, i64)>,
     bytes: usize,
+    now_ms: i64,
 }
 
 impl<'a> Batches<'a> {
     pub(super) fn new(call: &Call, topic: &'a TopicImage, sequence: Option<Sequence>) -> Self {
-        let turn = sequence.map_or_else(
-            || call.shared.turn.fetch_add(1, Ordering::Relaxed),
-            Sequence::turn,
-        );
+        let turn = sequence.map_or_else(|| turn_with_leader(call, topic), Sequence::turn);
         Self {
             topic,
             sequence,
@@ -86,14 +93,56 @@ impl<'a> Batches<'a> {
             builders: BTreeMap::new(),
             places: Vec::new(),
             bytes: 0,
+            now_ms: call.node().env.now_ms(),
         }
     }
 
-    pub(super) fn push(
+    /// Each record gets `shared` before its own headers.
+    pub(super) fn push_all(
         &mut self,
-        partition: Option<i32>,
-        record: &NewRecord<'_>,
+        drafts: &[Draft<'_>],
+        shared: &Headers,
     ) -> Result<(), Problem> {
+        for draft in drafts {
+            let headers = shared
+                .iter()
+                .chain(&draft.headers)
+                .map(|(name, value)| (name.as_str(), value.as_deref()));
+            let record = NewRecord {
+                timestamp: draft.timestamp,
+                key: draft.key.as_deref(),
+                value: draft.value.as_deref(),
+                headers: &Vec::from_iter(headers),
+            };
+            self.push(draft.partition, &record)
+                .map_err(|problem| blame(draft.number, problem))?;
+        }
+        Ok(())
+    }
+
+    fn check_timestamp(&self, timestamp: i64) -> Result<(), Problem> {
+        let settings = &self.topic.settings;
+        let is_kept = settings.timestamp_type != TimestampType::LogAppend;
+        let is_expired = || {
+            settings.cleanup.deletes()
+                && settings
+                    .retention
+                    .age_ms
+                    .is_some_and(|age_ms| age_ms < self.now_ms.abs_diff(timestamp))
+        };
+        let flaw = if timestamp < 0 {
+            "is negative"
+        } else if is_kept && is_in_seconds(timestamp) && is_expired() {
+            "looks like seconds, and retention would delete the record at once"
+        } else {
+            return Ok(());
+        };
+        Err(Problem::invalid(format!(
+            "the timestamp {timestamp} {flaw}; use milliseconds since 1970"
+        )))
+    }
+
+    fn push(&mut self, partition: Option<i32>, record: &NewRecord<'_>) -> Result<(), Problem> {
         let count = self.topic.topic.partitions.len();
         let chosen = || {
             i32::try_from(
@@ -104,11 +153,7 @@ impl<'a> Batches<'a> {
             .expect("a partition")
         };
         let partition = partitions(self.topic, Some(partition.unwrap_or_else(chosen)))?[0];
-        if record.timestamp < 0 {
-            return Err(Problem::invalid(
-                "the timestamp is negative; use milliseconds since 1970",
-            ));
-        }
+        self.check_timestamp(record.timestamp)?;
         let builder = self
             .builders
             .entry(partition)
@@ -133,19 +178,36 @@ impl<'a> Batches<'a> {
         ));
         builder
             .push(record)
-            .map_err(|it| Problem::invalid(it.to_string()))
+            .map_err(|error| Problem::invalid(error.to_string()))
     }
 
-    pub(super) fn finish(self) -> (Vec<(i32, i64)>, BTreeMap<i32, Bytes>) {
-        let stamp = self.sequence.map(|it| it.0);
-        (
-            self.places,
-            self.builders
-                .into_iter()
-                .map(|(partition, mut it)| (partition, it.set_producer(stamp).build()))
-                .collect(),
-        )
+    pub(super) fn finish(self) -> Sorted {
+        let stamp = self.sequence.map(|sequence| sequence.0);
+        let batches = self
+            .builders
+            .into_iter()
+            .map(|(partition, mut builder)| (partition, builder.set_producer(stamp).build()));
+        Sorted {
+            places: self.places,
+            batches: batches.collect(),
+        }
     }
+}
+
+/// The next of the partitions that have a leader. A repeatable request cannot choose in this way.
+fn turn_with_leader(call: &Call, topic: &TopicImage) -> usize {
+    let count = topic.topic.partitions.len();
+    let turn = call.shared.turn.fetch_add(1, Ordering::Relaxed);
+    let has_leader = |index: &usize| {
+        i32::try_from(*index).is_ok_and(|partition| call.leader(topic, partition).is_some())
+    };
+    if has_leader(&(turn % count)) {
+        return turn;
+    }
+    let led = Vec::from_iter((0..count).filter(has_leader));
+    (turn / count)
+        .checked_rem(led.len())
+        .map_or(turn, |index| led[index])
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
-//! Parses JSON Lines. The lines of a read and of `laminarmq consume --json` are valid input.
+//! Parses a line that describes a record. The lines of a read and of `laminarmq consume --json` are valid input.
 
-use super::batches::Batches;
-use crate::http::api::Problem;
+use std::borrow::Cow;
+
+use super::draft::{Common, Draft, Number};
 use crate::http::api::operation::parse_object;
-use crate::http::api::read::either;
-use laminarmq_kafka::batch::NewRecord;
+use crate::http::api::parameters::either;
+use laminarmq_query::json;
 use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
@@ -34,6 +35,12 @@ pub(super) struct Line<'a> {
     #[serde(rename = "offset")]
     #[schemars(with = "Option<Value>")]
     _offset: Option<IgnoredAny>,
+    #[serde(rename = "key_decoded")]
+    #[schemars(with = "Option<Value>")]
+    _key_decoded: Option<IgnoredAny>,
+    #[serde(rename = "value_decoded")]
+    #[schemars(with = "Option<Value>")]
+    _value_decoded: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -64,65 +71,50 @@ fn bytes_of(
     either(name, text.map(String::into_bytes), base64)
 }
 
-/// `common` has the partition, the key and the timestamp of the request.
-pub(super) fn push_all(
+pub(super) fn parse<'a>(
     text: &[u8],
-    common: (Option<i32>, &NewRecord<'_>),
-    batches: &mut Batches<'_>,
-) -> Result<(), Problem> {
-    let mut lines = (1..)
-        .zip(text.split(|it| *it == b'\n'))
-        .filter(|(_, line)| !line.trim_ascii().is_empty())
-        .peekable();
-    if lines.peek().is_none() {
-        return Err(Problem::invalid("the body has no lines"));
+    number: Number,
+    common: &'a Common,
+) -> Result<Draft<'a>, String> {
+    let line: Line<'_> = parse_object(text)?;
+    if line.value.is_none() && line.value_base64.is_none() {
+        return Err(
+            r#"it has no value; write {"value": ...}, with null for a tombstone"#.to_owned(),
+        );
     }
-    lines.try_for_each(|(number, line): (u32, _)| {
-        push(line, common, batches)
-            .map_err(|it| it.about(format_args!("nothing was stored, because of line {number}")))
-    })
+    let value = bytes_of("value", line.value, line.value_base64.as_deref())?;
+    let mut draft = common.draft(Some(number), value.map(Cow::Owned));
+    if line.key.is_some() || line.key_base64.is_some() {
+        draft.key = bytes_of("key", line.key, line.key_base64.as_deref())?.map(Cow::Owned);
+    }
+    for LineHeader {
+        key,
+        value,
+        value_base64,
+    } in line.headers
+    {
+        let value = either(
+            "value",
+            value.map(String::into_bytes),
+            value_base64.as_deref(),
+        )?;
+        draft.headers.push((key, value));
+    }
+    draft.partition = draft.partition.or(line.partition);
+    draft.timestamp = line.timestamp.unwrap_or(draft.timestamp);
+    Ok(draft)
 }
 
-fn push(
-    text: &[u8],
-    (partition, common): (Option<i32>, &NewRecord<'_>),
-    batches: &mut Batches<'_>,
-) -> Result<(), Problem> {
-    let line: Line<'_> = parse_object(text).map_err(Problem::invalid)?;
-    if line.value.is_none() && line.value_base64.is_none() {
-        return Err(Problem::invalid(
-            r#"it has no value; write {"value": ...}, with null for a tombstone"#,
-        ));
-    }
-    let key = bytes_of("key", line.key, line.key_base64.as_deref()).map_err(Problem::invalid)?;
-    let value =
-        bytes_of("value", line.value, line.value_base64.as_deref()).map_err(Problem::invalid)?;
-    let values = line.headers.iter().map(|it| {
-        either(
-            "value",
-            it.value.clone().map(String::into_bytes),
-            it.value_base64.as_deref(),
-        )
+/// Whether a line is an object that cannot be meant to describe a record.
+pub(super) fn is_event(text: &[u8]) -> bool {
+    let mut has_value = false;
+    let parsed = json::text(text).and_then(|text| {
+        json::fields(text, |name, _| {
+            has_value |= matches!(&*name, "value" | "value_base64");
+        })
     });
-    let values: Vec<_> = values.collect::<Result<_, _>>().map_err(Problem::invalid)?;
-    let headers = Vec::from_iter(
-        line.headers
-            .iter()
-            .zip(&values)
-            .map(|(header, value)| (header.key.as_str(), value.as_deref())),
-    );
-    let key = if line.key.is_some() {
-        key.as_deref()
-    } else {
-        key.as_deref().or(common.key)
-    };
-    batches.push(
-        partition.or(line.partition),
-        &NewRecord {
-            timestamp: line.timestamp.unwrap_or(common.timestamp),
-            key,
-            value: value.as_deref(),
-            headers: &headers,
-        },
-    )
+    parsed.is_ok()
+        && !has_value
+        && text.trim_ascii_start().starts_with(b"{")
+        && parse_object::<Line<'_>>(text).is_err()
 }

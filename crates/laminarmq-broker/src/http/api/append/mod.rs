@@ -1,41 +1,37 @@
 //! Appends records. All records of a request for one partition are one batch, so they are stored together or not at all.
 
 mod batches;
+mod draft;
+mod encoding;
+mod formats;
+mod headers;
 mod lines;
+mod produce;
 
-use self::batches::{Batches, Sequence};
+use self::batches::{Batches, Sequence, Sorted};
+use self::draft::Common;
+use self::encoding::Encoded;
+use self::formats::Format;
+use self::produce::Append;
 use super::body::{self, Received};
-use super::gateway::{ByPartition, LeaderQuery, timeout_ms};
+use super::call::Call;
+use super::gateway::ByPartition;
 use super::operation::{Input, Json};
-use super::problem::Retry;
-use super::read::either;
-use super::{Call, Problem};
+use super::parameters::either;
+use super::problem::{Problem, Retry};
 use crate::limits::api::APPEND_BYTES_MAX;
+use crate::services::partitions;
 use crate::services::security::access::{Topic, op};
-use crate::services::topics::{NotCreated, create_missing};
+use crate::services::topics::{NotCreated, create_missing, preview_missing};
 use axum::extract::Request;
-use axum::http::header;
+use axum::http::HeaderMap;
 use bytes::Bytes;
 use laminarmq_core::metadata::{QuotaKey, TopicImage};
-use laminarmq_core::shard::ShardError;
-use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::batch::NewRecord;
-use laminarmq_kafka::messages::produce::{
-    PartitionProduceData, PartitionProduceResponse, TopicProduceData,
-};
-use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
+use laminarmq_query::field_path::FieldPath;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// The media types of JSON Lines.
-const LINES: [&str; 3] = [
-    "application/jsonl",
-    "application/x-ndjson",
-    "application/x-jsonlines",
-];
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -52,33 +48,55 @@ pub(super) struct Parameters {
     producer: Option<String>,
     /// Higher with each new request of the producer.
     sequence: Option<u64>,
+    format: Option<Format>,
+    /// Takes the key from this field of each JSON value that has it, such as `customer.id`.
+    key_field: Option<String>,
+    /// The headers of the request that each record gets, with commas: names, prefixes with `*`, or `cloudevents`.
+    headers: Option<String>,
+    encode: Option<Encoded>,
+    /// The message of the values, for Protobuf; by default the first of the schema.
+    schema_message: Option<String>,
+}
+
+impl Parameters {
+    fn common(&self, now_ms: i64) -> Result<Common, String> {
+        let key = self.key.clone().map(String::into_bytes);
+        let key_field = self.key_field.as_deref().map(|path| {
+            FieldPath::parse_bare(path.trim())
+                .ok_or("key_field names no field; write it as in customer.id")
+        });
+        Ok(Common {
+            partition: self.partition,
+            timestamp: self.timestamp.unwrap_or(now_ms),
+            key: either("key", key, self.key_base64.as_deref())?,
+            key_field: key_field.transpose()?,
+        })
+    }
 }
 
 pub(super) struct Records {
     body: Received,
-    has_lines: bool,
+    headers: HeaderMap,
 }
 
 impl Input for Records {
     const IS_BUDGETED: bool = true;
 
     fn describe(operation: &mut Value, generator: &mut SchemaGenerator) {
+        let line = generator.subschema_for::<lines::Line<'_>>();
         operation["requestBody"] = json!({
-            "description": "With the type application/jsonl, each line is a record. With any other, the body is one value.",
-            "content": { "application/octet-stream": {}, LINES[0]: { "x-itemSchema": generator.subschema_for::<lines::Line<'_>>() } },
+            "description": "Without `format`, JSON Lines are records, and any other body is one value.",
+            "content": {
+                "application/octet-stream": {},
+                "application/jsonl": { "x-itemSchema": line },
+            },
         });
     }
 
     async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
-        let media_type = request
-            .headers()
-            .get(header::CONTENT_TYPE)
-            .and_then(|it| it.to_str().ok()?.split(';').next());
-        let has_lines = media_type
-            .is_some_and(|given| LINES.iter().any(|it| it.eq_ignore_ascii_case(given.trim())));
         Ok(Self {
-            body: body::receive(call, request.into_body(), APPEND_BYTES_MAX).await?,
-            has_lines,
+            headers: request.headers().clone(),
+            body: body::receive_decoded(call, request, APPEND_BYTES_MAX).await?,
         })
     }
 }
@@ -103,61 +121,80 @@ pub(super) enum Appended {
 pub(super) async fn handle(
     call: Call,
     parameters: Parameters,
-    records: Records,
+    Records { body, headers }: Records,
 ) -> Result<Json<Appended>, Problem> {
-    let sequence = Sequence::of(&call, parameters.producer, parameters.sequence)?;
-    let key = either(
-        "key",
-        parameters.key.map(String::into_bytes),
-        parameters.key_base64.as_deref(),
-    )
-    .map_err(Problem::invalid)?;
-    let common = NewRecord {
-        timestamp: parameters
-            .timestamp
-            .unwrap_or_else(|| call.node().env.now_ms()),
-        key: key.as_deref(),
-        ..NewRecord::default()
-    };
-    let quota = call.quota(QuotaKey::Produce);
-    quota.admit(records.body.bytes.len()).await?;
-    let topic = topic_to_write(&call, &parameters.topic).await?;
-    let mut batches = Batches::new(&call, &topic, sequence);
-    match records.has_lines {
-        true => lines::push_all(
-            records.body.text(),
-            (parameters.partition, &common),
-            &mut batches,
-        )?,
-        false => batches.push(
-            parameters.partition,
-            &NewRecord {
-                value: Some(&records.body.bytes),
-                ..common
-            },
-        )?,
+    let sequence = Sequence::of(&call, parameters.producer.clone(), parameters.sequence)?;
+    let common = parameters
+        .common(call.node().env.now_ms())
+        .map_err(Problem::invalid)?;
+    call.quota(QuotaKey::Produce)
+        .admit(body.bytes.len())
+        .await?;
+    let name = &parameters.topic;
+    call.context().permit(op::Write, Topic(name))?;
+
+    let format = parameters
+        .format
+        .unwrap_or_else(|| Format::detect(&headers, &body));
+    let mut drafts = format.split(&body, &common)?;
+    if drafts.is_empty() {
+        return Ok(Json(Appended::Lines {
+            records: Vec::new(),
+        }));
     }
-    let (places, batches) = batches.finish();
-    // A key in the URL is repeated in each record.
-    let batch_bytes: usize = batches.values().map(Bytes::len).sum();
-    quota.charge(batch_bytes.saturating_sub(records.body.bytes.len()));
-    let append = Append {
-        batches,
-        retries: if sequence.is_some() {
-            Retry::IfIdempotent
-        } else {
-            Retry::Always
-        },
+    let shared_headers = match &parameters.headers {
+        Some(chosen) => headers::select(chosen, &headers)?,
+        None => Vec::new(),
     };
-    let results = call
-        .ask_leaders(&topic, append.batches.keys().copied().collect(), &append)
-        .await;
-    let places = stored_places(&places, &results)?;
-    Ok(Json(if records.has_lines {
-        Appended::Lines { records: places }
+    if let Some(encoded) = parameters.encode {
+        let message = parameters.schema_message.as_deref();
+        Box::pin(encoding::encode(&call, name, encoded, message, &mut drafts)).await?;
+    }
+    let sort = |topic: &TopicImage| {
+        let mut batches = Batches::new(&call, topic, sequence);
+        batches.push_all(&drafts, &shared_headers)?;
+        Ok(batches.finish())
+    };
+    let known = call.node().image().topic(name).cloned();
+    let topic = match known {
+        Some(topic) => topic,
+        None => Box::pin(create_topic(&call, name, sort)).await?,
+    };
+    let sorted = sort(&topic)?;
+    drop(drafts);
+
+    let retries = if sequence.is_some() {
+        Retry::IfIdempotent
     } else {
-        Appended::One(places[0])
+        Retry::Always
+    };
+    let places = store(&call, &topic, sorted, retries, body.bytes.len()).await?;
+    Ok(Json(match format {
+        Format::Value => Appended::One(places[0]),
+        _ => Appended::Lines { records: places },
     }))
+}
+
+async fn store(
+    call: &Call,
+    topic: &TopicImage,
+    Sorted { places, batches }: Sorted,
+    retries: Retry,
+    body_bytes: usize,
+) -> Result<Vec<Place>, Problem> {
+    // The key and the headers of the request are repeated in each record, and schemas add defaults.
+    let batch_bytes: usize = batches.values().map(Bytes::len).sum();
+    let added_bytes = batch_bytes.saturating_sub(body_bytes);
+    let _share = call
+        .shared
+        .requests
+        .try_take(batch_bytes.saturating_sub(body::COPIES * body_bytes))?;
+    call.quota(QuotaKey::Produce).charge(added_bytes);
+    let partitions = batches.keys().copied().collect();
+    let results = call
+        .ask_leaders(topic, partitions, &Append { batches, retries })
+        .await;
+    stored_places(&places, &results)
 }
 
 /// `places` has the partition of each record and its number in that batch, and `results` the first offset of each batch.
@@ -168,7 +205,7 @@ fn stored_places(places: &[(i32, i64)], results: &ByPartition<i64>) -> Result<Ve
             .ok()
             .map(|base| base.saturating_add(*at))
     });
-    if let Some((partition, Err(problem))) = results.iter().find(|it| it.1.is_err()) {
+    if let Some((partition, Err(problem))) = results.iter().find(|(_, result)| result.is_err()) {
         let mut problem = problem.clone().about(format_args!("partition {partition}"));
         problem.offsets = offsets
             .filter(|_| results.values().any(Result::is_ok))
@@ -181,92 +218,28 @@ fn stored_places(places: &[(i32, i64)], results: &ByPartition<i64>) -> Result<Ve
         .collect())
 }
 
-/// Creates a missing topic where a Kafka producer would.
-async fn topic_to_write(call: &Call, name: &str) -> Result<Arc<TopicImage>, Problem> {
-    if call.node().image().topic(name).is_none() {
-        call.context().permit(op::Write, Topic(name))?;
-        laminarmq_core::topics::check_name(name).map_err(|it| Problem::invalid(it.to_string()))?;
-        match create_missing(call.context(), [name].into())
-            .await
-            .remove(name)
-        {
-            Some(NotCreated::Denied(denied)) => return Err(denied.into()),
-            Some(NotCreated::Failed(error)) => {
-                return Err(Problem::unavailable(format!(
-                    "cannot create the topic: {error}"
-                )));
-            }
-            None => {}
+/// Creates a missing topic where a Kafka producer would, unless it would reject the records.
+async fn create_topic(
+    call: &Call,
+    name: &str,
+    sort: impl Fn(&TopicImage) -> Result<Sorted, Problem>,
+) -> Result<Arc<TopicImage>, Problem> {
+    laminarmq_core::topics::check_name(name)
+        .map_err(|error| Problem::invalid(error.to_string()))?;
+    if let Some(planned) = preview_missing(call.context(), name).await {
+        for batch in sort(&planned)?.batches.into_values() {
+            partitions::check_batch(call.node(), &planned.settings, batch)
+                .map_err(Problem::invalid)?;
         }
     }
-    call.topic_for(op::Write, name)
-}
-
-struct Append {
-    batches: BTreeMap<i32, Bytes>,
-    retries: Retry,
-}
-
-impl LeaderQuery for Append {
-    type Request = ProduceRequest;
-    type Result = i64;
-    const VERSION: i16 = 13;
-
-    fn retries(&self) -> Retry {
-        self.retries
+    match create_missing(call.context(), [name].into())
+        .await
+        .remove(name)
+    {
+        Some(NotCreated::Denied(denied)) => Err(denied.into()),
+        Some(NotCreated::Failed(error)) => Err(Problem::unavailable(format!(
+            "cannot create the topic: {error}"
+        ))),
+        None => call.topic_for(op::Write, name),
     }
-
-    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> ProduceRequest {
-        let partition_data = partitions
-            .iter()
-            .map(|it| PartitionProduceData {
-                index: *it,
-                records: Some(self.batches[it].clone()),
-            })
-            .collect();
-        let topic_data = vec![TopicProduceData {
-            topic_id: topic.topic.id,
-            partition_data,
-            ..Default::default()
-        }];
-        ProduceRequest {
-            acks: -1,
-            timeout_ms: timeout_ms(),
-            topic_data,
-            ..Default::default()
-        }
-    }
-
-    fn results(response: ProduceResponse) -> ByPartition<i64> {
-        response
-            .responses
-            .into_iter()
-            .flat_map(|it| it.partition_responses)
-            .map(|it| (it.index, base_offset(it)))
-            .collect()
-    }
-}
-
-fn base_offset(response: PartitionProduceResponse) -> Result<i64, Problem> {
-    let explained = |text: &str| Some(text.to_owned());
-    let (code, message) = match (response.error_code, response.error_message) {
-        (ErrorCode::NONE, _) => return Ok(response.base_offset),
-        // Kafka's protocol has one code for a node that does not lead, and for one that has stopped during the append.
-        (_, Some(why)) if why == ShardError::Closing.to_string() => (
-            ErrorCode::REQUEST_TIMED_OUT,
-            explained("the leader has stopped; the records may still be stored"),
-        ),
-        (code @ ErrorCode::INVALID_PRODUCER_EPOCH, _) => (
-            code,
-            explained(
-                "a higher sequence of this producer is stored; continue with a higher one, or with another name",
-            ),
-        ),
-        (code @ ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, _) => (
-            code,
-            explained("this sequence is stored with other records; continue with a higher one"),
-        ),
-        other => other,
-    };
-    Err(Problem::kafka(code, message))
 }

@@ -1,15 +1,17 @@
 //! The position of a reader in each of its partitions, as text: the start of the topic's id, `p` and the number if it reads one
-//! partition, and a dot before each offset.
+//! partition, and a dot before each offset. A partition that had no leader at the beginning has no offset yet.
 
-use crate::http::api::Problem;
+use crate::http::api::problem::Problem;
 use axum::http::StatusCode;
 use laminarmq_core::metadata::TopicImage;
 use std::fmt;
 
+const UNKNOWN: &str = "x";
+
 pub(super) struct Cursor {
     topic: u32,
     only: Option<i32>,
-    pub(super) offsets: Vec<i64>,
+    pub(super) offsets: Vec<Option<i64>>,
 }
 
 fn mark(topic: &TopicImage) -> u32 {
@@ -26,11 +28,12 @@ pub(super) fn topic_is_gone() -> Problem {
 }
 
 impl Cursor {
-    pub(super) fn new(topic: &TopicImage, only: Option<i32>, offsets: Vec<i64>) -> Self {
+    /// It has no offsets yet.
+    pub(super) fn new(topic: &TopicImage, only: Option<i32>) -> Self {
         Self {
             topic: mark(topic),
             only,
-            offsets,
+            offsets: vec![None; only.map_or(topic.topic.partitions.len(), |_| 1)],
         }
     }
 
@@ -63,7 +66,10 @@ impl Cursor {
         };
         let offsets = offsets
             .split('.')
-            .map(|it| it.parse().ok().filter(|it| *it >= 0))
+            .map(|text| match text {
+                UNKNOWN => Some(None),
+                _ => text.parse().ok().filter(|offset| *offset >= 0).map(Some),
+            })
             .collect::<Option<_>>()?;
         Some(Self {
             topic: u32::from_str_radix(topic, 16).ok()?,
@@ -75,7 +81,7 @@ impl Cursor {
     /// Partitions that were added are read from their start.
     pub(super) fn follow(&mut self, topic: &TopicImage) {
         if self.only.is_none() {
-            self.offsets.resize(topic.topic.partitions.len(), 0);
+            self.offsets.resize(topic.topic.partitions.len(), Some(0));
         }
     }
 
@@ -84,12 +90,26 @@ impl Cursor {
         self.only
             .unwrap_or_else(|| i32::try_from(at).expect("a partition"))
     }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = (i32, Option<i64>)> {
+        (self.only.unwrap_or(0)..).zip(self.offsets.iter().copied())
+    }
+
+    pub(super) fn set(&mut self, partition: i32, offset: i64) {
+        let index = usize::try_from(partition - self.only.unwrap_or(0)).expect("one of its own");
+        self.offsets[index] = Some(offset);
+    }
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:08x}", self.topic)?;
-        self.only.iter().try_for_each(|it| write!(f, "p{it}"))?;
-        self.offsets.iter().try_for_each(|it| write!(f, ".{it}"))
+        self.only
+            .iter()
+            .try_for_each(|partition| write!(f, "p{partition}"))?;
+        self.offsets.iter().try_for_each(|offset| match offset {
+            Some(offset) => write!(f, ".{offset}"),
+            None => write!(f, ".{UNKNOWN}"),
+        })
     }
 }

@@ -1,20 +1,23 @@
 //! Fetches batches of one partition, and takes the records that a consumer would get from them.
 
-use super::decoding::{Decoder, Parts};
-use super::record::{Filter, Found, detach, size};
+use super::decoding::Decoder;
+use super::record::{Found, detach, size};
 use crate::base::supervisor::blocking;
+use crate::http::api::call::Call;
 use crate::http::api::gateway::{ByPartition, LeaderQuery, all, only};
 use crate::http::api::isolation::Isolation;
-use crate::http::api::{Call, Problem};
+use crate::http::api::problem::Problem;
 use crate::limits::LOOKUP_INFLATION_BYTES_MAX;
 use crate::limits::api::{DECODE_WAIT_MAX, FETCH_BYTES, PAGE_BYTES};
 use crate::services::schemas::{catch_up, job};
 use axum::http::StatusCode;
 use laminarmq_core::metadata::{QuotaKey, TopicImage};
 use laminarmq_core::topics::SCHEMAS_TOPIC;
-use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, batches};
+use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, Record, batches};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
+use laminarmq_query::merge::{Entry, Log, Run};
+use laminarmq_query::{Decoded, Filter};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,46 +29,111 @@ const LIMITS: BatchLimits = BatchLimits {
 };
 
 #[derive(Clone)]
-pub(super) struct Source {
-    pub(super) topic: Arc<TopicImage>,
-    pub(super) isolation: Isolation,
-    pub(super) decodes: bool,
+pub(in crate::http::api) struct Source {
+    pub(in crate::http::api) topic: Arc<TopicImage>,
+    pub(in crate::http::api) isolation: Isolation,
+    pub(in crate::http::api) decodes: bool,
 }
 
 #[derive(Clone)]
 pub(super) struct Wanted {
     offsets: Range<i64>,
-    filter: Filter,
+    filter: Arc<Filter>,
+    /// The size of the batches to fetch.
+    bytes: usize,
+    /// The records end once they have this size.
+    kept_bytes: usize,
     pub(super) limit: usize,
     /// For a first record.
     pub(super) wait: Duration,
 }
 
 impl Wanted {
-    pub(super) fn range(offsets: Range<i64>, filter: &Filter) -> Self {
+    pub(super) fn range(offsets: Range<i64>, filter: &Arc<Filter>) -> Self {
         Self {
             offsets,
-            filter: filter.clone(),
+            filter: Arc::clone(filter),
+            bytes: FETCH_BYTES,
+            kept_bytes: PAGE_BYTES,
             limit: usize::MAX,
             wait: Duration::ZERO,
         }
     }
 }
 
-/// The wanted records up to `next`. They end early after [`PAGE_BYTES`].
-#[derive(Default)]
+/// The result of one fetch.
 pub(super) struct Chunk {
-    pub(super) records: Vec<Found>,
-    pub(super) next: i64,
-    /// Whether the log or the range ends at `next`.
+    pub(super) run: Run<Found>,
+    /// Whether the log or the range ends with the run.
     pub(super) is_last: bool,
-    /// The size of all records that were looked at.
-    pub(super) scanned_bytes: usize,
-    /// The size of those that the filter has left out.
+    /// Whether the log continues with an open transaction, which the reader must wait for.
+    pub(super) is_held_back: bool,
+    count: usize,
+    /// The size of the records that were kept, and of those that the filter has left out.
+    kept_bytes: usize,
     skipped_bytes: usize,
 }
 
+impl Chunk {
+    fn add(&mut self, record: Record, filter: &Filter, decoder: Option<&mut Decoder>) {
+        let decoded = decoder.map(|decoder| decoder.decode(&record, &mut self.run.scanned_bytes));
+        let found = Found {
+            record,
+            decoded: decoded.unwrap_or_default(),
+        };
+        let bytes = size(&found);
+        if !found.matches(filter) {
+            self.skipped_bytes += bytes;
+            return self.run.push_hidden(found.timestamp);
+        }
+        self.count += 1;
+        self.kept_bytes += bytes;
+        self.run.push(Entry {
+            offset: found.offset,
+            timestamp: found.timestamp,
+            bytes,
+            record: Found {
+                record: detach(&found),
+                ..found
+            },
+        });
+    }
+}
+
+/// A topic as the log of a merge.
+pub(in crate::http::api) struct Scan<'a> {
+    pub(in crate::http::api) call: &'a Call,
+    pub(in crate::http::api) source: &'a Source,
+    pub(in crate::http::api) filter: &'a Arc<Filter>,
+}
+
+impl Log for Scan<'_> {
+    type Record = Found;
+    type Error = Problem;
+
+    async fn read(
+        &self,
+        partition: i32,
+        offsets: Range<i64>,
+        bytes: usize,
+    ) -> Result<Run<Found>, Problem> {
+        let wanted = Wanted {
+            bytes,
+            kept_bytes: bytes,
+            ..Wanted::range(offsets.clone(), self.filter)
+        };
+        let Chunk { run, .. } = self.source.read(self.call, partition, wanted).await?;
+        if run.next == offsets.start {
+            return Err(Problem::unavailable(format!(
+                "partition {partition}: its leader cannot serve the records now; try again"
+            )));
+        }
+        Ok(run)
+    }
+}
+
 struct Fetch {
+    bytes: usize,
     offset: i64,
     wait: Duration,
     isolation: Isolation,
@@ -77,9 +145,9 @@ impl LeaderQuery for Fetch {
     const VERSION: i16 = 13;
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> FetchRequest {
-        let max_bytes = i32::try_from(FETCH_BYTES).expect("less than a MiB");
-        let partitions = partitions.iter().map(|it| FetchPartition {
-            partition: *it,
+        let max_bytes = i32::try_from(self.bytes).expect("less than a MiB");
+        let partitions = partitions.iter().map(|partition| FetchPartition {
+            partition: *partition,
             fetch_offset: self.offset,
             partition_max_bytes: max_bytes,
             ..Default::default()
@@ -99,12 +167,15 @@ impl LeaderQuery for Fetch {
     }
 
     fn results(response: FetchResponse) -> ByPartition<PartitionData> {
-        let partitions = response.responses.into_iter().flat_map(|it| it.partitions);
+        let partitions = response
+            .responses
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
         partitions
-            .map(|it| {
+            .map(|data| {
                 (
-                    it.partition_index,
-                    Problem::check(it.error_code, None).map(|()| it),
+                    data.partition_index,
+                    Problem::check(data.error_code, None).map(|()| data),
                 )
             })
             .collect()
@@ -119,6 +190,7 @@ impl Source {
         wanted: Wanted,
     ) -> Result<Chunk, Problem> {
         let fetch = Fetch {
+            bytes: wanted.bytes,
             offset: wanted.offsets.start,
             wait: wanted.wait,
             isolation: self.isolation,
@@ -134,13 +206,14 @@ impl Source {
         };
         let is_compressed = batches(data.records.clone().into_bytes())
             .flatten()
-            .any(|it| it.header().attributes.codec() != Ok(Compression::None));
+            .any(|batch| batch.header().attributes.codec() != Ok(Compression::None));
         let decoded = match is_compressed {
             _ if self.decodes && call.node().image().topic(SCHEMAS_TOPIC).is_some() => {
                 Some(Box::pin(with_schemas(call, data, end, wanted)).await?)
             }
-            false => Some(decode(data, end, &wanted, None)),
-            true => {
+            // A search in JSON may read each record several times.
+            false if wanted.filter.fields.is_empty() => Some(decode(data, end, &wanted, None)),
+            _ => {
                 // The thread holds the permit, because it goes on if the client disconnects.
                 let job = Arc::clone(&call.node().batch_jobs).acquire_owned().await;
                 blocking(move || {
@@ -182,7 +255,7 @@ async fn with_schemas(
             )
         })
         .await
-        .map_err(|it| Problem::unavailable(it.to_string()))
+        .map_err(|error| Problem::unavailable(error.to_string()))
     };
     let known = call.node().schemas.catalog.read().position();
     let (chunk, has_unknown_id) = attempt().await?;
@@ -205,53 +278,46 @@ fn decode(
     let mut aborts = AbortFilter::new(data.aborted_transactions.unwrap_or_default());
     let Range { start, end: until } = wanted.offsets.clone();
     let mut chunk = Chunk {
-        next: start,
-        ..Chunk::default()
+        run: Run::ending_at(start),
+        is_last: false,
+        is_held_back: false,
+        count: 0,
+        kept_bytes: 0,
+        skipped_bytes: 0,
     };
-    let mut bytes = 0;
     'batches: for batch in batches(data.records.into_bytes()) {
         let batch = batch?;
-        chunk.scanned_bytes += batch.bytes().len();
+        chunk.run.scanned_bytes += batch.bytes().len();
         let records = if aborts.admits(&batch)? {
             Some(batch.verify().and_then(|()| batch.records(&LIMITS))?)
         } else {
             None
         };
         for record in records.into_iter().flatten() {
-            let mut record = Found {
-                record: record?,
-                decoded: Parts::default(),
-            };
-            chunk.scanned_bytes += size(&record);
-            let has_decoded_enough =
-                decoder.is_some() && chunk.scanned_bytes >= 8 * PAGE_BYTES && record.offset > start;
-            if record.offset >= until
-                || chunk.records.len() >= wanted.limit
-                || bytes >= PAGE_BYTES
-                || has_decoded_enough
-            {
-                chunk.next = chunk.next.max(record.offset);
+            let record = record?;
+            chunk.run.scanned_bytes += Decoded::default().size_with(&record);
+            if record.offset < start {
+                continue;
+            }
+            let is_full = chunk.count >= wanted.limit || chunk.kept_bytes >= wanted.kept_bytes;
+            let has_decoded_enough = decoder.is_some()
+                && chunk.run.scanned_bytes >= 8 * PAGE_BYTES
+                && record.offset > start;
+            if record.offset >= until || is_full || has_decoded_enough {
+                chunk.run.next = record.offset;
                 break 'batches;
             }
-            if let Some(decoder) = decoder.as_mut().filter(|_| record.offset >= start) {
-                record.decoded = decoder.decode(&record.record, &mut chunk.scanned_bytes);
-            }
-            if record.offset >= start && wanted.filter.admits(&record) {
-                bytes += size(&record);
-                chunk.records.push(Found {
-                    record: detach(&record),
-                    ..record
-                });
-            } else if record.offset >= start {
-                chunk.skipped_bytes += size(&record);
-            }
+            chunk.add(record, &wanted.filter, decoder.as_deref_mut());
         }
-        chunk.next = chunk.next.max(batch.header().next_offset());
+        chunk.run.next = chunk.run.next.max(batch.header().next_offset());
         // A few compressed batches can have a lot of records.
-        if chunk.scanned_bytes >= 4 * PAGE_BYTES && chunk.next > start {
+        let has_scanned_enough =
+            chunk.run.scanned_bytes >= 4 * PAGE_BYTES && chunk.run.next > start;
+        if has_scanned_enough || chunk.run.next >= until {
             break;
         }
     }
-    chunk.is_last = chunk.next >= end.min(until) || chunk.next == start;
+    chunk.is_last = chunk.run.next >= end.min(until) || chunk.run.next == start;
+    chunk.is_held_back = end < data.high_watermark;
     Ok(chunk)
 }

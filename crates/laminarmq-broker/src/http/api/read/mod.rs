@@ -2,81 +2,43 @@
 
 mod cursor;
 mod decoding;
-mod fetch;
-mod newest;
+pub(super) mod fetch;
+mod ordered;
 mod page;
+mod parameters;
 mod reader;
-mod recent;
+pub(super) mod recent;
 mod record;
 mod stream;
 mod tails;
 
-pub(super) use self::recent::Tails;
-pub(super) use self::record::either;
+pub(in crate::http) use self::stream::{keep_reconnecting, wants_events};
 
-use self::cursor::Cursor;
 use self::fetch::{Source, Wanted};
 use self::page::{Format, Page, RecordPage};
+use self::parameters::Parameters;
 use self::reader::Reader;
-use self::record::{Filter, Found, RecordView, size};
-use super::call::partitions;
+use self::record::{Found, RecordView, size};
+use self::stream::EVENTS;
+use super::call::{Call, partitions};
 use super::isolation::Isolation;
 use super::operation::{Input, JSON, Output, Reply, encode, json_response};
-use super::positions::Position;
-use super::{Call, Problem};
-use crate::limits::api::{PAGE_RECORDS_MAX, POLL_WAIT_MAX, READ_MEMORY_BYTES, READ_PARTITIONS_MAX};
+use super::problem::Problem;
+use crate::limits::api::READ_MEMORY_BYTES;
 use crate::services::security::access::op;
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use laminarmq_core::metadata::{QuotaKey, TopicImage};
+use laminarmq_core::metadata::QuotaKey;
+use laminarmq_query::merge::Order;
 
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::marker::PhantomData;
-use std::num::NonZeroU32;
-use std::time::Duration;
+use std::sync::Arc;
 
-const EVENTS: &str = "text/event-stream";
 const BYTES: &str = "application/octet-stream";
-const LIMIT_DEFAULT: usize = 100;
-
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Parameters {
-    topic: String,
-    partition: Option<i32>,
-    /// Where to begin: `start`, `end`, an offset, `-N` for N before the end, or `@` and a time. The default is `start`, and `end`
-    /// with `order=newest`.
-    offset: Option<Position>,
-    /// Begins at the committed offsets of this group, in the partitions that have one. It commits nothing.
-    group: Option<String>,
-    /// Continues after an earlier page. It takes precedence over `offset` and `group`.
-    cursor: Option<String>,
-    order: Option<Order>,
-    /// The most records of a page: by default 100, and never more than 10,000.
-    limit: Option<NonZeroU32>,
-    /// Only records with this key.
-    key: Option<String>,
-    key_base64: Option<String>,
-    /// Only records with this text in their key, value or headers.
-    contains: Option<String>,
-    /// Seconds to wait for a first record, up to 60.
-    wait: Option<u32>,
-    /// Adds the content of keys and values that have a registered schema, as JSON. `key` and `contains` then search that too.
-    decode: Option<bool>,
-    isolation: Option<Isolation>,
-}
-
-/// `newest` reads backwards from the position, and sorts the partitions together by time.
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[schemars(inline)]
-enum Order {
-    Oldest,
-    Newest,
-}
 
 pub(super) struct Headers {
     wants_events: bool,
@@ -87,15 +49,13 @@ impl Input for Headers {
     const IS_BUDGETED: bool = true;
 
     async fn read(_: &Call, request: Request) -> Result<Self, Problem> {
-        let text = |name| {
-            request
-                .headers()
-                .get(name)
-                .map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned())
-        };
+        let last_event = request
+            .headers()
+            .get("last-event-id")
+            .filter(|id| !id.is_empty());
         Ok(Self {
-            wants_events: text("accept").is_some_and(|it| it.contains(EVENTS)),
-            last_event: text("last-event-id").filter(|it| !it.is_empty()),
+            wants_events: wants_events(request.headers()),
+            last_event: last_event.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned()),
         })
     }
 }
@@ -150,117 +110,56 @@ impl Form for Vec<u8> {
 }
 
 pub(super) async fn records(
-    call: Call,
-    mut parameters: Parameters,
+    mut call: Call,
+    parameters: Parameters,
     headers: Headers,
 ) -> Result<Read<RecordPage>, Problem> {
     let topic = call.topic_for(op::Read, &parameters.topic)?;
-    let is_backwards = parameters.order == Some(Order::Newest);
-    if is_backwards && headers.wants_events {
+    if headers.wants_events && !parameters.can_follow() {
         return Err(Problem::invalid(
-            "a stream cannot have order=newest; use offset=-N",
+            "a stream cannot have order=newest or until; use offset=-N, or read pages",
         ));
     }
-    parameters.cursor = headers.last_event.or(parameters.cursor);
-    let cursor = first_cursor(&call, &topic, &parameters).await?;
-    let key = either(
-        "key",
-        parameters.key.map(String::into_bytes),
-        parameters.key_base64.as_deref(),
-    )
-    .map_err(Problem::invalid)?;
-    let filter = Filter::new(key, parameters.contains.as_deref());
-    let mut reader = Reader::new(
-        call,
-        Source {
-            topic,
-            isolation: parameters.isolation.unwrap_or_default(),
-            decodes: parameters.decode == Some(true),
-        },
-        cursor,
-        filter,
-    );
-    if headers.wants_events {
-        return Ok(Read::new(EVENTS, stream::events(reader)));
+    if !headers.wants_events {
+        call.quota(QuotaKey::Consume).admit(0).await?;
     }
-    reader.call.quota(QuotaKey::Consume).admit(0).await?;
-    let mut page = Page::new(
-        &reader.call,
-        Format::Json,
-        parameters
-            .limit
-            .map_or(LIMIT_DEFAULT, |it| it.get() as usize)
-            .min(PAGE_RECORDS_MAX),
-    );
-    let is_at_end = match is_backwards {
-        true => newest::fill(&mut reader, &mut page).await?,
-        false => {
-            reader
-                .poll(
-                    &mut page,
-                    Duration::from_secs(parameters.wait.unwrap_or(0).into()).min(POLL_WAIT_MAX),
-                )
-                .await?
-        }
-    };
-    Ok(Read::new(
-        JSON,
-        page.finish(&reader.call, &reader.cursor, is_at_end).await?,
-    ))
+    call.leader_wait = parameters.leader_wait();
+    let cursor = parameters.cursor(&topic, headers.last_event.as_deref())?;
+    let source = parameters.source(topic);
+    let filter = parameters.filter().map_err(Problem::invalid)?;
+    let reader = Reader::open(call, source, cursor, filter, parameters.beginning()).await?;
+    if headers.wants_events {
+        return Ok(Read(stream::events(reader), PhantomData));
+    }
+    page(reader, &parameters).await
 }
 
-async fn first_cursor(
-    call: &Call,
-    topic: &TopicImage,
-    parameters: &Parameters,
-) -> Result<Cursor, Problem> {
-    let partitions = partitions(topic, parameters.partition)?;
-    if partitions.len() > READ_PARTITIONS_MAX {
-        return Err(Problem::invalid(format!(
-            "the topic has more than {READ_PARTITIONS_MAX} partitions; read each by itself"
-        )));
-    }
-    if let Some(text) = &parameters.cursor {
-        return Cursor::parse(text, topic, parameters.partition);
-    }
-    let position = parameters
-        .offset
-        .unwrap_or(if parameters.order == Some(Order::Newest) {
-            Position::End
-        } else {
-            Position::Start
-        });
-    let mut offsets = call
-        .resolve(
-            topic,
-            &partitions,
-            position,
-            parameters.isolation.unwrap_or_default(),
-        )
-        .await?;
-    if let Some(group) = &parameters.group {
-        let committed = call
-            .committed(group)
+async fn page(mut reader: Reader, parameters: &Parameters) -> Result<Read<RecordPage>, Problem> {
+    let mut page = Page::new(&reader.call, Format::Json, parameters.limit());
+    let wait = parameters.wait();
+    let mut is_at_end = match parameters.order() {
+        Some(order) => {
+            Box::pin(ordered::fill(
+                &mut reader,
+                &mut page,
+                order,
+                parameters.until(),
+            ))
             .await?
-            .remove(&parameters.topic)
-            .unwrap_or_default();
-        let starts = call
-            .resolve(
-                topic,
-                &partitions,
-                Position::Start,
-                Isolation::ReadUncommitted,
-            )
-            .await?;
-        offsets.extend(committed.into_iter().filter_map(|(partition, offset)| {
-            Some((partition, offset.max(*starts.get(&partition)?)))
-        }));
+        }
+        None => reader.poll(&mut page, wait).await?,
+    };
+    // New records come as they arrive.
+    let waits = parameters.order() == Some(Order::OldestFirst)
+        && parameters.can_follow()
+        && !wait.is_zero();
+    if waits && is_at_end && page.is_empty() {
+        reader.status.remaining = None;
+        is_at_end = reader.poll(&mut page, wait).await?;
     }
-    Ok(Cursor::new(
-        topic,
-        parameters.partition,
-        offsets.into_values().collect(),
-    ))
+    reader.status.end = is_at_end && reader.status.unavailable_partitions.is_empty();
+    let bytes = page.finish(&reader.call, &reader.cursor, &reader.status);
+    Ok(Read::new(JSON, bytes.await?))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -288,12 +187,12 @@ async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
         .read(
             call,
             at.partition,
-            Wanted::range(at.offset..at.offset.saturating_add(1), &Filter::default()),
+            Wanted::range(at.offset..at.offset.saturating_add(1), &Arc::default()),
         )
         .await
     {
         Err(problem) if problem.status() == StatusCode::GONE => None,
-        chunk => chunk?.records.pop(),
+        chunk => chunk?.run.into_records().next(),
     };
     call.check_login()?;
     quota.charge(found.as_ref().map_or(0, size));

@@ -3,11 +3,15 @@
 use super::cursor::Cursor;
 use super::record::RecordView;
 use crate::http::api::budget::Share;
-use crate::http::api::{Call, Problem};
+use crate::http::api::call::Call;
+use crate::http::api::operation::encode;
+use crate::http::api::problem::Problem;
 use crate::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES, SCAN_BYTES};
 use bytes::Bytes;
 use laminarmq_core::metadata::QuotaKey;
 use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::BTreeSet;
 use std::io::Write as _;
 
 /// The form of [`Format::Json`].
@@ -18,8 +22,24 @@ pub(in crate::http::api) struct RecordPage {
     records: Vec<RecordView<'static>>,
     /// Continues after these records, and after all that the filter has left out.
     cursor: String,
+    #[serde(flatten)]
+    status: Status,
+}
+
+/// How far a read has come.
+#[derive(Default, Serialize, JsonSchema)]
+pub(super) struct Status {
     /// Whether there were no further records. A page may be short or empty without that, because its scan is bounded.
-    end: bool,
+    pub(super) end: bool,
+    /// In the order of time: the number of offsets that are left in the available partitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) remaining: Option<u64>,
+    /// The partitions without a leader. The cursor keeps their place.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) unavailable_partitions: BTreeSet<i32>,
+    /// The partitions whose latest records wait for the end of an open transaction.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) held_back_partitions: BTreeSet<i32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -114,11 +134,17 @@ impl Page {
         self.count += 1;
     }
 
+    /// Adds an event that names the partitions without a leader.
+    pub(super) fn announce(&mut self, unavailable: &BTreeSet<i32>) {
+        let data = serde_json::json!({ "unavailable_partitions": unavailable });
+        _ = write!(self.bytes, "event: availability\ndata: {data}\n\n");
+    }
+
     pub(super) async fn finish(
         mut self,
         call: &Call,
         cursor: &Cursor,
-        is_at_end: bool,
+        status: &Status,
     ) -> Result<Bytes, Problem> {
         call.check_login()?;
         if !self.is_empty() {
@@ -126,7 +152,10 @@ impl Page {
         }
         match self.format {
             Format::Json => {
-                _ = writeln!(self.bytes, r#"],"cursor":"{cursor}","end":{is_at_end}}}"#);
+                _ = write!(self.bytes, r#"],"cursor":"{cursor}","#);
+                // Without its opening brace, the status continues the object.
+                self.bytes.extend_from_slice(&encode(status)[1..]);
+                self.bytes.push(b'\n');
             }
             // An event without data only tells the client where to resume.
             Format::Events if self.is_empty() => _ = write!(self.bytes, "id: {cursor}\n\n"),

@@ -3,15 +3,17 @@
 use super::cursor::{Cursor, topic_is_gone};
 use super::decoding::has_schema_id;
 use super::fetch::{Source, Wanted};
-use super::page::Page;
-use super::record::{Filter, RecordView};
+use super::page::{Page, Status};
+use super::record::RecordView;
 use super::tails::Subscription;
 use crate::base::env::pause;
+use crate::http::api::call::Call;
 use crate::http::api::operation::encode;
-use crate::http::api::{Call, Problem};
+use crate::http::api::problem::Problem;
 use crate::limits::api::{READ_PARTITIONS_MAX, TAIL_POLL_INTERVAL};
 use crate::services::security::access::{Topic, op};
 use futures_util::future::select_all;
+use laminarmq_query::{Filter, Position};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -21,14 +23,25 @@ enum Lane {
     #[default]
     Behind,
     AtEnd,
+    /// It has no leader, and is tried again with each round.
+    Unavailable,
     Following(Subscription),
+}
+
+/// Where a partition is read from if the cursor has no offset for it.
+pub(super) struct Beginning {
+    pub(super) position: Position,
+    /// Its committed offsets take precedence.
+    pub(super) group: Option<String>,
 }
 
 pub(super) struct Reader {
     pub(super) call: Call,
     pub(super) source: Source,
     pub(super) cursor: Cursor,
-    pub(super) filter: Filter,
+    pub(super) filter: Arc<Filter>,
+    pub(super) status: Status,
+    beginning: Beginning,
     /// One for each offset of the cursor.
     lanes: Vec<Lane>,
     /// The lane that is read next.
@@ -36,20 +49,80 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(call: Call, source: Source, cursor: Cursor, filter: Filter) -> Self {
-        // Each page begins with another partition, so that a busy one does not keep the others waiting.
-        let turn = cursor
-            .offsets
-            .iter()
-            .map(|it| it.count_ones() as usize + usize::from(it.to_le_bytes()[0]))
-            .sum();
-        Self {
+    pub(super) async fn open(
+        call: Call,
+        source: Source,
+        cursor: Cursor,
+        filter: Filter,
+        beginning: Beginning,
+    ) -> Result<Self, Problem> {
+        let mut reader = Self {
             call,
             source,
             cursor,
-            filter,
+            filter: Arc::new(filter),
+            status: Status::default(),
+            beginning,
             lanes: Vec::new(),
-            turn,
+            turn: 0,
+        };
+        reader.begin().await?;
+        // Each page begins with another partition, so that a busy one does not keep the others waiting.
+        let offsets = reader.cursor.offsets.iter().flatten();
+        reader.turn = offsets
+            .map(|offset| offset.count_ones() as usize + usize::from(offset.to_le_bytes()[0]))
+            .sum();
+        Ok(reader)
+    }
+
+    /// Finds the offsets that the cursor lacks.
+    async fn begin(&mut self) -> Result<(), Problem> {
+        let lacking = self.cursor.entries().filter(|(_, offset)| offset.is_none());
+        let partitions = Vec::from_iter(lacking.map(|(partition, _)| partition));
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let topic = &self.source.topic;
+        let committed = match &self.beginning.group {
+            Some(group) => self.call.committed(group).await?.remove(&topic.topic.name),
+            None => None,
+        };
+        let places = self
+            .call
+            .resolve_to_read(&self.source, &partitions, self.beginning.position)
+            .await?;
+        for (partition, place) in places {
+            if let Some(place) = self.unless_unavailable(partition, place)? {
+                let committed = committed
+                    .as_ref()
+                    .and_then(|offsets| offsets.get(&partition));
+                let offset =
+                    committed.map_or(place.offset, |offset| place.bounds.start.max(*offset));
+                self.cursor.set(partition, offset);
+            }
+        }
+        Ok(())
+    }
+
+    /// A read goes on without a partition that has no leader, unless that is its last.
+    pub(super) fn unless_unavailable<T>(
+        &mut self,
+        partition: i32,
+        result: Result<T, Problem>,
+    ) -> Result<Option<T>, Problem> {
+        let unavailable = &mut self.status.unavailable_partitions;
+        unavailable.remove(&partition);
+        match result {
+            Ok(found) => Ok(Some(found)),
+            Err(problem)
+                if problem.is_outage() && unavailable.len() + 1 < self.cursor.offsets.len() =>
+            {
+                unavailable.insert(partition);
+                // It has waited once, for all partitions.
+                self.call.leader_wait = Duration::ZERO;
+                Ok(None)
+            }
+            Err(problem) => Err(problem),
         }
     }
 
@@ -72,6 +145,10 @@ impl Reader {
 
     async fn fill(&mut self, page: &mut Page) -> Result<bool, Problem> {
         self.refresh()?;
+        if self.cursor.offsets.contains(&None) {
+            page.release();
+            Box::pin(self.begin()).await?;
+        }
         let mut at_end = 0;
         while at_end < self.lanes.len() {
             if page.is_complete() {
@@ -79,10 +156,15 @@ impl Reader {
             }
             let at = self.turn % self.lanes.len();
             self.turn = at + 1;
-            let is_at_end = match self.take_from_tail(at, page) {
+            let Some(offset) = self.cursor.offsets[at] else {
+                self.lanes[at] = Lane::Unavailable;
+                at_end += 1;
+                continue;
+            };
+            let is_at_end = match self.take_from_tail(at, offset, page) {
                 Some(is_at_end) => is_at_end,
                 // Boxed, so that a reader that only follows stays small.
-                None => Box::pin(self.fetch(at, page)).await?,
+                None => Box::pin(self.fetch(at, offset, page)).await?,
             };
             at_end = if is_at_end { at_end + 1 } else { 0 };
         }
@@ -111,49 +193,57 @@ impl Reader {
     }
 
     /// Returns whether the lane is at its end; `None` if it must fetch.
-    fn take_from_tail(&mut self, at: usize, page: &mut Page) -> Option<bool> {
+    fn take_from_tail(&mut self, at: usize, offset: i64, page: &mut Page) -> Option<bool> {
         let recent = match &mut self.lanes[at] {
-            Lane::Behind => return None,
+            Lane::Behind | Lane::Unavailable => return None,
             Lane::AtEnd => return Some(true),
-            Lane::Following(tail) => tail.since(self.cursor.offsets[at])?,
+            Lane::Following(tail) => tail.since(offset)?,
         };
         if self.source.decodes
             && recent
-                .after(self.cursor.offsets[at])
-                .any(|it| has_schema_id(&it.0))
+                .after(offset)
+                .any(|(record, _)| has_schema_id(record))
         {
             return None;
         }
         for (record, json) in recent
-            .after(self.cursor.offsets[at])
-            .filter(|(record, _)| self.filter.admits(record))
+            .after(offset)
+            .filter(|(record, _)| record.matches(&self.filter))
         {
             if page.space() == 0 {
                 return Some(false);
             }
-            self.cursor.offsets[at] = record.offset + 1;
+            self.cursor.offsets[at] = Some(record.offset + 1);
             page.push(json, &self.cursor);
         }
-        self.cursor.offsets[at] = self.cursor.offsets[at].max(recent.next);
+        self.cursor.offsets[at] = self.cursor.offsets[at].max(Some(recent.next));
         Some(true)
     }
 
-    async fn fetch(&mut self, at: usize, page: &mut Page) -> Result<bool, Problem> {
+    async fn fetch(&mut self, at: usize, offset: i64, page: &mut Page) -> Result<bool, Problem> {
         self.lanes[at] = Lane::Behind;
         page.reserve(&self.call).await?;
         let partition = self.cursor.partition(at);
-        let mut wanted = Wanted::range(self.cursor.offsets[at]..i64::MAX, &self.filter);
+        let mut wanted = Wanted::range(offset..i64::MAX, &self.filter);
         wanted.limit = page.space();
-        let chunk = self.source.read(&self.call, partition, wanted).await?;
-        page.scanned_bytes += chunk.scanned_bytes;
-        for record in &chunk.records {
+        let result = self.source.read(&self.call, partition, wanted).await;
+        let Some(chunk) = self.unless_unavailable(partition, result)? else {
+            self.lanes[at] = Lane::Unavailable;
+            return Ok(true);
+        };
+        self.status
+            .held_back_partitions
+            .extend(chunk.is_held_back.then_some(partition));
+        page.scanned_bytes += chunk.run.scanned_bytes;
+        let next = chunk.run.next;
+        for record in chunk.run.into_records() {
             if page.space() == 0 {
                 return Ok(false);
             }
-            self.cursor.offsets[at] = record.offset + 1;
-            page.push(&encode(&RecordView::of(partition, record)), &self.cursor);
+            self.cursor.offsets[at] = Some(record.offset + 1);
+            page.push(&encode(&RecordView::of(partition, &record)), &self.cursor);
         }
-        self.cursor.offsets[at] = chunk.next;
+        self.cursor.offsets[at] = Some(next);
         if chunk.is_last {
             self.lanes[at] = Lane::AtEnd;
         }
@@ -162,33 +252,28 @@ impl Reader {
 
     /// No lane is behind.
     fn follow_tails(&mut self) {
-        for (at, lane) in self
-            .lanes
-            .iter_mut()
-            .enumerate()
-            .filter(|(_, it)| matches!(it, Lane::AtEnd))
-        {
-            let tail = Subscription::to(
-                &self.call.shared,
-                &self.source,
-                self.cursor.partition(at),
-                self.cursor.offsets[at],
-            );
-            *lane = tail.map_or(Lane::Behind, Lane::Following);
+        for (lane, (partition, offset)) in self.lanes.iter_mut().zip(self.cursor.entries()) {
+            if let (Lane::AtEnd, Some(offset)) = (&lane, offset) {
+                let tail = Subscription::to(&self.call.shared, &self.source, partition, offset);
+                *lane = tail.map_or(Lane::Behind, Lane::Following);
+            }
         }
     }
 }
 
 /// Waits until a partition may have new records.
 async fn changed(lanes: &mut [Lane]) {
-    // The node has no space for further tails.
-    if lanes.iter().any(|it| matches!(it, Lane::Behind)) {
+    // The node has no space for further tails, or a leader is missing.
+    if lanes
+        .iter()
+        .any(|lane| matches!(lane, Lane::Behind | Lane::Unavailable))
+    {
         return pause(TAIL_POLL_INTERVAL).await;
     }
     if let [Lane::Following(only)] = lanes {
         return only.changed().await;
     }
-    let tails = lanes.iter_mut().filter_map(|it| match it {
+    let tails = lanes.iter_mut().filter_map(|lane| match lane {
         Lane::Following(tail) => Some(Box::pin(tail.changed())),
         _ => None,
     });

@@ -48,8 +48,8 @@ impl Recent {
             .fetches
             .iter()
             .rev()
-            .take_while(|it| {
-                bytes += it.bytes;
+            .take_while(|fetch| {
+                bytes += fetch.bytes;
                 bytes <= TAIL_BYTES
             })
             .count();
@@ -63,17 +63,17 @@ impl Recent {
 
     /// The first offset from which it has all records.
     pub(super) fn start(&self) -> i64 {
-        self.fetches.first().map_or(self.next, |it| it.from)
+        self.fetches.first().map_or(self.next, |fetch| fetch.from)
     }
 
     pub(super) fn after(&self, offset: i64) -> impl Iterator<Item = &(Found, Vec<u8>)> + use<'_> {
         let first = self
             .fetches
-            .partition_point(|it| it.from <= offset)
+            .partition_point(|fetch| fetch.from <= offset)
             .saturating_sub(1);
         self.fetches[first..]
             .iter()
-            .flat_map(|it| &it.records)
+            .flat_map(|fetch| &fetch.records)
             .skip_while(move |(record, _)| record.offset < offset)
     }
 }

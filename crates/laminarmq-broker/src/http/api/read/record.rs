@@ -1,17 +1,14 @@
-//! A record as JSON, and the filter for records.
+//! A record as JSON.
 
 use super::decoding::{Decoded, Parts};
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use laminarmq_kafka::batch::{Header, Record};
-use memchr::memmem::Finder;
+use laminarmq_query::Filter;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::borrow::Cow;
-
-/// What a record or a header needs in memory apart from its bytes.
-const OVERHEAD_BYTES: usize = 128;
 
 /// A key or a value is a string, or null. Binary data is in the field with `_base64` instead.
 #[derive(Serialize, JsonSchema)]
@@ -57,12 +54,12 @@ impl<'a> Value<'a> {
         // JSON needs six bytes for a control character.
         let is_text = |text: &&str| {
             text.bytes()
-                .filter(|it| *it < b' ' && !it.is_ascii_whitespace())
+                .filter(|byte| *byte < b' ' && !byte.is_ascii_whitespace())
                 .count()
                 <= text.len() / 8
         };
         match bytes
-            .map(|it| str::from_utf8(it).ok().filter(is_text).ok_or(it))
+            .map(|bytes| str::from_utf8(bytes).ok().filter(is_text).ok_or(bytes))
             .transpose()
         {
             Ok(text) => Self {
@@ -86,9 +83,9 @@ impl<'a> RecordView<'a> {
         let headers = record
             .headers
             .iter()
-            .map(|it| RecordHeader {
-                key: it.key_text(),
-                value: Value::of(it.value.as_deref()),
+            .map(|header| RecordHeader {
+                key: header.key_text(),
+                value: Value::of(header.value.as_deref()),
             })
             .collect();
         Self {
@@ -105,36 +102,22 @@ impl<'a> RecordView<'a> {
     }
 }
 
-/// The bytes of the field `name`, or of `name_base64`. That may have either alphabet; a `+` in a URL has become a space.
-pub(in crate::http::api) fn either(
-    name: &str,
-    bytes: Option<Vec<u8>>,
-    base64: Option<&str>,
-) -> Result<Option<Vec<u8>>, String> {
-    match (bytes, base64) {
-        (bytes, None) => Ok(bytes),
-        (Some(_), Some(_)) => Err(format!("send {name} or {name}_base64, not both")),
-        (None, Some(text)) => {
-            let decoded = STANDARD_NO_PAD.decode(
-                text.trim_end_matches('=')
-                    .replace([' ', '-'], "+")
-                    .replace('_', "/"),
-            );
-            decoded
-                .map(Some)
-                .map_err(|why| format!("{name}_base64 is not base64: {why}"))
-        }
-    }
-}
-
-pub(super) struct Found {
+pub(in crate::http::api) struct Found {
     pub(super) record: Record,
     pub(super) decoded: Parts,
 }
 
 impl Found {
-    fn json(&self, at: usize) -> Option<&[u8]> {
-        Some(self.decoded[at].as_ref()?.json.as_ref()?.as_bytes())
+    fn json(&self) -> laminarmq_query::Decoded<'_> {
+        let [key, value] = self
+            .decoded
+            .each_ref()
+            .map(|part| Some(part.as_ref()?.json.as_ref()?.as_bytes()));
+        laminarmq_query::Decoded { key, value }
+    }
+
+    pub(super) fn matches(&self, filter: &Filter) -> bool {
+        filter.matches_decoded(self, self.json())
     }
 }
 
@@ -146,23 +129,13 @@ impl std::ops::Deref for Found {
     }
 }
 
-fn parts(record: &Found) -> impl Iterator<Item = &[u8]> {
-    let headers = record
-        .headers
-        .iter()
-        .flat_map(|it| it.value.iter().chain([&it.key]));
-    record
-        .key
-        .iter()
-        .chain(&record.value)
-        .chain(headers)
-        .map(AsRef::as_ref)
-        .chain(record.json(0))
-        .chain(record.json(1))
-}
-
 pub(super) fn size(record: &Found) -> usize {
-    OVERHEAD_BYTES * (1 + record.headers.len()) + parts(record).map(<[u8]>::len).sum::<usize>()
+    let further = record
+        .decoded
+        .iter()
+        .flatten()
+        .map(|part| part.further_bytes());
+    record.json().size_with(record) + further.sum::<usize>()
 }
 
 /// Returns a record that does not keep its batch in memory.
@@ -171,9 +144,9 @@ pub(super) fn detach(record: &Record) -> Record {
     let headers = record
         .headers
         .iter()
-        .map(|it| Header {
-            key: Bytes::copy_from_slice(&it.key),
-            value: copy(&it.value),
+        .map(|header| Header {
+            key: Bytes::copy_from_slice(&header.key),
+            value: copy(&header.value),
         })
         .collect();
     Record {
@@ -181,42 +154,5 @@ pub(super) fn detach(record: &Record) -> Record {
         value: copy(&record.value),
         headers,
         ..*record
-    }
-}
-
-#[derive(Clone, Default)]
-pub(super) struct Filter {
-    key: Option<Vec<u8>>,
-    text: Option<Box<Finder<'static>>>,
-}
-
-impl Filter {
-    pub(super) fn new(key: Option<Vec<u8>>, text: Option<&str>) -> Self {
-        Self {
-            key,
-            text: text
-                .filter(|it| !it.is_empty())
-                .map(|it| Box::new(Finder::new(it).into_owned())),
-        }
-    }
-
-    pub(super) fn is_set(&self) -> bool {
-        self.key.is_some() || self.text.is_some()
-    }
-
-    pub(super) fn admits(&self, record: &Found) -> bool {
-        // A decoded key that is a string also matches without its quotes.
-        let decoded = record.json(0);
-        self.key.as_deref().is_none_or(|key| {
-            [
-                record.key.as_deref(),
-                decoded,
-                decoded.and_then(|it| it.strip_prefix(b"\"")?.strip_suffix(b"\"")),
-            ]
-            .contains(&Some(key))
-        }) && self
-            .text
-            .as_ref()
-            .is_none_or(|text| parts(record).any(|it| text.find(it).is_some()))
     }
 }

@@ -3,41 +3,72 @@
 use super::page::{Format, Page};
 use super::reader::Reader;
 use crate::base::env::pause;
-use crate::http::api::Problem;
 use crate::http::api::operation::encode;
+use crate::http::api::problem::Problem;
 use crate::limits::api::{PAGE_RECORDS_MAX, STREAM_HEARTBEAT};
 use axum::body::Body;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use laminarmq_core::metadata::QuotaKey;
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
+
+pub(super) const EVENTS: &str = "text/event-stream";
+/// Without the second, nginx collects the events in a buffer.
+const HEADERS: [(&str, &str); 2] = [("content-type", EVENTS), ("x-accel-buffering", "no")];
+
+pub(in crate::http) fn wants_events(headers: &HeaderMap) -> bool {
+    headers
+        .get(header::ACCEPT)
+        .is_some_and(|accepted| String::from_utf8_lossy(accepted.as_bytes()).contains(EVENTS))
+}
+
+/// `EventSource` stops at any status but 200, so a temporary error becomes an event.
+pub(in crate::http) fn keep_reconnecting(response: Response) -> Response {
+    match response.extensions().get::<Problem>() {
+        Some(problem) if problem.retry_after.is_some() || problem.is_outage() => (
+            HEADERS,
+            [(header::CONNECTION, "close")],
+            problem_event(problem),
+        )
+            .into_response(),
+        _ => response,
+    }
+}
+
+fn problem_event(problem: &Problem) -> Bytes {
+    let retry_ms = problem.retry_after.unwrap_or(1).saturating_mul(1000);
+    let head = format!("retry: {retry_ms}\nevent: problem\ndata: ");
+    [head.as_bytes(), &encode(problem), b"\n\n"].concat().into()
+}
 
 struct Events {
     reader: Reader,
     verified_at: Duration,
+    /// As the client was last told.
+    unavailable: BTreeSet<i32>,
 }
 
 /// An error is the last event. The client then connects again, after a second.
-pub(super) fn events(reader: Reader) -> Body {
+pub(super) fn events(reader: Reader) -> Response {
     let first = Bytes::from(format!("retry: 1000\nid: {}\n\n", reader.cursor));
     let events = Box::new(Events {
         verified_at: reader.call.node().env.monotonic(),
         reader,
+        unavailable: BTreeSet::new(),
     });
     let rest = stream::unfold(Some(events), |events| async {
         let mut events = events?;
         Some(match events.next().await {
             Ok(page) => (page, Some(events)),
-            Err(problem) => (
-                [b"event: problem\ndata: ", &*encode(&problem), b"\n\n"]
-                    .concat()
-                    .into(),
-                None,
-            ),
+            Err(problem) => (problem_event(&problem), None),
         })
     });
-    Body::from_stream(stream::iter([first]).chain(rest).map(Ok::<_, Infallible>))
+    let pieces = stream::iter([first]).chain(rest).map(Ok::<_, Infallible>);
+    (HEADERS, Body::from_stream(pieces)).into_response()
 }
 
 impl Events {
@@ -53,8 +84,17 @@ impl Events {
         if debt < STREAM_HEARTBEAT {
             self.reader.poll(&mut page, STREAM_HEARTBEAT - debt).await?;
         }
-        page.finish(&self.reader.call, &self.reader.cursor, false)
-            .await
+        let Reader {
+            call,
+            cursor,
+            status,
+            ..
+        } = &self.reader;
+        if self.unavailable != status.unavailable_partitions {
+            self.unavailable.clone_from(&status.unavailable_partitions);
+            page.announce(&self.unavailable);
+        }
+        page.finish(call, cursor, status).await
     }
 
     async fn renew_login(&mut self) -> Result<(), Problem> {

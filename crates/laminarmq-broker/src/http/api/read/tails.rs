@@ -4,11 +4,12 @@
 
 use super::fetch::{Source, Wanted};
 use super::recent::{Encoded, Key, Recent};
-use super::record::{Filter, RecordView, size};
+use super::record::{RecordView, size};
 use crate::base::env::pause;
+use crate::http::api::call::Call;
 use crate::http::api::operation::encode;
+use crate::http::api::problem::Problem;
 use crate::http::api::shared::Shared;
-use crate::http::api::{Call, Problem};
 use crate::limits::api::{TAIL_POLL_INTERVAL, TAIL_WAIT, TAILS_MAX};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -47,7 +48,8 @@ impl Subscription {
             })
             .subscribe();
         drop(tails);
-        tail.into_iter().for_each(|it| drop(tokio::spawn(it.run())));
+        tail.into_iter()
+            .for_each(|tail| drop(tokio::spawn(tail.run())));
         // The tail may be ahead of the reader already.
         receiver.mark_changed();
         Some(Self(receiver))
@@ -56,7 +58,7 @@ impl Subscription {
     /// `None`: the tail does not have all records from this offset on.
     pub(super) fn since(&mut self, offset: i64) -> Option<Arc<Recent>> {
         self.0.has_changed().ok()?;
-        Some(Arc::clone(&self.0.borrow_and_update())).filter(|it| it.start() <= offset)
+        Some(Arc::clone(&self.0.borrow_and_update())).filter(|recent| recent.start() <= offset)
     }
 
     pub(super) async fn changed(&mut self) {
@@ -87,24 +89,25 @@ impl Tail {
         let from = self.sender.borrow().next;
         let is_local = call.leader(&self.source.topic, partition) == Some(call.node().node_id);
         let turn = (!is_local).then(|| call.shared.remote_waits.try_acquire());
-        let mut wanted = Wanted::range(from..i64::MAX, &Filter::default());
+        let mut wanted = Wanted::range(from..i64::MAX, &Arc::default());
         if turn.as_ref().is_none_or(Result::is_ok) {
             wanted.wait = TAIL_WAIT;
         }
         let began = call.node().env.monotonic();
-        let chunk = self.source.read(call, partition, wanted).await?;
-        if chunk.next == from {
+        let run = self.source.read(call, partition, wanted).await?.run;
+        let next = run.next;
+        if next == from {
             // Frees the memory without waking the readers.
-            self.sender.send_if_modified(|it| {
-                *it = Recent::at(from);
+            self.sender.send_if_modified(|recent| {
+                *recent = Recent::at(from);
                 false
             });
             pause((began + TAIL_POLL_INTERVAL).saturating_sub(call.node().env.monotonic())).await;
             return Ok(());
         }
-        let records = Vec::from_iter(chunk.records.into_iter().map(|it| {
-            let json = encode(&RecordView::of(partition, &it));
-            (it, json)
+        let records = Vec::from_iter(run.into_records().map(|record| {
+            let json = encode(&RecordView::of(partition, &record));
+            (record, json)
         }));
         let bytes = size_of::<Encoded>()
             + records
@@ -118,7 +121,7 @@ impl Tail {
             _share: call.shared.responses.try_take(bytes)?,
         };
         self.sender
-            .send_modify(|it| *it = it.with(newest, chunk.next));
+            .send_modify(|recent| *recent = recent.with(newest, next));
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! The errors of the registry, with Confluent's codes. No other module maps one to its status.
 
-use crate::http::api::Problem;
+use crate::http::api::problem::Problem;
 use crate::services::schemas::{ChangeError, Unavailable};
 use crate::services::security::access::Denied;
 use axum::http::{StatusCode, header};
@@ -139,7 +139,8 @@ impl IntoResponse for Failure {
         (
             self.status,
             [(header::CONTENT_TYPE, MEDIA_TYPE)],
-            self.retry_after.map(|it| [(header::RETRY_AFTER, it)]),
+            self.retry_after
+                .map(|seconds| [(header::RETRY_AFTER, seconds)]),
             body.to_string(),
         )
             .into_response()

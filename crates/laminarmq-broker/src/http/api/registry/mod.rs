@@ -13,7 +13,8 @@ pub(in crate::http) use failure::Failure;
 use self::failure::MEDIA_TYPE;
 use self::query::Query;
 use self::view::{Reply, reply};
-use super::{Call, Problem};
+use super::call::Call;
+use super::problem::Problem;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{Method, StatusCode, header};
@@ -42,12 +43,17 @@ pub(in crate::http) fn claims(request: &Request) -> bool {
         request
             .headers()
             .get(header::ACCEPT)
-            .and_then(|it| it.to_str().ok())
-            .is_some_and(|it| it.contains("schemaregistry"))
+            .and_then(|value| value.to_str().ok())
+            .is_some_and(|accepted| accepted.contains("schemaregistry"))
     };
-    match request.uri().path().split('/').find(|it| !it.is_empty()) {
+    match request
+        .uri()
+        .path()
+        .split('/')
+        .find(|segment| !segment.is_empty())
+    {
         Some("livez" | "readyz" | "metrics") => false,
-        root => root.is_some_and(|it| ROOTS.contains(&it)) || wants_it(),
+        root => root.is_some_and(|root| ROOTS.contains(&root)) || wants_it(),
     }
 }
 
@@ -70,8 +76,8 @@ async fn route(call: &Call, request: Request) -> Reply {
         .uri
         .path()
         .split('/')
-        .filter(|it| !it.is_empty())
-        .map(|it| percent_decode_str(it).decode_utf8());
+        .filter(|segment| !segment.is_empty())
+        .map(|segment| percent_decode_str(segment).decode_utf8());
     let segments = segments
         .collect::<Result<Vec<_>, _>>()
         .map_err(|_| Failure::new(StatusCode::BAD_REQUEST, 400, "the path is not UTF-8"))?;

@@ -1,9 +1,11 @@
 //! The parts of a request. Unknown parameters, and unknown fields beside a schema, are ignored,
 //! because clients send those of later versions.
 
-use super::Failure;
+use super::failure::Failure;
+use crate::http::api::body;
+use crate::http::api::call::Call;
 use crate::http::api::operation::parse_object;
-use crate::http::api::{Call, Problem, body};
+use crate::http::api::problem::Problem;
 use crate::limits::api::REGISTRY_BODY_BYTES_MAX;
 use axum::body::Body;
 use laminarmq_schema::limits::NAME_BYTES_MAX;
@@ -122,8 +124,8 @@ impl SchemaBody {
     ) -> Result<Registration, Error> {
         self.check_no_tags()?;
         let mut references = self.references.unwrap_or_default();
-        for it in &mut references {
-            it.subject = self::subject(&it.subject)?.to_owned();
+        for reference in &mut references {
+            reference.subject = self::subject(&reference.subject)?.to_owned();
         }
         Ok(Registration {
             subject: subject.to_owned(),
@@ -135,8 +137,8 @@ impl SchemaBody {
                 rule_set: annex("ruleSet", self.rule_set.as_deref())?,
             },
             normalize: query.flag("normalize"),
-            id: self.id.filter(|it| *it > 0).map(i32::unsigned_abs),
-            version: self.version.filter(|it| *it > 0),
+            id: self.id.filter(|id| *id > 0).map(i32::unsigned_abs),
+            version: self.version.filter(|number| *number > 0),
             guid: self.guid,
             features,
         })

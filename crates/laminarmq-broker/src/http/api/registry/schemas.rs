@@ -1,9 +1,9 @@
 //! Schemas by their ids.
 
-use super::Failure;
+use super::failure::Failure;
 use super::query::{self, Query};
 use super::view::{Reply, SchemaView, reply};
-use crate::http::api::Call;
+use crate::http::api::call::Call;
 use crate::services::schemas::{change, features, may_read, resource};
 use crate::services::security::access::{Cluster, op};
 use axum::body::Body;
@@ -25,7 +25,7 @@ pub(super) async fn list(call: &Call, query: &Query) -> Reply {
             .registry(|registry| {
                 let versions = registry
                     .subjects(query.prefix(), deleted)
-                    .filter(|it| call.may_list(it))
+                    .filter(|subject| call.may_list(subject))
                     .flat_map(|subject| {
                         let all = registry.versions(subject, deleted).unwrap_or_default();
                         let older = if query.flag("latestOnly") {
@@ -33,17 +33,19 @@ pub(super) async fn list(call: &Call, query: &Query) -> Reply {
                         } else {
                             0
                         };
-                        all.into_iter().skip(older).map(move |it| (subject, it))
+                        all.into_iter()
+                            .skip(older)
+                            .map(move |version| (subject, version))
                     });
-                let views = query.page(versions).filter_map(|it| {
+                let views = query.page(versions).filter_map(|place| {
                     Some(SchemaView::new(
-                        registry.schema(SchemaId::Number(it.1.id)).ok()?.clone(),
-                        Some(it),
+                        registry.schema(SchemaId::Number(place.1.id)).ok()?.clone(),
+                        Some(place),
                     ))
                 });
-                Ok(Vec::from_iter(views.take(LISTED_MAX).take_while(|it| {
+                Ok(Vec::from_iter(views.take(LISTED_MAX).take_while(|view| {
                     let fits = bytes < LISTED_BYTES_MAX;
-                    bytes += it.definition.text.len();
+                    bytes += view.definition.text.len();
                     fits
                 })))
             })
@@ -66,11 +68,12 @@ pub(super) async fn get(
         call.registry(|_| Ok(())).await?;
     }
     let uses = async || {
-        call.registry(|it| {
+        call.registry(|registry| {
             Ok(Vec::from_iter(
-                it.uses(id, query.deleted())
-                    .filter(|it| call.may_list(it.0))
-                    .map(|it| (it.0.to_owned(), it.1)),
+                registry
+                    .uses(id, query.deleted())
+                    .filter(|(subject, _)| call.may_list(subject))
+                    .map(|(subject, version)| (subject.to_owned(), version)),
             ))
         })
         .await
@@ -95,11 +98,11 @@ pub(super) async fn get(
             .clone()
             .into_bytes()),
         ["subjects"] => reply(&Vec::from_iter(query.page(subjects().await?.into_iter()))),
-        ["versions"] => reply(&Vec::from_iter(
-            query
-                .page(uses().await?.into_iter())
-                .map(|it| json!({ "subject": it.0, "version": it.1 })),
-        )),
+        ["versions"] => {
+            reply(&Vec::from_iter(query.page(uses().await?.into_iter()).map(
+                |(subject, version)| json!({ "subject": subject, "version": version }),
+            )))
+        }
         _ => Err(Failure::unknown_path()),
     }
 }
@@ -110,15 +113,20 @@ async fn readable(call: &Call, id: SchemaId) -> Result<u32, Failure> {
         let registry = call.catalog().read();
         registry
             .schema(id)
-            .is_ok_and(|it| may_read(call.context(), &registry, it.id))
+            .is_ok_and(|stored| may_read(call.context(), &registry, stored.id))
     };
     if !is_known {
         call.registry(|_| Ok(())).await?;
     }
     let registry = call.catalog().read();
     let id = registry.schema(id)?.id;
-    let subjects = || registry.uses(id, Deleted::Include).map(|it| it.0);
-    let has_right = subjects().any(|it| call.context().has_right(op::Describe, resource(it)));
+    let subjects = || {
+        registry
+            .uses(id, Deleted::Include)
+            .map(|(subject, _)| subject)
+    };
+    let has_right =
+        subjects().any(|subject| call.context().has_right(op::Describe, resource(subject)));
     if let Some(subject) = subjects().next().filter(|_| !has_right) {
         // The usual message has the name of the topic.
         call.permit_subject(op::Describe, subject)

@@ -5,11 +5,11 @@ use laminarmq_schema::registry::{Applied, Error, Mode, Registry, Settings};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Failure;
+use super::failure::Failure;
 use super::query::{self, Query};
 use super::update::{Update, named};
 use super::view::{Reply, reply};
-use crate::http::api::Call;
+use crate::http::api::call::Call;
 use crate::services::schemas::{change, features};
 use crate::services::security::access::{Cluster, op};
 

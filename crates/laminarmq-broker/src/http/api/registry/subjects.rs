@@ -1,10 +1,11 @@
 //! Subjects and their versions.
 
-use super::Failure;
+use super::failure::Failure;
 use super::query::{self, Query, SchemaBody};
 use super::view::{Reply, reply};
 use crate::http::api::body::Received;
-use crate::http::api::{Call, Problem};
+use crate::http::api::call::Call;
+use crate::http::api::problem::Problem;
 use crate::services::schemas::{change, features, job};
 use crate::services::security::access::{Cluster, op};
 use axum::body::Body;
@@ -45,11 +46,12 @@ async fn registration(
 }
 
 pub(super) async fn list(call: &Call, query: &Query) -> Reply {
-    call.registry(|it| {
+    call.registry(|registry| {
         Ok(reply(&Vec::from_iter(
             query.page(
-                it.subjects(query.prefix(), query.deleted())
-                    .filter(|it| call.may_list(it)),
+                registry
+                    .subjects(query.prefix(), query.deleted())
+                    .filter(|subject| call.may_list(subject)),
             ),
         )))
     })
@@ -60,7 +62,7 @@ pub(super) async fn versions(call: &Call, subject: &str, query: &Query) -> Reply
     let subject = &permitted(call, op::Describe, subject).await?;
     let versions = call.catalog().read().versions(subject, query.deleted())?;
     reply(&Vec::from_iter(
-        query.page(versions.iter().map(|it| it.number)),
+        query.page(versions.iter().map(|version| version.number)),
     ))
 }
 
@@ -124,7 +126,10 @@ pub(super) async fn look_up(call: &Call, subject: &str, query: &Query, body: Bod
     let deleted = query.deleted();
     let (request, _memory) = registration(call, subject, query, body).await?;
 
-    let version = job(call.node(), move |it| it.look_up(&request, deleted)).await??;
+    let version = job(call.node(), move |catalog| {
+        catalog.look_up(&request, deleted)
+    })
+    .await??;
     reply(
         &call
             .view(version.id, Some((subject, version)), query)
@@ -146,8 +151,8 @@ pub(super) async fn register(call: &Call, subject: &str, query: &Query, body: Bo
         "register"
     };
     let Applied::Registered { id, version } =
-        change(call.context(), Some(subject), action, move |it| {
-            it.plan_registration(&request)
+        change(call.context(), Some(subject), action, move |catalog| {
+            catalog.plan_registration(&request)
         })
         .await?
     else {
@@ -185,7 +190,7 @@ pub(super) async fn check(
         .map_or(Against::Level, Against::Version);
     let (request, _memory) = registration(call, subject, query, body).await?;
 
-    let messages = job(call.node(), move |it| it.check(&request, against)).await??;
+    let messages = job(call.node(), move |catalog| catalog.check(&request, against)).await??;
     reply(&match query.flag("verbose") || !messages.is_empty() {
         true => json!({ "is_compatible": messages.is_empty(), "messages": messages }),
         false => json!({ "is_compatible": messages.is_empty() }),
@@ -205,10 +210,11 @@ pub(super) async fn delete(
         true => (Deletion::Permanent, "permanent delete"),
         false => (Deletion::Soft, "soft delete"),
     };
-    let Applied::Deleted(versions) = change(call.context(), Some(subject), action, move |it| {
-        it.read().plan_deletion(&name, which, deletion)
-    })
-    .await?
+    let Applied::Deleted(versions) =
+        change(call.context(), Some(subject), action, move |catalog| {
+            catalog.read().plan_deletion(&name, which, deletion)
+        })
+        .await?
     else {
         unreachable!("the outcome of a deletion")
     };

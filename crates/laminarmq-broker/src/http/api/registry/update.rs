@@ -132,6 +132,7 @@ fn annex(kind: Annex, text: &str) -> Result<Value, String> {
         return Ok(Value::Null);
     }
     let value = Annex::parse(text)?;
-    kind.check_members(&value)?;
+    kind.check_names(&value)?;
+    Annex::check_forms(&value)?;
     Ok(value)
 }

@@ -1,8 +1,8 @@
 //! The bodies of responses.
 
-use super::Failure;
+use super::failure::Failure;
 use super::query::Query;
-use crate::http::api::Call;
+use crate::http::api::call::Call;
 use crate::http::api::operation::encode;
 use crate::limits::api::LEADER_WAIT_MAX;
 use crate::services::schemas::{catch_up, job, resource};
@@ -38,12 +38,12 @@ pub(super) struct SchemaView {
 impl SchemaView {
     pub(super) fn new(stored: Stored, place: Option<(&str, Version)>) -> Self {
         Self {
-            subject: place.map(|it| it.0.to_owned()),
-            version: place.map(|it| it.1.number),
+            subject: place.map(|(subject, _)| subject.to_owned()),
+            version: place.map(|(_, version)| version.number),
             id: stored.id,
             guid: stored.guid,
             definition: stored.definition,
-            deleted: place.map(|it| it.1.is_deleted),
+            deleted: place.map(|(_, version)| version.is_deleted),
             max_id: None,
         }
     }
@@ -87,9 +87,11 @@ impl Call {
     ) -> Result<SchemaView, Failure> {
         let mut stored = self.catalog().stored(SchemaId::Number(id))?;
         if stored.definition.format == Format::Protobuf && query.text("format") == "serialized" {
-            let it = stored.clone();
+            let original = stored.clone();
             let text = job(self.node(), move |catalog| {
-                catalog.parsed(&it).map(|it| it.0.serialized())
+                catalog
+                    .parsed(&original)
+                    .map(|(schema, _)| schema.serialized())
             })
             .await??;
             Arc::make_mut(&mut stored.definition).text = text.unwrap_or_default();

@@ -1,6 +1,7 @@
 //! What all logins of a node share.
 
 use super::failures::Failures;
+use super::logouts::Logouts;
 use super::passwords::Passwords;
 use super::tokens::Tokens;
 use crate::config::SecurityConfig;
@@ -13,6 +14,7 @@ pub(crate) struct Logins {
     pub(super) passwords: Passwords,
     pub(super) tokens: Option<Tokens>,
     pub(super) failures: Failures,
+    pub(super) logouts: Logouts,
     /// Used until the cluster has a decoy key.
     pub(super) decoy_key: [u8; 32],
     /// Spares the connections the other changes of the metadata.
@@ -29,6 +31,7 @@ impl Logins {
                 .map(|it| Tokens::new(it, &config.jwks_login))
                 .transpose()?,
             failures: Failures::new(config.failed_logins_per_minute),
+            logouts: Logouts::default(),
             decoy_key: random(),
             users_changed: watch::Sender::new(()),
         })

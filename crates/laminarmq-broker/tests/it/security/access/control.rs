@@ -43,9 +43,12 @@ fn needs(request: &Request) -> Needs {
             (Alter, Cluster)
         }
         Request::Discard { .. } => (Delete, Topic),
-        Request::Usage(UsageRequest::Partitions(_)) => (Describe, Topic),
+        Request::Usage(UsageRequest::Partitions(_) | UsageRequest::GroupsOfTopic(_)) => {
+            (Describe, Topic)
+        }
         Request::Usage(UsageRequest::GroupHistory(_)) => (Describe, Group),
         Request::Usage(UsageRequest::Topics { .. } | UsageRequest::Groups { .. })
+        | Request::EndSession { .. }
         | Request::ApiAddress
         | Request::Authority(AuthorityRequest::List)
         | Request::Explain(ExplainRequest::Decision(Question {
@@ -67,6 +70,8 @@ fn requests() -> Vec<Request> {
         Request::Describe,
         Request::Locate,
         Request::ApiAddress,
+        Request::EndSession { expires_ms: 0 },
+        Request::Usage(UsageRequest::GroupsOfTopic(SECRET.to_owned())),
         Request::Join {
             node: None,
             address: "127.0.0.1:1".to_owned(),

@@ -41,7 +41,7 @@ async function main () {
   const resources = [{ type: ConfigResourceTypes.TOPIC, name: topic, configEntries: [{ name: 'max.message.bytes', value: '2097152' }] }]
   await step('group', consume)
   await step('offsets', () => admin.fetchTopicOffsets(topic))
-  await step('offsets by time', () => admin.fetchTopicOffsetsByTimestamp(topic, 1700000000001))
+  await step('offsets by time', () => admin.fetchTopicLookupsstamp(topic, 1700000000001))
   await step('metadata', () => admin.fetchTopicMetadata({ topics: [topic] }))
   await step('group offsets', () => admin.fetchOffsets({ groupId, topics: [topic] }))
   await step('reset offsets', () => admin.setOffsets({ groupId, topic, partitions: [{ partition: 0, offset: '1' }] }))

@@ -10,7 +10,7 @@
 //! If the path leads to no field, all of it is tried as one name: CSV columns are called `No.` or `Price [EUR]`.
 
 use super::json;
-use super::warnings::listed;
+use super::quoting::listed;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldPath {
@@ -45,6 +45,34 @@ impl FieldPath {
         }
     }
 
+    /// Like [`Self::parse`], where the text can only be a path, and so needs no dot before it.
+    /// Each step reads the document again, so their number is limited.
+    pub fn parse_bare(typed: &str) -> Option<Self> {
+        const STEPS_MAX: usize = 16;
+        let path = Self::parse(&format!(
+            ".{}",
+            typed
+                .strip_prefix("$.")
+                .or(typed.strip_prefix('.'))
+                .unwrap_or(typed)
+        ))?;
+        (path.steps.as_ref().map_or(0, Vec::len) <= STEPS_MAX).then_some(path)
+    }
+
+    /// Like [`Self::find`], without the reason why there is none.
+    pub fn get<'a>(&self, document: &'a [u8]) -> Option<&'a str> {
+        self.look_up(json::text(document).ok()?).ok()?
+    }
+
+    fn look_up<'a>(&self, document: &'a str) -> Result<Option<&'a str>, String> {
+        if let Some(steps) = &self.steps
+            && let Some(found) = follow(document, steps)?
+        {
+            return Ok(Some(found));
+        }
+        json::field(document, &self.text)
+    }
+
     /// The field of a document, as it is written there.
     pub fn find<'a>(&self, document: &'a [u8]) -> Result<&'a str, String> {
         let path = &self.text;
@@ -52,22 +80,15 @@ impl FieldPath {
             format!("it has no field `.{path}` (--literal-key takes a key as it is), since {why}")
         };
         let document = json::text(document)?;
-        if let Some(steps) = &self.steps
-            && let Some(found) = follow(document, steps).map_err(not_json)?
-        {
-            return Ok(found);
-        }
-        json::field(document, path)
-            .map_err(not_json)?
-            .ok_or_else(|| {
-                let mut names = Vec::new();
-                let _ = json::fields(document, |name, _| names.push(name));
-                let has = match names.is_empty() {
-                    true => String::new(),
-                    false => format!("it has {}; ", listed(names)),
-                };
-                format!("it has no field `.{path}` ({has}--literal-key takes a key as it is)")
-            })
+        self.look_up(document).map_err(not_json)?.ok_or_else(|| {
+            let mut names = Vec::new();
+            let _ = json::fields(document, |name, _| names.push(name));
+            let has = match names.is_empty() {
+                true => String::new(),
+                false => format!("it has {}; ", listed(names)),
+            };
+            format!("it has no field `.{path}` ({has}--literal-key takes a key as it is)")
+        })
     }
 }
 

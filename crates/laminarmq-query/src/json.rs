@@ -8,10 +8,10 @@ use serde::Deserialize;
 use serde::de::{Deserializer as _, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::warnings::quoted;
+use crate::quoting::quoted;
 
 /// The reason for rejecting text in another encoding.
-pub(super) const NOT_UTF_8: &str =
+pub const NOT_UTF_8: &str =
     "it is not UTF-8 (--encoding names another encoding, e.g. --encoding windows-1252)";
 
 /// A string that is borrowed unless it has escapes.
@@ -70,7 +70,7 @@ pub fn field<'a>(text: &'a str, wanted: &str) -> Result<Option<&'a str>, String>
 }
 
 /// The elements of an array.
-pub(super) fn elements(text: &str) -> Result<Vec<&str>, String> {
+pub fn elements(text: &str) -> Result<Vec<&str>, String> {
     let elements: Vec<&RawValue> =
         serde_json::from_str(text).map_err(|error| describe(&error, text))?;
     Ok(elements.into_iter().map(RawValue::get).collect())

@@ -1,0 +1,126 @@
+// Content that keeps itself current. It polls, because a browser has only six connections to a host
+// for all of its tabs.
+
+import { hasStatus } from "./api.js";
+import { bar, button, card, hint, problem, stack, update } from "./dom.js";
+import { count } from "./format.js";
+import { controlOf, field } from "./forms.js";
+
+const REFRESH_MS = 3000;
+const ROWS_MAX = 500;
+
+/**
+ * An element that shows what `load` returns, and loads it again every few seconds.
+ * @template T
+ * @param {AbortSignal} signal
+ * @param {() => Promise<T>} load
+ * @param {(data: T) => Child} show
+ */
+export function live(signal, load, show) {
+  const element = stack(hint("Loading…"));
+  let shown = "";
+  let newest = 0;
+  let timer = 0;
+
+  async function refresh() {
+    clearTimeout(timer);
+    const turn = ++newest;
+    const result = await load().then(
+      (data) => ({ data }),
+      (error) => ({ error }),
+    );
+    if (signal.aborted || turn !== newest) return;
+    // A denial does not go away by itself, and each is written to the audit log.
+    if ("error" in result && hasStatus(result.error, 401, 403)) {
+      return update(element, hint(result.error.message));
+    }
+    const text = "data" in result ? JSON.stringify(result) : String(result.error);
+    if (text !== shown) {
+      update(element, "data" in result ? show(result.data) : problem(result.error));
+    }
+    shown = text;
+    timer = setTimeout(refreshIfSeen, REFRESH_MS);
+  }
+
+  function refreshIfSeen() {
+    if (signal.aborted) return;
+    if (isLookedAt(element)) refresh();
+    else timer = setTimeout(refreshIfSeen, REFRESH_MS);
+  }
+
+  refresh();
+  return Object.assign(element, { refresh });
+}
+
+/**
+ * Whether an update would be seen, and would not take a selection or the opener of a dialog away.
+ * @param {Element} element
+ */
+function isLookedAt(element) {
+  const selection = getSelection();
+  const isSelected = selection?.isCollapsed === false && element.contains(selection.anchorNode);
+  return !document.hidden && !isSelected && !document.querySelector("dialog");
+}
+
+/**
+ * A list with a search field and pages.
+ * @template {{next: string | null}} T
+ * @param {Visit} visit
+ * @param {string} label
+ * @param {(query: Query) => Promise<T>} load
+ * @param {(page: T, search: string) => Child} show
+ */
+export function searchable({ signal, query }, label, load, show) {
+  const input = field(label, "search", { type: "search", value: query.get("search") ?? "" });
+  /**
+   * The `next` of each earlier page.
+   * @type {string[]}
+   */
+  let earlier = [];
+
+  /** @param {string[]} pages */
+  function turnTo(pages) {
+    earlier = pages;
+    list.refresh();
+  }
+
+  /** @param {string | null} next */
+  const pager = (next) =>
+    bar(
+      earlier.length > 0 && button("Previous", () => turnTo(earlier.slice(0, -1))),
+      next !== null && button("Next", () => turnTo([...earlier, next])),
+    );
+
+  async function loadPage() {
+    const search = controlOf(input).value.trim();
+    return { search, earlier, page: await load({ search, after: earlier.at(-1) }) };
+  }
+
+  const list = live(signal, loadPage, ({ page, search }) => [show(page, search), pager(page.next)]);
+  input.addEventListener("input", () => turnTo([]));
+  return card(input, list);
+}
+
+/**
+ * A list that the browser filters.
+ * @template {object} T
+ * @param {AbortSignal} signal
+ * @param {string} label
+ * @param {() => Promise<T[]>} load
+ * @param {(rows: T[]) => Child} show
+ */
+export function filtered(signal, label, load, show) {
+  const input = field(label, "search", { type: "search" });
+  async function loadMatches() {
+    const search = controlOf(input).value.trim().toLowerCase();
+    const rows = await load();
+    return rows.filter((row) => Object.values(row).join(" ").toLowerCase().includes(search));
+  }
+  const list = live(signal, loadMatches, (rows) => [
+    show(rows.slice(0, ROWS_MAX)),
+    rows.length > ROWS_MAX &&
+      hint(`These are ${ROWS_MAX} of ${count(rows.length)}; search for others.`),
+  ]);
+  input.addEventListener("input", list.refresh);
+  return { refresh: list.refresh, content: [input, list] };
+}

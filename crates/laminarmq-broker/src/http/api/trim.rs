@@ -1,0 +1,109 @@
+//! Deletes the records before a position. All partitions are checked before one is changed.
+
+use std::collections::BTreeMap;
+
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
+use laminarmq_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::call::{Call, partitions};
+use super::gateway::{ByPartition, LeaderQuery, all, timeout_ms};
+use super::isolation::Isolation;
+use super::operation::Json;
+use super::parameters::OfTopic;
+use super::positions::{GivenPosition, OffsetChange, mistakes, offsets_of};
+use super::problem::Problem;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Trim {
+    /// The first record that stays.
+    before: GivenPosition,
+    /// Without it, all.
+    partition: Option<i32>,
+    /// Only says what would be deleted.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Trimmed {
+    partitions: Vec<OffsetChange>,
+}
+
+pub(super) async fn handle(
+    call: Call,
+    OfTopic { topic }: OfTopic,
+    Json(trim): Json<Trim>,
+) -> Result<Json<Trimmed>, Problem> {
+    let topic = call.topic(&topic)?;
+    let numbers = partitions(&topic, trim.partition)?;
+    let places = all(call
+        .resolve(&topic, &numbers, trim.before.0, Isolation::ReadUncommitted)
+        .await)?;
+    if let Some(mistake) = mistakes(&places).next() {
+        return Err(mistake.about("nothing was deleted"));
+    }
+    let mut targets = offsets_of(&places);
+    if !trim.dry_run {
+        targets = all(call
+            .ask_leaders(&topic, numbers, &DeleteBefore(targets))
+            .await)?;
+    }
+    let changes = targets.into_iter().map(|(partition, to)| OffsetChange {
+        partition,
+        from: Some(places[&partition].bounds.start),
+        to,
+    });
+    Ok(Json(Trimmed {
+        partitions: changes.collect(),
+    }))
+}
+
+struct DeleteBefore(BTreeMap<i32, i64>);
+
+impl LeaderQuery for DeleteBefore {
+    type Request = DeleteRecordsRequest;
+    type Result = i64;
+    const VERSION: i16 = 2;
+
+    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> DeleteRecordsRequest {
+        let partitions = partitions
+            .iter()
+            .map(|partition| DeleteRecordsPartition {
+                partition_index: *partition,
+                offset: self.0[partition],
+            })
+            .collect();
+        DeleteRecordsRequest {
+            topics: vec![DeleteRecordsTopic {
+                name: topic.topic.name.clone(),
+                partitions,
+            }],
+            timeout_ms: timeout_ms(),
+        }
+    }
+
+    fn results(response: DeleteRecordsResponse) -> ByPartition<i64> {
+        let explain = |code| {
+            (code == laminarmq_kafka::ErrorCode::POLICY_VIOLATION).then(|| {
+                "the topic has cleanup.policy=compact; add `delete` to it first".to_owned()
+            })
+        };
+        let partitions = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
+        partitions
+            .map(|result| {
+                (
+                    result.partition_index,
+                    Problem::check(result.error_code, explain(result.error_code))
+                        .map(|()| result.low_watermark),
+                )
+            })
+            .collect()
+    }
+}
