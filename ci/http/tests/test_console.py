@@ -1,86 +1,19 @@
 """Drives each page of the console in Chromium. No page may log an error, ask another host, or have a finding of axe-core."""
 
-import contextlib
 import json
-import os
 import re
-import shutil
-from pathlib import Path
 from urllib.parse import quote
 
 import pytest
-from brokers import ADMIN, cluster, eventually, kafka_settings, known_to_all
+from brokers import cluster, eventually, kafka_settings, known_to_all
+from browser import console_of, log_in
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import expect
 from registry import Registry, record
 
 pytestmark = pytest.mark.long
-TOOLS = Path(os.environ["HTTP_TESTS_DIR"])
-FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update"]
 MARKUP = '<img src=x onerror="window.ran=1"><script>window.ran=1</script>'
-expect.set_options(timeout=30_000)
-
-
-class Console:
-    def __init__(self, page, node, name):
-        self.page, self.node, self.name, self.errors = page, node, name, []
-        page.on("console", lambda it: it.type in ("error", "warning") and self.errors.append(it.text))
-        page.on("pageerror", lambda it: self.errors.append(str(it)))
-        page.on("request", lambda it: it.url.startswith((node.url, "blob:")) or self.errors.append(it.url))
-
-    def go(self, address):
-        self.page.goto(f"{self.node.url}/#/{address}")
-
-    def sees(self, text):
-        expect(self.page.get_by_text(text).locator("visible=true").first).to_be_visible()
-
-    def scope(self):
-        dialog = self.page.get_by_role("dialog")
-        return dialog if dialog.count() else self.page
-
-    def press(self, name, role="button"):
-        self.scope().get_by_role(role, name=name, exact=True).first.click()
-
-    def enter(self, label, value):
-        field = self.scope().get_by_label(re.compile(f"^{label}")).locator("visible=true").first
-        field.select_option(value) if field.evaluate("it => it.tagName") == "SELECT" else field.fill(value)
-
-    def submit(self, name):
-        self.press(name)
-        expect(self.page.get_by_role("dialog")).to_have_count(0)
-
-    def check(self, title):
-        """On a desk in daylight, and on a phone in the dark."""
-        expect(self.page.get_by_text(re.compile("^(Loading|Reading)…"))).to_have_count(0)
-        if not self.page.evaluate("'axe' in window"):
-            self.page.evaluate((TOOLS / "node_modules/axe-core/axe.min.js").read_text() + ";0")
-        for scheme, width in [("dark", 390), ("light", 1280)]:
-            self.page.emulate_media(color_scheme=scheme)
-            self.page.set_viewport_size({"width": width, "height": 800})
-            findings = self.page.evaluate(
-                "axe.run({preload: false}).then(it => it.violations.map(it => [it.id, it.nodes[0].html]))"
-            )
-            self.page.screenshot(path=TOOLS / f"screenshots/{self.name}-{title}-{scheme}.png")
-            overflow = self.page.evaluate("document.documentElement.scrollWidth - innerWidth")
-            assert (findings, self.errors, max(overflow, 0)) == ([], [], 0), (title, scheme)
-        assert self.page.evaluate("[window.ran, document.querySelectorAll('main img, main script').length]") == [None, 0]
-
-
-@contextlib.contextmanager
-def console_of(node, name):
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
-        yield Console(browser.new_page(), node, name)
-        browser.close()
-
-
-def log_in(console):
-    console.sees("Log in")
-    console.check("login")
-    console.page.keyboard.type(ADMIN[0])
-    console.page.keyboard.press("Tab")
-    console.page.keyboard.type(f"{ADMIN[1]}\n")
 
 
 def topics_and_records(console, nodes):
@@ -251,7 +184,7 @@ def access(console, logins):
 
 @pytest.mark.parametrize("logins", [False, True])
 def test_each_page_on_a_live_cluster(tmp_path, logins):
-    with cluster(tmp_path, 3, logins=logins) as nodes, console_of(nodes[0], "logins" if logins else "open") as console:
+    with cluster(tmp_path, 3, logins=logins) as nodes, console_of(nodes[0].url, "logins" if logins else "open") as console:
         console.go("")
         if logins:
             log_in(console)
@@ -276,7 +209,7 @@ def test_each_page_on_a_live_cluster(tmp_path, logins):
 
 
 def test_ten_thousand_topics_are_shown_in_pages(tmp_path):
-    with cluster(tmp_path) as [node], console_of(node, "many") as console:
+    with cluster(tmp_path) as [node], console_of(node.url, "many") as console:
         admin = AdminClient(kafka_settings(node))
         for first in range(0, 10_000, 1000):
             for created in admin.create_topics(

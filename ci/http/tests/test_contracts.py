@@ -34,6 +34,9 @@ def test_rules_and_metadata_stay_until_they_are_replaced(registry):
     for version, rule_set in [(3, {}), (3, {}), (4, rules("mask"))]:
         assert registry.call("POST", "subjects/cards/versions", {"ruleSet": rule_set})["schema"] == '"long"'
         assert latest(registry, "cards") == (version, owner, rule_set or None)
+    registry.register("cards", "double", metadata=properties(owner="other"))
+    assert registry.register("cards", "int") == first
+    assert "domainRules must be" in registry.rejection("cards", "double", ruleSet=rules("mask", mode="WRITEE"))[1]
     assert registry.error("POST", "subjects/no-cards/versions", {"metadata": owner}) == 42201
 
 

@@ -3,11 +3,12 @@
 import base64
 import io
 import json
+import subprocess
 from decimal import Decimal
 
 import fastavro
 import pytest
-from brokers import ADMIN, Node, cluster
+from brokers import ADMIN, BINARY, Node, cluster, known_to_all
 from changes import closed, enum, fixed, message, of
 from registry import Registry, record, reference
 
@@ -153,3 +154,26 @@ def test_a_flag_reads_bytes_with_the_length_that_earlier_versions_wrote(node):
     prefix = Registry(node).register("blobs-value", "bytes").to_bytes(5, "big")
     node.call("POST", node.create("blobs"), prefix + b"\x06abc")
     assert node.run("consume", "blobs", "-o", "start", "-e", "--decode", "--length-prefixed-bytes").stdout == '"YWJj"\n'
+
+
+def test_encoding_removes_a_header_that_names_the_former_schema(node):
+    Registry(node).register("rewritten-value", "int")
+    path = node.create("rewritten")
+    line = {"value": "5", "headers": [{"key": "__value_schema_id", "value": "old"}]}
+    node.run("produce", "rewritten", "--input", "json", "--schema", "rewritten-value", input=json.dumps(line))
+    node.append(path, [line], encode="value")
+    assert [stored["headers"] for stored in node.read(path)] == [[], []]
+
+
+@pytest.mark.long
+def test_decoding_continues_with_the_registry_of_another_node(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        nodes[0].create("t")
+        known_to_all(nodes, "t")
+        words = [BINARY, "consume", "t", "-b", nodes[0].kafka, "-o", "start", "-n", "2", "--decode", "--timeout", "60s"]
+        with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as consumer:
+            for schema in ["int", "long"]:
+                Registry(nodes[1]).register("t-value", schema)
+                nodes[1].run("produce", "t", "--schema", "t-value", input="7")
+                assert consumer.stdout.readline() == "7\n"
+                nodes[0].kill()

@@ -1,0 +1,103 @@
+"""The console in Chromium, and nginx before it."""
+
+import contextlib
+import os
+import re
+import shutil
+import socket
+import subprocess
+from pathlib import Path
+
+from brokers import ADMIN, eventually, reserved_port
+from playwright.sync_api import expect, sync_playwright
+
+TOOLS = Path(os.environ["HTTP_TESTS_DIR"])
+FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update"]
+expect.set_options(timeout=30_000)
+
+
+class Console:
+    def __init__(self, page, url, name):
+        self.page, self.url, self.name, self.errors = page, url, name, []
+        page.on("console", self.note)
+        page.on("pageerror", lambda it: self.errors.append(str(it)))
+        page.on("request", lambda it: it.url.startswith((url, "blob:")) or self.errors.append(it.url))
+
+    def note(self, message):
+        # The browser also logs the response that a topic has no schema.
+        is_expected = "404" in message.text and message.location["url"].endswith("/versions/latest")
+        if message.type in ("error", "warning") and not is_expected:
+            self.errors.append(f"{message.text} {message.location['url']}")
+
+    def go(self, address):
+        self.page.goto(f"{self.url}/#/{address}")
+
+    def sees(self, text):
+        expect(self.page.get_by_text(text).locator("visible=true").first).to_be_visible()
+
+    def scope(self):
+        dialog = self.page.get_by_role("dialog")
+        return dialog if dialog.count() else self.page
+
+    def press(self, name, role="button"):
+        self.scope().get_by_role(role, name=name, exact=True).first.click()
+
+    def enter(self, label, value):
+        field = self.scope().get_by_label(re.compile(f"^{label}")).locator("visible=true").first
+        field.select_option(value) if field.evaluate("it => it.tagName") == "SELECT" else field.fill(value)
+
+    def submit(self, name):
+        self.press(name)
+        expect(self.page.get_by_role("dialog")).to_have_count(0)
+
+    def check(self, title):
+        """On a desk in daylight, and on a phone in the dark."""
+        expect(self.page.get_by_text(re.compile("^(Loading|Reading)…"))).to_have_count(0)
+        if not self.page.evaluate("'axe' in window"):
+            self.page.evaluate((TOOLS / "node_modules/axe-core/axe.min.js").read_text() + ";0")
+        for scheme, width in [("dark", 390), ("light", 1280)]:
+            self.page.emulate_media(color_scheme=scheme)
+            self.page.set_viewport_size({"width": width, "height": 800})
+            findings = self.page.evaluate(
+                "axe.run({preload: false}).then(it => it.violations.map(it => [it.id, it.nodes[0].html]))"
+            )
+            self.page.screenshot(path=TOOLS / f"screenshots/{self.name}-{title}-{scheme}.png")
+            overflow = self.page.evaluate("document.documentElement.scrollWidth - innerWidth")
+            assert (findings, self.errors, max(overflow, 0)) == ([], [], 0), (title, scheme)
+        assert self.page.evaluate("[window.ran, document.querySelectorAll('main img, main script').length]") == [None, 0]
+
+
+@contextlib.contextmanager
+def console_of(url, name):
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
+        yield Console(browser.new_context(timezone_id="Europe/Berlin").new_page(), url, name)
+        browser.close()
+
+
+def log_in(console, user=ADMIN):
+    console.sees("Log in")
+    console.check("login")
+    console.page.keyboard.type(user[0])
+    console.page.keyboard.press("Tab")
+    console.page.keyboard.type(f"{user[1]}\n")
+
+
+@contextlib.contextmanager
+def nginx(directory, nodes):
+    """With its defaults, it passes each request under /mq/ to the next node. Yields that URL."""
+    with reserved_port() as holder:
+        address = holder.getsockname()
+        servers = "".join(f"server {node.http};" for node in nodes)
+        temporary = "".join(
+            f"{kind}_temp_path {directory}/{kind};" for kind in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        )
+        (directory / "nginx.conf").write_text(f"""daemon off; master_process off; pid {directory}/nginx.pid; events {{}}
+            http {{ access_log off; {temporary} upstream nodes {{ {servers} }}
+            server {{ listen 127.0.0.1:{address[1]}; location /mq/ {{ proxy_pass http://nodes/; }} }} }}""")
+        with subprocess.Popen(["nginx", "-e", directory / "nginx.log", "-c", directory / "nginx.conf"]) as process:
+            try:
+                eventually("nginx", lambda: socket.create_connection(address)).close()
+                yield f"http://127.0.0.1:{address[1]}/mq"
+            finally:
+                process.kill()

@@ -1,0 +1,44 @@
+"""The cookie of the console is valid on all nodes, and ends with its login."""
+
+from brokers import cluster, eventually
+
+SHOP = ("shop", "secret")
+
+
+def with_cookie(node, cookie, method="GET", **headers):
+    return node.send(method, "/v1/session", None, {"Cookie": f"other=1; {cookie}", **headers}, login=None)
+
+
+def test_a_session_ends_with_a_logout_a_new_password_and_the_user(tmp_path):
+    with cluster(tmp_path, 3, flags=["--http-origins", "https://shop.test"], logins=True) as nodes:
+        first = nodes[0]
+
+        def has_everywhere(cookie, status):
+            return eventually(f"status {status}", lambda: all(with_cookie(node, cookie).status == status for node in nodes))
+
+        def begin():
+            response = first.send("POST", "/v1/session", None, {"Origin": f"https://{first.http}"}, login=SHOP)
+            cookie, *attributes = response.getheader("Set-Cookie").split("; ")
+            assert attributes == ["Path=/", "HttpOnly", "SameSite=Strict", "Secure"]
+            has_everywhere(cookie, 200)
+            return cookie
+
+        first.call("PUT", "users/shop", {"password": SHOP[1]})
+        ended, kept = begin(), begin()
+        assert with_cookie(nodes[1], kept).data["principal"] == "User:shop"
+        assert with_cookie(first, kept, "POST").status == 422
+        assert [with_cookie(first, kept, Origin=origin).status for origin in ("https://other.test", "https://shop.test")] == [
+            403,
+            401,
+        ]
+        assert with_cookie(first, kept[:-20] + kept[-20:][::-1]).status == 401
+        assert first.send("POST", "/v1/session?path=/;Domain=test").status == 422
+
+        assert "Max-Age=0" in with_cookie(nodes[1], ended, "DELETE").getheader("Set-Cookie")
+        has_everywhere(ended, 401)
+        has_everywhere(kept, 200)
+        first.call("PUT", "users/shop", {"password": SHOP[1]})
+        has_everywhere(kept, 401)
+        last = begin()
+        first.call("DELETE", "users/shop")
+        has_everywhere(last, 401)
