@@ -1,6 +1,6 @@
 """The cookie of the console is valid on all nodes, and ends with its login."""
 
-from brokers import cluster, eventually
+from brokers import cluster, eventually, fill, small_disk
 
 SHOP = ("shop", "secret")
 
@@ -42,3 +42,22 @@ def test_a_session_ends_with_a_logout_a_new_password_and_the_user(tmp_path):
         last = begin()
         first.call("DELETE", "users/shop")
         has_everywhere(last, 401)
+
+
+def test_a_session_survives_a_kill_and_needs_no_space_in_the_data_directory(tmp_path):
+    # Outside of the small disk, whose path cannot be resolved from here.
+    flags = ["--audit-log", tmp_path / "audit.log"]
+    with small_disk(tmp_path) as disk, cluster(disk, flags=flags, logins=True) as [node]:
+
+        def begin():
+            return node.send("POST", "/v1/session").getheader("Set-Cookie").split(";")[0]
+
+        earlier = begin()
+        node.kill()
+        node.start().ready()
+        fill(disk)
+        eventually("the full disk", lambda: not node.get("cluster")["healthy"])
+        later = begin()
+        assert [with_cookie(node, cookie).status for cookie in (earlier, later)] == [200, 200]
+        assert with_cookie(node, later, "DELETE").status == 204
+        assert [with_cookie(node, cookie).status for cookie in (earlier, later)] == [200, 401]

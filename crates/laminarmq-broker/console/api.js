@@ -18,6 +18,9 @@ export class Problem extends Error {
 export const hasStatus = (error, ...statuses) =>
   error instanceof Problem && statuses.includes(error.status);
 
+/** @param {unknown} error */
+export const isTemporary = (error) => hasStatus(error, 0, 429, 502, 503, 504);
+
 export const credentials = {
   /** A login that no cookie can hold. It exists only in the memory of this tab. */
   authorization: "",

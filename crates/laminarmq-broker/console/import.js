@@ -1,6 +1,6 @@
 // Appends the records of a file.
 
-import { hasStatus, path, request, withQuery } from "./api.js";
+import { isTemporary, path, request, withQuery } from "./api.js";
 import { keyOf } from "./content.js";
 import { hint, notify, pair, stack, update } from "./dom.js";
 import { csvDocuments, jsonDocuments, readText, textLines } from "./files.js";
@@ -183,8 +183,7 @@ class Upload {
         (_, line) => `Record ${count(this.stored + Number(line))}`,
       )
       .replace("add format=events", "choose JSON values");
-    const isTemporary = hasStatus(error, 0, 429, 502, 503, 504);
-    const rest = isTemporary ? ", and maybe some of the next. Import continues there." : ".";
+    const rest = isTemporary(error) ? ", and maybe some of the next. Import continues there." : ".";
     return `${cause}. The first ${count(this.stored)} records are stored${rest}`;
   }
 }

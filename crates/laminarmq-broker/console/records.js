@@ -1,7 +1,7 @@
 // The records of a topic: pages, a search, and the live tail. The address has the query, so that it
 // can be passed on.
 
-import { hasStatus, path, withQuery } from "./api.js";
+import { isTemporary, path, withQuery } from "./api.js";
 import { NUMBER_FORMS } from "./content.js";
 import {
   bar,
@@ -258,7 +258,7 @@ async function follow(view) {
 
   while (!signal.aborted) {
     await poll().catch((error) => {
-      if (!hasStatus(error, 0, 429, 502, 503, 504)) throw error;
+      if (!isTemporary(error)) throw error;
       setText(state, "Connecting again…");
     });
     await sleep(LIVE_PAUSE_MS);

@@ -1,5 +1,7 @@
 //! A parsed schema of any format.
 
+use std::borrow::Cow;
+
 use crate::TopLevelBytes;
 use crate::comparison::Comparison;
 use crate::limits::{ENCODED_BYTES_MAX, SCHEMA_BYTES_MAX};
@@ -90,11 +92,11 @@ impl Schema {
         if pieces[0].len() + pieces[1].len() > ENCODED_BYTES_MAX {
             return Err(format!("it is larger than {ENCODED_BYTES_MAX} bytes"));
         }
-        let bytes = pieces.concat();
+        let bytes = joined(pieces);
         match &self.0 {
             Parsed::Avro(schema) => avro::decode(schema, &bytes, form),
             Parsed::Protobuf(schema) => schema.decode(&bytes),
-            Parsed::Json(_) => json_schema::decode(bytes),
+            Parsed::Json(_) => json_schema::decode(bytes.into_owned()),
         }
     }
 
@@ -102,11 +104,9 @@ impl Schema {
     pub fn choices(&self, pieces: [&[u8]; 2]) -> Option<Choices> {
         match &self.0 {
             Parsed::Avro(schema) => {
-                avro::decode_with_branches(schema, &pieces.concat()).map(Choices::JsonWithBranches)
+                avro::decode_with_branches(schema, &joined(pieces)).map(Choices::JsonWithBranches)
             }
-            Parsed::Protobuf(schema) => {
-                schema.other_message(&pieces.concat()).map(Choices::Message)
-            }
+            Parsed::Protobuf(schema) => schema.other_message(&joined(pieces)).map(Choices::Message),
             Parsed::Json(_) => None,
         }
     }
@@ -141,6 +141,14 @@ pub(crate) fn check_size(text: &str) -> Result<(), String> {
         ));
     }
     Ok(())
+}
+
+/// Only a record whose id is in a header can have two pieces, and needs a copy.
+fn joined(pieces: [&[u8]; 2]) -> Cow<'_, [u8]> {
+    match pieces {
+        [only, []] | [[], only] => only.into(),
+        _ => pieces.concat().into(),
+    }
 }
 
 /// The normal form of an Avro schema with its references in place, as a generated class has it.

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use super::datum::Datum;
 use super::decimal::Decimal;
+use super::names::split;
 
 #[derive(Debug, Default)]
 pub(crate) struct Schema {
@@ -41,7 +42,8 @@ pub(super) struct Name {
 
 impl Name {
     pub(super) fn short(&self) -> &str {
-        self.full.rsplit('.').next().unwrap_or_default()
+        let (_, short) = split(&self.full);
+        short
     }
 }
 

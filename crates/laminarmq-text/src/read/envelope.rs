@@ -3,6 +3,8 @@
 
 use std::borrow::Cow;
 
+use laminarmq_query::is_in_seconds;
+
 use super::json;
 use super::record::{Headers, Parsed};
 use crate::output::base64;
@@ -127,7 +129,10 @@ impl<'a> Envelope<'a> {
 
     /// Whether the timestamp looks like a date between 2001 and 2286 in seconds.
     pub(super) fn has_seconds(&self) -> bool {
-        !self.is_export && self.timestamp.is_some_and(|digits| digits.len() == 10)
+        !self.is_export
+            && self
+                .timestamp
+                .is_some_and(|digits| digits.parse().is_ok_and(is_in_seconds))
     }
 
     /// The record. Adds the fields of headers that it does not keep to `dropped`.

@@ -9,7 +9,6 @@ use super::problem::Problem;
 use crate::base::supervisor::blocking;
 use crate::limits::api::{BODY_PAUSE_MAX, BODY_WAIT_MAX};
 use axum::body::{Body, HttpBody};
-use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use futures_util::StreamExt;
@@ -131,11 +130,12 @@ impl Coding {
 /// Like [`receive`], and undoes the `Content-Encoding`. The limit applies before and after that.
 pub(super) async fn receive_decoded(
     call: &Call,
-    request: Request,
+    headers: &HeaderMap,
+    body: Body,
     bytes_max: usize,
 ) -> Result<Received, Problem> {
-    let coding = Coding::of(request.headers())?;
-    let received = receive(call, request.into_body(), bytes_max).await?;
+    let coding = Coding::of(headers)?;
+    let received = receive(call, body, bytes_max).await?;
     let Some(coding) = coding else {
         return Ok(received);
     };

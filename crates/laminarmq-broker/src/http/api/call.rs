@@ -112,16 +112,21 @@ impl Call {
 
 /// The numbers of all partitions, or of the one that is named.
 pub(super) fn partitions(topic: &TopicImage, only: Option<i32>) -> Result<Vec<i32>, Problem> {
-    let count = topic.topic.partitions.len();
     match only {
-        None => Ok((0..).take(count).collect()),
-        Some(number) if topic.topic.partition(number).is_some() => Ok(vec![number]),
-        Some(number) => Err(Problem::kafka(
-            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            Some(format!(
-                "there is no partition {number}; the topic has 0 to {}",
-                count - 1
-            )),
-        )),
+        None => Ok((0..).take(topic.topic.partitions.len()).collect()),
+        Some(number) => check_partition(topic, number).map(|()| vec![number]),
     }
+}
+
+pub(super) fn check_partition(topic: &TopicImage, number: i32) -> Result<(), Problem> {
+    if topic.topic.partition(number).is_some() {
+        return Ok(());
+    }
+    let last = topic.topic.partitions.len() - 1;
+    Err(Problem::kafka(
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        Some(format!(
+            "there is no partition {number}; the topic has 0 to {last}"
+        )),
+    ))
 }

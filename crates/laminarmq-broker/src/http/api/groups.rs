@@ -222,16 +222,16 @@ async fn partitions_of(
                 .get(name)
                 .and_then(|offsets| offsets.get(&partition))
                 .copied();
-            let bounds = bounds.get(&partition);
-            let lag = bounds
+            let end_offset = bounds.get(&partition).map(|bounds| bounds.end);
+            let lag = end_offset
                 .zip(committed)
-                .map(|(&(_, end), committed)| end.saturating_sub(committed).max(0));
+                .map(|(end, committed)| end.saturating_sub(committed).max(0));
             GroupPartition {
                 topic: name.to_owned(),
                 partition,
                 member: member.cloned(),
                 committed,
-                end_offset: bounds.map(|(_, end)| *end),
+                end_offset,
                 lag,
             }
         }));

@@ -1,6 +1,6 @@
 //! Lists, starts and cancels moves of partitions.
 
-use super::call::{Call, partitions};
+use super::call::{Call, check_partition};
 use super::gateway::{only, timeout_ms};
 use super::operation::{Json, NoParameters};
 use super::problem::Problem;
@@ -95,7 +95,7 @@ pub(super) async fn cancel(call: Call, of: OfPartition, (): ()) -> Result<(), Pr
 }
 
 async fn reassign(call: &Call, of: OfPartition, replicas: Option<Vec<i32>>) -> Result<(), Problem> {
-    partitions(&*call.topic(&of.topic)?, Some(of.partition))?;
+    check_partition(&*call.topic(&of.topic)?, of.partition)?;
     let topics = vec![ReassignableTopic {
         name: of.topic,
         partitions: vec![ReassignablePartition {

@@ -1,6 +1,6 @@
 //! Reads, commits, resets and deletes the offsets of groups.
 
-use super::call::{Call, partitions};
+use super::call::{Call, check_partition, partitions};
 use super::gateway::all;
 use super::isolation::Isolation;
 use super::operation::Json;
@@ -135,7 +135,7 @@ pub(super) async fn commit(
         offset,
     } in given.offsets
     {
-        partitions(&*call.topic(&topic)?, Some(partition))?;
+        check_partition(&*call.topic(&topic)?, partition)?;
         if offset < 0 {
             return Err(Problem::invalid(format!("the offset {offset} is negative")));
         }

@@ -62,7 +62,8 @@ impl<T: DeserializeOwned + JsonSchema + Send + 'static> Input for Json<T> {
     }
 
     async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
-        let body = body::receive_decoded(call, request, JSON_BYTES_MAX).await?;
+        let (head, body) = request.into_parts();
+        let body = body::receive_decoded(call, &head.headers, body, JSON_BYTES_MAX).await?;
         parse_object(body.text())
             .map(Json)
             .map_err(|why| Problem::malformed(format!("invalid body: {why}")))

@@ -119,18 +119,7 @@ impl Call {
             self.ask_leaders(topic, partitions.to_vec(), &OffsetAt::START),
             self.ask_leaders(topic, partitions.to_vec(), &end)
         );
-        let combine = |start: Result<i64, Problem>, end: Result<i64, Problem>| {
-            let start = start?;
-            Ok(Bounds {
-                start,
-                end: end?.max(start),
-            })
-        };
-        starts
-            .into_iter()
-            .zip(ends.into_values())
-            .map(|((partition, start), end)| (partition, combine(start, end)))
-            .collect()
+        zip_bounds(starts, ends)
     }
 
     /// The start and the end of the partitions whose leaders respond now.
@@ -138,18 +127,14 @@ impl Call {
         &self,
         topic: &TopicImage,
         partitions: &[i32],
-    ) -> BTreeMap<i32, (i64, i64)> {
+    ) -> BTreeMap<i32, Bounds> {
         let starts = self
             .ask_leaders_once(topic, partitions, &OffsetAt::START)
             .await;
         let ends = self
             .ask_leaders_once(topic, partitions, &OffsetAt::END)
             .await;
-        starts
-            .into_iter()
-            .zip(ends.into_values())
-            .filter_map(|((partition, start), end)| Some((partition, (start.ok()?, end.ok()?))))
-            .collect()
+        available(&zip_bounds(starts, ends))
     }
 
     /// A position outside of a log stands for its nearest end.
@@ -272,7 +257,23 @@ pub(super) struct Place {
     mistake: Option<Mistake>,
 }
 
-pub(super) fn available(results: &ByPartition<Bounds>) -> BTreeMap<i32, Bounds> {
+/// Both have the same partitions.
+fn zip_bounds(starts: ByPartition<i64>, ends: ByPartition<i64>) -> ByPartition<Bounds> {
+    let combine = |start: Result<i64, Problem>, end: Result<i64, Problem>| {
+        let start = start?;
+        Ok(Bounds {
+            start,
+            end: end?.max(start),
+        })
+    };
+    starts
+        .into_iter()
+        .zip(ends.into_values())
+        .map(|((partition, start), end)| (partition, combine(start, end)))
+        .collect()
+}
+
+fn available(results: &ByPartition<Bounds>) -> BTreeMap<i32, Bounds> {
     results
         .iter()
         .filter_map(|(partition, bounds)| Some((*partition, *bounds.as_ref().ok()?)))

@@ -164,8 +164,8 @@ pub(super) async fn describe(
             leader: state.leader.ok().map(|(node, _)| node),
             replicas: state.replicas,
             in_sync: state.in_sync,
-            start_offset: bounds.get(&partition).map(|(start, _)| *start),
-            end_offset: bounds.get(&partition).map(|(_, end)| *end),
+            start_offset: bounds.get(&partition).map(|bounds| bounds.start),
+            end_offset: bounds.get(&partition).map(|bounds| bounds.end),
             size: Size::of(usage.get(&partition), 1),
         });
     Ok(Json(Topic {

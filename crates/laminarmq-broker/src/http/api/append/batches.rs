@@ -1,7 +1,7 @@
 //! Sorts the records of an append into one batch for each partition.
 
 use super::draft::{Draft, Headers, blame};
-use crate::http::api::call::{Call, partitions};
+use crate::http::api::call::{Call, check_partition};
 use crate::http::api::problem::Problem;
 use crate::limits::api::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use bytes::Bytes;
@@ -103,16 +103,19 @@ impl<'a> Batches<'a> {
         drafts: &[Draft<'_>],
         shared: &Headers,
     ) -> Result<(), Problem> {
+        let mut headers = Vec::new();
         for draft in drafts {
-            let headers = shared
+            let pairs = shared
                 .iter()
                 .chain(&draft.headers)
                 .map(|(name, value)| (name.as_str(), value.as_deref()));
+            headers.clear();
+            headers.extend(pairs);
             let record = NewRecord {
                 timestamp: draft.timestamp,
                 key: draft.key.as_deref(),
                 value: draft.value.as_deref(),
-                headers: &Vec::from_iter(headers),
+                headers: &headers,
             };
             self.push(draft.partition, &record)
                 .map_err(|problem| blame(draft.number, problem))?;
@@ -152,7 +155,8 @@ impl<'a> Batches<'a> {
             )
             .expect("a partition")
         };
-        let partition = partitions(self.topic, Some(partition.unwrap_or_else(chosen)))?[0];
+        let partition = partition.unwrap_or_else(chosen);
+        check_partition(self.topic, partition)?;
         self.check_timestamp(record.timestamp)?;
         let builder = self
             .builders

@@ -94,9 +94,10 @@ impl Input for Records {
     }
 
     async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
+        let (head, body) = request.into_parts();
         Ok(Self {
-            headers: request.headers().clone(),
-            body: body::receive_decoded(call, request, APPEND_BYTES_MAX).await?,
+            body: body::receive_decoded(call, &head.headers, body, APPEND_BYTES_MAX).await?,
+            headers: head.headers,
         })
     }
 }
@@ -185,10 +186,10 @@ async fn store(
     // The key and the headers of the request are repeated in each record, and schemas add defaults.
     let batch_bytes: usize = batches.values().map(Bytes::len).sum();
     let added_bytes = batch_bytes.saturating_sub(body_bytes);
-    let _share = call
-        .shared
-        .requests
-        .try_take(batch_bytes.saturating_sub(body::COPIES * body_bytes))?;
+    let _share = match batch_bytes.saturating_sub(body::COPIES * body_bytes) {
+        0 => None,
+        uncovered => Some(call.shared.requests.try_take(uncovered)?),
+    };
     call.quota(QuotaKey::Produce).charge(added_bytes);
     let partitions = batches.keys().copied().collect();
     let results = call

@@ -20,7 +20,7 @@ use self::parameters::Parameters;
 use self::reader::Reader;
 use self::record::{Found, RecordView, size};
 use self::stream::EVENTS;
-use super::call::{Call, partitions};
+use super::call::{Call, check_partition};
 use super::isolation::Isolation;
 use super::operation::{Input, JSON, Output, Reply, encode, json_response};
 use super::problem::Problem;
@@ -174,7 +174,7 @@ pub(super) struct RecordParameters {
 
 async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
     let topic = call.topic_for(op::Read, &at.topic)?;
-    partitions(&topic, Some(at.partition))?;
+    check_partition(&topic, at.partition)?;
     let quota = call.quota(QuotaKey::Consume);
     quota.admit(0).await?;
     let source = Source {

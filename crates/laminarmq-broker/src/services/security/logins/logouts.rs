@@ -43,3 +43,23 @@ impl Logouts {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_logouts_take_bounded_memory_and_revive_no_session() {
+        let logouts = Logouts::default();
+        for expires_ms in 1..=1000 {
+            logouts.insert("shop".to_owned(), expires_ms, 0);
+        }
+        assert_eq!(logouts.lock()["shop"].expiries.len(), LOGOUTS_OF_USER_MAX);
+        assert!((1..=1000).all(|expires_ms| logouts.contains("shop", expires_ms)));
+        assert!(!logouts.contains("shop", 1001));
+        assert!(!logouts.contains("other", 1));
+
+        logouts.insert("other".to_owned(), 2000, 1000);
+        assert!(!logouts.lock().contains_key("shop"));
+    }
+}
