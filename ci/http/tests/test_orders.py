@@ -150,6 +150,44 @@ def test_a_mistaken_position_changes_no_partition(node):
     assert len(node.read(path)) == 4 and node.get("groups/kept/offsets") == {"offsets": []}
 
 
+def test_trims_and_resets_count_only_committed_records(node):
+    by_api, by_command = node.create("last-api"), node.create("last-command")
+    producer = Producer(kafka_settings(node) | {"transactional.id": "last"})
+    producer.init_transactions(60)
+    for end in [producer.commit_transaction, producer.abort_transaction]:
+        producer.begin_transaction()
+        for value in "abcde":
+            producer.produce("last-api", value)
+            producer.produce("last-command", value)
+        producer.flush(60)
+        end(60)
+    eventually("the last markers", lambda: not node.get("transactions")["transactions"])
+
+    node.call("POST", "groups/last/reset", {"topic": "last-api", "to": "-3"})
+    node.run("group", "seek", "last", "--topic", "last-command", "--to", "-3")
+    after_resets = [values(node.read(path, group="last")) for path in (by_api, by_command)]
+    node.call("POST", "topics/last-api/trim", {"before": "-3"})
+    node.run("topic", "trim", "last-command", "--to", "-3")
+    assert after_resets + [values(node.read(path)) for path in (by_api, by_command)] == [["c", "d", "e"]] * 4
+
+
+@pytest.mark.parametrize("decode", ["false", "true"])
+def test_a_search_backwards_passes_a_large_batch_in_few_pages(node, decode):
+    topic = f"large-batch-{decode}"
+    path = node.create(topic)
+    node.call("POST", path, b"found", key="needle")
+    producer = Producer(kafka_settings(node) | {"batch.num.messages": 80_000, "linger.ms": 60_000})
+    for _ in range(80_000):
+        producer.produce(topic, b"")
+    assert producer.flush(60) == 0
+    query, found = {"order": "newest", "key": "needle", "limit": 1, "decode": decode}, []
+    for _ in range(4):
+        page = node.get(path, **query)
+        found += page["records"]
+        query["cursor"] = page["cursor"]
+    assert values(found) == ["found"]
+
+
 def test_a_page_names_the_partition_that_a_transaction_holds_back(node):
     path = node.create("held", 2)
     producer = Producer(kafka_settings(node) | {"transactional.id": "held"})

@@ -103,6 +103,16 @@ def test_json_is_encoded_as_the_command_encodes_it(node, kind, schema):
     assert first == second
 
 
+def test_an_encoded_key_is_found_as_it_was_typed(node):
+    path = node.create("cities")
+    Registry(node).register("cities-key", "string")
+    for city in ["Bonn", "Ulm"]:
+        node.call("POST", path, city.encode(), key=city, encode="key")
+    assert [stored["value"] for stored in node.read(path, decode="true", key="Bonn")] == ["Bonn"]
+    for flags in [[], ["--order", "newest"], ["--last-per-key"]]:
+        assert node.run("consume", "cities", "--decode", "--key", "Bonn", "-f", "%o", *flags).stdout.strip() == "0"
+
+
 def test_a_json_schema_that_would_take_for_ever_is_not_applied(node):
     doubling = {str(at): {"allOf": [{"$ref": f"#/definitions/{at + 1}"}] * 2} for at in range(60)}
     Registry(node).register("slow-value", {"$ref": "#/definitions/0", "definitions": doubling | {"60": {"minimum": 0}}}, "JSON")

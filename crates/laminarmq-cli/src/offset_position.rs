@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use laminarmq_client::clock;
-use laminarmq_client::{Client, ClientError};
+use laminarmq_client::{Client, ClientError, Isolation};
 pub(super) use laminarmq_query::{Bounds, Lookups, Position};
 
 use super::gaps::Gaps;
@@ -66,6 +66,15 @@ pub(super) async fn look_up(
         }
     }
     Ok(known)
+}
+
+/// For commands that delete or skip the records before a position. Aborted records must not take
+/// the place of those that are kept.
+pub(super) fn isolation_for(position: Position) -> Isolation {
+    match position {
+        Position::BeforeEnd(1..) => Isolation::ReadCommitted,
+        _ => Isolation::ReadUncommitted,
+    }
 }
 
 /// Adds words and times as people write them to [`Position::from_plain`].

@@ -62,6 +62,16 @@ impl Filter {
                 .is_none_or(|text| decoded.parts_with(record).any(|part| text.is_in(part)))
     }
 
+    /// For records whose keys are replaced by their JSON: a string also matches without its quotes.
+    pub fn add_quoted_keys(&mut self) {
+        let quoted = Vec::from_iter(
+            self.keys
+                .iter()
+                .map(|key| [b"\"", &key[..], b"\""].concat()),
+        );
+        self.keys.extend(quoted);
+    }
+
     pub fn matches_key(&self, key: Option<&[u8]>) -> bool {
         self.keys.is_empty() || key.is_some_and(|key| self.keys.contains(key))
     }

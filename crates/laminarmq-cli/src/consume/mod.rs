@@ -168,7 +168,10 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), Failure> {
     if let Some(group) = &args.group {
         return group::run(&args, group).await;
     }
-    let filter = args.filter.compile()?;
+    let mut filter = args.filter.compile()?;
+    if args.decode {
+        filter.add_quoted_keys();
+    }
     let client = args.isolation.connect(&args.brokers).await?;
     let topic = client.topic(&args.topic, Missing::Refuse).await?;
     let mut gaps = Gaps::default();

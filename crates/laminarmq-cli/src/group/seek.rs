@@ -78,7 +78,8 @@ pub(super) async fn run(args: &SeekArgs) -> Result<(), Failure> {
     if args.topic.len() > 1 && !args.partition.is_empty() {
         return Err(Failure::usage("--partition goes with one --topic only"));
     }
-    let client = args.brokers.connect().await?;
+    let isolation = offset_position::isolation_for(args.to.unwrap_or(Position::End));
+    let client = args.brokers.connect_with(isolation).await?;
     if let Some(from) = &args.to_group {
         let copy = OffsetCopy {
             from,

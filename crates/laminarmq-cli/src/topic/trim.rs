@@ -53,7 +53,8 @@ pub(crate) struct TrimArgs {
 }
 
 pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
-    let client = args.brokers.connect().await?;
+    let isolation = offset_position::isolation_for(args.to);
+    let client = args.brokers.connect_with(isolation).await?;
     let topic = existing::topic(&client, &args.name).await?;
     let chosen = partitions::choose(&topic, &args.partition)?;
     let mut gaps = Gaps::default();

@@ -137,11 +137,15 @@ impl<T> Lane<T> {
             if run.next >= end {
                 let growth = if run.scanned_bytes < bytes / 4 { 4 } else { 2 };
                 self.width = (end - from).saturating_mul(growth);
+                if !run.has_records() {
+                    // In small steps, a search would parse the start of a large batch many times.
+                    self.width = self.width.max(run.passed_records);
+                }
                 run.items.reverse();
                 return Ok(Run {
-                    items: run.items,
                     next: from,
                     scanned_bytes,
+                    ..run
                 });
             }
             self.width = ((end - from) / 2).min(end - run.next).max(1);

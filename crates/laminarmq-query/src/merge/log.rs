@@ -24,6 +24,8 @@ pub struct Run<T> {
     pub next: i64,
     /// The work of reading them.
     pub scanned_bytes: usize,
+    /// The earlier records of the first batch, if their parsing counts as that work.
+    pub passed_records: i64,
 }
 
 #[derive(Debug)]
@@ -52,6 +54,7 @@ impl<T> Run<T> {
             items: Vec::new(),
             next,
             scanned_bytes: 0,
+            passed_records: 0,
         }
     }
 
@@ -69,6 +72,12 @@ impl<T> Run<T> {
                 latest: timestamp,
             });
         }
+    }
+
+    pub(super) fn has_records(&self) -> bool {
+        self.items
+            .iter()
+            .any(|item| matches!(item, Item::Wanted(_)))
     }
 
     pub fn into_records(self) -> impl Iterator<Item = T> {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use laminarmq_query::Position;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -40,8 +41,13 @@ pub(super) async fn handle(
 ) -> Result<Json<Trimmed>, Problem> {
     let topic = call.topic(&topic)?;
     let numbers = partitions(&topic, trim.partition)?;
+    let isolation = match trim.before.0 {
+        // Aborted records must not take the place of those that are kept.
+        Position::BeforeEnd(1..) => Isolation::ReadCommitted,
+        _ => Isolation::ReadUncommitted,
+    };
     let places = all(call
-        .resolve(&topic, &numbers, trim.before.0, Isolation::ReadUncommitted)
+        .resolve(&topic, &numbers, trim.before.0, isolation)
         .await)?;
     if let Some(mistake) = mistakes(&places).next() {
         return Err(mistake.about("nothing was deleted"));

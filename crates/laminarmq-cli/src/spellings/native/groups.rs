@@ -55,7 +55,9 @@ pub(super) fn consume_from(
 }
 
 async fn seek(brokers: &BrokerArgs, group: &str, topic: &str, to: Position) -> Result<(), Failure> {
-    let client = brokers.connect().await?;
+    let client = brokers
+        .connect_with(offset_position::isolation_for(to))
+        .await?;
     client.topic(topic, Missing::Refuse).await?;
     let coordinator = Coordinator::of(&client, group);
     let Some(committed) = coordinator.committed(None).await?.remove(topic) else {

@@ -285,6 +285,8 @@ fn decode(
         kept_bytes: 0,
         skipped_bytes: 0,
     };
+    // The work up to the first wanted offset, which the next read of this batch would repeat.
+    let mut passed_bytes = 0;
     'batches: for batch in batches(data.records.into_bytes()) {
         let batch = batch?;
         chunk.run.scanned_bytes += batch.bytes().len();
@@ -297,11 +299,13 @@ fn decode(
             let record = record?;
             chunk.run.scanned_bytes += Decoded::default().size_with(&record);
             if record.offset < start {
+                chunk.run.passed_records += 1;
+                passed_bytes = chunk.run.scanned_bytes;
                 continue;
             }
             let is_full = chunk.count >= wanted.limit || chunk.kept_bytes >= wanted.kept_bytes;
             let has_decoded_enough = decoder.is_some()
-                && chunk.run.scanned_bytes >= 8 * PAGE_BYTES
+                && chunk.run.scanned_bytes - passed_bytes >= 8 * PAGE_BYTES
                 && record.offset > start;
             if record.offset >= until || is_full || has_decoded_enough {
                 chunk.run.next = record.offset;
