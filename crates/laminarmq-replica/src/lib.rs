@@ -37,6 +37,7 @@ pub mod journal;
 mod kind;
 mod losses;
 mod membership;
+mod memory;
 mod message;
 mod payload_queue;
 mod persist_job;

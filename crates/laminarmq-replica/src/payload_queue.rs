@@ -70,6 +70,10 @@ pub(crate) struct PayloadQueue {
 }
 
 impl PayloadQueue {
+    pub(crate) fn free_spare_capacity(&mut self) {
+        crate::memory::free_spare_capacity(&mut self.queued);
+    }
+
     /// Size of the queued payloads in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes

@@ -6,10 +6,12 @@
 
 use std::collections::VecDeque;
 
+use crate::memory::free_spare_capacity;
 use crate::{EntryKind, LogIndex, LogPoint, Offset, Payload, PeerEntry};
 
-/// Approximate memory in bytes for an entry without a payload.
-const ENTRY_OVERHEAD_BYTES: u64 = 128;
+/// Approximate memory in bytes for an entry without a payload: its place in a queue that is half empty, and the header of
+/// its request.
+const ENTRY_OVERHEAD_BYTES: u64 = 320;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Cached {
@@ -73,14 +75,23 @@ impl TailCache {
         self.entries.front().map(|entry| entry.at.index)
     }
 
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Evicts the entries beyond the size limit.
     pub(crate) fn shrink(&mut self) {
-        while self.bytes > self.bytes_max {
+        self.shrink_to(self.bytes_max);
+    }
+
+    pub(crate) fn shrink_to(&mut self, bytes: u64) {
+        while self.bytes > bytes {
             let Some(oldest) = self.entries.pop_front() else {
                 break;
             };
             self.bytes -= oldest.cost();
         }
+        free_spare_capacity(&mut self.entries);
     }
 
     pub(crate) fn clear(&mut self) {

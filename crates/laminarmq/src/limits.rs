@@ -65,7 +65,7 @@ pub(crate) const SEALED_SYNC_ROUNDS: u32 = 2;
 /// operating system has written its pages.
 pub(crate) const UNSYNCED_CLOSED_AFTER_ROUNDS: u32 = 60;
 
-/// Maximum size in bytes of a buffer that an append keeps for the next one.
+/// Maximum size in bytes of a buffer that a thread keeps for its next append.
 pub(crate) const SCRATCH_KEEP_BYTES: usize = 1 << 20;
 
 /// Number of entries that a search in an index file reads at once.

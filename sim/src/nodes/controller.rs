@@ -13,7 +13,7 @@ use laminarmq_core::metadata::{
     OpenReplicas, Outcome, Reassignment, StoredReplica, Topic, TopicPartition, local_changes,
     tuning,
 };
-use laminarmq_core::shard::{AssignedPartition, Input, Readiness, Shard};
+use laminarmq_core::shard::{AssignedPartition, CacheLimits, Input, Readiness, Shard};
 use laminarmq_core::topics::{DynamicConfigs, TopicDefaults, TopicSettings};
 use laminarmq_core::transactions;
 use laminarmq_kafka::Uuid;
@@ -55,6 +55,13 @@ fn assign(replica: Replica<Disk>) -> Input<Simulated> {
     }))
 }
 
+/// So small that partitions often evict each other.
+const CACHES: CacheLimits = CacheLimits {
+    tail_bytes: 6_000,
+    index_bytes: 4_000,
+    exempt_index_bytes: 400,
+};
+
 impl World {
     fn replicas(&self, id: NodeId) -> LocalReplicas {
         LocalReplicas::new(id, self.nodes[&id].directory.facts.incarnation)
@@ -87,7 +94,7 @@ impl World {
             states.get(METADATA_GROUP).cloned(),
         )?;
         let engine = Engine {
-            shard: Shard::new(),
+            shard: Shard::new().with_cache_limits(CACHES),
             metadata: MetadataMachine::new(
                 replica.start_index(),
                 CHECKPOINT_BYTES,

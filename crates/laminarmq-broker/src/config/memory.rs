@@ -10,10 +10,12 @@ use crate::limits::security::logins::{
 };
 use crate::limits::{
     COMPACTION_BYTES_MAX, CONNECTION_MEMORY_BYTES, FETCH_BYTES_MAX, GROUP_STATE_BYTES_MIN,
-    MEMORY_FIXED_BYTES, MEMORY_MIN, PARTITION_MEMORY_BYTES, PEER_QUEUE_BYTES, PEER_QUEUE_BYTES_MIN,
-    SEARCH_MEMORY_BYTES, SEARCHES_MAX, TRANSACTION_STATE_BYTES_MIN,
+    MEMORY_FIXED_BYTES, MEMORY_MIN, PARTITION_INDEX_BYTES, PARTITION_MEMORY_BYTES,
+    PEER_QUEUE_BYTES, PEER_QUEUE_BYTES_MIN, SEARCH_MEMORY_BYTES, SEARCHES_MAX,
+    TRANSACTION_STATE_BYTES_MIN,
 };
 use laminarmq_core::groups::GROUPS_PARTITIONS;
+use laminarmq_core::shard::CacheLimits;
 use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
 
 /// Shares in percent of the memory that remains after the fixed part. The rest covers fragmentation in the allocator
@@ -22,6 +24,7 @@ const REQUESTS: u64 = 20;
 const FETCHES: u64 = 16;
 const SESSIONS: u64 = 1;
 const TAILS: u64 = 3;
+const INDEXES: u64 = 1;
 const SCHEMAS: u64 = 3;
 const SEARCHES: u64 = 7;
 const COMPACTION: u64 = 4;
@@ -38,6 +41,7 @@ const _: () = assert!(
         + FETCHES
         + SESSIONS
         + TAILS
+        + INDEXES
         + SCHEMAS
         + SEARCHES
         + COMPACTION
@@ -47,8 +51,8 @@ const _: () = assert!(
         + TRANSACTIONS
         + CONNECTIONS
         + PARTITIONS
-        <= 89,
-    "about a ninth is left"
+        <= 90,
+    "a tenth is left"
 );
 const _: () = assert!(MEMORY_FIXED_BYTES < MEMORY_MIN);
 
@@ -88,6 +92,16 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
+    /// The caches of each of `shards`, after [`Self::share_out`].
+    pub(crate) fn caches_of_shard(config: &BrokerConfig, shards: usize) -> CacheLimits {
+        let all = config.limits.memory.saturating_sub(MEMORY_FIXED_BYTES);
+        CacheLimits {
+            tail_bytes: config.limits.tail_cache_bytes / shards as u64,
+            index_bytes: all / 100 * INDEXES / shards as u64,
+            exempt_index_bytes: PARTITION_INDEX_BYTES,
+        }
+    }
+
     /// Divides `limits.memory`: lowers every limit that exceeds its share.
     pub(crate) fn share_out(config: &mut BrokerConfig, nodes: usize) -> Self {
         let count = |share: u64, each: u64| usize::try_from(share / each).unwrap_or(usize::MAX);
@@ -163,6 +177,7 @@ mod tests {
                 + u64::from(limits.bytes_in_flight)
                 + u64::from(limits.fetch_bytes_in_flight)
                 + limits.tail_cache_bytes
+                + Memory::caches_of_shard(&config, 1).index_bytes
                 + shares.schema_bytes as u64
                 + shares.searches as u64 * SEARCH_MEMORY_BYTES
                 + shares.compaction_bytes

@@ -18,8 +18,11 @@ pub const MEMORY_FIXED_BYTES: u64 = 40 << 20;
 /// Memory of an idle connection: its read buffer, tasks and queues.
 pub const CONNECTION_MEMORY_BYTES: u64 = 32 << 10;
 
-/// Memory of an idle partition.
+/// Memory of a partition, without what it has in the caches of its shard.
 pub const PARTITION_MEMORY_BYTES: u64 = 20 << 10;
+
+/// The part of it that is for index entries: those of 64 to 128 batches.
+pub(crate) const PARTITION_INDEX_BYTES: u64 = 3 << 10;
 
 /// Memory of the state of an idempotent producer in one partition: its last batches, and its entries in two maps.
 pub(crate) const PRODUCER_MEMORY_BYTES: u64 = 320;

@@ -6,7 +6,7 @@ use crate::base::failure::FailStop;
 use crate::base::routing::Router;
 use crate::base::supervisor::spawn_thread;
 use crate::cluster::Cluster;
-use crate::config::{BrokerConfig, HostPort};
+use crate::config::{BrokerConfig, HostPort, Memory};
 use crate::disk::data_dir::{DataDir, JournalDir};
 use crate::engine::controller::{
     Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
@@ -73,14 +73,12 @@ impl Engine {
 
         let policy = policy(config, &cluster);
         let saved = shared.states.groups().cloned().collect();
-        let cache_bytes = config.limits.tail_cache_bytes;
         let opener = Opener::new(
             Arc::clone(dir),
             env.clone(),
             policy.node,
             cluster.nodes.with(Registry::clone),
             saved,
-            cache_bytes,
             files.clone(),
         );
         // An error below means that the process cannot start threads. Those already started stop with it.
@@ -267,6 +265,7 @@ impl Storage {
         let shard = |(number, mailbox)| {
             ShardThread::spawn(ShardWiring {
                 number,
+                caches: Memory::caches_of_shard(config, router.shard_count()),
                 mailbox,
                 router: Arc::clone(&router),
                 flusher: flusher.clone(),

@@ -9,6 +9,7 @@
 //! - At most one [`Output::Persist`] job per partition is in flight.
 //! - After a failure no partition of the shard acknowledges anything.
 
+mod caches;
 mod delayed_appends;
 mod error;
 mod in_sync;
@@ -42,6 +43,7 @@ mod tests;
 #[cfg(test)]
 mod transfer_tests;
 
+pub use caches::CacheLimits;
 pub use error::ShardError;
 pub use output::Output;
 pub use producer_share::{ProducerShare, ProducerUsage};

@@ -2,6 +2,7 @@
 
 mod acks;
 mod append;
+mod caching;
 mod compaction;
 mod damage;
 mod effects;
@@ -14,6 +15,7 @@ mod sequence_gaps;
 mod status;
 mod transactions;
 
+use self::caching::Caching;
 use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
@@ -65,6 +67,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     /// The set of in-sync replicas differs from the last published one.
     in_sync_moved: bool,
     size: LogSize,
+    caching: Caching,
     /// A persist job is in flight.
     persisting: bool,
     doubt: Option<OnRecovered>,
@@ -123,6 +126,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             isr_shrank: false,
             in_sync_moved: false,
             size: LogSize::default(),
+            caching: Caching::default(),
             persisting: false,
             doubt,
             sequence_gaps: SequenceGaps::default(),

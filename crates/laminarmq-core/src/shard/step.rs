@@ -1,20 +1,23 @@
 //! The event loop body of a shard: applies inputs and produces outputs.
 
+use super::caches::{CacheLimits, Caches};
 use super::partition::Partition;
 use super::retention::RetentionTime;
 use super::{
-    Append, AssignedPartition, Input, Output, ShardError, ShardTypeConfig, TransactionInput,
+    Append, AssignedPartition, Input, Output, Read, ShardError, ShardTypeConfig, TransactionInput,
 };
 use crate::ids::NodeId;
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
-use laminarmq_replica::{Fatal, GroupId, PersistDone, Replica, Token};
+use laminarmq_replica::{Fatal, FetchPlan, GroupId, PersistDone, Replica, Token};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Owns partitions. See the [module documentation](super).
 pub struct Shard<O: ShardTypeConfig> {
-    partitions: BTreeMap<GroupId, Partition<O>>,
+    /// Boxed, because the nodes of the map are half empty.
+    partitions: BTreeMap<GroupId, Box<Partition<O>>>,
+    caches: Caches,
     /// Partitions that received an input and have not processed it yet.
     dirty: BTreeSet<GroupId>,
     /// The last token that was assigned. Tokens are unique within the shard.
@@ -52,6 +55,7 @@ impl<O: ShardTypeConfig> Shard<O> {
     pub fn on(space: Arc<dyn DiskSpace>) -> Self {
         Self {
             partitions: BTreeMap::new(),
+            caches: Caches::new(CacheLimits::NONE),
             dirty: BTreeSet::new(),
             token: Token(0),
             removing: BTreeMap::new(),
@@ -61,9 +65,16 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
     }
 
+    /// Limits the caches of all partitions together.
+    #[must_use]
+    pub fn with_cache_limits(mut self, limits: CacheLimits) -> Self {
+        self.caches.limits = limits;
+        self
+    }
+
     /// The replica of a partition, for checks of a simulation.
     pub fn replica(&self, group: GroupId) -> Option<&Replica<O::Env>> {
-        self.partitions.get(&group).map(Partition::replica)
+        self.partitions.get(&group).map(|it| it.replica())
     }
 
     /// Whether the shard is closed and accepts no more inputs.
@@ -81,7 +92,25 @@ impl<O: ShardTypeConfig> Shard<O> {
         while let Some(group) = self.dirty.pop_first() {
             self.settle(group, out);
         }
+        if self.rejection().is_none() {
+            self.evict();
+        }
         self.close_if_quiet(out);
+    }
+
+    fn evict(&mut self) {
+        const LISTED: &str = "a partition leaves the caches when it is removed";
+        let Self {
+            partitions, caches, ..
+        } = self;
+        while let Some((group, excess)) = caches.tails.victim(caches.limits.tail_bytes) {
+            let partition = partitions.get_mut(&group).expect(LISTED);
+            partition.evict_batches(excess, caches);
+        }
+        while let Some((group, _)) = caches.indexes.victim(caches.limits.index_bytes) {
+            let partition = partitions.get_mut(&group).expect(LISTED);
+            partition.evict_index_entries(caches);
+        }
     }
 
     /// The data directory failed elsewhere: acknowledges nothing from now on.
@@ -121,19 +150,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Append(append) => self.append(append, out),
             Input::Transaction(group, input) => self.take_part(group, *input, out),
             Input::Read { reads, reply } => {
-                // Earlier inputs of this step must be in the logs before the reads are planned.
-                for read in &reads {
-                    self.settle_if_dirty(read.group, out);
-                }
-                let plan = |read: &super::Read| self.reader(read.group)?.read(read);
-                let results: Vec<_> = reads.iter().map(plan).collect();
-                // The replica inspects what it could not read.
-                let is_unreadable = |result: &_| matches!(result, &Err(ShardError::Unreadable(_)));
-                let unreadable = reads
-                    .iter()
-                    .zip(&results)
-                    .filter(|(_, it)| is_unreadable(*it));
-                self.dirty.extend(unreadable.map(|(read, _)| read.group));
+                let results = reads.iter().map(|read| self.read(read, out)).collect();
                 out.push(Output::Read { reply, results });
             }
             Input::Lookup { lookup, reply } => {
@@ -312,6 +329,26 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
     }
 
+    fn read(
+        &mut self,
+        read: &Read,
+        out: &mut Vec<Output<O>>,
+    ) -> Result<FetchPlan<O::Env>, ShardError> {
+        // Earlier inputs of this step must be in the log before the read is planned.
+        self.settle_if_dirty(read.group, out);
+        self.rejection().map_or(Ok(()), Err)?;
+        let partition = self.partitions.get_mut(&read.group);
+        let partition = partition.ok_or(ShardError::NoPartition)?;
+        let planned = partition.read(read);
+        match &planned {
+            Ok(plan) => partition.record_fetch(plan.bytes, &mut self.caches),
+            // The replica inspects what it could not read.
+            Err(ShardError::Unreadable(_)) => drop(self.dirty.insert(read.group)),
+            Err(_) => {}
+        }
+        planned
+    }
+
     fn assign(&mut self, assigned: AssignedPartition<O>, out: &mut Vec<Output<O>>) {
         let group = assigned.group;
         if let Some(error) = self.rejection() {
@@ -323,7 +360,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
         let mut partition = Partition::new(assigned, Arc::clone(&self.space));
         partition.set_slow_nodes(&self.slow_nodes);
-        let before = self.partitions.insert(group, partition);
+        let before = self.partitions.insert(group, Box::new(partition));
         assert!(before.is_none(), "group {group} is assigned twice");
         self.dirty.insert(group);
     }
@@ -333,6 +370,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         if let Some(mut partition) = self.partitions.remove(&group) {
             partition.refuse_all(&ShardError::NoPartition, out);
             partition.forget_doubt();
+            partition.leave_caches(&mut self.caches);
             if partition.replica().has_state_machine() {
                 out.push(Output::Reset { group });
             }
@@ -445,7 +483,7 @@ impl<O: ShardTypeConfig> Shard<O> {
 
     fn reader(&self, group: GroupId) -> Result<&Partition<O>, ShardError> {
         self.rejection().map_or(Ok(()), Err)?;
-        self.partitions.get(&group).ok_or(ShardError::NoPartition)
+        Ok(self.partitions.get(&group).ok_or(ShardError::NoPartition)?)
     }
 
     fn settle_if_dirty(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
@@ -458,7 +496,9 @@ impl<O: ShardTypeConfig> Shard<O> {
         let Some(partition) = self.partitions.get_mut(&group) else {
             return;
         };
-        if let Err(fatal) = partition.settle(&mut self.token, out) {
+        let settled = partition.settle(&mut self.token, out);
+        partition.update_caches(&mut self.caches);
+        if let Err(fatal) = settled {
             self.fail_of(group, &fatal, out);
         } else if partition.must_reopen() {
             self.reopen(group, out);
@@ -473,10 +513,11 @@ impl<O: ShardTypeConfig> Shard<O> {
     }
 
     fn reopen(&mut self, group: GroupId, out: &mut Vec<Output<O>>) {
-        let partition = self.partitions.remove(&group).expect("it has just run");
+        let mut partition = self.partitions.remove(&group).expect("it has just run");
+        partition.leave_caches(&mut self.caches);
         match partition.reopen(out) {
             Ok(partition) => {
-                self.partitions.insert(group, partition);
+                self.partitions.insert(group, Box::new(partition));
                 self.dirty.insert(group);
             }
             Err(fatal) => self.fail_of(group, &fatal, out),
@@ -513,7 +554,7 @@ impl<O: ShardTypeConfig> Shard<O> {
     /// complete.
     fn close_if_quiet(&mut self, out: &mut Vec<Output<O>>) {
         if !matches!(self.state, State::Closing(_))
-            || self.partitions.values().any(Partition::is_persisting)
+            || self.partitions.values().any(|it| it.is_persisting())
         {
             return;
         }

@@ -421,6 +421,22 @@ impl<E: LogEnv> Consensus<E> {
         })
     }
 
+    /// The first entry that a follower lacks; known only to the leader.
+    pub(crate) fn first_unreplicated(&self) -> Option<LogIndex> {
+        let raft = &self.raw.raft;
+        let followers = raft.prs().iter().filter(|(id, _)| **id != raft.id);
+        followers.map(|(_, it)| LogIndex(it.matched + 1)).min()
+    }
+
+    pub(crate) fn free_spare_capacity(&mut self) {
+        /// Enough for the requests that one producer has in flight.
+        const KEPT_LEN: usize = 8;
+        let unstable = &mut self.raw.raft.raft_log.unstable.entries;
+        if unstable.is_empty() && unstable.capacity() > KEPT_LEN {
+            *unstable = Vec::new();
+        }
+    }
+
     /// Whether an accepted snapshot waits for its `Ready`.
     pub(crate) fn has_snapshot(&self) -> bool {
         self.raw.snap().is_some()

@@ -75,6 +75,7 @@ impl<E: LogEnv> Replica<E> {
                 self.take_job(job.run())?;
             }
         }
+        self.free_spare_capacity();
         if self.high_watermark != watermark {
             effects.high_watermark = Some(self.high_watermark);
         }
@@ -295,12 +296,6 @@ impl<E: LogEnv> Replica<E> {
             ),
         }
         Ok(())
-    }
-
-    /// Tells the Raft module which entries it can send without a read.
-    pub(super) fn tail_cache_changed(&mut self) {
-        let first = self.tail_cache.first().map_or(u64::MAX, LogIndex::get);
-        self.consensus.store_mut().read_ahead.cached_from = first;
     }
 
     /// The bytes of a committed entry, in one buffer.

@@ -15,6 +15,7 @@
 
 mod advance;
 mod append;
+mod caches;
 mod check;
 mod commands;
 mod compacting;

@@ -6,7 +6,7 @@
 use std::io;
 use std::ops::Range;
 
-use super::{FlushPolicy, IndexCache, Log};
+use super::{FlushPolicy, Log};
 use crate::env::{LogFile, SegmentEnv};
 use crate::error::AppendError;
 use crate::format::CHUNK_HEADER_LENGTH;
@@ -33,7 +33,7 @@ impl<E: SegmentEnv> Log<E> {
                 .expect("a log has at least one segment");
             let index = segment.end();
             let appended = segment
-                .append_short(&record, length, durable, &mut self.scratch)
+                .append_short(&record, length, durable, &mut self.short_record)
                 .await;
             if let Err(error) = appended {
                 return Err(self.append_failed(error));
@@ -67,7 +67,7 @@ impl<E: SegmentEnv> Log<E> {
             .back_mut()
             .expect("a log has at least one segment");
         if segment.is_index_block_due_next()
-            || !segment.append_now(record, length, durable, &mut self.scratch)
+            || !segment.append_now(record, length, durable, &mut self.short_record)
         {
             return false;
         }
@@ -113,16 +113,6 @@ impl<E: SegmentEnv> Log<E> {
                 source,
             },
             Run::Stuck(error) => self.poison("undoing a failed append", error.kind()).into(),
-        }
-    }
-
-    /// Writes pending index entries once there are enough for a block, and drops entries that need not stay in
-    /// memory.
-    pub(super) async fn flush_index_block(&mut self) {
-        let is_recent = self.options.index_cache == IndexCache::Recent;
-        let segment = self.write_segment_mut();
-        if segment.flush_index_block().await && is_recent {
-            segment.forget_written();
         }
     }
 
@@ -187,10 +177,7 @@ impl<E: SegmentEnv> Log<E> {
             .segments
             .back_mut()
             .expect("a log has at least one segment");
-        match segment
-            .append_run(&records[..count], durable, &mut self.scratch)
-            .await
-        {
+        match segment.append_run(&records[..count], durable).await {
             Ok(()) => {
                 if segment.is_index_block_due() {
                     Box::pin(self.flush_index_block()).await;

@@ -20,6 +20,7 @@ mod append;
 mod damage;
 mod flush_scheduler;
 mod group_commit;
+mod index_cache;
 mod journaling;
 mod lookup;
 mod new_part;
@@ -52,7 +53,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::env::{FileEnv, ReaderOf, SegmentEnv};
 use crate::error::Poisoned;
 use crate::record::{Recovery, SegmentInfo};
-use crate::segment::{Run, Scratch, Segment};
+use crate::segment::{Run, Segment};
 use flush_scheduler::FlushScheduler;
 use reader::Shared;
 
@@ -136,7 +137,8 @@ pub struct Log<E: SegmentEnv = FileEnv> {
     poisoned: Option<Poisoned>,
     /// The log is poisoned because there was no space to complete a reset; another reset can complete it.
     is_reset_due: bool,
-    scratch: Scratch,
+    /// Buffer for a single short record.
+    short_record: Vec<u8>,
     /// Buffer for streamed records.
     buffer: Vec<u8>,
 }

@@ -15,7 +15,7 @@ use crate::env::{FileEnv, Part, SegmentEnv, poll_ready};
 use crate::error::OpenError;
 use crate::format::FileHeader;
 use crate::record::Recovery;
-use crate::segment::{Scratch, Segment, SegmentEnd};
+use crate::segment::{Segment, SegmentEnd};
 
 impl Log<FileEnv> {
     /// Opens the log in a directory with the default options. Creates the directory and the log if they
@@ -115,7 +115,7 @@ impl<E: SegmentEnv> Log<E> {
             unfinished: false,
             poisoned: None,
             is_reset_due: false,
-            scratch: Scratch::default(),
+            short_record: Vec::new(),
             buffer: Vec::new(),
         };
         let last = log.write_segment();

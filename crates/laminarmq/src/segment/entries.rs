@@ -284,6 +284,17 @@ impl Entries {
         held.first += gone;
     }
 
+    /// Drops the entries below `number`, and frees their memory.
+    pub(crate) fn free_below(&self, number: u64) {
+        self.forget_below(number);
+        let mut held = self.lock();
+        held.list = Vec::from_iter(held.list.iter_from(0)).into();
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.lock().list.memory_bytes()
+    }
+
     /// Calls `take` with each entry of `range`, all of which must be in memory.
     pub(crate) fn for_each(&self, range: Range<u64>, mut take: impl FnMut(u64, &IndexEntry)) {
         let held = self.lock();

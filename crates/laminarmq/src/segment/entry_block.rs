@@ -92,6 +92,13 @@ impl Block {
         }
     }
 
+    pub(super) fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Narrow { entries, .. } => entries.capacity() * size_of::<Narrow>(),
+            Self::Wide(entries) => entries.capacity() * size_of::<IndexEntry>(),
+        }
+    }
+
     #[inline]
     pub(super) fn get(&self, at: usize) -> Option<IndexEntry> {
         match self {

@@ -28,6 +28,12 @@ impl EntryList {
         self.blocks.len().saturating_sub(1) * BLOCK + last - self.gone
     }
 
+    pub(super) fn memory_bytes(&self) -> usize {
+        let used: usize = self.blocks.iter().map(Block::memory_bytes).sum();
+        let spare: usize = self.spare.iter().map(Vec::capacity).sum();
+        used + spare * size_of::<Narrow>()
+    }
+
     #[inline]
     pub(super) fn get(&self, at: usize) -> Option<IndexEntry> {
         let place = self.gone + at;

@@ -3,6 +3,7 @@
 
 use std::io::{self, IoSlice};
 
+use super::scratch::Scratch;
 use super::{Segment, SegmentEnd, scan};
 use crate::checksum;
 use crate::env::LogFile;
@@ -151,8 +152,8 @@ impl<F: LogFile> Segment<F> {
             }
             let block = self.entries_written..self.count.min(self.entries_written + BLOCK_ENTRIES);
             let base = self.header.base_index;
-            let bytes = &mut self.index_bytes;
-            bytes.clear();
+            let mut scratch = Scratch::take();
+            let bytes = &mut scratch.bytes;
             self.entries.for_each(block.clone(), |number, entry| {
                 let at = bytes.len();
                 bytes.extend_from_slice(&[0; INDEX_ENTRY_LENGTH]);
@@ -162,6 +163,7 @@ impl<F: LogFile> Segment<F> {
             let crc = checksum::crc32c_append(self.entries_crc, bytes);
             self.files.index.append(&mut [IoSlice::new(bytes)]).await?;
             (self.entries_crc, self.entries_written) = (crc, block.end);
+            scratch.recycle();
         }
         self.block_written();
         Ok(())

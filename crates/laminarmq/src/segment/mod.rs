@@ -19,6 +19,7 @@ mod index;
 mod lenient;
 mod read;
 mod scan;
+mod scratch;
 mod search;
 mod sparse;
 mod survey;
@@ -48,7 +49,7 @@ pub(crate) use sparse::stored_entry;
 pub(crate) use survey::{SegmentDamage, Survey, Surveyor};
 pub(crate) use verify_chunk::verify_chunk;
 pub(crate) use view::{ReadFile, ReaderFile, View, describe};
-pub(crate) use write::{Run, Scratch};
+pub(crate) use write::Run;
 
 /// Summary of a segment's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -182,8 +183,6 @@ pub struct Segment<F> {
     pub(crate) used_at: AtomicU64,
     /// Number of entries at which the next block is written to the index file.
     next_block_at: u64,
-    /// Buffer for index writes.
-    index_bytes: Vec<u8>,
     /// Rewrites of the segment that are in progress.
     pub(crate) fence: Fence,
     /// Set if the files are known to be corrupt. All entries are then in memory, and the files are not written.
@@ -232,7 +231,6 @@ impl<F> Segment<F> {
             index_synced: 0,
             used_at: AtomicU64::new(0),
             next_block_at: 0,
-            index_bytes: Vec::new(),
             fence: Fence::default(),
             damage: None,
         }
@@ -371,6 +369,5 @@ impl<F: LogFile> Segment<F> {
     pub(crate) fn rest(&mut self) {
         self.files.store.rest();
         self.files.index.rest();
-        self.index_bytes = Vec::new();
     }
 }

@@ -1,53 +1,13 @@
 //! Appends records to a segment's store, with one write for any number of records.
 
 use std::io::{self, IoSlice};
-use std::ops::Range;
 
+use super::scratch::{Scratch, Stretch};
 use super::{Segment, Summary};
 use crate::env::LogFile;
 use crate::format::{CHUNK_HEADER_LENGTH, ChunkHeader, IndexEntry, chunk};
-use crate::limits::{COPY_BYTES_MAX, SCRATCH_KEEP_BYTES};
+use crate::limits::COPY_BYTES_MAX;
 use crate::record::Append;
-
-/// One buffer of a vectored write.
-#[derive(Debug, Clone)]
-enum Stretch {
-    /// Range of the scratch bytes.
-    Copied(Range<usize>),
-    /// Buffer `.1` of the value of record `.0`, not copied.
-    Given(usize, usize),
-}
-
-/// Memory that appends reuse.
-#[derive(Debug, Default)]
-pub(crate) struct Scratch {
-    bytes: Vec<u8>,
-    stretches: Vec<Stretch>,
-    entries: Vec<IndexEntry>,
-}
-
-impl Scratch {
-    fn clear(&mut self) {
-        self.bytes.clear();
-        self.bytes.shrink_to(SCRATCH_KEEP_BYTES);
-        self.entries.clear();
-        self.entries
-            .shrink_to(SCRATCH_KEEP_BYTES / size_of::<IndexEntry>());
-        self.stretches.clear();
-        self.stretches
-            .shrink_to(SCRATCH_KEEP_BYTES / size_of::<Stretch>());
-    }
-
-    fn copy(&mut self, bytes: &[u8]) {
-        let start = self.bytes.len();
-        self.bytes.extend_from_slice(bytes);
-        let end = self.bytes.len();
-        match self.stretches.last_mut() {
-            Some(Stretch::Copied(range)) => range.end = end,
-            _ => self.stretches.push(Stretch::Copied(start..end)),
-        }
-    }
-}
 
 /// A failed write of one or more records.
 #[derive(Debug)]
@@ -65,11 +25,10 @@ impl<F: LogFile> Segment<F> {
         &mut self,
         records: &[Append<'_>],
         durable: u64,
-        scratch: &mut Scratch,
     ) -> Result<(), Run> {
         let (mut summary, mut length) = (self.summary, self.store_length);
         let first = self.end();
-        scratch.clear();
+        let mut scratch = Scratch::take();
         for (number, record) in records.iter().enumerate() {
             let index = first + number as u64;
             let value_length = record.value_len();
@@ -102,7 +61,7 @@ impl<F: LogFile> Segment<F> {
             scratch.entries.push(entry);
             length += CHUNK_HEADER_LENGTH as u64 + value_length;
         }
-        if let Err(error) = write(&mut self.files.store, records, scratch).await {
+        if let Err(error) = write(&mut self.files.store, records, &scratch).await {
             return Err(Box::pin(self.undo(error)).await);
         }
         assert_eq!(
@@ -111,6 +70,7 @@ impl<F: LogFile> Segment<F> {
             "the store grew by the written bytes"
         );
         self.appended(&scratch.entries, length, summary);
+        scratch.recycle();
         Ok(())
     }
 
@@ -122,7 +82,7 @@ impl<F: LogFile> Segment<F> {
         record: &Append<'_>,
         length: u64,
         durable: u64,
-        scratch: &mut Scratch,
+        bytes: &mut Vec<u8>,
     ) -> bool {
         let stored = CHUNK_HEADER_LENGTH as u64 + length;
         if stored > self.files.store.room_now() {
@@ -136,7 +96,6 @@ impl<F: LogFile> Segment<F> {
                 self.files.store.append_now(&header, value);
             }
             _ if length <= COPY_BYTES_MAX as u64 => {
-                let bytes = &mut scratch.bytes;
                 (checksum, crc) = self.encode_short(record, length, durable, bytes);
                 self.files.store.append_now(bytes, &[]);
             }
@@ -157,9 +116,8 @@ impl<F: LogFile> Segment<F> {
         record: &Append<'_>,
         length: u64,
         durable: u64,
-        scratch: &mut Scratch,
+        bytes: &mut Vec<u8>,
     ) -> Result<(), Run> {
-        let bytes = &mut scratch.bytes;
         let (checksum, crc, written);
         match record.value {
             [value] if F::IN_MEMORY || self.files.store.wants_room() => {

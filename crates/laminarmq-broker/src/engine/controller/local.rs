@@ -251,7 +251,6 @@ impl LocalPartitions {
             // Not earlier: this wakes the requests that wait for a partition, and they query its shard once
             // more.
             self.router.remove(*group);
-            self.opener.forget(*group);
             self.replicas().remove(*group);
             self.leaders.offline.forget(*group);
         }

@@ -9,7 +9,7 @@ use laminarmq_core::metadata::{LocalReplicas, Registry, StoredReplica, Topic, To
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::TopicSettings;
 use laminarmq_replica::{Flush, GroupId, GroupState, Replica, ReplicaConfig, ReplicaId};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -86,7 +86,6 @@ pub(crate) struct Opener {
     saved: Mutex<HashMap<GroupId, GroupState>>,
     /// The groups whose `partition.meta` was written again, until they are opened.
     repaired: Mutex<BTreeSet<GroupId>>,
-    tails: Mutex<TailBudget>,
 }
 
 impl Opener {
@@ -96,7 +95,6 @@ impl Opener {
         node: NodeId,
         registry: Registry,
         saved: Vec<GroupState>,
-        tail_cache_bytes: u64,
         files: OpenFiles,
     ) -> Self {
         let saved = saved
@@ -104,10 +102,6 @@ impl Opener {
             .map(|state| (state.group, state))
             .collect();
         let replicas = LocalReplicas::new(node, dir.meta().incarnation);
-        let tails = TailBudget {
-            free: tail_cache_bytes,
-            shares: BTreeMap::new(),
-        };
         Self {
             dir,
             env,
@@ -117,7 +111,6 @@ impl Opener {
             files,
             saved: Mutex::new(saved),
             repaired: Mutex::default(),
-            tails: Mutex::new(tails),
         }
     }
 
@@ -226,8 +219,7 @@ impl Opener {
         }
         // A state machine keeps the result of its commands in memory.
         if !config.state_machine {
-            let mut tails = self.tails.lock().expect("no holder panics");
-            config.tail_cache_bytes = tails.take(placed.group);
+            config.tail_cache_bytes = PARTITION_TAIL_BYTES_MAX;
         }
         self.open(&name, &meta, config, Some((placed, settings)))
             .map(Some)
@@ -250,14 +242,6 @@ impl Opener {
         for partition in &topic.partitions {
             saved.remove(&partition.group);
         }
-    }
-
-    /// Releases the tail cache of a removed partition.
-    pub(crate) fn forget(&self, group: GroupId) {
-        self.tails
-            .lock()
-            .expect("no holder panics")
-            .give_back(group);
     }
 
     fn open(
@@ -411,52 +395,5 @@ fn log_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
             took_ms,
             "log recovered: no data was lost"
         );
-    }
-}
-
-/// Distributes the memory for tail caches. Each partition gets a share of the memory that is still free, so
-/// the first ones get the most, and the total never exceeds the limit.
-#[derive(Debug)]
-struct TailBudget {
-    free: u64,
-    shares: BTreeMap<GroupId, u64>,
-}
-
-impl TailBudget {
-    fn take(&mut self, group: GroupId) -> u64 {
-        let share = (self.free / 32).min(PARTITION_TAIL_BYTES_MAX);
-        self.free -= share;
-        if let Some(before) = self.shares.insert(group, share) {
-            self.free += before;
-        }
-        share
-    }
-
-    fn give_back(&mut self, group: GroupId) {
-        self.free += self.shares.remove(&group).unwrap_or(0);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tail_cache_shares_stay_within_the_budget() {
-        let total = 256 << 20;
-        let mut budget = TailBudget {
-            free: total,
-            shares: BTreeMap::new(),
-        };
-        assert_eq!(budget.take(GroupId(0)), PARTITION_TAIL_BYTES_MAX);
-        for group in 1..5000 {
-            budget.take(GroupId(group));
-        }
-        assert!(budget.shares.values().sum::<u64>() <= total);
-        for group in 0..5000 {
-            budget.give_back(GroupId(group));
-            budget.give_back(GroupId(group));
-        }
-        assert_eq!(budget.free, total);
     }
 }

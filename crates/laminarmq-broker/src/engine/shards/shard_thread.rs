@@ -16,7 +16,7 @@ use laminarmq_core::envelope::Envelope;
 use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::shard::{Output, Shard};
+use laminarmq_core::shard::{CacheLimits, Output, Shard};
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -26,6 +26,7 @@ use tokio::sync::mpsc;
 pub(crate) struct ShardWiring {
     /// Index of the shard in the router's table.
     pub(crate) number: usize,
+    pub(crate) caches: CacheLimits,
     pub(crate) mailbox: mpsc::Receiver<ShardInput>,
     pub(crate) router: Arc<Router>,
     pub(crate) flusher: Flusher,
@@ -74,7 +75,7 @@ struct Runner {
 impl Runner {
     fn new(wiring: ShardWiring) -> Self {
         Self {
-            shard: Shard::on(wiring.space.clone()),
+            shard: Shard::on(wiring.space.clone()).with_cache_limits(wiring.caches),
             wiring,
             inputs: Vec::with_capacity(SHARD_BATCH_LEN),
             outputs: Vec::new(),

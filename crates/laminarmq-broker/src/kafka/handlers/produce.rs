@@ -205,9 +205,10 @@ impl StartedPartition {
 }
 
 /// A batch that shares the buffer of its frame keeps the whole frame in memory, for example while it is in
-/// the tail cache. Copies a batch that is only a small part of its frame.
+/// the tail cache. Copies a batch if its frame has much more than it and the headers of a request.
 fn detach(records: Bytes, frame_length: usize) -> Bytes {
-    if records.len() < frame_length / 4 {
+    const HEADERS_BYTES: usize = 192;
+    if frame_length > records.len() + records.len() / 8 + HEADERS_BYTES {
         Bytes::copy_from_slice(&records)
     } else {
         records

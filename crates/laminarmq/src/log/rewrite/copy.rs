@@ -12,7 +12,7 @@ use crate::log::new_part::NewPart;
 use crate::log::roll::write_headers;
 use crate::log::stream::{Cursor, RecordRef};
 use crate::record::Append;
-use crate::segment::{Run, Scratch, Segment, SegmentEnd, Survey, Token};
+use crate::segment::{Run, Segment, SegmentEnd, Survey, Token};
 
 /// Removed records that are not written yet, because the next one may extend the gap.
 struct Gap {
@@ -24,7 +24,6 @@ struct Gap {
 /// The new segment while it is written.
 struct Output {
     segment: Segment<NewPart>,
-    scratch: Scratch,
     gap: Option<Gap>,
 }
 
@@ -83,7 +82,7 @@ impl Output {
         } else {
             // Everything before it is durable.
             let durable = new.end();
-            let written = poll_ready(new.append_run(&[*record], durable, &mut self.scratch));
+            let written = poll_ready(new.append_run(&[*record], durable));
             written.map_err(|(Run::Undone(error) | Run::Stuck(error))| error)?;
         }
         if poll_ready(new.flush_index_block()) {
@@ -119,7 +118,6 @@ impl<E: LogEnv> Old<E> {
         poll_ready(write_headers(&mut new)).map_err(io)?;
         let mut output = Output {
             segment: new,
-            scratch: Scratch::default(),
             gap: None,
         };
         let mut records = self.records()?;

@@ -15,7 +15,7 @@ use crate::env::system_about_now_ms;
 use crate::error::AppendError;
 use crate::limits::RECORD_BYTES_CEILING;
 use crate::record::Append;
-use crate::segment::{Run, Scratch};
+use crate::segment::Run;
 use crate::storage::Storage;
 use crate::storage::commit_log::segmented_log::Record;
 use crate::storage::commit_log::segmented_log::index::IndexError;
@@ -105,9 +105,8 @@ where
             return Err(SegmentError::unexpected_length());
         }
         let durable = self.header.durable_index;
-        let mut scratch = Scratch::default();
         let appended = self
-            .append_run(std::slice::from_ref(&append), durable, &mut scratch)
+            .append_run(std::slice::from_ref(&append), durable)
             .await;
         appended.map_err(|error| {
             let (Run::Undone(source) | Run::Stuck(source)) = error;

@@ -1,0 +1,94 @@
+//! The limits that the caches of a shard's partitions share. The least recently used partition gives up memory first.
+
+use laminarmq_replica::GroupId;
+use std::collections::BTreeMap;
+
+/// The sizes of the caches of one shard, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CacheLimits {
+    /// Recent batches.
+    pub tail_bytes: u64,
+    /// Index entries, without those that are exempt.
+    pub index_bytes: u64,
+    /// The index entries that each partition may have in any case. With fewer, it would write to its index more often.
+    pub exempt_index_bytes: u64,
+}
+
+impl CacheLimits {
+    pub(super) const NONE: Self = Self {
+        tail_bytes: u64::MAX,
+        index_bytes: u64::MAX,
+        exempt_index_bytes: u64::MAX,
+    };
+
+    /// One busy partition must not evict the newest batches of all others.
+    pub(super) fn tail_bytes_of_one(&self) -> u64 {
+        self.tail_bytes / 4
+    }
+}
+
+pub(super) struct Caches {
+    pub(super) limits: CacheLimits,
+    pub(super) tails: Usage,
+    pub(super) indexes: Usage,
+}
+
+impl Caches {
+    pub(super) fn new(limits: CacheLimits) -> Self {
+        Self {
+            limits,
+            tails: Usage::default(),
+            indexes: Usage::default(),
+        }
+    }
+}
+
+/// The partitions that have something in one cache.
+#[derive(Default)]
+pub(super) struct Usage {
+    /// The sum of their shares.
+    bytes: u64,
+    /// By the number of their last use.
+    order: BTreeMap<u64, GroupId>,
+    uses: u64,
+}
+
+/// What a [`Usage`] counts for one partition.
+#[derive(Default)]
+pub(super) struct Share {
+    bytes: u64,
+    used_at: u64,
+}
+
+impl Usage {
+    /// Sets the size of a share, and makes it the most recently used one.
+    pub(super) fn touch(&mut self, group: GroupId, share: &mut Share, bytes: u64) {
+        self.shrink(share, 0);
+        if bytes > 0 {
+            self.uses += 1;
+            self.bytes += bytes;
+            self.order.insert(self.uses, group);
+            *share = Share {
+                bytes,
+                used_at: self.uses,
+            };
+        }
+    }
+
+    /// Lowers a share to at most this size. That is not a use.
+    pub(super) fn shrink(&mut self, share: &mut Share, bytes: u64) {
+        if bytes < share.bytes {
+            self.bytes -= share.bytes - bytes;
+            share.bytes = bytes;
+            if bytes == 0 {
+                self.order.remove(&share.used_at);
+            }
+        }
+    }
+
+    /// Above the limit: the least recently used partition, and the excess in bytes.
+    pub(super) fn victim(&self, limit: u64) -> Option<(GroupId, u64)> {
+        let excess = self.bytes.checked_sub(limit).filter(|it| *it > 0)?;
+        self.order.values().next().map(|group| (*group, excess))
+    }
+}
