@@ -100,6 +100,11 @@ impl Inbox for PeerInbox {
         Delivered::Taken
     }
 
+    fn mailbox_of(&self, envelope: &Envelope) -> u64 {
+        let shard = self.router.get().and_then(|it| it.shard_of(envelope.group));
+        shard.map_or(u64::MAX, |shard| shard as u64)
+    }
+
     fn on_heartbeat(&self, node: NodeId) {
         self.liveness.record_heartbeat(node);
     }

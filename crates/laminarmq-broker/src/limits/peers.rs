@@ -70,10 +70,17 @@ pub const PEER_PACE_EVERY: Duration = Duration::from_millis(20);
 /// A message from another node with at most this many bytes of entries is limited only by the length of the mailboxes.
 pub const PEER_UNCOUNTED_BYTES: usize = 1 << 10;
 
-/// Maximum number of messages from another node that are decoded before they are delivered.
+/// Size in bytes of the messages of a connection that wait for full mailboxes, from which on the connection is not read.
+pub(crate) const PEER_BACKLOG_BYTES: usize = 256 << 10;
+
+/// Interval at which these messages are offered again.
+pub(crate) const PEER_DELIVER_RETRY: Duration = Duration::from_millis(1);
+
+/// Not used: each message from another node is delivered when it is decoded.
+#[deprecated(note = "it has no effect")]
 pub const PEER_DELIVER_LEN: usize = 256;
 
-/// Maximum time that the messages of a frame wait for space in the mailboxes of their receivers. Then they
+/// Maximum time that messages from another node wait for a mailbox that takes none. Then they
 /// are dropped.
 pub const PEER_DELIVER_WAIT_MAX: Duration = Duration::from_millis(100);
 

@@ -1,9 +1,9 @@
 //! Handles a connection from another node: delivers messages to the inbox, executes calls, and responds to pings.
 //!
 //! - One frame at a time is in memory, plus the calls in progress, whose bytes are bounded.
-//! - If the mailbox is full, the connection is not read for a limited time; then the messages are dropped. One slow
-//!   shard cannot block the others permanently.
+//! - Messages for a full mailbox wait in a [`Backlog`], so that one slow shard delays neither the others nor heartbeats and calls.
 
+use super::backlog::Backlog;
 use super::calls::{Answer, Call, Status};
 use super::counters::Counters;
 use super::frame::{FrameError, FrameKind, FrameReader, seal};
@@ -13,14 +13,13 @@ use super::sessions::LastFrame;
 use super::shared::PeerLimits;
 use super::throttle::Meter;
 use super::{Inbox, NodeId};
-use crate::base::env::Env;
-use crate::limits::{PEER_CALL_BYTES_MAX, PEER_CALLS_BYTES_MAX, PEER_DELIVER_LEN};
+use crate::base::env::{Env, pause};
+use crate::limits::{PEER_CALL_BYTES_MAX, PEER_CALLS_BYTES_MAX, PEER_DELIVER_RETRY};
 use bytes::Bytes;
-use laminarmq_core::envelope::{Envelope, Lane};
+use laminarmq_core::envelope::Lane;
 use laminarmq_replica::codec::{CodecError, GatherWriter};
 use laminarmq_security::{ReadHalf, WriteHalf};
-use std::collections::VecDeque;
-use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
@@ -81,18 +80,30 @@ impl Incoming {
         back: mpsc::Sender<Back>,
     ) -> Result<(), IncomingError> {
         let mut executor = CallExecutor::new(self, back.clone());
-        while let Some(frame) = reader.next(self.limits.idle).await? {
+        let mut backlog = Backlog::new(
+            self.from,
+            &*self.inbox,
+            &self.counters,
+            self.limits.deliver_wait,
+        );
+        while let Some(frame) = self
+            .retrying(&mut backlog, reader.next(self.limits.idle))
+            .await?
+        {
             self.last_frame.set(self.env.monotonic());
             self.counters.frames_received.add(1);
             self.counters.bytes_received.add(frame.wire_bytes());
             match frame.kind {
                 FrameKind::Messages if self.lane != Lane::Forward => {
-                    self.deliver(Envelopes::of_messages(frame.body, self.lane))
+                    self.deliver(&mut backlog, Envelopes::of_messages(frame.body, self.lane))
                         .await?;
                 }
                 FrameKind::Heartbeats if self.lane != Lane::Forward => {
-                    self.deliver(Envelopes::of_heartbeats(frame.body, self.lane))
-                        .await?;
+                    self.deliver(
+                        &mut backlog,
+                        Envelopes::of_heartbeats(frame.body, self.lane),
+                    )
+                    .await?;
                 }
                 FrameKind::Call if self.lane != Lane::Bulk => {
                     executor.take(Call::decode(frame.body).ok_or(IncomingError::Call)?);
@@ -108,57 +119,36 @@ impl Incoming {
         Ok(())
     }
 
-    async fn deliver(&self, mut frame: Envelopes) -> Result<(), CodecError> {
-        let mut waited = Duration::ZERO;
-        let mut envelopes = VecDeque::new();
-        loop {
-            let mut bad = None;
-            let mut ended = false;
-            while envelopes.len() < PEER_DELIVER_LEN && !ended {
-                match frame.next() {
-                    Ok(Some(envelope)) => {
-                        if self.lane == Lane::Live {
-                            self.new_records.add(envelope.message.payload_bytes());
-                        }
-                        envelopes.push_back(envelope);
-                    }
-                    Ok(None) => ended = true,
-                    Err(error) => {
-                        bad = Some(error);
-                        ended = true;
-                    }
-                }
-            }
-            self.hand_over(&mut envelopes, &mut waited).await;
-            if let Some(error) = bad {
-                return Err(error);
-            }
-            if ended {
-                return Ok(());
+    /// Offers the backlog to the mailboxes until `future` is ready.
+    async fn retrying<T>(&self, backlog: &mut Backlog<'_>, future: impl Future<Output = T>) -> T {
+        let mut future = pin!(future);
+        while !backlog.is_empty() {
+            backlog.retry(self.env.monotonic());
+            if let Ok(ready) = timeout(PEER_DELIVER_RETRY, &mut future).await {
+                return ready;
             }
         }
+        future.await
     }
 
-    /// Returns once all messages are delivered or dropped.
-    async fn hand_over(&self, envelopes: &mut VecDeque<Envelope>, waited: &mut Duration) {
-        let mut pause = Duration::from_millis(1);
-        loop {
-            let before = envelopes.len();
-            self.inbox.deliver_all(self.from, envelopes);
-            let taken = before - envelopes.len();
-            self.counters.messages_received.add(taken as u64);
-            if envelopes.is_empty() {
-                return;
+    async fn deliver(
+        &self,
+        backlog: &mut Backlog<'_>,
+        mut frame: Envelopes,
+    ) -> Result<(), CodecError> {
+        let mut now = self.env.monotonic();
+        while let Some(envelope) = frame.next()? {
+            if self.lane == Lane::Live {
+                self.new_records.add(envelope.message.payload_bytes());
             }
-            if *waited < self.limits.deliver_wait {
-                let _ = timeout(pause, pending::<()>()).await;
-                *waited += pause;
-                pause *= 2;
-            } else {
-                envelopes.pop_front();
-                self.counters.messages_refused.add(1);
+            backlog.deliver(envelope, now);
+            while backlog.is_full() {
+                pause(PEER_DELIVER_RETRY).await;
+                now = self.env.monotonic();
+                backlog.retry(now);
             }
         }
+        Ok(())
     }
 }
 

@@ -13,7 +13,7 @@
 //!   the connection; messages flow in one direction only.
 //! - [`Peers::send`] never blocks. A message is dropped and counted if there is no connection or its queue is full. The
 //!   [`Inbox`] is notified once that the node is unreachable. Raft sends the message again.
-//! - Messages on one lane arrive in order or not at all. Only heartbeats may be sent before messages that were queued
+//! - The messages of a group on one lane arrive in order or not at all. Only heartbeats may be sent before messages that were queued
 //!   earlier.
 //! - Record batches are not copied: they are written from the buffer that holds them, and received into a buffer of
 //!   their own.
@@ -26,6 +26,7 @@
 
 mod accept;
 mod addresses;
+mod backlog;
 mod backoff;
 mod calls;
 mod counters;
@@ -55,7 +56,6 @@ pub(crate) use shared::{PeerConfig, PeerLimits, Rejection};
 use super::trust::Visitor;
 use bytes::Bytes;
 use laminarmq_core::ids::NodeId;
-use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::pin::Pin;
 
@@ -68,7 +68,7 @@ pub(crate) struct RequestKind(pub(crate) u8);
 pub(crate) enum Delivered {
     /// The message was accepted.
     Taken,
-    /// The mailbox is full. The connection is not read for a while; after a timeout, the message is dropped.
+    /// The mailbox is full. The message is offered again, and dropped after a timeout.
     Full(Envelope),
 }
 
@@ -81,14 +81,9 @@ pub(crate) trait Inbox: Send + Sync + 'static {
     /// Delivers a message. The implementation checks that replica `envelope.from` belongs to the sending node.
     fn deliver(&self, from: NodeId, envelope: Envelope) -> Delivered;
 
-    /// Delivers messages until the mailbox is full. The remaining ones stay in `envelopes`, in order.
-    fn deliver_all(&self, from: NodeId, envelopes: &mut VecDeque<Envelope>) {
-        while let Some(envelope) = envelopes.pop_front() {
-            if let Delivered::Full(envelope) = self.deliver(from, envelope) {
-                envelopes.push_front(envelope);
-                return;
-            }
-        }
+    /// Identifies the mailbox that receives a message. Messages for the same one stay in order.
+    fn mailbox_of(&self, envelope: &Envelope) -> u64 {
+        envelope.group.get()
     }
 
     /// A heartbeat from a node arrived. It covers the node and each of its shards.

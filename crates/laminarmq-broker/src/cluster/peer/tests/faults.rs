@@ -302,3 +302,26 @@ async fn messages_to_full_mailbox_are_dropped_after_timeout() {
     *b.inbox.full.lock().unwrap() = None;
     until(|| b.received_len() == 801).await;
 }
+
+#[tokio::test]
+async fn heartbeats_and_other_groups_pass_the_messages_for_a_full_mailbox() {
+    let limits = PeerLimits {
+        deliver_wait: LONG * 10,
+        ..quick()
+    };
+    let (a, b) = (node(1).await, node_with(2, 0, CLUSTER, limits).await);
+    a.link(&[&b]).await;
+    *b.inbox.full.lock().unwrap() = Some(GroupId(3));
+    let message = |(group, number)| heartbeat(Lane::Live, group, number);
+    for it in [(3, 1), (3, 2), (4, 1)] {
+        a.peers.send(b.id, message(it));
+    }
+    until(|| b.received_len() == 1).await;
+    a.peers.send_heartbeats();
+    until(|| *b.inbox.heartbeats.lock().unwrap() == [a.id]).await;
+    *b.inbox.full.lock().unwrap() = None;
+    a.peers.send(b.id, message((3, 3)));
+    until(|| b.received_len() == 4).await;
+    let received = Vec::from_iter(b.received().into_iter().map(|(_, it)| it));
+    assert_eq!(received, [(4, 1), (3, 1), (3, 2), (3, 3)].map(message));
+}
