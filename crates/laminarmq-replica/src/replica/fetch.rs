@@ -199,6 +199,15 @@ impl<E: LogEnv> FetchPlan<E> {
         Ok(out)
     }
 
+    /// See [`ReadPlan::prefetch`].
+    pub fn prefetch(&self) {
+        for piece in &self.pieces {
+            if let Piece::File(range) = piece {
+                range.plan.prefetch();
+            }
+        }
+    }
+
     /// See [`ReadPlan::read_ahead`].
     #[must_use]
     pub fn read_ahead(&self) -> Option<impl FnOnce() + Send + use<E>> {

@@ -104,6 +104,14 @@ impl<E: LogEnv> ReadPlan<E> {
         self.parts.iter().map(|(_, piece)| piece.length).sum()
     }
 
+    /// Asks the disk for the planned bytes, and does not wait for them. Call it for all of several plans before the first one is read.
+    pub fn prefetch(&self) {
+        for (reader, piece) in &self.parts {
+            // The read verifies them.
+            reader.read_ahead(piece.position..piece.position + piece.length, &|_| None);
+        }
+    }
+
     /// Returns a job that loads the following records from the disk, unless the read is short. It verifies those that
     /// [`Self::read_starts`] with these `min_bytes` would not read. Run it after the read; it blocks.
     #[must_use]

@@ -58,6 +58,12 @@ pub(super) async fn read(
         let (image, router) = (context.image(), Arc::clone(&context.router));
         let (results, reading) = tokio::sync::oneshot::channel();
         tokio::task::spawn_blocking(move || {
+            // The disk loads the other partitions while the first one is read.
+            missed
+                .iter()
+                .flatten()
+                .skip(1)
+                .for_each(FetchPlan::prefetch);
             let ahead: Vec<_> = missed
                 .iter()
                 .flatten()
