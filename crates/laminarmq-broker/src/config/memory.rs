@@ -79,6 +79,8 @@ pub(crate) struct Memory {
     pub(crate) searches: usize,
     /// Maximum number of concurrent jobs that parse schemas. They have a part of the same share.
     pub(crate) schema_jobs: usize,
+    /// Whether the share holds only one job, so that a search and a job for schemas take turns.
+    pub(crate) has_single_job: bool,
     /// Size of the key map of the compaction, in bytes.
     pub(crate) compaction_bytes: u64,
     /// Memory for the state of idempotent producers in all replicas, in bytes.
@@ -137,7 +139,6 @@ impl Memory {
             most.min(of_transactions.max(TRANSACTION_STATE_BYTES_MIN));
 
         let jobs = count(share(SEARCHES), SEARCH_MEMORY_BYTES).min(SEARCHES_MAX);
-        // If the share holds only one job, that for schemas uses the memory that has no share.
         let schema_jobs = (jobs / 2).max(1);
         let peer_queue = count(of_peers, PEER_BUFFERS * others.max(1));
         Self {
@@ -145,6 +146,7 @@ impl Memory {
             session_bytes: u32::try_from(share(SESSIONS)).unwrap_or(u32::MAX),
             searches: jobs.saturating_sub(schema_jobs).max(1),
             schema_jobs,
+            has_single_job: jobs < 2,
             compaction_bytes: share(COMPACTION).min(COMPACTION_BYTES_MAX),
             producer_bytes: share(PRODUCERS),
             schema_bytes: count(share(SCHEMAS), 1),
@@ -173,13 +175,14 @@ mod tests {
             let memory = mebibytes << 20;
             let (config, shares) = within(memory);
             let (limits, groups) = (&config.limits, config.groups.to_coordinator());
+            let jobs = shares.searches + shares.schema_jobs - usize::from(shares.has_single_job);
             let sum = MEMORY_FIXED_BYTES
                 + u64::from(limits.bytes_in_flight)
                 + u64::from(limits.fetch_bytes_in_flight)
                 + limits.tail_cache_bytes
                 + Memory::caches_of_shard(&config, 1).index_bytes
                 + shares.schema_bytes as u64
-                + shares.searches as u64 * SEARCH_MEMORY_BYTES
+                + jobs as u64 * SEARCH_MEMORY_BYTES
                 + shares.compaction_bytes
                 + shares.producer_bytes
                 + config.groups.transaction_bytes / 4 * 5 * u64::from(TRANSACTIONS_PARTITIONS)

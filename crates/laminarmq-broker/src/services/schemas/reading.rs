@@ -71,14 +71,18 @@ pub(crate) async fn job<T: Send + 'static>(
     work: impl FnOnce(&Catalog) -> T + Send + 'static,
 ) -> Result<T, Unavailable> {
     let permit = Arc::clone(&node.schemas.jobs).acquire_owned().await;
+    let turn = match node.memory.has_single_job {
+        true => Arc::clone(&node.batch_jobs).acquire_owned().await.ok(),
+        false => None,
+    };
     let catalog = Arc::clone(&node.schemas.catalog);
     let (reply, result) = oneshot::channel();
     let started = std::thread::Builder::new()
         .name("schemas".to_owned())
         .stack_size(STACK_BYTES)
         .spawn(move || {
-            // The thread holds the permit, because it goes on if the client disconnects.
-            let _permit = permit;
+            // The thread holds the permits, because it goes on if the client disconnects.
+            let _permits = (permit, turn);
             let _ = reply.send(work(&catalog));
         });
     if let Err(error) = started {
