@@ -264,6 +264,3 @@ pub const TRANSACTION_SWEEPS_MAX: u32 = 3;
 
 /// Debug builds check this many entries of each table of a coordinator after a step. More would make large tests quadratic.
 pub(crate) const ASSERTED_ENTRIES_MAX: usize = 16;
-
-/// After this many entries without a fetch, a partition no longer keeps batches in memory for consumers.
-pub const UNREAD_ENTRIES_MAX: u64 = 4096;

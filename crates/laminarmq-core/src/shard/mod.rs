@@ -23,6 +23,8 @@ mod retention;
 mod step;
 
 #[cfg(test)]
+mod cache_tests;
+#[cfg(test)]
 mod failover_tests;
 #[cfg(test)]
 mod fencing_tests;

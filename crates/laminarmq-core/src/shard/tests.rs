@@ -98,7 +98,7 @@ pub(super) enum Seen {
 }
 
 pub(super) struct Bench {
-    shard: Shard<Test>,
+    pub(super) shard: Shard<Test>,
     jobs: Vec<(GroupId, PersistJob<MemEnv>)>,
 }
 
@@ -114,6 +114,11 @@ impl Bench {
             shard: Shard::on(space),
             jobs: Vec::new(),
         };
+        bench.assign(config, disk);
+        bench
+    }
+
+    pub(super) fn assign(&mut self, config: ReplicaConfig, disk: &MemEnv) {
         let group = config.group;
         let assigned = Box::new(AssignedPartition {
             doubt: None,
@@ -122,14 +127,13 @@ impl Bench {
             group,
             reply: 100,
         });
-        let seen = bench.step([Input::Assign(assigned)]);
+        let seen = self.step([Input::Assign(assigned)]);
         assert!(
             !seen.contains(&Seen::Changed(100, Ok(()))),
             "not before its first entry is saved"
         );
-        let seen = bench.persist();
+        let seen = self.persist();
         assert!(seen.contains(&Seen::Changed(100, Ok(()))), "{seen:?}");
-        bench
     }
 
     pub(super) fn shard_is_closed(&self) -> bool {
@@ -213,7 +217,7 @@ impl Bench {
     }
 }
 
-fn append(group: GroupId, values: &[&str], ack: Ack, reply: u32) -> Input<Test> {
+pub(super) fn append(group: GroupId, values: &[&str], ack: Ack, reply: u32) -> Input<Test> {
     Input::Append(Append {
         group,
         batch: batch(values),

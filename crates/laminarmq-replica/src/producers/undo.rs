@@ -72,6 +72,7 @@ impl Undo {
     /// Drops the changes of entries before `from`, which are never undone.
     pub(super) fn forget_before(&mut self, from: LogIndex) {
         while self.changes.pop_front_if(|it| it.index < from).is_some() {}
+        crate::memory::free_spare_capacity(&mut self.changes);
         self.from = from.max(self.from);
     }
 }

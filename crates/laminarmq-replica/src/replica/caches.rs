@@ -15,6 +15,11 @@ impl<E: LogEnv> Replica<E> {
         self.tail_cache.bytes()
     }
 
+    /// The oldest entry of the tail cache.
+    pub fn first_cached(&self) -> Option<LogIndex> {
+        self.tail_cache.first()
+    }
+
     /// Evicts the oldest entries of the tail cache until it has at most this size.
     pub fn shrink_tail_cache(&mut self, bytes: u64) {
         self.tail_cache.shrink_to(bytes);

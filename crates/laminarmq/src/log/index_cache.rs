@@ -22,7 +22,7 @@ impl<E: SegmentEnv> Log<E> {
                 .entries
                 .free_below(segment.count.saturating_sub(kept)),
             Err(error) => {
-                tracing::debug!(segment = segment.base(), %error, "cannot write index entries; keeping them in memory")
+                tracing::debug!(segment = segment.base(), %error, "cannot write index entries; keeping them in memory");
             }
         }
     }

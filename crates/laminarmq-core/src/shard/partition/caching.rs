@@ -5,9 +5,9 @@
 //! theirs share buffers with those of other partitions.
 
 use super::Partition;
-use crate::limits::UNREAD_ENTRIES_MAX;
 use crate::shard::ShardTypeConfig;
 use crate::shard::caches::{Caches, Share};
+use laminarmq_replica::LogIndex;
 
 #[derive(Default)]
 pub(super) struct Caching {
@@ -15,14 +15,14 @@ pub(super) struct Caching {
     index: Share,
     /// The end of the log when its caches were last counted. They grow only with appends.
     counted_end: u64,
-    /// The partition has a consumer until its log reaches this index.
-    read_until: u64,
+    /// The end of the log at the last fetch. Once that entry is evicted, the consumer is gone or too slow for the cache.
+    fetched_end: LogIndex,
 }
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Counts a fetch. One that finds nothing is no use of the caches, but will want the next batches.
     pub(in crate::shard) fn record_fetch(&mut self, bytes: u64, caches: &mut Caches) {
-        self.caching.read_until = self.replica.log().end_index() + UNREAD_ENTRIES_MAX;
+        self.caching.fetched_end = LogIndex(self.replica.log().end_index());
         if bytes > 0 {
             self.touch_caches(caches);
         }
@@ -31,8 +31,8 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Call this after the replica has run.
     pub(in crate::shard) fn update_caches(&mut self, caches: &mut Caches) {
         let end = self.replica.log().end_index();
-        if self.replica.tail_cache_bytes() > 0 {
-            if end >= self.caching.read_until || !self.replica.is_leader() {
+        if let Some(first) = self.replica.first_cached() {
+            if first > self.caching.fetched_end || !self.replica.is_leader() {
                 self.replica.evict_replicated();
             }
             self.replica
