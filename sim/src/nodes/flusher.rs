@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use laminarmq::SyncNow;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::Input;
 use laminarmq_replica::journal::{Checkpoint, Journal, JournalContents, JournalLimits, Replayed};
-use laminarmq_replica::{GroupId, PersistStep, RaftStateFile};
+use laminarmq_replica::{GroupId, PersistStep, RaftStateFile, StateWriteError};
 
 use super::world::{Event, Local, World};
 use crate::checkers::Broken;
@@ -40,6 +41,7 @@ impl World {
         let limits = JournalLimits {
             part_bytes: self.random.pick(&[6 << 10, 12 << 10, 24 << 10]),
             copy_bytes: self.random.pick(&[350, 350, 4_000]),
+            early_sync_bytes: 2_000,
         };
         Ok(Journal::new(root, limits, Box::new(self.random.fork())))
     }
@@ -47,7 +49,11 @@ impl World {
     /// Runs the job of a group to its end. In most cases the journal first takes what it can of all jobs. Errors are in the results.
     pub(super) fn finish_job(&mut self, id: NodeId, group: GroupId) {
         let uses_journal = self.random.per_mille(850);
+        let reads_copies = self.random.per_mille(300);
         let engine = self.running(id);
+        if reads_copies {
+            engine.jobs.values_mut().for_each(|job| job.read_copy());
+        }
         if uses_journal {
             let _ = engine
                 .journal
@@ -63,6 +69,10 @@ impl World {
             engine.inputs.push(Input::Persisted { group, done });
             self.counts.revocations += u64::from(revokes);
             self.promise_kept(id, group);
+        }
+        if self.random.per_mille(200) {
+            // The next commit has the same error.
+            let _ = tend(&mut self.running(id).journal);
         }
         self.start_checkpoint(id);
     }
@@ -93,5 +103,16 @@ impl World {
         self.counts.journal_releases += 1;
         let released = self.running(id).journal.release(stepped.map(drop));
         released.or_else(|error| self.failed(id, &error.to_string()))
+    }
+}
+
+/// The background work of a journal besides its checkpoints.
+fn tend(journal: &mut Journal<Disk, Disk>) -> Result<(), StateWriteError> {
+    if let Some(store) = journal.take_early_sync() {
+        journal.synced_early(store.sync())?;
+    }
+    match journal.take_extension()? {
+        Some(extension) => journal.extended(extension.run()),
+        None => Ok(()),
     }
 }

@@ -1,7 +1,9 @@
-//! The data directory, its free space and its recovery.
+//! The data directory, its free space, the budget of its background work, and its recovery.
 
 pub(crate) mod authority_files;
+pub(crate) mod budget;
 pub(crate) mod data_dir;
 pub(crate) mod recover;
+pub(crate) mod removals;
 pub(crate) mod space;
 pub(crate) mod timekeeping;

@@ -16,6 +16,8 @@ pub(super) struct Queue<T> {
 struct Inner<T> {
     items: VecDeque<T>,
     closed: bool,
+    /// The number of threads that wait for an item.
+    waiting: usize,
 }
 
 impl<T> Inner<T> {
@@ -29,6 +31,7 @@ impl<T> Queue<T> {
         let inner = Mutex::new(Inner {
             items: VecDeque::new(),
             closed: false,
+            waiting: 0,
         });
         Self {
             inner,
@@ -48,8 +51,7 @@ impl<T> Queue<T> {
             "more jobs than partitions"
         );
         inner.items.push_back(item);
-        drop(inner);
-        self.filled.notify_one();
+        self.wake_one(inner);
     }
 
     /// Adds all items of the list, and wakes one thread. Panics like [`Self::push`].
@@ -63,32 +65,30 @@ impl<T> Queue<T> {
             inner.items.len() <= self.capacity,
             "more jobs than partitions"
         );
-        drop(inner);
-        self.filled.notify_one();
+        self.wake_one(inner);
     }
 
     /// Removes the share of one of `threads`, at most `most` items, and wakes another thread for the rest. Waits like [`Self::pop_all`].
     pub(super) fn pop_share(&self, threads: usize, most: usize) -> Vec<T> {
         let mut inner = self.wait();
         let count = inner.items.len().div_ceil(threads).min(most);
-        let (share, has_rest) = (
-            inner.items.drain(..count).collect(),
-            !inner.items.is_empty(),
-        );
-        drop(inner);
-        if has_rest {
-            self.filled.notify_one();
-        }
+        let share = inner.items.drain(..count).collect();
+        self.wake_one(inner);
         share
     }
 
     /// Removes all items, waiting at most `wait` for one. Returns `None` once the queue is closed and empty.
     pub(super) fn pop_all_within(&self, wait: Duration) -> Option<VecDeque<T>> {
-        let waited = self
-            .filled
-            .wait_timeout_while(self.lock(), wait, Inner::is_idle);
+        let mut inner = self.lock();
+        inner.waiting += 1;
+        let waited = self.filled.wait_timeout_while(inner, wait, Inner::is_idle);
         let (mut inner, _) = waited.expect("no holder panics");
+        inner.waiting -= 1;
         Some(std::mem::take(&mut inner.items)).filter(|items| !items.is_empty() || !inner.closed)
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.lock().closed
     }
 
     /// Returns the number of queued items.
@@ -114,9 +114,21 @@ impl<T> Queue<T> {
     }
 
     fn wait(&self) -> MutexGuard<'_, Inner<T>> {
-        self.filled
-            .wait_while(self.lock(), Inner::is_idle)
-            .expect("no holder panics")
+        let mut inner = self.lock();
+        inner.waiting += 1;
+        let waited = self.filled.wait_while(inner, Inner::is_idle);
+        let mut inner = waited.expect("no holder panics");
+        inner.waiting -= 1;
+        inner
+    }
+
+    /// A notification is a system call even if no thread waits.
+    fn wake_one(&self, inner: MutexGuard<'_, Inner<T>>) {
+        let is_needed = inner.waiting > 0 && !inner.items.is_empty();
+        drop(inner);
+        if is_needed {
+            self.filled.notify_one();
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner<T>> {

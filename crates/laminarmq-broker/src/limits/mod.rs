@@ -4,6 +4,7 @@
 //! maximums. Everything that a client or another node can make grow has a limit here.
 
 pub(crate) mod api;
+mod background;
 mod batches;
 mod cluster;
 mod disks;
@@ -20,6 +21,7 @@ pub(crate) mod security;
 mod shared;
 mod topics;
 
+pub use background::*;
 pub use batches::*;
 pub use cluster::*;
 pub(crate) use disks::*;

@@ -73,3 +73,11 @@ pub const BOOTSTRAP_LOOKS: u32 = 20;
 /// Former limit of the open files of sealed segments.
 #[deprecated(note = "has no effect: open files are a share of `Limits::descriptors`")]
 pub const SEALED_FILES_OPEN_MAX: usize = 1024;
+
+/// Former name of [`BACKGROUND_PAUSES_PER_WORK`](super::BACKGROUND_PAUSES_PER_WORK).
+#[deprecated(note = "renamed to `BACKGROUND_PAUSES_PER_WORK`")]
+pub const COMPACTION_PAUSES_PER_WORK: u32 = super::BACKGROUND_PAUSES_PER_WORK;
+
+/// Former name of [`BACKGROUND_PAUSE_MAX`](super::BACKGROUND_PAUSE_MAX).
+#[deprecated(note = "renamed to `BACKGROUND_PAUSE_MAX`")]
+pub const COMPACTION_PAUSE_MAX: Duration = super::BACKGROUND_PAUSE_MAX;

@@ -46,16 +46,6 @@ pub const COMPACTION_RESUMES_MAX: usize = 16;
 /// Number of bytes that compaction processes between two pauses.
 pub const COMPACTION_STEP_BYTES: usize = 128 << 10;
 
-/// Duration of these pauses, as a multiple of the time that the work before took. Compaction thus uses the disk for at most half
-/// of the time.
-pub const COMPACTION_PAUSES_PER_WORK: u32 = 1;
-
-/// While compaction is behind, its pauses are shorter by this factor, so that it works for three quarters of the time.
-pub(crate) const COMPACTION_CATCH_UP_FACTOR: u32 = 3;
-
-/// Maximum duration of a pause.
-pub const COMPACTION_PAUSE_MAX: Duration = Duration::from_millis(500);
-
 /// Default pause between two passes of the scrubbing.
 pub const SCRUB_INTERVAL_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 

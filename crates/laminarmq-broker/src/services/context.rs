@@ -9,6 +9,7 @@ use crate::base::routing::{Router, ShardInput};
 use crate::cluster::{Cluster, RelayError};
 use crate::config::BrokerConfig;
 use crate::config::Memory;
+use crate::disk::budget::DiskBudget;
 use crate::disk::data_dir::Restore;
 use crate::disk::space::Space;
 use crate::disk::timekeeping::Timekeeper;
@@ -69,6 +70,7 @@ pub(crate) struct NodeContext {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) monitoring: Arc<Monitoring>,
     pub(crate) space: Arc<Space>,
+    pub(crate) disk_budget: Arc<DiskBudget>,
     pub(crate) schemas: Schemas,
     pub(crate) serve: Serve,
 }

@@ -335,6 +335,7 @@ impl Start {
                 .filter(|_| self.config.has_http_api(dir.knows_http_api())),
             serve: |node, caller, frame| Box::pin(relay::serve(node, caller, frame)),
             space: Arc::clone(dir.space()),
+            disk_budget: Arc::clone(dir.budget()),
         }))
     }
 

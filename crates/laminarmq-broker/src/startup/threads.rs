@@ -15,8 +15,8 @@ use crate::engine::controller::{
 use crate::engine::errands::{Errand, Errands};
 use crate::engine::flusher::{FlushThreads, Flusher, NodeJournal};
 use crate::engine::groups::{GroupService, GroupsHandle, GroupsWiring, ServiceRequest};
-use crate::engine::shards::{DiskJobs, Removals, ShardThread, ShardWiring};
-use crate::limits::journal::{COPY_BYTES_MAX, part_bytes};
+use crate::engine::shards::{DiskJobs, ShardThread, ShardWiring};
+use crate::limits::journal::{COPY_BYTES_MAX, EARLY_SYNC_BYTES, part_bytes};
 use crate::limits::{
     APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
 };
@@ -205,6 +205,7 @@ impl SharedFiles {
         let limits = JournalLimits {
             part_bytes: part_bytes(dir.space().numbers().measure.total, config.limits.memory),
             copy_bytes: COPY_BYTES_MAX,
+            early_sync_bytes: EARLY_SYNC_BYTES,
         };
         let (place, env) = (
             JournalDir::new(dir.root(), Arc::clone(dir.space())),
@@ -253,13 +254,14 @@ impl Storage {
         let flusher = Flusher::new(
             Arc::clone(&router),
             Arc::clone(dir.space()),
+            Arc::clone(dir.budget()),
             Arc::clone(metrics),
             failure.clone(),
         );
         let flush = flusher.start(config.flush_threads, shared.states, shared.journal)?;
         let (applied_sender, applied) = mpsc::channel(APPLIED_QUEUE_LEN);
         let (events_sender, events) = mpsc::channel(GROUP_EVENTS_LEN);
-        let (removals, jobs) = (Arc::new(Removals::default()), DiskJobs::new());
+        let (removals, jobs) = (Arc::clone(dir.removals()), DiskJobs::new());
         let (errands, errands_to_run) = Errands::channel();
         let job_threads = jobs.start(&router, failure)?;
         let shard = |(number, mailbox)| {

@@ -5,7 +5,9 @@
 //! - The newest part always has allocated space to revoke the copies of every log.
 //! - After a failed write or sync, nothing is written again.
 
+mod checkpoint;
 mod format;
+mod part_file;
 mod replay;
 #[cfg(test)]
 mod tests;
@@ -15,11 +17,21 @@ use std::io;
 
 use laminarmq::ReadAt;
 
+use crate::StateWriteError;
+
+pub use checkpoint::Checkpoint;
+pub use part_file::{Extended, Extension};
 pub use replay::{JournalContents, JournaledLog, Replayed};
-pub use writer::{Checkpoint, Journal, JournalLimits};
+pub use writer::{Journal, JournalLimits};
 
 /// The names of the two files, in the data directory.
 pub const JOURNAL_FILES: [&str; 2] = ["journal-0", "journal-1"];
+
+type Written<T = ()> = Result<T, StateWriteError>;
+
+fn failed(action: &'static str) -> impl FnOnce(io::Error) -> StateWriteError {
+    move |cause| StateWriteError::new(action, cause).in_file("journal")
+}
 
 /// A file of the journal, or the store of a segment.
 pub trait JournalFile: ReadAt {

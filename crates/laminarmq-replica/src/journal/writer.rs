@@ -3,21 +3,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-use laminarmq::{DeferredSync, LogEnv, SyncNow, is_out_of_room};
+use laminarmq::{DeferredSync, LogEnv};
 
 use super::format::{
     COPY_HEADER_BYTES, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Header, REVOCATION_BYTES, Record,
     SECTOR, frame_header,
 };
-use super::{JOURNAL_FILES, JournalFile, JournalFs};
+use super::part_file::{GROWTH_BYTES, PartFile};
+use super::{Checkpoint, Extended, Extension, JOURNAL_FILES, JournalFs, Written, failed};
 use crate::persist_job::JournalUse;
 use crate::{GroupId, PersistJob, PersistStep, RandomSource, StateWriteError};
 
-/// A file grows by this many zeros at a time. A sync of blocks that exist takes half as long (ADR 0006).
-const GROWTH_BYTES: u64 = 1 << 20;
-/// A checkpoint writes about this many bytes at a time, to at most this many stores. More would delay the syncs that clients wait for.
-const CHECKPOINT_STEP_BYTES: u64 = 1 << 20;
-const CHECKPOINT_STEP_LEN: u64 = 16;
+/// Once a part has filled half of its file, the other file is extended to this multiple of its length.
+const GROWTH_FACTOR: u64 = 4;
 
 /// The sizes of a journal, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -26,41 +24,8 @@ pub struct JournalLimits {
     pub part_bytes: u64,
     /// Of one copy; at most 1 MiB.
     pub copy_bytes: usize,
-}
-
-/// The syncs after which the oldest part can be [released](Journal::release). Run them on another thread.
-#[must_use = "the journal fills up"]
-pub struct Checkpoint<E: LogEnv> {
-    stores: Vec<DeferredSync<E>>,
-    step_len: usize,
-}
-
-impl<E: LogEnv> Checkpoint<E> {
-    fn new(stores: Vec<DeferredSync<E>>, bytes: u64) -> Self {
-        let step_len =
-            (CHECKPOINT_STEP_BYTES * stores.len() as u64 / bytes).clamp(1, CHECKPOINT_STEP_LEN);
-        Self {
-            stores,
-            step_len: usize::try_from(step_len).expect("it was limited"),
-        }
-    }
-
-    /// Syncs a few stores, and returns whether there are more. An error is fatal.
-    pub fn step(&mut self) -> io::Result<bool> {
-        let stores = self
-            .stores
-            .split_off(self.stores.len().saturating_sub(self.step_len));
-        stores.iter().for_each(SyncNow::start_write_back);
-        stores.iter().try_for_each(SyncNow::sync)?;
-        Ok(!self.stores.is_empty())
-    }
-}
-
-/// A file that the journal has created.
-struct PartFile<F> {
-    name: &'static str,
-    file: F,
-    allocated: u64,
+    /// Of the copies of one log after which its store is [synced early](Journal::take_early_sync).
+    pub early_sync_bytes: usize,
 }
 
 /// A part that is not released.
@@ -73,6 +38,13 @@ struct Part<F> {
     is_closed: bool,
 }
 
+/// The copies of a log that no checkpoint covers yet.
+struct Unsynced<E: LogEnv> {
+    sync: DeferredSync<E>,
+    /// Since its last early sync.
+    bytes: usize,
+}
+
 /// The journal of a running node; see the [module](super).
 pub struct Journal<F: JournalFs, E: LogEnv> {
     fs: F,
@@ -81,50 +53,19 @@ pub struct Journal<F: JournalFs, E: LogEnv> {
     /// Oldest first.
     parts: VecDeque<Part<F::File>>,
     unused: Vec<PartFile<F::File>>,
+    /// The length to which the unused file is being extended.
+    wanted_length: Option<u64>,
+    /// An [`Extension`] has that file.
+    is_extending: bool,
     generation: u64,
     /// The logs with copies. `None`: the checkpoint in progress covers all of them.
-    logs: BTreeMap<GroupId, Option<DeferredSync<E>>>,
+    logs: BTreeMap<GroupId, Option<Unsynced<E>>>,
+    /// The size of a part limits their number.
+    early_syncs: VecDeque<(GroupId, DeferredSync<E>)>,
     /// The next frame, beginning with space for its header.
     frame: Vec<u8>,
     checkpoint: Option<Checkpoint<E>>,
     failed: Option<StateWriteError>,
-}
-
-type Written<T = ()> = Result<T, StateWriteError>;
-
-fn failed(action: &'static str) -> impl FnOnce(io::Error) -> StateWriteError {
-    move |cause| StateWriteError::new(action, cause).in_file("journal")
-}
-
-impl<F: JournalFile> PartFile<F> {
-    fn write_durably(&mut self, position: u64, bytes: &[u8]) -> Written {
-        self.file
-            .write_at(position, bytes)
-            .map_err(failed("writing"))?;
-        self.file.sync().map_err(failed("syncing"))
-    }
-
-    /// Returns whether the file has `length` bytes afterwards.
-    fn allocate(&mut self, length: u64, limit: u64, fs: &impl JournalFs) -> Written<bool> {
-        static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
-        if length <= self.allocated {
-            return Ok(true);
-        }
-        let end = length.next_multiple_of(GROWTH_BYTES).min(limit);
-        if length > end || !fs.has_room(end - self.allocated) {
-            return Ok(false);
-        }
-        while self.allocated < end {
-            let left = usize::try_from(end - self.allocated).unwrap_or(usize::MAX);
-            let zeros = &ZEROS[..left.min(ZEROS.len())];
-            match self.file.write_at(self.allocated, zeros) {
-                Err(error) if is_out_of_room(&error) => return Ok(false),
-                written => written.map_err(failed("extending"))?,
-            }
-            self.allocated += zeros.len() as u64;
-        }
-        Ok(true)
-    }
 }
 
 impl<F: JournalFs, E: LogEnv> Journal<F, E> {
@@ -141,8 +82,11 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             random,
             parts: VecDeque::new(),
             unused: Vec::new(),
+            wanted_length: None,
+            is_extending: false,
             generation: 0,
             logs: BTreeMap::new(),
+            early_syncs: VecDeque::new(),
             frame: vec![0; FRAME_HEADER_BYTES],
             checkpoint: None,
             failed: None,
@@ -182,10 +126,12 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     pub fn begin_checkpoint(&mut self) {
         if let Some(part) = self.parts.front_mut().filter(|part| !part.is_closed) {
             part.is_closed = true;
-            self.checkpoint = Some(Checkpoint::new(
-                self.logs.values_mut().filter_map(Option::take).collect(),
-                part.end,
-            ));
+            self.early_syncs.clear();
+            let stores = self
+                .logs
+                .values_mut()
+                .filter_map(|it| Some(it.take()?.sync));
+            self.checkpoint = Some(Checkpoint::new(stores.collect(), part.end));
         }
     }
 
@@ -207,6 +153,46 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         })
     }
 
+    /// How full the next part is, in percent, during a checkpoint. At 100, the journal takes no more copies.
+    pub fn pressure(&self) -> u64 {
+        self.parts
+            .get(1)
+            .map_or(0, |part| part.end * 100 / self.limits.part_bytes)
+    }
+
+    /// Returns the sync of a store with many copies, for another thread. It releases nothing, but keeps the next sync of that store
+    /// short, for which clients wait at a roll.
+    pub fn take_early_sync(&mut self) -> Option<DeferredSync<E>> {
+        self.early_syncs.pop_front().map(|(_, sync)| sync)
+    }
+
+    /// Takes the result of such a sync, before that of a later checkpoint.
+    pub fn synced_early(&mut self, synced: io::Result<()>) -> Written {
+        self.unless_failed(|_| synced.map_err(failed("syncing a segment")))
+    }
+
+    /// Returns the next step of extending the unused file. If nobody runs these, commits write the zeros.
+    pub fn take_extension(&mut self) -> Written<Option<Extension<F::File>>> {
+        let mut extension = None;
+        self.unless_failed(|journal| {
+            extension = journal.next_extension()?;
+            Ok(())
+        })?;
+        Ok(extension)
+    }
+
+    /// Takes the file back.
+    pub fn extended(&mut self, Extended { stored, had_room }: Extended<F::File>) -> Written {
+        self.is_extending = false;
+        self.unused.push(stored);
+        self.unless_failed(|journal| {
+            if !had_room? {
+                journal.wanted_length = None;
+            }
+            Ok(())
+        })
+    }
+
     /// Removes the files that have no copies, to free their space.
     pub fn remove_unused(&mut self) -> Written {
         self.unless_failed(|journal| {
@@ -224,7 +210,25 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         self.failed.clone().map_or(Ok(()), Err)
     }
 
+    fn next_extension(&mut self) -> Written<Option<Extension<F::File>>> {
+        let has_unused = self.parts.len() == 1 && !self.is_extending;
+        let Some(length) = self.wanted_length.take_if(|_| has_unused) else {
+            return Ok(None);
+        };
+        let Some(stored) = self.unused_file(SECTOR as u64)? else {
+            return Ok(None);
+        };
+        let end = length.min(stored.allocated + GROWTH_BYTES);
+        if end <= stored.allocated || !self.fs.has_room(end - stored.allocated) {
+            self.unused.push(stored);
+            return Ok(None);
+        }
+        (self.wanted_length, self.is_extending) = (Some(length), true);
+        Ok(Some(Extension { stored, end }))
+    }
+
     fn stage(&mut self, job: &mut PersistJob<E>) -> Written {
+        let copy = job.copy.take();
         if job.next_step() == PersistStep::Revoke {
             job.journal = JournalUse::None;
             return self.stage_revocation(job.group);
@@ -236,7 +240,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             return Ok(());
         };
         if self.make_room(COPY_HEADER_BYTES + name.len() + length)?
-            && let Some((at, bytes)) = job.ticket.as_ref().and_then(|ticket| ticket.read_tail())
+            && let Some((at, bytes)) = copy.or_else(|| job.ticket.as_ref()?.read_tail())
         {
             Record::Copy {
                 group: job.group,
@@ -247,13 +251,26 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             .encode(&mut self.frame);
             let (done, sync) = job.ticket.take().expect("it was just read").journaled();
             job.synced = Some(done);
-            self.logs.insert(job.group, Some(sync));
+            self.defer(job.group, sync, length);
         }
         Ok(())
     }
 
+    fn defer(&mut self, group: GroupId, sync: DeferredSync<E>, mut bytes: usize) {
+        let unsynced = self.logs.entry(group).or_default();
+        match unsynced.take() {
+            Some(earlier) if earlier.bytes >= self.limits.early_sync_bytes => {
+                self.early_syncs.push_back((group, earlier.sync));
+            }
+            Some(earlier) => bytes += earlier.bytes,
+            None => {}
+        }
+        *unsynced = Some(Unsynced { sync, bytes });
+    }
+
     fn stage_revocation(&mut self, group: GroupId) -> Written {
         if self.logs.remove(&group).is_some() {
+            self.early_syncs.retain(|(it, _)| *it != group);
             self.limit_frame(REVOCATION_BYTES)?;
             Record::Revocation(group).encode(&mut self.frame);
         }
@@ -277,12 +294,18 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     fn make_room(&mut self, record: usize) -> Written<bool> {
         self.limit_frame(record)?;
         let needed = self.needed(record);
-        if let Some(part) = self.parts.back_mut().filter(|part| !part.is_closed)
-            && part
-                .stored
-                .allocate(part.end + needed, self.limits.part_bytes, &self.fs)?
-        {
-            return Ok(true);
+        if let Some(part) = self.parts.back_mut().filter(|part| !part.is_closed) {
+            let allocated = part.stored.allocated;
+            // It continues in a file that is ready, rather than writing zeros while clients wait.
+            let has_longer = self.unused.iter().any(|it| it.allocated >= 2 * allocated);
+            let limit = if has_longer {
+                allocated
+            } else {
+                self.limits.part_bytes
+            };
+            if part.stored.allocate(part.end + needed, limit, &self.fs)? {
+                return Ok(true);
+            }
         }
         if self.parts.len() == JOURNAL_FILES.len() {
             return Ok(false);
@@ -317,7 +340,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     }
 
     fn unused_file(&mut self, length: u64) -> Written<Option<PartFile<F::File>>> {
-        if !self.unused.is_empty() || !self.fs.has_room(length) {
+        if !self.unused.is_empty() || self.is_extending || !self.fs.has_room(length) {
             return Ok(self.unused.pop());
         }
         let is_free = |name: &&str| self.parts.iter().all(|part| part.stored.name != *name);
@@ -348,6 +371,10 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         let end = part.end + self.frame.len() as u64;
         assert!(end <= part.stored.allocated, "the space was reserved");
         part.stored.write_durably(part.end, &self.frame)?;
+        if end > part.stored.allocated / 2 {
+            let length = part.stored.allocated * GROWTH_FACTOR;
+            self.wanted_length = Some(length.min(self.limits.part_bytes));
+        }
         part.end = end;
         self.frame.truncate(FRAME_HEADER_BYTES);
         Ok(())

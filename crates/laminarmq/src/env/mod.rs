@@ -287,6 +287,11 @@ pub trait Remover: Send {
     /// As [`SegmentEnv::remove`], for a segment whose files were dropped.
     fn remove_segment(&mut self, base_index: u64) -> io::Result<()>;
 
+    /// The paths of the files of a segment, if it is on a file system.
+    fn paths(&self, _base_index: u64) -> Vec<std::path::PathBuf> {
+        Vec::new()
+    }
+
     /// As [`SegmentEnv::write_start`].
     fn store_start(&mut self, bytes: &[u8]) -> io::Result<()>;
 

@@ -1,12 +1,13 @@
 //! Deletes the files before the start of a log on another thread.
 //!
 //! - The files stay a valid log at any time: segments are removed oldest first, with a sync after each.
-//! - Jobs of one log run one at a time, and each does all the work that is pending.
+//! - The steps of the jobs of one log run one at a time, and each job does all the work that is pending.
 //! - The owner completes the pending work before it changes the start itself, and before it closes the log. Once the log is
 //!   dropped, no job touches the directory, so it may be deleted or used for another log.
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::env::Remover;
@@ -78,33 +79,50 @@ impl PrefixRemoval {
     ///
     /// [`TruncateError::Io`] if a removal or a sync fails. Stop using the log then.
     pub fn run(self) -> Result<(), TruncateError> {
-        let mut held = lock(&self.0.remover);
-        let Some(mut remover) = held.take() else {
-            return Ok(());
-        };
-        loop {
-            let mut work = lock(&self.0.work);
-            let base = work.segments.pop_front();
-            let start = work.start.take_if(|_| base.is_none());
-            drop(work);
-            let (segment, changed) = match (base, start) {
-                (Some(base), _) => (base, remover.remove_segment(base)),
-                (None, Some(start)) => match remover.store_start(
-                    &StartFile {
-                        start,
-                        resetting: false,
-                    }
-                    .encode(),
-                ) {
-                    Err(error) if is_out_of_room(&error) => continue,
-                    stored => (start, stored),
-                },
-                (None, None) => break,
-            };
-            let synced = changed.and_then(|()| remover.sync_directory());
-            synced.map_err(|source| TruncateError::Io { segment, source })?;
-        }
-        *held = Some(remover);
+        while self.step()? {}
         Ok(())
+    }
+
+    /// The files that the next [step](Self::step) deletes. The system frees their blocks when they are closed, so a caller that
+    /// opens them first decides when that happens.
+    #[must_use]
+    pub fn next_paths(&self) -> Vec<PathBuf> {
+        let remover = lock(&self.0.remover);
+        let base = lock(&self.0.work).segments.front().copied();
+        let next = remover.as_ref().zip(base);
+        next.map_or_else(Vec::new, |(remover, base)| remover.paths(base))
+    }
+
+    /// As [`Self::run`], for one segment. Returns false if nothing was left to do.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::run`].
+    pub fn step(&self) -> Result<bool, TruncateError> {
+        let mut held = lock(&self.0.remover);
+        let Some(remover) = held.as_mut() else {
+            return Ok(false);
+        };
+        let mut work = lock(&self.0.work);
+        let base = work.segments.pop_front();
+        let start = work.start.take_if(|_| base.is_none());
+        drop(work);
+        let (segment, changed) = match (base, start) {
+            (Some(base), _) => (base, remover.remove_segment(base)),
+            (None, Some(start)) => {
+                let resetting = false;
+                match remover.store_start(&StartFile { start, resetting }.encode()) {
+                    Err(error) if is_out_of_room(&error) => return Ok(true),
+                    stored => (start, stored),
+                }
+            }
+            (None, None) => return Ok(false),
+        };
+        let synced = changed.and_then(|()| remover.sync_directory());
+        if let Err(source) = synced {
+            *held = None;
+            return Err(TruncateError::Io { segment, source });
+        }
+        Ok(true)
     }
 }

@@ -1,6 +1,6 @@
 //! The files of the journal, and its replay at a start.
 
-use super::names::TOPICS;
+use super::names::{TOPICS, segment_paths};
 use super::{DataDir, DataDirError, PartitionName};
 use crate::base::parallel::in_parallel;
 use crate::disk::space::Space;
@@ -114,7 +114,8 @@ pub(super) fn read(root: &Path) -> Result<JournalContents<DiskFile>, DataDirErro
 
 /// The file in the directory of a partition that the copies of its log belong to.
 pub(super) fn store_path(folder: &Path, log: &JournaledLog) -> PathBuf {
-    folder.join(format!("{:020}.log", log.segment))
+    let [store, _] = segment_paths(folder, log.segment);
+    store
 }
 
 impl DataDir {

@@ -52,8 +52,19 @@ impl DataDir {
     fn remove_renamed(&self, deleted: &[PathBuf]) -> Result<(), DataDirError> {
         // One sync for all of them, because the sync dominates the cost.
         let synced = files::sync_dir(&self.topics());
+        if synced.is_ok() && self.removals.takes_directories(deleted) {
+            return Ok(());
+        }
         let removed = in_parallel(deleted, |path| files::remove_dir_all(path));
         removed.into_iter().fold(synced, Result::and)
+    }
+
+    /// A new path for a directory of a group. An earlier directory of the same group may still be there.
+    fn unused_path(&self, group: u64, suffix: &str) -> PathBuf {
+        (0u32..)
+            .map(|n| self.topics().join(format!("{group}.{n}{suffix}")))
+            .find(|path| !path.exists())
+            .expect("there are fewer than 2^32 directories")
     }
 
     fn rename_deleted(
@@ -66,7 +77,7 @@ impl DataDir {
             Some(meta) if meta.group_id == group.0 => {}
             _ => return Ok(None),
         }
-        let to = self.topics().join(format!("{group}{}", partition::DELETED));
+        let to = self.unused_path(group.0, partition::DELETED);
         rename(&from, &to)?;
         Ok(Some(to))
     }
@@ -134,15 +145,12 @@ impl DataDir {
         let from = topics.join(entry);
         let group = meta.map_or(0, |meta| meta.group_id);
         if meta.is_some_and(|meta| self.was_deleted(meta)) {
-            let to = topics.join(format!("{group}{}", partition::DELETED));
+            let to = self.unused_path(group, partition::DELETED);
             rename(&from, &to)?;
             log_removal(entry);
             return Ok(Some(to));
         }
-        let aside = (0u32..)
-            .map(|n| topics.join(format!("{group}.{n}{}", partition::STRAY)))
-            .find(|path| !path.exists())
-            .expect("there are fewer than 2^32 directories");
+        let aside = self.unused_path(group, partition::STRAY);
         tracing::warn!(
             directory = entry,
             to = %aside.display(),

@@ -40,11 +40,12 @@ mod unfinished;
 pub(crate) use clock::{SavedClock, SavedTime};
 pub(crate) use epoch::DirectoryEpochs;
 pub use error::DataDirError;
-pub(crate) use journal::JournalDir;
+pub(crate) use journal::{DiskFile, JournalDir};
 pub use journal_view::InspectedLog;
 use laminarmq_core::metadata::DeletedGroups;
 pub(crate) use meta::{Meta, Owner, cluster_id as cluster_id_of};
 use names::TOPICS;
+pub(crate) use names::segment_paths;
 pub(crate) use nodes::{StoredCluster, save_nodes};
 pub(crate) use partition::{PartitionMeta, PartitionName};
 pub(crate) use partition_repair::Expected;
@@ -57,6 +58,8 @@ pub(crate) use stopped::StoppedDir;
 pub(crate) use unfinished::UnfinishedDir;
 
 use crate::base::env::Env;
+use crate::disk::budget::DiskBudget;
+use crate::disk::removals::Removals;
 use crate::disk::space::{Space, was_out_of_room};
 use crate::disk::timekeeping::Timekeeper;
 use laminarmq_core::ids::NodeId;
@@ -75,6 +78,8 @@ pub(crate) struct DataDir {
     is_new: bool,
     shutdown_state: ShutdownState,
     space: Arc<Space>,
+    budget: Arc<DiskBudget>,
+    removals: Arc<Removals>,
     /// Whether the file system ignores case in file names.
     ignores_case: bool,
     /// See [`DataDir::set_deleted`].
@@ -120,12 +125,15 @@ impl DataDir {
         let restore = Restore::open(root, restore::Provenance::of(root, is_copied, was_closed))?;
         let shutdown_state = ShutdownState::open(root, env, mount::Mount::of(root), is_new)?;
         let time = Timekeeper::open(env, SavedClock::read(root).as_ref());
+        let budget = Arc::new(DiskBudget::new(env.clone()));
         let dir = Self {
             root: root.to_owned(),
             meta,
             is_new,
             shutdown_state,
+            removals: Arc::new(Removals::new(Arc::clone(&space), Arc::clone(&budget))),
             space,
+            budget,
             ignores_case: contents::ignores_case(&topics)?,
             deleted: Mutex::default(),
             time: Arc::new(time),
@@ -209,6 +217,14 @@ impl DataDir {
         meta.write(root)?;
         tracing::info!(path = %root.display(), cluster_id = %meta.cluster_id, "created a new data directory");
         Ok(meta)
+    }
+
+    pub(crate) fn budget(&self) -> &Arc<DiskBudget> {
+        &self.budget
+    }
+
+    pub(crate) fn removals(&self) -> &Arc<Removals> {
+        &self.removals
     }
 
     pub(crate) fn root(&self) -> &Path {

@@ -1,5 +1,7 @@
 //! The names of the files in a data directory.
 
+use std::path::{Path, PathBuf};
+
 use laminarmq_replica::journal::JOURNAL_FILES;
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
@@ -38,3 +40,8 @@ pub(super) const RESTORED: &str = "restored";
 /// Keys and passwords. It may exist before `meta.json`, and stays when the files of a recovered cluster are moved.
 pub(super) const SECURITY: &str = "security";
 pub(super) const TOPICS: &str = "topics";
+
+/// The store and the index of a segment, in the directory of its partition.
+pub(crate) fn segment_paths(folder: &Path, base_index: u64) -> [PathBuf; 2] {
+    ["log", "index"].map(|extension| folder.join(format!("{base_index:020}.{extension}")))
+}

@@ -202,6 +202,11 @@ impl Space {
         self.level() == Level::Open && measure.free >= needed
     }
 
+    /// Whether the disk is full or nearly full, so that work which frees space has priority.
+    pub(crate) fn is_filling(&self) -> bool {
+        self.level() != Level::Open || lock(&self.state).warned
+    }
+
     /// Takes space for a file that the broker can do without, if as much as the largest margin is left for batches.
     pub(crate) fn takes_spare(&self, bytes: u64) -> bool {
         let rest = |budget: i64| {

@@ -164,3 +164,14 @@ fn reserve_with_holes_is_allocated_again() {
         assert_eq!(bench.reserve(), RESERVE);
     }
 }
+
+impl Space {
+    /// A large disk, however full that of the test is.
+    pub(crate) fn half_empty(root: &Path) -> Arc<Self> {
+        let measure = Measure {
+            free: 1 << 39,
+            total: 1 << 40,
+        };
+        Self::open_with(root, Probe(Box::new(move || Ok(measure)))).unwrap()
+    }
+}

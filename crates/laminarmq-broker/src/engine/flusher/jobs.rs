@@ -1,8 +1,9 @@
 //! What the threads of the flusher pass to each other.
 
+use super::upkeep::UpkeepDone;
+use crate::limits::journal::{COPY_BYTES_MAX, ENTRY_BYTES_MAX};
 use laminarmq::FileEnv;
 use laminarmq_replica::{GroupId, GroupState, PersistJob};
-use std::io;
 use tokio::sync::oneshot;
 
 /// A job, and the shard that receives its result.
@@ -11,6 +12,15 @@ pub(crate) struct FlushJob {
     /// Number of log entries that it syncs.
     pub(crate) entries: u64,
     pub(crate) shard: usize,
+}
+
+impl FlushJob {
+    /// The size of its copy in bytes, if that costs less than a sync of its log.
+    pub(super) fn small_copy(&self) -> Option<usize> {
+        let of_entries = self.entries.max(1).saturating_mul(ENTRY_BYTES_MAX as u64);
+        let is_small = |bytes: &usize| *bytes <= COPY_BYTES_MAX && *bytes as u64 <= of_entries;
+        self.job.copy_bytes().filter(is_small)
+    }
 }
 
 impl AsMut<PersistJob<FileEnv>> for FlushJob {
@@ -28,8 +38,7 @@ pub(super) struct Forget {
 pub(super) enum JournalJob {
     Persist(FlushJob),
     Forget(Forget),
-    /// The checkpoint has ended.
-    Release(io::Result<()>),
+    UpkeepDone(UpkeepDone),
 }
 
 pub(super) enum StateJob {

@@ -1,15 +1,16 @@
-//! The thread that writes the journal, and the one that runs its checkpoints.
+//! The thread that writes the journal.
 
 use super::jobs::{FlushJob, JournalJob, StateJob};
 use super::shared::Shared;
+use super::upkeep::{Upkeep, UpkeepDone};
 use crate::base::disk_watch::Probe;
 use crate::disk::data_dir::JournalDir;
 use crate::limits::journal::CHECKPOINT_INTERVAL;
 use laminarmq::FileEnv;
-use laminarmq_replica::journal::{Checkpoint, Journal};
+use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{PersistStep, StateWriteError};
-use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub(crate) type NodeJournal = Journal<JournalDir, FileEnv>;
 
@@ -17,6 +18,8 @@ struct Writer<'a> {
     shared: &'a Shared,
     journal: NodeJournal,
     probe: Arc<Probe>,
+    /// The other thread has a job.
+    awaits_upkeep: bool,
 }
 
 pub(super) fn run(shared: &Shared, journal: NodeJournal) {
@@ -28,6 +31,7 @@ pub(super) fn run(shared: &Shared, journal: NodeJournal) {
         shared,
         journal,
         probe,
+        awaits_upkeep: false,
     };
     let (mut since, mut persists) = (metrics.now(), Vec::new());
     while let Some(jobs) = shared
@@ -37,11 +41,11 @@ pub(super) fn run(shared: &Shared, journal: NodeJournal) {
         if writer.journal.bytes() == 0 {
             since = metrics.now();
         }
-
+        shared.read_copies_bytes.store(0, Relaxed);
         for job in jobs {
             match job {
                 JournalJob::Persist(job) => persists.push(job),
-                JournalJob::Release(synced) => writer.write(|journal| journal.release(synced)),
+                JournalJob::UpkeepDone(done) => writer.end_upkeep(done),
                 JournalJob::Forget(forget) => {
                     writer.write(|journal| journal.revoke(&forget.groups));
                     shared.states.push(StateJob::Forget(forget));
@@ -53,37 +57,51 @@ pub(super) fn run(shared: &Shared, journal: NodeJournal) {
             since = metrics.now();
             writer.journal.begin_checkpoint();
         }
-        if let Some(checkpoint) = writer.journal.take_checkpoint() {
-            since = metrics.now();
-            shared.checkpoints.push(checkpoint);
+        shared.pressure.store(writer.journal.pressure(), Relaxed);
+        if let Some(upkeep) = writer.begin_upkeep() {
+            if matches!(upkeep, Upkeep::Checkpoint(_)) {
+                since = metrics.now();
+            }
+            shared.upkeep.push(upkeep);
         }
         metrics.flush.set_journal_bytes(writer.journal.bytes());
     }
     writer.close();
 }
 
-pub(super) fn run_checkpoints(shared: &Shared) {
-    let probe = shared
-        .router
-        .disk
-        .probe("syncing the logs of the journal", None);
-    while let Some(checkpoint) = shared.checkpoints.pop() {
-        shared
-            .journal
-            .push(JournalJob::Release(sync_all(checkpoint, &probe)));
-    }
-}
-
-fn sync_all(mut checkpoint: Checkpoint<FileEnv>, probe: &Probe) -> io::Result<()> {
-    while probe.during(|| checkpoint.step())? {}
-    Ok(())
-}
-
 impl Writer<'_> {
-    fn write(&mut self, work: impl FnOnce(&mut NodeJournal) -> Result<(), StateWriteError>) {
-        if let Err(error) = self.probe.during(|| work(&mut self.journal)) {
-            self.shared.failure.set(&error.to_string());
+    fn write<T: Default>(
+        &mut self,
+        work: impl FnOnce(&mut NodeJournal) -> Result<T, StateWriteError>,
+    ) -> T {
+        let written = self.probe.during(|| work(&mut self.journal));
+        written
+            .inspect_err(|error| self.shared.failure.set(&error.to_string()))
+            .unwrap_or_default()
+    }
+
+    fn begin_upkeep(&mut self) -> Option<Upkeep> {
+        if self.awaits_upkeep || self.shared.failure.is_set() {
+            return None;
         }
+        let checkpoint = self.journal.take_checkpoint().map(Upkeep::Checkpoint);
+        let upkeep = checkpoint
+            .or_else(|| self.journal.take_early_sync().map(Upkeep::EarlySync))
+            .or_else(|| {
+                self.write(NodeJournal::take_extension)
+                    .map(Upkeep::Extension)
+            });
+        self.awaits_upkeep = upkeep.is_some();
+        upkeep
+    }
+
+    fn end_upkeep(&mut self, done: UpkeepDone) {
+        self.awaits_upkeep = false;
+        self.write(|journal| match done {
+            UpkeepDone::Checkpoint(synced) => journal.release(synced),
+            UpkeepDone::EarlySync(synced) => journal.synced_early(synced),
+            UpkeepDone::Extension(extended) => journal.extended(extended),
+        });
     }
 
     fn commit(&mut self, jobs: &mut Vec<FlushJob>) {
@@ -103,20 +121,16 @@ impl Writer<'_> {
         self.shared.pass_on(jobs.drain(..));
     }
 
-    /// Empties the journal, after the thread of the checkpoints has ended. After a failure, the next start needs it.
+    /// Empties the journal, after the thread of its upkeep has ended. After a failure, the next start needs it.
     fn close(mut self) {
         while !self.shared.failure.is_set() {
             self.journal.begin_checkpoint();
-            let Some(checkpoint) = self
-                .shared
-                .checkpoints
-                .pop()
-                .or_else(|| self.journal.take_checkpoint())
-            else {
+            let checkpoint = || self.journal.take_checkpoint().map(Upkeep::Checkpoint);
+            let Some(upkeep) = self.shared.upkeep.pop().or_else(checkpoint) else {
                 return self.write(NodeJournal::remove_unused);
             };
-            let synced = sync_all(checkpoint, &self.probe);
-            self.write(|journal| journal.release(synced));
+            let done = upkeep.run(&self.probe, || 100);
+            self.end_upkeep(done);
         }
     }
 }

@@ -10,18 +10,20 @@
 //!   submitting a job never blocks.
 //! - A failed sync or save is fatal and never retried: the replica is closed, and the broker stops.
 
+mod busy;
 mod jobs;
 mod journal;
 mod shared;
 mod states;
+mod upkeep;
 
 use super::queue::Queue;
 use crate::base::failure::FailStop;
 use crate::base::routing::Router;
 use crate::base::supervisor::spawn_blocking_thread;
+use crate::disk::budget::DiskBudget;
 use crate::disk::space::Space;
 use crate::limits::PARTITIONS_MAX;
-use crate::limits::journal::COPY_BYTES_MAX;
 use crate::metrics::Metrics;
 pub(crate) use jobs::FlushJob;
 use jobs::{Forget, JournalJob, StateJob};
@@ -30,8 +32,8 @@ use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs};
 use shared::Shared;
 use std::fmt;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use tokio::sync::oneshot;
 
@@ -47,7 +49,7 @@ pub(crate) struct Flusher(Arc<Shared>);
 pub(crate) struct FlushThreads {
     flusher: Flusher,
     pool: Vec<JoinHandle<()>>,
-    checkpoints: JoinHandle<()>,
+    upkeep: JoinHandle<()>,
     journal: JoinHandle<()>,
     states: JoinHandle<()>,
 }
@@ -62,17 +64,20 @@ impl Flusher {
     pub(crate) fn new(
         router: Arc<Router>,
         space: Arc<Space>,
+        budget: Arc<DiskBudget>,
         metrics: Arc<Metrics>,
         failure: FailStop,
     ) -> Self {
         Self(Arc::new(Shared {
             syncs: Queue::new(QUEUE_LEN),
             journal: Queue::new(QUEUE_LEN),
-            checkpoints: Queue::new(1),
+            upkeep: Queue::new(1),
             states: Queue::new(QUEUE_LEN),
             has_journal: AtomicBool::new(false),
-            in_flight: AtomicUsize::new(0),
-            linger: AtomicUsize::new(0),
+            busy_logs: Mutex::default(),
+            read_copies_bytes: AtomicUsize::new(0),
+            pressure: AtomicU64::new(0),
+            budget,
             router,
             space,
             metrics,
@@ -97,7 +102,7 @@ impl Flusher {
         Ok(FlushThreads {
             flusher: self.clone(),
             pool: pool.collect::<io::Result<_>>()?,
-            checkpoints: self.spawn("checkpoint", journal::run_checkpoints)?,
+            upkeep: self.spawn("checkpoint", upkeep::run)?,
             journal: self.spawn("journal", |it| journal::run(it, journal))?,
             states: self.spawn("raft-state", |it| states::run(it, states))?,
         })
@@ -122,15 +127,9 @@ impl Flusher {
         if jobs.is_empty() {
             return;
         }
-        let in_flight = self.0.in_flight.fetch_add(jobs.len(), Relaxed) + jobs.len();
-        if self.0.uses_journal(in_flight) {
-            let is_small = |it: &mut FlushJob| {
-                it.job
-                    .copy_bytes()
-                    .is_some_and(|bytes| bytes <= COPY_BYTES_MAX)
-            };
+        if self.0.uses_journal(jobs) {
             self.0.journal.push_all(
-                jobs.extract_if(.., is_small)
+                jobs.extract_if(.., |it| self.0.prepare_copy(it))
                     .map(JournalJob::Persist)
                     .collect(),
             );
@@ -160,8 +159,8 @@ impl FlushThreads {
         let shared = &self.flusher.0;
         // Each thread ends before those to which it passes its jobs. The guard of a thread has reported its panic.
         shared.syncs.close();
-        shared.checkpoints.close();
-        for thread in self.pool.into_iter().chain([self.checkpoints]) {
+        shared.upkeep.close();
+        for thread in self.pool.into_iter().chain([self.upkeep]) {
             let _ = thread.join();
         }
         shared.journal.close();

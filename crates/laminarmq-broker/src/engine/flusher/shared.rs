@@ -1,30 +1,34 @@
 //! The queues between the threads of the flusher, and the way of a job through them.
 
+use super::busy::BusyLogs;
 use super::jobs::{FlushJob, JournalJob, StateJob};
+use super::upkeep::Upkeep;
 use crate::base::failure::FailStop;
 use crate::base::routing::{Handover, Router};
+use crate::disk::budget::DiskBudget;
 use crate::disk::space::Space;
 use crate::engine::queue::Queue;
-use crate::limits::journal::{BUSY_LOGS_MIN, LINGER_HANDOVERS, SYNC_BATCH_LEN};
+use crate::limits::journal::{READ_COPIES_BYTES_MAX, SYNC_BATCH_LEN};
 use crate::metrics::Metrics;
-use laminarmq::FileEnv;
 use laminarmq_core::shard::Input;
 use laminarmq_core::space::{DiskSpace, Level};
 use laminarmq_replica::PersistStep;
-use laminarmq_replica::journal::Checkpoint;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 pub(super) struct Shared {
     pub(super) syncs: Queue<FlushJob>,
     pub(super) journal: Queue<JournalJob>,
-    pub(super) checkpoints: Queue<Checkpoint<FileEnv>>,
+    pub(super) upkeep: Queue<Upkeep>,
     pub(super) states: Queue<StateJob>,
     /// Whether the feature level of the journal is finalized.
     pub(super) has_journal: AtomicBool,
-    pub(super) in_flight: AtomicUsize,
-    /// The number of hand-overs for which the journal stays in use.
-    pub(super) linger: AtomicUsize,
+    pub(super) busy_logs: Mutex<BusyLogs>,
+    /// The size of the copies that were submitted since the journal last took its jobs.
+    pub(super) read_copies_bytes: AtomicUsize,
+    /// See [`Journal::pressure`](laminarmq_replica::journal::Journal::pressure).
+    pub(super) pressure: AtomicU64,
+    pub(super) budget: Arc<DiskBudget>,
     pub(super) router: Arc<Router>,
     pub(super) space: Arc<Space>,
     pub(super) metrics: Arc<Metrics>,
@@ -32,13 +36,22 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn uses_journal(&self, in_flight: usize) -> bool {
-        if in_flight >= BUSY_LOGS_MIN {
-            self.linger.store(LINGER_HANDOVERS, Relaxed);
+    /// Returns whether a job is for the journal, and reads its copy if there is memory for that. The bytes are still in the cache of
+    /// the shard's processor, and the journal may be syncing.
+    pub(super) fn prepare_copy(&self, it: &mut FlushJob) -> bool {
+        let Some(bytes) = it.small_copy() else {
+            return false;
+        };
+        if self.read_copies_bytes.fetch_add(bytes, Relaxed) < READ_COPIES_BYTES_MAX {
+            it.job.read_copy();
         }
-        self.linger
-            .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1))
-            .is_ok()
+        true
+    }
+
+    pub(super) fn uses_journal(&self, jobs: &[FlushJob]) -> bool {
+        let small = jobs.iter().filter(|it| it.small_copy().is_some());
+        let mut logs = self.busy_logs.lock().expect("no holder panics");
+        logs.are_many(small.map(|it| it.job.group))
             && self.has_journal.load(Relaxed)
             && self.space.level() == Level::Open
     }
@@ -53,7 +66,6 @@ impl Shared {
                 PersistStep::Revoke => revocations.push(JournalJob::Persist(it)),
                 PersistStep::State => states.push(StateJob::Save(it)),
                 PersistStep::Done => {
-                    self.in_flight.fetch_sub(1, Relaxed);
                     self.metrics.flush.job();
                     results.add(
                         it.shard,

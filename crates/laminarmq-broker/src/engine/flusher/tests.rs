@@ -3,6 +3,7 @@ use crate::base::env::Env;
 use crate::base::routing::ShardInput;
 use crate::config::BuildInfo;
 use crate::disk::data_dir::JournalDir;
+use crate::limits::journal::{COPY_BYTES_MAX, EARLY_SYNC_BYTES, ENTRY_BYTES_MAX};
 use laminarmq::{FileEnv, Log, LogOptions, poll_ready};
 use laminarmq_core::shard::Input;
 use laminarmq_replica::journal::JournalLimits;
@@ -103,13 +104,15 @@ impl Bench {
         let limits = JournalLimits {
             part_bytes: 1 << 20,
             copy_bytes: COPY_BYTES_MAX,
+            early_sync_bytes: EARLY_SYNC_BYTES,
         };
         let journal = NodeJournal::new(
             JournalDir::new(root.path(), Arc::clone(&space)),
             limits,
             Box::new(|| 7),
         );
-        let flusher = Flusher::new(router, space, metrics(), FailStop::new());
+        let budget = Arc::new(DiskBudget::new(Env::system()));
+        let flusher = Flusher::new(router, space, budget, metrics(), FailStop::new());
         let threads = flusher.start(2, states, journal).unwrap();
         Self {
             root,
@@ -228,7 +231,7 @@ fn forgotten_groups_are_removed_and_final_states_kept() {
 }
 
 /// Appends to new logs in one step, and returns whether that has used the journal.
-fn is_journaled(is_enabled: bool, logs: u64, bytes: usize) -> bool {
+fn is_journaled(is_enabled: bool, logs: u64, sizes: &[usize]) -> bool {
     let mut bench = Bench::new();
     if is_enabled {
         bench.flusher.enable_journal();
@@ -240,10 +243,16 @@ fn is_journaled(is_enabled: bool, logs: u64, bytes: usize) -> bool {
     for replica in &mut replicas {
         bench.submit(replica);
         replica.on_persisted(bench.result().1).unwrap();
-        replica
-            .propose_command(vec![1; bytes].into(), laminarmq_replica::Token(1))
-            .unwrap();
-        jobs.push(flush_job(replica.advance().unwrap().persist.unwrap()));
+        for (token, bytes) in (1..).map(laminarmq_replica::Token).zip(sizes) {
+            replica
+                .propose_command(vec![1; *bytes].into(), token)
+                .unwrap();
+        }
+        let job = flush_job(replica.advance().unwrap().persist.unwrap());
+        jobs.push(FlushJob {
+            entries: sizes.len() as u64,
+            ..job
+        });
     }
     bench.flusher.submit(&mut jobs);
     (0..logs).for_each(|_| drop(bench.result()));
@@ -256,8 +265,14 @@ fn is_journaled(is_enabled: bool, logs: u64, bytes: usize) -> bool {
 
 #[test]
 fn only_small_appends_of_several_logs_use_the_journal_from_its_level_on() {
-    assert!(is_journaled(true, 5, 100));
-    assert!(!is_journaled(false, 5, 100));
-    assert!(!is_journaled(true, 1, 100));
-    assert!(!is_journaled(true, 5, COPY_BYTES_MAX));
+    assert!(is_journaled(true, 5, &[100]));
+    assert!(!is_journaled(false, 5, &[100]));
+    assert!(!is_journaled(true, 1, &[100]));
+    assert!(!is_journaled(true, 5, &[ENTRY_BYTES_MAX]));
+}
+
+#[test]
+fn backlog_of_small_appends_stays_in_the_journal() {
+    assert!(is_journaled(true, 5, &[16 << 10; 8]));
+    assert!(!is_journaled(true, 5, &[COPY_BYTES_MAX / 16; 16]));
 }

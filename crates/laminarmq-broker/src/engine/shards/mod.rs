@@ -1,9 +1,7 @@
 //! The threads that run shards and their background jobs.
 
 mod jobs;
-mod removals;
 mod shard_thread;
 
 pub(crate) use jobs::DiskJobs;
-pub(crate) use removals::Removals;
 pub(crate) use shard_thread::{ShardThread, ShardWiring};

@@ -3,11 +3,12 @@
 //! It blocks only on its mailbox, and while the controller or the group coordinators have no room for further commands.
 //! The flusher's queue always has room, because each partition has at most one job in flight.
 
-use super::{DiskJobs, Removals};
+use super::DiskJobs;
 use crate::base::failure::FailStop;
 use crate::base::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
 use crate::base::supervisor::spawn_blocking_thread;
 use crate::cluster::{Cluster, Isr, PartitionLeader};
+use crate::disk::removals::Removals;
 use crate::disk::space::Space;
 use crate::engine::errands::{Errand, Errands};
 use crate::engine::flusher::{FlushJob, Flusher};
@@ -103,7 +104,7 @@ impl Runner {
             outputs
                 .extract_if(.., is_urgent)
                 .for_each(|output| self.perform(output));
-            self.hand_over();
+            probe.during(|| self.hand_over());
             // A fetch that follows an acknowledgement must find that its partition has changed.
             outputs
                 .extract_if(.., |it| matches!(it, Output::Status { .. }))

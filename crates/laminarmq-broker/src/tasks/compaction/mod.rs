@@ -3,7 +3,7 @@
 //! - At each check, all due partitions are compacted one after the other, those with the largest uncompacted share first.
 //! - Every replica compacts its own log; leaders and followers do the same.
 //! - The shard only hands out segments and puts the new ones in place. It waits neither for the disk nor for this thread.
-//! - The memory is a share of `limits.memory`, and the thread pauses as long as it works, unless it is behind ([`Pace`]).
+//! - The memory is a share of `limits.memory`, and the time a share of the budget of the disk ([`Pace`]).
 //! - A segment is rewritten only if there is space for a copy of it that producers do not need.
 //!
 //! What is retained, and why a crash loses nothing: [`laminarmq_replica::compaction`].
@@ -20,9 +20,10 @@ use laminarmq_core::shard::{CompactableSegments, Input, ShardError};
 use laminarmq_core::topics::TopicSettings;
 use laminarmq_replica::GroupId;
 use laminarmq_replica::compaction::{Backlog, CompactionPolicy, ResumePoint, Tombstones};
-use pace::{Pace, Progress};
+use pace::Pace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// The state between two checks.
@@ -58,23 +59,21 @@ pub(crate) async fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) {
         tombstones: BTreeMap::new(),
         failing: BTreeSet::new(),
     };
-    let mut progress = Progress::KeepsUp;
+    let mut round = Duration::ZERO;
     loop {
         tokio::select! {
             _ = ticks.tick() => {}
             // An error means that the broker has stopped.
             _ = stopping.wait_for(|stop| *stop) => return,
         }
-        let began = compactor.context.env.monotonic();
+        let mut pace = Pace::new(Arc::clone(&compactor.context), round);
         for due in compactor.find_due().await {
-            let mut pace = Pace::new(&compactor.context, progress);
             if !pace.goes_on() {
                 return;
             }
             compactor.compact(&due, &mut pace).await;
         }
-        let round = compactor.context.env.monotonic().saturating_sub(began);
-        progress = Progress::after(round, ticks.period());
+        round = pace.elapsed();
     }
 }
 

@@ -1,73 +1,56 @@
-//! Limits the load of compaction on the disk and the processor.
+//! Divides compaction into steps for the budget of the disk. Its processor time counts as work, too.
 
-use crate::base::env::Env;
-use crate::base::failure::FailStop;
-use crate::limits::{
-    COMPACTION_CATCH_UP_FACTOR, COMPACTION_PAUSE_MAX, COMPACTION_PAUSES_PER_WORK,
-    COMPACTION_STEP_BYTES,
-};
+use crate::disk::budget::Urgency;
+use crate::limits::{COMPACTION_STEP_BYTES, SPACE_RETRY_EVERY};
 use crate::services::NodeContext;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 
-/// Whether compaction keeps up with the writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Progress {
-    KeepsUp,
-    Behind,
-}
-
-impl Progress {
-    /// After a round over the due partitions. If that has outlasted the interval of the checks, whatever is due now had to wait for it.
-    pub(super) fn after(round: Duration, interval: Duration) -> Self {
-        if round > interval {
-            Self::Behind
-        } else {
-            Self::KeepsUp
-        }
-    }
-
-    fn pause_after(self, work: Duration) -> Duration {
-        let pause = work * COMPACTION_PAUSES_PER_WORK;
-        let pause = match self {
-            Self::KeepsUp => pause,
-            Self::Behind => pause / COMPACTION_CATCH_UP_FACTOR,
-        };
-        // The end of the broker does not wait for longer than that.
-        pause.min(COMPACTION_PAUSE_MAX)
-    }
-}
-
-/// Alternates work and pauses, so that compaction uses at most a fixed share of the time of the disk: reads, writes and syncs
-/// of the thread all count as work.
+/// Alternates work and pauses, for one round over the due partitions.
 pub(super) struct Pace {
-    env: Env,
-    stopping: watch::Receiver<bool>,
-    failure: FailStop,
-    progress: Progress,
-    /// Number of bytes since the clock was read.
+    context: Arc<NodeContext>,
+    began: Duration,
+    /// The duration of the round before.
+    previous: Duration,
+    /// Number of bytes since the last pause.
     bytes: usize,
     /// The end of the last pause.
     since: Duration,
 }
 
+/// If a round outlasts the interval of the checks, whatever is due next has to wait for it.
+fn urgency_of(round: Duration, interval: Duration) -> Urgency {
+    if round > interval {
+        Urgency::Behind
+    } else {
+        Urgency::Normal
+    }
+}
+
 impl Pace {
-    pub(super) fn new(context: &NodeContext, progress: Progress) -> Self {
+    pub(super) fn new(context: Arc<NodeContext>, previous: Duration) -> Self {
+        let began = context.disk_budget.now();
         Self {
-            env: context.env.clone(),
-            stopping: context.stopping.clone(),
-            failure: context.failure.clone(),
-            progress,
+            context,
+            began,
+            previous,
             bytes: 0,
-            since: context.env.monotonic(),
+            since: began,
         }
+    }
+
+    pub(super) fn elapsed(&self) -> Duration {
+        self.context.disk_budget.now().saturating_sub(self.began)
     }
 
     /// Whether the broker neither stops nor has failed.
     pub(super) fn goes_on(&self) -> bool {
+        let NodeContext {
+            stopping, failure, ..
+        } = &*self.context;
         // An error means that the broker was dropped without a shutdown.
-        let is_stopping = *self.stopping.borrow() || self.stopping.has_changed().is_err();
-        !is_stopping && !self.failure.is_set()
+        let is_stopping = *stopping.borrow() || stopping.has_changed().is_err();
+        !is_stopping && !failure.is_set()
     }
 
     /// Reports that a record was processed, and pauses if it is time to. Returns whether to go on.
@@ -77,11 +60,34 @@ impl Pace {
         if self.bytes < COMPACTION_STEP_BYTES {
             return true;
         }
-        self.bytes = 0;
-        let worked = self.env.monotonic().saturating_sub(self.since);
-        std::thread::park_timeout(self.progress.pause_after(worked));
-        self.since = self.env.monotonic();
+        self.pause();
         self.goes_on()
+    }
+
+    /// Pays for the work since the last pause.
+    fn pause(&mut self) {
+        let budget = &self.context.disk_budget;
+        budget.pause_after(self.since, self.urgency());
+        (self.bytes, self.since) = (0, budget.now());
+    }
+
+    /// Waits for other background work, unless compaction is urgent.
+    pub(super) fn wait_until(&mut self, is_ready: impl Fn() -> bool) {
+        self.pause();
+        while !is_ready() && self.urgency() == Urgency::Normal && self.goes_on() {
+            std::thread::park_timeout(SPACE_RETRY_EVERY);
+        }
+        self.since = self.context.disk_budget.now();
+    }
+
+    fn urgency(&self) -> Urgency {
+        if self.context.space.is_filling() {
+            return Urgency::Critical;
+        }
+        urgency_of(
+            self.elapsed().max(self.previous),
+            self.context.config.retention_check,
+        )
     }
 }
 
@@ -91,10 +97,10 @@ mod tests {
 
     #[test]
     fn pauses_are_shorter_only_after_a_round_that_outlasted_the_interval() {
-        let (ms, interval) = (Duration::from_millis, Duration::from_secs(30));
-        let pause = |round, work| Progress::after(ms(round), interval).pause_after(ms(work));
-        assert_eq!(pause(30_000, 6), ms(6));
-        assert_eq!(pause(30_001, 6), ms(2));
-        assert_eq!(pause(30_001, 60_000), COMPACTION_PAUSE_MAX);
+        let urgency = |ms| urgency_of(Duration::from_millis(ms), Duration::from_secs(30));
+        assert_eq!(
+            [30_000, 30_001].map(urgency),
+            [Urgency::Normal, Urgency::Behind]
+        );
     }
 }

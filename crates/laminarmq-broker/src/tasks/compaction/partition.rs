@@ -1,17 +1,20 @@
 //! One pass over a partition: reads the keys, then rewrites the segments one by one.
 
 use super::{Compactor, Due, Pace, policy};
-use crate::limits::{BATCH_BYTES_MAX, LOOKUP_INFLATION_BYTES_MAX};
-use laminarmq::{RewriteError, RewrittenSegment};
+use crate::disk::data_dir::{PartitionName, segment_paths};
+use crate::limits::{BATCH_BYTES_MAX, LARGE_FILE_BYTES, LOOKUP_INFLATION_BYTES_MAX};
+use laminarmq::{RewriteError, RewrittenSegment, sync_directory};
 use laminarmq_core::features::Feature;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::time::millis;
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::FetchError;
-use laminarmq_replica::GroupId;
 use laminarmq_replica::compaction::{
     Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
 };
+use std::fs::File;
+use std::io;
+use std::path::PathBuf;
 
 /// Why a partition was not compacted, or only in part. The next check continues.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +26,8 @@ pub(super) enum CompactError {
     /// The segment was deleted, or the disk had no space for its names.
     #[error("a segment could not be replaced")]
     NotInstalled,
+    #[error("cannot sync the directory {}: {}", .0.display(), .1)]
+    Sync(PathBuf, io::Error),
     /// The partition was deleted, or the broker stops.
     #[error(transparent)]
     Shard(#[from] ShardError),
@@ -69,32 +74,29 @@ impl Compactor {
             memory: context.memory.compaction_bytes,
             secret: [context.env.next_u64(), context.env.next_u64()],
         };
-        let mut step = |bytes| pace.step(bytes);
         let mut pass = Pass::begin(
             &segments,
             compactable.aborts,
             &backlog,
             resume,
             rules,
-            &mut step,
+            &mut |bytes| pace.step(bytes),
         )?;
         let (mut before, mut after, mut removed) = (0, 0, 0);
         for segment in segments.into_iter().take(pass.segments()) {
-            let old_bytes = segment.info().store_bytes;
+            let (base, old_bytes) = (segment.info().base_index, segment.info().store_bytes);
             before += old_bytes;
             if !self.dir.space().has_room_for_copy(old_bytes) {
                 return Err(CompactError::NoRoom(old_bytes));
             }
             let _old_store = segment.hold_old_store();
-            let Some(rewritten) = pass.rewrite(segment, &mut step)? else {
+            let Some(rewritten) = pass.rewrite(segment, &mut |bytes| pace.step(bytes))? else {
                 after += old_bytes;
                 continue;
             };
             let new_bytes = rewritten.segment.store_bytes();
             // Before the next segment is rewritten, so that they become durable in this order.
-            if !self.install(due.group, rewritten.segment).await? {
-                return Err(CompactError::NotInstalled);
-            }
+            self.install(due, base, rewritten.segment, pace).await?;
             after += new_bytes;
             removed += rewritten.removed;
             let freed = old_bytes.saturating_sub(new_bytes);
@@ -124,14 +126,36 @@ impl Compactor {
         Ok(pass.resume_point())
     }
 
-    /// Puts a rewritten segment in place. Returns whether the log uses it.
-    async fn install(&self, group: GroupId, segment: RewrittenSegment) -> Result<bool, ShardError> {
+    /// Puts a rewritten segment in place, and has the old files freed.
+    async fn install(
+        &self,
+        due: &Due,
+        base: u64,
+        segment: RewrittenSegment,
+        pace: &mut Pace,
+    ) -> Result<(), CompactError> {
+        let (group, removals) = (due.group, self.dir.removals());
+        let number = u32::try_from(due.partition).expect("the number of partitions is limited");
+        let folder = self
+            .dir
+            .partition_path(&PartitionName::new(&due.topic, number));
+        let old_files = removals.retire(&segment_paths(&folder, base), LARGE_FILE_BYTES);
+        // The path may be that of another topic afterwards.
+        let directory = (!old_files.is_empty()).then(|| File::open(&folder));
         let input = |reply| Input::InstallCompacted {
             group,
             segment: Box::new(segment),
             reply,
         };
-        self.context.ask_shard(group, input).await
+        if !self.context.ask_shard(group, input).await? {
+            return Err(CompactError::NotInstalled);
+        }
+        if let Some(Ok(directory)) = directory {
+            sync_directory(&directory).map_err(|error| CompactError::Sync(folder, error))?;
+            pace.wait_until(|| removals.has_room());
+            removals.free(old_files);
+        }
+        Ok(())
     }
 
     /// Reports an error. After a failed sync, the broker stops.
@@ -147,7 +171,8 @@ impl Compactor {
             self.context.router.report_unreadable(due.group, error);
         }
         match error {
-            CompactError::Pass(PassError::Rewrite(RewriteError::Sync { .. })) => {
+            CompactError::Pass(PassError::Rewrite(RewriteError::Sync { .. }))
+            | CompactError::Sync(..) => {
                 self.context.failure.set(&error.to_string());
             }
             _ if is_gone => {}

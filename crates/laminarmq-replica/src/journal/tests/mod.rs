@@ -1,6 +1,6 @@
 mod disk;
 
-use laminarmq::{Append, Log, LogOptions, MemEnv, Part, poll_ready};
+use laminarmq::{Append, Log, LogOptions, MemEnv, Part, SyncNow, poll_ready};
 
 use super::*;
 use crate::persist_job::{JournalUse, PersistId};
@@ -12,6 +12,7 @@ const GROUP: GroupId = GroupId(1);
 const LIMITS: JournalLimits = JournalLimits {
     part_bytes: 4096,
     copy_bytes: 400,
+    early_sync_bytes: 300,
 };
 
 /// A journal with one log. A record is a letter; capitals are too large for the journal.
@@ -33,8 +34,12 @@ fn letters(log: &Log<MemEnv>) -> String {
 impl Node {
     /// The first record of a segment is never copied.
     fn with(records: &str) -> Self {
+        Self::within(LIMITS, records)
+    }
+
+    fn within(limits: JournalLimits, records: &str) -> Self {
         let (dir, mut salts) = (Dir::default(), 1..);
-        let journal = Journal::new(dir.clone(), LIMITS, Box::new(move || salts.next().unwrap()));
+        let journal = Journal::new(dir.clone(), limits, Box::new(move || salts.next().unwrap()));
         let mut node = Self {
             dir,
             journal,
@@ -98,6 +103,12 @@ impl Node {
         if let Some(mut checkpoint) = self.journal.take_checkpoint() {
             while checkpoint.step().unwrap() {}
             self.journal.release(Ok(())).unwrap();
+        }
+    }
+
+    fn extend(&mut self) {
+        while let Some(extension) = self.journal.take_extension().unwrap() {
+            self.journal.extended(extension.run()).unwrap();
         }
     }
 
@@ -302,6 +313,7 @@ fn power_loss_after_any_change_keeps_persisted_entries() {
                 1 => poll_ready(node.log.roll()).unwrap(),
                 2 => node.checkpoint(),
                 3 => assert!(node.append(&letter.to_uppercase().to_string())),
+                4 => node.extend(),
                 _ => assert!(node.append(&letter.to_string())),
             }
             let found = node.after_crash(|| below(2) == 0);
@@ -316,4 +328,74 @@ fn power_loss_after_any_change_keeps_persisted_entries() {
             }
         }
     }
+}
+
+#[test]
+fn store_with_many_copies_is_synced_early_and_again_by_the_checkpoint() {
+    let mut node = Node::with("abc");
+    assert!(node.journal.take_early_sync().is_none());
+    node.write("d");
+    node.journal.take_early_sync().unwrap().sync().unwrap();
+    assert!(node.in_segments().starts_with("abc"));
+    node.write("e");
+    node.checkpoint();
+    assert_eq!(node.in_segments(), "abcde");
+}
+
+#[test]
+fn nothing_is_released_after_a_failed_early_sync() {
+    let mut node = Node::with("abcd");
+    node.journal.begin_checkpoint();
+    assert!(
+        node.journal
+            .synced_early(Err(io::Error::other("the disk is gone")))
+            .is_err()
+    );
+    assert!(node.journal.release(Ok(())).is_err());
+    assert_eq!(node.durable(), "abcd");
+}
+
+#[test]
+fn copy_that_was_read_before_a_truncation_is_revoked() {
+    let mut node = Node::with("a");
+    node.append("bc");
+    let mut job = node.job();
+    job.read_copy();
+    node.truncate(2);
+    node.run(job);
+    assert!(node.durable().starts_with("ab"));
+    node.persist();
+    assert_eq!(node.durable(), "ab");
+}
+
+#[test]
+fn next_part_does_not_begin_in_a_file_that_is_being_extended() {
+    let mut node = Node::with("abcde");
+    let extension = node.journal.take_extension().unwrap().unwrap();
+    node.write("fghij");
+    assert_eq!(node.in_segments(), "abcdefghij");
+    node.journal.extended(extension.run()).unwrap();
+    node.write("k");
+    assert_eq!(
+        [node.in_segments(), node.durable()],
+        ["abcdefghij", "abcdefghijk"]
+    );
+}
+
+#[test]
+fn journal_continues_in_an_extended_file_instead_of_writing_zeros() {
+    let mut node = Node::within(
+        JournalLimits {
+            part_bytes: 8 << 20,
+            ..LIMITS
+        },
+        "a",
+    );
+    for _ in 0..1100 {
+        node.write("b");
+        node.extend();
+    }
+    let lengths = JOURNAL_FILES.map(|name| node.dir.files.borrow()[name].synced.borrow().len());
+    assert_eq!(lengths, [512 << 10, 2 << 20]);
+    assert_eq!([node.in_segments().len(), node.durable().len()], [1, 1101]);
 }

@@ -14,10 +14,19 @@ pub(super) struct DirRemover {
     pub(super) files: OpenFiles,
 }
 
+impl DirRemover {
+    fn store_and_index(&self, base_index: u64) -> [PathBuf; 2] {
+        [Part::Store, Part::Index].map(|part| self.dir.join(names::file_name(base_index, part)))
+    }
+}
+
 impl Remover for DirRemover {
+    fn paths(&self, base_index: u64) -> Vec<PathBuf> {
+        self.store_and_index(base_index).into()
+    }
+
     fn remove_segment(&mut self, base_index: u64) -> io::Result<()> {
-        let [store, index] = [Part::Store, Part::Index]
-            .map(|part| self.dir.join(names::file_name(base_index, part)));
+        let [store, index] = self.store_and_index(base_index);
         fs::remove_file(&store)?;
         // A rewrite of the segment may have been in progress.
         let rest = [names::new_name(&store), names::new_name(&index), index];

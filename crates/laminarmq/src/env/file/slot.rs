@@ -2,6 +2,8 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
+#[cfg(target_os = "linux")]
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -24,6 +26,12 @@ impl Kind {
         options.read(true);
         if self == Self::File {
             options.write(true).create(create).truncate(false);
+            // Otherwise each read after a write changes the inode. Only the owner of a file may ask for this.
+            #[cfg(target_os = "linux")]
+            match OpenOptionsExt::custom_flags(&mut options.clone(), libc::O_NOATIME).open(path) {
+                Err(error) if error.raw_os_error() == Some(libc::EPERM) => {}
+                opened => return opened,
+            }
         }
         options.open(path)
     }

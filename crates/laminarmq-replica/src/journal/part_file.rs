@@ -1,0 +1,82 @@
+//! A file of the journal, and its extension with zeros. A sync of blocks that exist takes half as long (ADR 0006).
+
+use laminarmq::is_out_of_room;
+
+use super::{JournalFile, JournalFs, Written, failed};
+
+/// A file grows by this many zeros at a time.
+pub(super) const GROWTH_BYTES: u64 = 512 << 10;
+
+/// A file that the journal has created.
+pub(super) struct PartFile<F> {
+    pub(super) name: &'static str,
+    pub(super) file: F,
+    pub(super) allocated: u64,
+}
+
+impl<F: JournalFile> PartFile<F> {
+    pub(super) fn write_durably(&mut self, position: u64, bytes: &[u8]) -> Written {
+        self.file
+            .write_at(position, bytes)
+            .map_err(failed("writing"))?;
+        self.file.sync().map_err(failed("syncing"))
+    }
+
+    /// Returns whether the file has `length` bytes afterwards.
+    pub(super) fn allocate(
+        &mut self,
+        length: u64,
+        limit: u64,
+        fs: &impl JournalFs,
+    ) -> Written<bool> {
+        if length <= self.allocated {
+            return Ok(true);
+        }
+        let end = length.next_multiple_of(GROWTH_BYTES).min(limit);
+        if length > end || !fs.has_room(end - self.allocated) {
+            return Ok(false);
+        }
+        self.write_zeros(end)
+    }
+
+    /// Returns false if the disk is full.
+    fn write_zeros(&mut self, end: u64) -> Written<bool> {
+        static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+        while self.allocated < end {
+            let left = usize::try_from(end - self.allocated).unwrap_or(usize::MAX);
+            let zeros = &ZEROS[..left.min(ZEROS.len())];
+            match self.file.write_at(self.allocated, zeros) {
+                Err(error) if is_out_of_room(&error) => return Ok(false),
+                written => written.map_err(failed("extending"))?,
+            }
+            self.allocated += zeros.len() as u64;
+        }
+        Ok(true)
+    }
+}
+
+/// One step of the growth of the file that the next part will use. Run it on another thread.
+#[must_use = "the journal cannot begin its next part"]
+pub struct Extension<F> {
+    pub(super) stored: PartFile<F>,
+    pub(super) end: u64,
+}
+
+/// The result of an [`Extension`], for [`Journal::extended`](super::Journal::extended).
+#[must_use = "the journal cannot begin its next part"]
+pub struct Extended<F> {
+    pub(super) stored: PartFile<F>,
+    pub(super) had_room: Written<bool>,
+}
+
+impl<F: JournalFile> Extension<F> {
+    /// Writes and syncs the zeros.
+    pub fn run(self) -> Extended<F> {
+        let Self { mut stored, end } = self;
+        let had_room = stored.write_zeros(end).and_then(|had_room| {
+            stored.file.sync().map_err(failed("syncing"))?;
+            Ok(had_room)
+        });
+        Extended { stored, had_room }
+    }
+}
