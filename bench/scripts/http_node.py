@@ -1,4 +1,4 @@
-"""One node with its HTTP port, for bench/http and bench/schemas."""
+"""One node with its HTTP port, for bench/http, bench/schemas and bench/soak."""
 
 import contextlib
 import http.client
@@ -6,7 +6,7 @@ import json
 import statistics
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from processes import BINARY, TARGET, Failed
@@ -15,13 +15,13 @@ FLAGS = "--listen 127.0.0.1:0 --http 127.0.0.1:0 --max-connections 10000 --log-f
 
 
 class Broker:
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, flags: Sequence[str] = (), launcher: Sequence[str] = ()) -> None:
         self.directory = directory
+        self.command = [*launcher, BINARY, "serve", "--data-dir", f"{directory}/data", *FLAGS.split(), *flags]
         self.start()
 
     def start(self) -> None:
-        command = [BINARY, "serve", "--data-dir", f"{self.directory}/data", *FLAGS.split()]
-        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(self.command, stdout=subprocess.PIPE, text=True)
         assert self.process.stdout
         ready = json.loads(self.process.stdout.readline())["ready"]
         self.kafka: str = ready["kafka"]

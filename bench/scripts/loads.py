@@ -24,6 +24,8 @@ class Load:
     java: bool = False
     # Milliseconds for which a transaction takes records; 0: it has one record.
     commit_ms: int = 0
+    # Segments of 16 MiB are deleted while it runs.
+    expires: bool = False
 
     @property
     def reads_only(self):
@@ -62,6 +64,8 @@ MANY = [
     Load("100-small", batch=10, connections=64, partitions=100),
     Load("1000-small", batch=10, connections=64, partitions=1000),
     Load("100-medium", size=1024, batch=16, connections=16, partitions=100),
+    Load("500-steady", batch=10, connections=4, in_flight=100, partitions=500, rate=20_000),
+    Load("12-expiring", size=1024, batch=16, connections=4, in_flight=100, partitions=12, rate=30_000, expires=True),
     Load("java-produce", **JAVA),
     Load("java-consume", mode="tail", **JAVA),
     Load("java-txn-single", **TRANSACTIONS),

@@ -1,4 +1,5 @@
 """Starts, watches and stops the programs of a benchmark. They listen on the loopback interface only."""
+import contextlib
 import itertools
 import json
 import os
@@ -107,6 +108,14 @@ class Servers:
             with open(f"/proc/{process.pid}/status", encoding="ascii") as status:
                 total += next(int(line.split()[1]) for line in status if line.startswith("VmHWM"))
         return total / 1024
+
+    def open_files(self) -> list[str]:
+        paths = []
+        for process in self.processes:
+            for link in os.scandir(f"/proc/{process.pid}/fd"):
+                with contextlib.suppress(FileNotFoundError):
+                    paths.append(os.readlink(link))
+        return paths
 
     def reset_memory_peak(self) -> None:
         for process in self.processes:

@@ -20,6 +20,9 @@ PERCENTILES = ("p50", "p99", "p99.9")
 JAVA = ["java", "-cp", f"{PEERS}/lib/*", f"-Dlog4j2.configurationFile={ROOT}/ci/ecosystem/log4j2.properties"]
 # A topic is replaced after this many bytes of values, so that a warm-up cannot fill the disk.
 TOPIC_BYTES_MAX = 4 << 30
+# A round with expiring segments lasts for one interval of laminarmq's checks. Its topic keeps more, so that it can be read back.
+EXPIRING_ROUND_SECONDS, RETAINED_SECONDS = 30, 34
+KAFKA_RETENTION_CHECK_SECONDS = 10
 
 
 def need(program, package):
@@ -51,6 +54,13 @@ class System(Servers):
 
     def round(self, seconds: float) -> rounds.Figures:
         return rounds.fill(self.measure, seconds) if self.load.reads_only else self.measure(seconds)
+
+    def measured_round(self, seconds: float) -> rounds.Figures:
+        if not self.load.expires:
+            return self.round(seconds)
+        # Meanwhile Kafka deletes what its last round has left.
+        self.round(KAFKA_RETENTION_CHECK_SECONDS)
+        return self.round(EXPIRING_ROUND_SECONDS)
 
     def warm_up(self, title: str) -> list[rounds.Figures]:
         load = self.load
@@ -132,15 +142,24 @@ class KafkaProtocol(System):
     def command(self, *arguments):
         return run(BINARY, *arguments, "-b", self.address, *self.login)
 
+    def retention(self) -> list[str]:
+        load = self.load
+        kept = load.rate * load.size * RETAINED_SECONDS // load.partitions
+        return ["-c", f"segment.bytes={16 << 20}", "-c", f"retention.bytes={kept}"] if load.expires else []
+
     def create(self):
         load = self.load
         self.topics += 1
         self.topic = f"load-{self.topics}"
         eventually(lambda: self.command("topic", "create", self.topic, "-p", load.partitions, "-r", load.replicas,
-                                        *self.configs()))
+                                        *self.configs(), *self.retention()))
         eventually(lambda: self.command("topic", "describe", self.topic))
         if load.reads_only:
             self.command("bench", "--topic", self.topic, "--records", STORED_RECORDS, *self.shape())
+            os.sync()
+        elif load.expires:
+            self.command("bench", "--topic", self.topic, "--records", load.rate * RETAINED_SECONDS, "--record-size", load.size,
+                         "--batch-size", 100, "--verify", "false")
             os.sync()
         elif load.partitions > 1 and not load.java:
             # Kafka creates the files of a partition after it has responded.
@@ -175,8 +194,12 @@ class KafkaProtocol(System):
     def limit_topic(self, new_records: int) -> None:
         load = self.load
         self.topic_bytes += new_records * load.size * load.replicas
-        if load.is_large or self.topic_bytes > TOPIC_BYTES_MAX:
+        if load.is_large or self.topic_bytes > TOPIC_BYTES_MAX and not load.expires:
             self.delete()
+
+    def is_freeing(self) -> bool:
+        """Whether a server has a deleted segment open."""
+        return any(path.endswith(".log (deleted)") for path in self.open_files())
 
     def delete(self):
         """Deletes the topic, so that the kernel does not write it back while another system is measured."""
@@ -188,7 +211,8 @@ class KafkaProtocol(System):
         self.command("topic", "delete", topic)
 
         def is_deleted():
-            if any(f"/{topic}-" in parent for parent, _, _ in os.walk(self.directory)):
+            folders = [parent for parent, _, _ in os.walk(self.directory)]
+            if any(f"/{topic}-" in folder or folder.endswith(".deleted") for folder in folders) or self.is_freeing():
                 raise Failed(f"the files of {topic} were not deleted")
         eventually(is_deleted)
 
@@ -251,6 +275,7 @@ class Kafka(KafkaProtocol):
                 # Deleted topics are gone before the next round.
                 "log.segment.delete.delay.ms": 100,
                 "log.initial.task.delay.ms": 100,
+                "log.retention.check.interval.ms": KAFKA_RETENTION_CHECK_SECONDS * 1000,
                 **self.more_settings,
             }
             if self.load.replicas == 1:
