@@ -3,6 +3,7 @@
 use super::monitoring::Monitoring;
 use super::schema_state::Schemas;
 use super::security::Security;
+use crate::base::budget::LongFrames;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::routing::{Router, ShardInput};
@@ -57,6 +58,7 @@ pub(crate) struct NodeContext {
     pub(crate) admission: Arc<Admission>,
     /// The unused part of `limits.bytes_in_flight`.
     pub(crate) frame_bytes: Arc<Semaphore>,
+    pub(crate) long_frames: LongFrames,
     /// The unused part of `limits.fetch_bytes_in_flight`.
     pub(crate) fetch_bytes: Arc<Semaphore>,
     /// The unused part of the memory for fetch sessions, in bytes.

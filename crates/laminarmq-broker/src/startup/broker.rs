@@ -6,7 +6,7 @@ use super::ports::Ports;
 use super::running::{Running, Workers, record_failure};
 use super::threads::{Engine, Joined, Started};
 use super::{StartError, background, secured, security};
-use crate::base::budget::{Descriptors, byte_budget};
+use crate::base::budget::{Descriptors, LongFrames, byte_budget};
 use crate::base::env::Env;
 use crate::base::failure::{BrokerFailure, FailStop};
 use crate::base::log_levels::LogLevels;
@@ -304,6 +304,7 @@ impl Start {
             security: Security::new(&self.config, Arc::clone(&self.tls))
                 .map_err(StartError::Security)?,
             frame_bytes: byte_budget(self.config.limits.bytes_in_flight),
+            long_frames: LongFrames::within(self.config.limits.bytes_in_flight),
             fetch_bytes: byte_budget(self.config.limits.fetch_bytes_in_flight),
             session_bytes: byte_budget(self.memory.session_bytes),
             batch_jobs: Arc::new(Semaphore::new(self.memory.searches)),

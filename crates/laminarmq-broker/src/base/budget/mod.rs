@@ -8,4 +8,4 @@ mod descriptors;
 mod permits;
 
 pub(crate) use descriptors::Descriptors;
-pub(crate) use permits::byte_budget;
+pub(crate) use permits::{LongFrames, byte_budget};

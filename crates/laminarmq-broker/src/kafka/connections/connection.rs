@@ -164,7 +164,9 @@ async fn read_requests(
     let limits = &context.config.limits;
     let in_flight = Arc::clone(&context.frame_bytes);
     let frames = FrameReader::new(socket, limits.frame_bytes, limits.idle, in_flight);
-    let mut frames = frames.counting(Arc::clone(&peer.activity));
+    let mut frames = frames
+        .taking_turns(context.long_frames.clone())
+        .counting(Arc::clone(&peer.activity));
     let mut stopping = context.stopping.clone();
     let mut end = pin!(async {
         tokio::select! {

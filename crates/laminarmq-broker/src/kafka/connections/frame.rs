@@ -7,10 +7,10 @@
 //! - A frame of ordinary size reserves all its bytes in flight before it is read. It never holds a part of them while
 //!   it waits for the rest.
 //! - An announced length does not allocate memory for a longer frame: it reserves bytes in flight, and memory beyond
-//!   [`FRAME_RESERVE_BYTES`], only as its bytes arrive.
-//! - The connection is closed if a frame is not complete within [`FRAME_WAIT_MAX`] of its first byte. So frames that
-//!   each hold a part of their reservation and wait for the rest cannot deadlock.
+//!   [`FRAME_RESERVE_BYTES`], only as its bytes arrive. Such frames [take turns](LongFrames).
+//! - The connection is closed if a frame is not complete within [`FRAME_WAIT_MAX`] of its first byte.
 
+use crate::base::budget::LongFrames;
 use crate::limits::{
     FRAME_AT_ONCE_BYTES, FRAME_BYTES_MIN, FRAME_RESERVE_BYTES, FRAME_WAIT_MAX, PERMIT_STEP_BYTES,
     READ_AHEAD_BYTES,
@@ -79,6 +79,7 @@ struct Input<R> {
     ahead: BytesMut,
     frame_bytes_max: u32,
     in_flight: Arc<Semaphore>,
+    long_frames: Option<LongFrames>,
     activity: Arc<Activity>,
 }
 
@@ -95,11 +96,18 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 ahead: BytesMut::new(),
                 frame_bytes_max,
                 in_flight,
+                long_frames: None,
                 activity: Arc::default(),
             },
             idle,
             timer: Timer::default(),
         }
+    }
+
+    /// Lets long frames acquire their bytes in steps.
+    pub(crate) fn taking_turns(mut self, long_frames: LongFrames) -> Self {
+        self.input.long_frames = Some(long_frames);
+        self
     }
 
     /// Records the start of each frame in `activity`.
@@ -171,13 +179,17 @@ impl<R: AsyncRead + Unpin> Input<R> {
                 });
             }
         };
-        let first = if length <= FRAME_AT_ONCE_BYTES {
-            length
-        } else {
-            PERMIT_STEP_BYTES
+        let claim = match &self.long_frames {
+            Some(frames) if length > FRAME_AT_ONCE_BYTES => Some(frames.claim(length).await),
+            _ => None,
         };
-        let mut share = self.share(first).await;
+        let claimed = claim.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let length = length as usize;
+        let step_after = |paid: usize| match paid + PERMIT_STEP_BYTES as usize <= claimed {
+            true => PERMIT_STEP_BYTES,
+            false => u32::try_from(length - paid).expect("the length of a frame is a u32"),
+        };
+        let mut share = self.share(step_after(0)).await;
         let head = self.ahead.len().min(length);
         let mut buffer = BytesMut::with_capacity(length.min(FRAME_RESERVE_BYTES));
         buffer.put_slice(&self.ahead[..head]);
@@ -185,11 +197,7 @@ impl<R: AsyncRead + Unpin> Input<R> {
         while buffer.len() < length {
             let paid = share.num_permits();
             if buffer.len() == paid {
-                let step = (length - paid).min(PERMIT_STEP_BYTES as usize);
-                share.merge(
-                    self.share(u32::try_from(step).expect("a step is a u32"))
-                        .await,
-                );
+                share.merge(self.share(step_after(paid)).await);
             }
             if buffer.len() == buffer.capacity() {
                 // Doubles the buffer, so it is at most twice as large as the bytes received.
@@ -347,11 +355,31 @@ mod tests {
         assert!(matches!(reader.next().await, Err(FrameError::Slow)));
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn frames_that_exceed_the_bytes_in_flight_together_take_turns() {
+        let (semaphore, turns) = (
+            Arc::new(Semaphore::new(12 << 20)),
+            LongFrames::within(12 << 20),
+        );
+        let mut readers = tokio::task::JoinSet::new();
+        for mebibytes in [8, 8, 3, 3, 12, 2, 2, 3, 8] {
+            let (mut peer, socket) = tokio::io::duplex(1 << 16);
+            tokio::spawn(async move { peer.write_all(&frame(1, mebibytes << 20)).await });
+            let mut reader = FrameReader::new(socket, 12 << 20, IDLE, Arc::clone(&semaphore))
+                .taking_turns(turns.clone());
+            readers.spawn(async move {
+                matches!(reader.next().await, Ok(Some(it)) if it.bytes.len() == mebibytes << 20)
+            });
+        }
+        assert_eq!(readers.join_all().await, [true; 9]);
+    }
+
     #[tokio::test]
     async fn large_frame_acquires_bytes_as_they_arrive() {
         let (mut peer, socket) = tokio::io::duplex(1 << 20);
         let semaphore = Arc::new(Semaphore::new(8 << 20));
-        let mut reader = FrameReader::new(socket, 8 << 20, IDLE, Arc::clone(&semaphore));
+        let mut reader = FrameReader::new(socket, 8 << 20, IDLE, Arc::clone(&semaphore))
+            .taking_turns(LongFrames::within(8 << 20));
         let task = tokio::spawn(async move { reader.next().await });
         let input = frame(1, 8 << 20);
         peer.write_all(&input[..100_000]).await.unwrap();
