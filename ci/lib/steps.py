@@ -151,7 +151,8 @@ LONG = [
     waits(
         "bench-scripts",
         "bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
-        " defaults-java-consume-r1; bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100",
+        " defaults-java-consume-r1; bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
+        " bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1",
         "tools",
     ),
     waits(

@@ -66,7 +66,7 @@ pub(crate) const SEALED_SYNC_ROUNDS: u32 = 2;
 pub(crate) const UNSYNCED_CLOSED_AFTER_ROUNDS: u32 = 60;
 
 /// Maximum size in bytes of a buffer that a thread keeps for its next append.
-pub(crate) const SCRATCH_KEEP_BYTES: usize = 1 << 20;
+pub(crate) const SCRATCH_KEEP_BYTES: usize = 2 << 20;
 
 /// Number of entries that a search in an index file reads at once.
 pub(crate) const SEARCH_BLOCK_ENTRIES: u64 = 128;

@@ -1,7 +1,7 @@
 //! Divides the memory of the process.
 //!
 //! Every buffer and cache that grows with load has a share. If a buffer is full, its clients wait; if a cache is full,
-//! it keeps less. All shares are derived from one number, and their sum is less than it. Below 224 MiB this holds only
+//! it keeps less. All shares are derived from one number, and their sum is less than it. Below 232 MiB this holds only
 //! without lookups by timestamp and conversions to another codec, which need memory for the largest batch.
 
 use crate::config::BrokerConfig;
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn shares_add_up_to_at_most_the_budget() {
-        for mebibytes in [224, 256, 512, 1024, 4096, 1 << 20] {
+        for mebibytes in [232, 256, 512, 1024, 4096, 1 << 20] {
             let memory = mebibytes << 20;
             let (config, shares) = within(memory);
             let (limits, groups) = (&config.limits, config.groups.to_coordinator());

@@ -16,12 +16,15 @@ pub(crate) const BACKGROUND_PAUSES_PER_WORK_MAX: u32 = 8;
 pub(crate) const CATCH_UP_FACTOR: u32 = 3;
 
 /// Deletions are behind if some have been pending for all of this time.
-pub(crate) const REMOVALS_BEHIND_AFTER: Duration = Duration::from_secs(30);
+pub(crate) const REMOVALS_BEHIND_AFTER: Duration = Duration::from_secs(10);
 
 /// Minimum size in bytes of a file that is freed in steps, and of a deletion of partitions that runs in the background.
-pub(crate) const LARGE_FILE_BYTES: u64 = 6 << 20;
+pub(crate) const LARGE_FILE_BYTES: u64 = 12 << 20;
 
-/// The same for a file while deletions are behind. With the next two limits, it allows for almost 1 GiB a second.
+/// With fewer free bytes, each file is freed in one step: the disk may fill up before deletions count as behind.
+pub(crate) const STEPWISE_FREE_BYTES_MIN: u64 = 4 << 30;
+
+/// The same for a file while deletions are behind. With the next two limits, it allows for several hundred MiB a second.
 pub(crate) const LARGE_FILE_BYTES_BEHIND: u64 = 64 << 20;
 
 /// Maximum number of deleted files that are open until they are freed.

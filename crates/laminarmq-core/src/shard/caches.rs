@@ -1,6 +1,6 @@
-//! The limits that the caches of a shard's partitions share. The least recently used partition gives up memory first.
+//! The limits that the caches of a shard's partitions share. The least recently used partition is evicted first.
 
-use laminarmq_replica::GroupId;
+use laminarmq_replica::{GroupId, LogIndex};
 use std::collections::BTreeMap;
 
 /// The sizes of the caches of one shard, in bytes.
@@ -41,6 +41,17 @@ impl Caches {
             indexes: Usage::default(),
         }
     }
+}
+
+/// The place of one partition in the caches.
+#[derive(Default)]
+pub(super) struct Caching {
+    pub(super) tail: Share,
+    pub(super) index: Share,
+    /// The end of the log when its caches were last counted. They grow only with appends.
+    pub(super) counted_end: u64,
+    /// The end of the log at the last fetch. Once that entry is evicted, the consumer is gone or too slow for the cache.
+    pub(super) fetched_end: LogIndex,
 }
 
 /// The partitions that have something in one cache.

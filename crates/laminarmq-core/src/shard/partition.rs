@@ -15,10 +15,10 @@ mod sequence_gaps;
 mod status;
 mod transactions;
 
-use self::caching::Caching;
 use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
+use super::caches::Caching;
 use super::delayed_appends::DelayedAppends;
 use super::in_sync::InSync;
 use super::log_size::LogSize;

@@ -341,6 +341,8 @@ fn reads_return_committed_records_and_check_leader_epoch() {
     let disk = MemEnv::new();
     let mut bench = Bench::with(config(ONE), &disk);
     let size = batch(&["a"]).size() as u64;
+    // With a consumer the batch is cached, so its plan has no headers of the log.
+    bench.step([read(ONE, 0, None, 0)]);
     let seen = bench.step([append(ONE, &["a"], QUORUM, 1), read(ONE, 0, None, 2)]);
     assert!(seen.contains(&Seen::Read(2, vec![Ok(0)])), "{seen:?}");
     bench.persist();

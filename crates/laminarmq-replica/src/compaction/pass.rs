@@ -292,6 +292,7 @@ impl Pass {
         let is_complete = info.end_index <= self.complete_to;
         let removable = Removable::of(&segment, self.rules.empty_batches)?;
         if info.is_compacted && !self.would_change(&segment, &removable, pace)? {
+            segment.skip();
             return Ok(None);
         }
         let segment = match self.rules.empty_batches {

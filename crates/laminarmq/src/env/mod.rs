@@ -355,6 +355,9 @@ pub trait ReadAt {
         Ok(())
     }
 
+    /// Closes the file until its next use, unless it must stay open.
+    fn close_idle(&self) {}
+
     /// Returns the file itself if `length` bytes from `position` are in the page cache, so that they can be sent
     /// without being copied, and without waiting for the disk. Only after [`ReadAt::hold`].
     fn cached(&self, _position: u64, _length: u64) -> Option<FileSlice> {

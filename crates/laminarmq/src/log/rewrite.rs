@@ -294,13 +294,23 @@ impl<E: LogEnv> SegmentRewrite<E> {
         self
     }
 
-    /// Keeps the old store open until the result is dropped, if the limit of open files permits it. The system frees a replaced
+    /// Keeps the old store and its index open until the result is dropped, if the limit of open files permits it. The system frees a replaced
     /// file on the thread that closes it last, which takes long for a large one: drop the result after [`Log::install`] to spare
     /// the owner of the log that.
     #[must_use]
     pub fn hold_old_store(&self) -> impl Sized + use<E> {
-        let mut store = self.old.segment.view(0).store.0.clone();
-        store.hold().ok().map(|()| store)
+        self.old_files()
+            .map(|mut file| file.hold().ok().map(|()| file))
+    }
+
+    /// Leaves the segment as it is, and closes its files. Reading all segments of many logs would otherwise leave all of them open.
+    pub fn skip(self) {
+        self.old_files().iter().for_each(ReadAt::close_idle);
+    }
+
+    fn old_files(&self) -> [ReaderOf<E>; 2] {
+        let view = self.old.segment.view(0);
+        [view.store.0.clone(), view.index.0.clone()]
     }
 
     /// Writes and syncs the new files. Blocks. Calls `change` with each record in order, and keeps one of them in memory;

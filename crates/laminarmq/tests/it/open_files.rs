@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::common::{append, check, open, recs, small};
-use laminarmq::{FileEnv, OpenFiles, poll_ready};
+use laminarmq::{Append, FileEnv, Log, LogOptions, OpenFiles, poll_ready};
 
 /// Number of stores and indexes of that directory that this process has open.
 fn open_in(dir: &Path) -> usize {
@@ -43,4 +43,20 @@ fn rolled_segments_do_not_stay_open() {
         assert!(count <= 3 + 2, "{count} are open");
     }
     assert!(log.segments().len() > 10);
+}
+
+#[test]
+fn skipped_rewrites_leave_no_file_open() {
+    let (dir, files) = (tempfile::tempdir().unwrap(), OpenFiles::at_most(100));
+    let env = FileEnv::sharing(dir.path(), &files).unwrap();
+    let mut log = poll_ready(Log::open_with(env, LogOptions::default())).unwrap();
+    for _ in 0..5 {
+        poll_ready(log.append(Append::default())).unwrap();
+        poll_ready(log.roll()).unwrap();
+    }
+    poll_ready(log.sync()).unwrap();
+    assert!(files.count() >= 5);
+    (0..5).for_each(|base| log.rewrite(base).unwrap().skip());
+    assert_eq!(files.count(), 0);
+    assert_eq!(poll_ready(log.read_range(0..5, 1 << 20)).unwrap().len(), 5);
 }

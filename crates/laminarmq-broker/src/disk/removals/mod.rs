@@ -23,7 +23,7 @@ mod system {
 
 use super::budget::DiskBudget;
 use super::space::Space;
-use crate::limits::{LARGE_FILE_BYTES, PARTITIONS_MAX, RETIRED_FILES_MAX};
+use crate::limits::{LARGE_FILE_BYTES, PARTITIONS_MAX, RETIRED_FILES_MAX, STEPWISE_FREE_BYTES_MIN};
 use laminarmq::PrefixRemoval;
 use laminarmq_replica::GroupId;
 pub(crate) use retired::RetiredFile;
@@ -91,8 +91,10 @@ impl Removals {
     /// Opens those of the files that have at least `bytes_min`, and that can be freed in steps. Call it before they are deleted or replaced.
     pub(crate) fn retire(&self, paths: &[PathBuf], bytes_min: u64) -> Vec<RetiredFile> {
         let suits = |bytes: u64| {
-            let of_all = bytes.saturating_mul(RETIRED_FILES_MAX as u64);
-            bytes >= bytes_min && !self.space.is_filling() && self.space.has_room_for_copy(of_all)
+            let needed = bytes
+                .saturating_mul(RETIRED_FILES_MAX as u64)
+                .max(STEPWISE_FREE_BYTES_MIN);
+            bytes >= bytes_min && !self.space.is_filling() && self.space.has_room_for_copy(needed)
         };
         paths
             .iter()

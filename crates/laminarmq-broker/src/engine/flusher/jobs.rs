@@ -1,9 +1,11 @@
 //! What the threads of the flusher pass to each other.
 
-use super::upkeep::UpkeepDone;
+use crate::disk::data_dir::DiskFile;
 use crate::limits::journal::{COPY_BYTES_MAX, ENTRY_BYTES_MAX};
-use laminarmq::FileEnv;
+use laminarmq::{DeferredSync, FileEnv};
+use laminarmq_replica::journal::{Checkpoint, Extended, Extension};
 use laminarmq_replica::{GroupId, GroupState, PersistJob};
+use std::io;
 use tokio::sync::oneshot;
 
 /// A job, and the shard that receives its result.
@@ -39,6 +41,19 @@ pub(super) enum JournalJob {
     Persist(FlushJob),
     Forget(Forget),
     UpkeepDone(UpkeepDone),
+}
+
+/// Background work of the journal, which has at most one in progress.
+pub(super) enum Upkeep {
+    Checkpoint(Checkpoint<FileEnv>),
+    EarlySync(DeferredSync<FileEnv>),
+    Extension(Extension<DiskFile>),
+}
+
+pub(super) enum UpkeepDone {
+    Checkpoint(io::Result<()>),
+    EarlySync(io::Result<()>),
+    Extension(Extended<DiskFile>),
 }
 
 pub(super) enum StateJob {

@@ -1,8 +1,7 @@
 //! The thread that writes the journal.
 
-use super::jobs::{FlushJob, JournalJob, StateJob};
+use super::jobs::{FlushJob, JournalJob, StateJob, Upkeep, UpkeepDone};
 use super::shared::Shared;
-use super::upkeep::{Upkeep, UpkeepDone};
 use crate::base::disk_watch::Probe;
 use crate::disk::data_dir::JournalDir;
 use crate::limits::journal::CHECKPOINT_INTERVAL;

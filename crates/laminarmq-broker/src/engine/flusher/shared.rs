@@ -1,8 +1,7 @@
 //! The queues between the threads of the flusher, and the way of a job through them.
 
 use super::busy::BusyLogs;
-use super::jobs::{FlushJob, JournalJob, StateJob};
-use super::upkeep::Upkeep;
+use super::jobs::{FlushJob, JournalJob, StateJob, Upkeep};
 use crate::base::failure::FailStop;
 use crate::base::routing::{Handover, Router};
 use crate::disk::budget::DiskBudget;

@@ -1,28 +1,12 @@
 //! The thread that does the background work of the journal, within the budget of the disk.
 
-use super::jobs::JournalJob;
+use super::jobs::{JournalJob, Upkeep, UpkeepDone};
 use super::shared::Shared;
 use crate::base::disk_watch::Probe;
 use crate::disk::budget::Urgency;
-use crate::disk::data_dir::DiskFile;
 use crate::limits::journal::{PRESSURE_BEHIND, PRESSURE_CRITICAL, PRESSURE_PER_HASTE};
-use laminarmq::{DeferredSync, FileEnv, SyncNow};
-use laminarmq_replica::journal::{Checkpoint, Extended, Extension};
-use std::io;
+use laminarmq::SyncNow;
 use std::sync::atomic::Ordering::Relaxed;
-
-/// The journal has at most one in progress.
-pub(super) enum Upkeep {
-    Checkpoint(Checkpoint<FileEnv>),
-    EarlySync(DeferredSync<FileEnv>),
-    Extension(Extension<DiskFile>),
-}
-
-pub(super) enum UpkeepDone {
-    Checkpoint(io::Result<()>),
-    EarlySync(io::Result<()>),
-    Extension(Extended<DiskFile>),
-}
 
 impl Upkeep {
     /// Calls `pause` between its steps, which returns the pressure on the journal.

@@ -6,18 +6,8 @@
 
 use super::Partition;
 use crate::shard::ShardTypeConfig;
-use crate::shard::caches::{Caches, Share};
+use crate::shard::caches::Caches;
 use laminarmq_replica::LogIndex;
-
-#[derive(Default)]
-pub(super) struct Caching {
-    tail: Share,
-    index: Share,
-    /// The end of the log when its caches were last counted. They grow only with appends.
-    counted_end: u64,
-    /// The end of the log at the last fetch. Once that entry is evicted, the consumer is gone or too slow for the cache.
-    fetched_end: LogIndex,
-}
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Counts a fetch. One that finds nothing is no use of the caches, but will want the next batches.

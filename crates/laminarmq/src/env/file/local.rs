@@ -342,6 +342,10 @@ impl<C: Calls> ReadAt for LocalReader<C> {
         Ok(())
     }
 
+    fn close_idle(&self) {
+        self.slot.close();
+    }
+
     fn cached(&self, position: u64, length: u64) -> Option<FileSlice> {
         let slice = FileSlice::new(Arc::clone(self.held.as_ref()?), position, length);
         let is_from_disk = self
