@@ -82,7 +82,9 @@ impl<E: LogEnv> Replica<E> {
         let mut replica = Self::assemble(config, log, start, facts, random)?;
         replica.uninitialized = uninitialized;
         replica.producers.settle(replica.visible);
-        replica.high_watermark = replica.offset_after(replica.visible)?;
+        // After a snapshot, the start may be inside a batch that is not known to be committed.
+        let committed = replica.offset_after(replica.visible)?;
+        replica.high_watermark = committed.max(replica.start.offset);
         if let Some(resumed) = resumed {
             replica.resume(resumed);
         }

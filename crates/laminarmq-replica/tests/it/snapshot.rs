@@ -97,6 +97,18 @@ fn follower_behind_the_log_start_is_reset_by_a_snapshot() {
 }
 
 #[test]
+fn high_watermark_is_not_below_a_start_inside_the_first_batch() {
+    let (mut group, leader, _) = behind(4, false);
+    trim(&mut group, leader);
+    let node = group.node(leader);
+    // As after a snapshot: the entries that followed it are in the log, and their commit is not saved.
+    let mut state = node.saved.clone().unwrap();
+    state.commit = LogIndex(state.start.index.get() - 1);
+    let replica = common::open(&node.config, &node.disk.copy(), Some(state));
+    assert_eq!(replica.high_watermark(), Offset(21));
+}
+
+#[test]
 fn a_snapshot_that_is_lost_is_sent_again() {
     let (mut group, leader, away) = behind(4, false);
     trim(&mut group, leader);
