@@ -92,6 +92,15 @@ impl<R: Clone> Shared<R> {
         *self.lock() = handles;
     }
 
+    /// The last one frees the list, which would keep deleted segments open and in memory.
+    fn remove_reader(&self) {
+        // Locked first, so that the list of a new reader is set afterwards.
+        let mut segments = self.lock();
+        if self.readers.fetch_sub(1, Ordering::AcqRel) == 1 {
+            *segments = Arc::new([]);
+        }
+    }
+
     fn lock(&self) -> std::sync::MutexGuard<'_, Arc<[Handle<R>]>> {
         self.segments
             .lock()
@@ -141,7 +150,7 @@ impl<E: LogEnv> Clone for LogReader<E> {
 
 impl<E: LogEnv> Drop for LogReader<E> {
     fn drop(&mut self) {
-        self.shared.readers.fetch_sub(1, Ordering::AcqRel);
+        self.shared.remove_reader();
     }
 }
 

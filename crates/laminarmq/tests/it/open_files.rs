@@ -60,3 +60,15 @@ fn skipped_rewrites_leave_no_file_open() {
     assert_eq!(files.count(), 0);
     assert_eq!(poll_ready(log.read_range(0..5, 1 << 20)).unwrap().len(), 5);
 }
+
+#[test]
+fn former_reader_keeps_no_deleted_segment_open() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = OpenFiles::at_most(100);
+    let mut log = open(FileEnv::sharing(dir.path(), &files).unwrap(), small(300));
+    let before = files.open_now();
+    append(&mut log, &recs(0..20, 40)).unwrap();
+    drop(log.reader());
+    poll_ready(log.truncate_prefix(log.end_index())).unwrap();
+    assert_eq!(files.open_now(), before);
+}

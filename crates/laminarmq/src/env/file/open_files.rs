@@ -185,7 +185,8 @@ impl OpenFiles {
         if slot.list() {
             listed.push_back(Arc::downgrade(slot));
         }
-        if listed.len() > 2 * shared.limit.max(open) {
+        // The entry of a deleted file keeps the memory of its slot, and the limit may be a million.
+        if listed.len() > 2 * open.max(OPEN_FILES_DEFAULT) {
             listed.retain(|slot| slot.upgrade().is_some_and(|slot| slot.stays_listed()));
         }
         if open <= shared.limit {

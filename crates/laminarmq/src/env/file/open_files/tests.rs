@@ -155,3 +155,12 @@ fn planned_reads_hold_a_part_of_the_files_only() {
     held.pop();
     assert!(hold(&slots[0]).is_some() && files.open_now() <= 8);
 }
+
+#[test]
+fn dropped_files_are_forgotten_however_high_the_limit_is() {
+    let (dir, files) = (tempfile::tempdir().unwrap(), OpenFiles::within(1 << 20));
+    for _ in 0..1000 {
+        files.open(dir.path().join("file"), Kind::File).unwrap();
+    }
+    assert!(lock(&files.shared.listed).len() < 200);
+}
