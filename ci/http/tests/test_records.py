@@ -2,15 +2,19 @@
 
 import base64
 import json
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from brokers import LINES, known_to_all, next_records, values
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+# Recent, so that no check of the retention deletes the records.
+FIRST_MS = int(time.time() - 3600) * 1000
+
 
 def numbered(count, **more):
-    return [{"key": f"k{it}", "value": str(it), "timestamp": 1_700_000_000_000 + it, **more} for it in range(count)]
+    return [{"key": f"k{it}", "value": str(it), "timestamp": FIRST_MS + it, **more} for it in range(count)]
 
 
 def part(fields, name):
@@ -132,7 +136,7 @@ def test_positions_filters_and_both_orders_have_each_record_once(node):
     node.append(path, numbered(300))
     assert sorted(values(node.read(path, limit=7)), key=int) == all_values
     assert values(node.read(path, order="newest", limit=7)) == all_values[::-1]
-    assert sorted(values(node.read(path, offset="@1700000000290")), key=int) == all_values[290:]
+    assert sorted(values(node.read(path, offset=f"@{FIRST_MS + 290}")), key=int) == all_values[290:]
     assert (len(node.read(path, offset="-2")), node.read(path, offset="end")) == (6, [])
     assert [it["offset"] for it in node.get("topics/positions/partitions/1/records", offset=5, limit=2)["records"]] == [5, 6]
     for order in ["oldest", "newest"]:

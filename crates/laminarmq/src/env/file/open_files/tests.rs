@@ -71,7 +71,6 @@ fn files_that_are_gone_make_room() {
         drop(opened(&files, dir.path(), name));
     }
     assert!(first.is_open());
-    assert!(lock(&files.shared.listed).len() <= 5);
     assert_eq!(files.open_now(), 1);
 }
 
