@@ -9,7 +9,7 @@ use laminarmq::{Rewrite, RewriteError, RewrittenSegment, SegmentRewrite};
 use laminarmq_kafka::batch::{BatchLimits, retain_records};
 use laminarmq_replica::Replica;
 use laminarmq_replica::compaction::{
-    Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, Tombstones,
+    Backlog, CompactionPolicy, EmptyBatches, Pass, PassError, PassRules, Tombstones, merge_small,
 };
 
 use crate::checkers::Broken;
@@ -20,6 +20,9 @@ use crate::disk::Disk;
 const KEYS: u64 = 12;
 /// Number of requests after which other keys are used, so that some tombstones are never superseded.
 const REQUESTS_PER_KEY_SET: u64 = 60;
+
+/// Small, so that a log has several merged segments.
+const MERGED_BYTES_MAX: u64 = 8 << 10;
 
 const ALWAYS: CompactionPolicy = CompactionPolicy {
     min_dirty_millionths: 0,
@@ -76,7 +79,7 @@ impl Compacting {
         segments.truncate(pass.segments());
         Ok(Self {
             pass,
-            segments: segments.into(),
+            segments: merge_small(segments, MERGED_BYTES_MAX).collect(),
         })
     }
 

@@ -74,6 +74,8 @@ pub enum Feature {
     ExtendedSchemas,
     /// Requests between nodes that end a session, and that list the groups of a topic.
     ConsoleQueries,
+    /// Segments that compaction has merged.
+    MergedSegments,
 }
 
 impl Feature {
@@ -104,6 +106,7 @@ impl Feature {
             Self::Restores | Self::PendingDeletions => FeatureLevel(13),
             Self::ExtendedSchemas => FeatureLevel(14),
             Self::ConsoleQueries => FeatureLevel(15),
+            Self::MergedSegments => FeatureLevel(16),
         }
     }
 }
@@ -112,7 +115,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(15);
+    pub const SUPPORTED: Self = Self(16);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

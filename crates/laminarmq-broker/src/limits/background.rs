@@ -35,3 +35,6 @@ pub(crate) const RETIRED_FILE_DELAY: Duration = Duration::from_millis(500);
 
 /// A deleted file that others still have open after this time is left to them.
 pub(crate) const RETIRED_FILE_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Compaction merges segments up to this size. A pass may copy that much in order to absorb one that is nearly empty.
+pub(crate) const MERGED_SEGMENT_BYTES_MAX: u64 = 8 << 20;

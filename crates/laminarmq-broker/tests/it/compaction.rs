@@ -348,3 +348,42 @@ async fn records_of_a_topic_that_is_only_compacted_are_not_deleted() {
         }
     }
 }
+
+#[tokio::test]
+async fn emptied_segments_are_merged_unless_they_expire() {
+    const RECORDS: usize = 20;
+    let dir = tempfile::tempdir().unwrap();
+    let broker = compacting(dir.path(), FlushMode::Sync).await;
+    let mut client = Client::connect(broker.kafka_addr()).await;
+    let stores = |topic: &str| {
+        let files = std::fs::read_dir(dir.path().join(format!("topics/{topic}-0"))).unwrap();
+        let paths = files.map(|file| file.unwrap().path());
+        paths
+            .filter(|path| path.extension().is_some_and(|it| it == "log"))
+            .count()
+    };
+    for (topic, policy) in [("expiring", "compact,delete"), ("kept", "compact")] {
+        let settings = [
+            ("cleanup.policy", policy),
+            ("segment.bytes", "4096"),
+            ("min.cleanable.dirty.ratio", "0.01"),
+            ("retention.ms", "9000000000000"),
+        ];
+        client.create(topic, 1, &settings).await;
+        for _ in 0..RECORDS {
+            let batch = keyed(Compression::None, &[("key".into(), "x".repeat(3000))]);
+            let end = client.produce(topic, 0, batch).await.base_offset + 1;
+            let compacted = async { while read_all(&mut client, topic, end).await.len() > 2 {} };
+            in_time("the compaction", compacted).await;
+        }
+    }
+    let merged = async {
+        while stores("kept") > 5 {
+            tokio::task::yield_now().await;
+        }
+    };
+    in_time("the removal of merged segments", merged).await;
+    assert_eq!(stores("expiring"), RECORDS);
+    assert_eq!(client.offset("kept", 0, -2).await.1, 0);
+    stop(broker).await;
+}

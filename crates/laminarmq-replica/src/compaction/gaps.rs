@@ -29,6 +29,8 @@ pub(super) struct Removable {
     /// In order. Each ends at a batch.
     ranges: Vec<Range<u64>>,
     checkpoint: u64,
+    /// The first entry. Later ones that rolled the log began segments that were merged into this one.
+    base: u64,
 }
 
 impl Removable {
@@ -41,7 +43,8 @@ impl Removable {
         };
         let checkpoint = checkpoint.get();
         let mut ranges: Vec<Range<u64>> = Vec::new();
-        let mut start = segment.info().base_index;
+        let base = segment.info().base_index;
+        let mut start = base;
         segment.visit_entries(|entry| match EntryKind::from_u8(entry.kind) {
             Some(EntryKind::Data) => {
                 ranges.pop_if(|range| range.start == start);
@@ -51,7 +54,11 @@ impl Removable {
             Some(EntryKind::Producers | EntryKind::Begin) if entry.index < checkpoint => {}
             _ => start = entry.index + 1,
         })?;
-        Ok(Self { ranges, checkpoint })
+        Ok(Self {
+            ranges,
+            checkpoint,
+            base,
+        })
     }
 
     pub(super) fn contains(&self, record: &RecordRef<'_>) -> bool {
@@ -65,6 +72,7 @@ impl Removable {
             .ranges
             .get(at)
             .is_some_and(|range| range.contains(&record.index));
-        precedes_batch && !is_needed && record.flags & FLAG_ROLL == 0
+        let rolls = record.flags & FLAG_ROLL != 0 && record.index == self.base;
+        precedes_batch && !is_needed && !rolls
     }
 }

@@ -3,6 +3,7 @@
 //! ```text
 //! Backlog::of(segments)       whether a partition is due
 //! Pass::begin(segments)       reads the keys of the segments that are not compacted yet
+//! merge_small(segments)       joins small ones that earlier passes have compacted
 //! pass.rewrite(segment)       for each segment, oldest first; the caller installs the result before the next one
 //! ```
 //!
@@ -26,9 +27,11 @@ mod aborted;
 mod backlog;
 mod gaps;
 mod key_map;
+mod merge;
 mod pass;
 
 pub use backlog::{Backlog, CompactionPolicy};
 pub use gaps::EmptyBatches;
 pub use key_map::KeyMap;
+pub use merge::merge_small;
 pub use pass::{Pass, PassError, PassRules, ResumePoint, Rewritten, Tombstones};

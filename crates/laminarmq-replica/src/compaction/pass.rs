@@ -291,7 +291,10 @@ impl Pass {
         let info = *segment.info();
         let is_complete = info.end_index <= self.complete_to;
         let removable = Removable::of(&segment, self.rules.empty_batches)?;
-        if info.is_compacted && !self.would_change(&segment, &removable, pace)? {
+        if info.is_compacted
+            && !segment.is_merge()
+            && !self.would_change(&segment, &removable, pace)?
+        {
             segment.skip();
             return Ok(None);
         }

@@ -16,7 +16,7 @@ use laminarmq::{
     SyncTicket,
 };
 
-use crate::config::Flush;
+use crate::config::{Flush, Removal};
 use crate::replica::Replica;
 use crate::{Fatal, Isolation, LogIndex};
 
@@ -29,7 +29,7 @@ impl<E: LogEnv> Replica<E> {
     pub fn compactable(&self) -> Vec<SegmentRewrite<E>> {
         let settled = self.settled_segments();
         settled
-            .filter_map(|segment| self.log().rewrite(segment.base_index))
+            .map_while(|segment| self.log().rewrite(segment.base_index))
             .collect()
     }
 
@@ -87,6 +87,7 @@ impl<E: LogEnv> Replica<E> {
                 self.tail_cache_changed();
                 self.forget_aborts_before(info.map_or(0, |info| info.end_index));
                 self.consensus.store_mut().read_ahead.invalidate();
+                self.remove_absorbed()?;
                 Ok(installed == Installed::Yes)
             }
             Err(RewriteError::Poisoned(poisoned)) => {
@@ -99,6 +100,15 @@ impl<E: LogEnv> Replica<E> {
                 Ok(false)
             }
         }
+    }
+
+    fn remove_absorbed(&mut self) -> Result<(), Fatal> {
+        match (self.log().pending_removal(), self.config.removal) {
+            (None, _) => {}
+            (job, Removal::Background) => self.consensus.store_mut().removal = job,
+            (Some(job), Removal::Inline) => job.run().inspect_err(|_| self.ended = true)?,
+        }
+        Ok(())
     }
 
     /// Compaction may have removed the markers before this entry.

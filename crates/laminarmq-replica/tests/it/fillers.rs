@@ -5,7 +5,9 @@ use laminarmq::SegmentRewrite;
 use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, CheckedBatch, Compression, NewRecord, ProducerStamp,
 };
-use laminarmq_replica::compaction::{Backlog, CompactionPolicy, EmptyBatches, Pass, PassRules};
+use laminarmq_replica::compaction::{
+    Backlog, CompactionPolicy, EmptyBatches, Pass, PassRules, merge_small,
+};
 use laminarmq_replica::{
     LogIndex, Offset, PeerBody, Piece, Proposed, ReplicaConfig, ReplicaId, Token, TrimTo,
 };
@@ -77,7 +79,7 @@ pub(crate) fn compact(node: &mut Node) {
         &mut |_| true,
     )
     .unwrap();
-    for segment in segments {
+    for segment in merge_small(segments, 1 << 20) {
         if let Some(rewritten) = pass.rewrite(segment, &mut |_| true).unwrap() {
             assert!(replica.install_compacted(rewritten.segment).unwrap());
         }
@@ -132,6 +134,37 @@ fn space_depends_on_the_keys_and_duplicates_are_still_detected() {
         );
     }
     assert!(sizes[1] == sizes[2] && sizes[2] < 1_000, "{sizes:?}");
+}
+
+#[test]
+fn space_does_not_depend_on_the_number_of_rolls_and_a_follower_catches_up() {
+    let (mut group, [leader, _, away]) = trio();
+    produce(&mut group, leader, 0, 0..300, true);
+    let mut sizes = Vec::new();
+    for round in 1..6 {
+        produce(
+            &mut group,
+            leader,
+            away,
+            round * 300..(round + 1) * 300,
+            true,
+        );
+        compact(group.node(leader));
+        let segments = group.node(leader).replica.log().segments();
+        sizes.push(segments.map(|it| it.store_bytes).collect::<Vec<_>>());
+    }
+    assert!(sizes[2].len() == 3 && sizes[2] == sizes[4], "{sizes:?}");
+    group
+        .node(leader)
+        .replica
+        .report_unreachable(ReplicaId(away));
+    for _ in 0..5 {
+        group.node(leader).replica.tick();
+        group.settle_without(|_, _, _| false);
+    }
+    for id in [leader, away] {
+        assert_eq!(offsets(group.node(id), 300), [1796, 1797, 1798, 1799]);
+    }
 }
 
 #[test]

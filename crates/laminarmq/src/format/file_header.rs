@@ -17,6 +17,8 @@
 //!   feature `SPARSE` is set, the number of its records, which never changes.
 //! - `crc`: CRC-32C of the 60 bytes before it.
 
+use std::ops::RangeInclusive;
+
 use super::{FORMAT_VERSION, FormatError, field, i64_at, u16_at, u32_at, u64_at};
 use crate::checksum::{self, ChecksumKind};
 
@@ -78,6 +80,12 @@ pub(crate) enum FoundHeader {
 }
 
 impl FileHeader {
+    /// The indices that the header of the next segment may have as `previous_base`. A sparse segment may have absorbed the
+    /// one that it names.
+    pub(crate) fn bases(&self) -> RangeInclusive<u64> {
+        self.base_index..=self.base_index + u64::from(self.sparse.saturating_sub(1))
+    }
+
     /// Encodes the header. Also returns the checksum that the first chunk links to.
     pub(crate) fn encode(&self) -> ([u8; FILE_HEADER_LENGTH], u32) {
         let mut out = [0; FILE_HEADER_LENGTH];

@@ -77,7 +77,10 @@ async fn add_missing<E: SegmentEnv>(
         let (base, named) = (found.segment.base(), found.segment.header.previous_base);
         let previous = number.checked_sub(1).map(|it| all[it].segment.base());
         let missing = match previous {
-            Some(previous) => (previous < named && named < base).then_some(named),
+            Some(previous) if previous < named && named < base => {
+                (!has_absorbed(&all[number - 1], named).await?).then_some(named)
+            }
+            Some(_) => None,
             None if named < base => start.filter(|start| *start < base).map(|_| named),
             // A segment has fewer than 2^32 lost records.
             None => start
@@ -94,6 +97,16 @@ async fn add_missing<E: SegmentEnv>(
         );
     }
     Ok(())
+}
+
+/// Whether the later segment with this base index was merged into `found`.
+async fn has_absorbed<F: LogFile>(found: &SegmentProbe<F>, base: u64) -> Result<bool, OpenError> {
+    if found.has_header {
+        return Ok(found.segment.header.bases().contains(&base));
+    }
+    // In a rewritten store, each record proves that all before it were durable.
+    let scan = found.scan(OnDamage::Keep, &mut Recovery::default()).await?;
+    Ok(scan.proven >= base)
 }
 
 /// Turns a scanned segment into a damaged one. `key` is that of the record before it, `durable` the durable mark, and `next`

@@ -61,6 +61,18 @@ impl<R> Handle<R> {
     }
 }
 
+impl<R: Clone> Handle<R> {
+    fn share(&self) -> Self {
+        Self {
+            base: self.base,
+            framing: self.framing,
+            entries: self.entries.share(),
+            store: ReaderFile(self.store.0.clone()),
+            index: ReaderFile(self.index.0.clone()),
+        }
+    }
+}
+
 impl<R: Clone> Shared<R> {
     pub(super) fn new(
         truncations: &Arc<AtomicU64>,
@@ -192,6 +204,18 @@ impl<R: ReadAt> Snapshot<R> {
             start: segment.base(),
             value_bytes_max,
         }
+    }
+
+    /// Adds the segments that follow.
+    pub(super) fn extend(&mut self, later: impl Iterator<Item = Self>)
+    where
+        R: Clone,
+    {
+        let mut segments: Vec<_> = self.segments.iter().map(Handle::share).collect();
+        for next in later {
+            segments.extend(next.segments.iter().map(Handle::share));
+        }
+        self.segments = segments.into();
     }
 }
 

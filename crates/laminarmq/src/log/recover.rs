@@ -38,18 +38,36 @@ pub(super) async fn recover<E: SegmentEnv>(
     recover_probed(env, all, floor, OnDamage::Fail, recovery).await
 }
 
+/// Reads the headers and footers of the segments, and completes interrupted merges.
 pub(super) async fn probe<E: SegmentEnv>(
     env: &mut E,
     bases: &[u64],
     on_damage: OnDamage,
 ) -> Result<VecDeque<SegmentProbe<E::File>>, OpenError> {
     let mut all = VecDeque::with_capacity(bases.len());
-    for (number, base) in bases.iter().enumerate() {
-        let previous = number.checked_sub(1).map(|before| bases[before]);
-        let next = bases.get(number + 1).copied();
-        all.push_back(find(env, *base, previous, next, on_damage).await?);
+    let (mut rest, mut previous) = (bases, None);
+    while let Some((&base, later)) = rest.split_first() {
+        let found = find(env, base, previous, later.first().copied(), on_damage).await?;
+        let (absorbed, later) = later.split_at(found.absorbed(later).await?);
+        remove_absorbed(env, absorbed).await?;
+        all.push_back(found);
+        (rest, previous) = (later, Some(base));
     }
     Ok(all)
+}
+
+async fn remove_absorbed<E: SegmentEnv>(env: &mut E, bases: &[u64]) -> Result<(), OpenError> {
+    for &base in bases {
+        // The merged segment may not have its name on disk yet.
+        env.sync_names()
+            .await
+            .map_err(failed("sync the directory"))?;
+        let files = env.open(base).await.map_err(io_in("open", base))?;
+        env.remove(base, files)
+            .await
+            .map_err(io_in("remove", base))?;
+    }
+    Ok(())
 }
 
 pub(super) async fn recover_probed<E: SegmentEnv>(
@@ -126,7 +144,8 @@ pub(super) async fn recover_probed<E: SegmentEnv>(
 fn check_order<F: LogFile>(all: &VecDeque<SegmentProbe<F>>) -> Result<(), OpenError> {
     for (before, next) in all.iter().zip(all.iter().skip(1)) {
         let base = before.segment.base();
-        if next.has_header && next.segment.header.previous_base != base {
+        let named = next.segment.header.previous_base;
+        if next.has_header && !before.segment.header.bases().contains(&named) {
             let end = before
                 .footer
                 .map_or(base, |footer| base.saturating_add(footer.count))

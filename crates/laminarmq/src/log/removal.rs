@@ -1,6 +1,6 @@
-//! Deletes the files before the start of a log on another thread.
+//! Deletes the files before the start of a log, and those of merged segments, on another thread.
 //!
-//! - The files stay a valid log at any time: segments are removed oldest first, with a sync after each.
+//! - The files stay a valid log at any time: segments are removed in the order in which the log dropped them, with a sync after each.
 //! - The steps of the jobs of one log run one at a time, and each job does all the work that is pending.
 //! - The owner completes the pending work before it changes the start itself, and before it closes the log. Once the log is
 //!   dropped, no job touches the directory, so it may be deleted or used for another log.
@@ -16,8 +16,10 @@ use crate::format::StartFile;
 
 #[derive(Default)]
 struct Work {
-    /// Base indices, oldest first.
+    /// Base indices.
     segments: VecDeque<u64>,
+    /// Whether one of them was merged into a segment whose name may not be durable yet.
+    has_unsynced_merge: bool,
     /// A start inside a segment, which the start file does not have yet.
     start: Option<u64>,
 }
@@ -56,6 +58,17 @@ impl Removals {
         work.segments.extend(segments);
         work.start = start;
         PrefixRemoval(Arc::clone(&self.0))
+    }
+
+    pub(super) fn add_absorbed(&self, segments: impl Iterator<Item = u64>) {
+        let mut work = lock(&self.0.work);
+        work.segments.extend(segments);
+        work.has_unsynced_merge = true;
+    }
+
+    pub(super) fn pending(&self) -> Option<PrefixRemoval> {
+        let has_work = !lock(&self.0.work).segments.is_empty();
+        has_work.then(|| PrefixRemoval(Arc::clone(&self.0)))
     }
 
     /// Does the pending work on this thread. Returns false if it fails, or has failed on another thread.
@@ -106,8 +119,13 @@ impl PrefixRemoval {
         let mut work = lock(&self.0.work);
         let base = work.segments.pop_front();
         let start = work.start.take_if(|_| base.is_none());
+        let has_unsynced_merge = std::mem::take(&mut work.has_unsynced_merge);
         drop(work);
         let (segment, changed) = match (base, start) {
+            (Some(base), _) if has_unsynced_merge => {
+                let synced = remover.sync_directory();
+                (base, synced.and_then(|()| remover.remove_segment(base)))
+            }
             (Some(base), _) => (base, remover.remove_segment(base)),
             (None, Some(start)) => {
                 let resetting = false;

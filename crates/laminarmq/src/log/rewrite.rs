@@ -16,6 +16,7 @@
 //! - If the segment is truncated, removed or rewritten by another one, the rewrite is outdated, and has no effect.
 
 mod copy;
+mod merge;
 mod repair;
 
 pub use repair::{RepairWriter, SegmentRepair};
@@ -154,6 +155,8 @@ impl RewriteError {
 pub struct SegmentRewrite<E: LogEnv> {
     old: Old<E>,
     tokens: Tokens,
+    /// Those of the later segments that become part of this one.
+    absorbed: Vec<Tokens>,
     new: SegmentFiles<Box<dyn NewFile>>,
 }
 
@@ -175,6 +178,7 @@ pub struct RewrittenSegment {
     header_crc: u32,
     footer: Footer,
     token: Token,
+    absorbed: Vec<Tokens>,
     /// Number of installs that were durable before this one.
     durable_installs: u64,
     /// Set if records are still lost after a repair. The index file is then empty.
@@ -264,7 +268,16 @@ impl<E: LogEnv> SegmentRewrite<E> {
     ///
     /// As [`Log::entry`].
     pub fn visit_entries(&self, mut visit: impl FnMut(&EntryInfo)) -> Result<(), ReadError> {
-        let (view, mut block) = (self.old.segment.view(0), Block::default());
+        (0..self.old.segment.count())
+            .try_for_each(|number| self.visit_entries_of(number, &mut visit))
+    }
+
+    fn visit_entries_of(
+        &self,
+        number: usize,
+        visit: &mut impl FnMut(&EntryInfo),
+    ) -> Result<(), ReadError> {
+        let (view, mut block) = (self.old.segment.view(number), Block::default());
         let (mut index, end) = (view.base, view.end());
         while index < end {
             let (entry, next) = if view.framing.is_sparse {
@@ -299,17 +312,18 @@ impl<E: LogEnv> SegmentRewrite<E> {
     /// the owner of the log that.
     #[must_use]
     pub fn hold_old_store(&self) -> impl Sized + use<E> {
-        self.old_files()
+        self.old_files(0)
             .map(|mut file| file.hold().ok().map(|()| file))
     }
 
     /// Leaves the segment as it is, and closes its files. Reading all segments of many logs would otherwise leave all of them open.
     pub fn skip(self) {
-        self.old_files().iter().for_each(ReadAt::close_idle);
+        let files = (0..self.old.segment.count()).flat_map(|number| self.old_files(number));
+        files.for_each(|file| file.close_idle());
     }
 
-    fn old_files(&self) -> [ReaderOf<E>; 2] {
-        let view = self.old.segment.view(0);
+    fn old_files(&self, number: usize) -> [ReaderOf<E>; 2] {
+        let view = self.old.segment.view(number);
         [view.store.0.clone(), view.index.0.clone()]
     }
 
@@ -320,18 +334,23 @@ impl<E: LogEnv> SegmentRewrite<E> {
     ///
     /// See [`RewriteError`]. The new files are removed.
     pub fn run(
-        self,
+        mut self,
         is_compacted: bool,
         change: impl FnMut(&RecordRef<'_>) -> Rewrite,
     ) -> Result<RewrittenSegment, RewriteError> {
+        let absorbed = std::mem::take(&mut self.absorbed);
         let (old, files, token) = self.create()?;
         let written = old.write(files, token.clone(), is_compacted, change);
+        let is_changed = !token.is_valid() || absorbed.iter().any(Tokens::is_closed);
         match written {
             // The error may be due to the change.
-            Err(RewriteError::Read(_)) if !token.is_valid() => Err(RewriteError::Outdated {
+            Err(RewriteError::Read(_)) if is_changed => Err(RewriteError::Outdated {
                 segment: old.info.base_index,
             }),
-            written => written,
+            written => Ok(RewrittenSegment {
+                absorbed,
+                ..written?
+            }),
         }
     }
 
@@ -341,6 +360,7 @@ impl<E: LogEnv> SegmentRewrite<E> {
             old,
             tokens,
             mut new,
+            ..
         } = self;
         let segment = old.info.base_index;
         // The files become a `NewPart` later, because dropping one needs the lock that is held here.
@@ -397,6 +417,7 @@ impl<E: LogEnv> Log<E> {
                 installs: Arc::clone(&self.installs),
             },
             tokens: segment.fence.tokens(),
+            absorbed: Vec::new(),
             new: SegmentFiles {
                 store: self.env.new_file(base_index, Part::Store)?,
                 index: self.env.new_file(base_index, Part::Index)?,
@@ -420,10 +441,11 @@ impl<E: LogEnv> Log<E> {
         self.check_poisoned()?;
         let segment = rewritten.base;
         let mut segments = self.segments.iter();
-        let Some(number) = segments.position(|segment| segment.fence.accepts(&rewritten.token))
-        else {
+        let number = segments.position(|segment| segment.fence.accepts(&rewritten.token));
+        let Some(number) = number.filter(|it| self.has_absorbed_segments(*it, &rewritten)) else {
             return Ok(Installed::Outdated);
         };
+        self.prepare_merge(&rewritten)?;
         let installs = self.installs.load(Ordering::SeqCst);
         if rewritten.durable_installs != installs
             && self.installed_at > self.synced
@@ -481,6 +503,7 @@ impl<E: LogEnv> Log<E> {
         new.used_at = AtomicU64::new(old.used_at.load(Ordering::Relaxed));
         new.rest();
         self.segments[number] = new;
+        self.drop_absorbed(number, rewritten.absorbed.len());
         self.raise_keys_after(number);
         self.segments_changed();
         Ok(())

@@ -78,6 +78,23 @@ impl<F: LogFile> SegmentProbe<F> {
         scanned.map_err(io_in("scan", base))
     }
 
+    /// How many of the `later` base indices are those of segments that were [merged](crate::SegmentRewrite::absorb) into this one.
+    pub(crate) async fn absorbed(&self, later: &[u64]) -> Result<usize, OpenError> {
+        let header = &self.segment.header;
+        let inside = later.partition_point(|base| header.bases().contains(base));
+        if inside == 0 {
+            return Ok(0);
+        }
+        // The header is no proof: a damaged segment keeps it when it is truncated.
+        let scan = self.scan(OnDamage::Keep, &mut Recovery::default()).await?;
+        let records = scan.entries.len() as u64 + scan.summary.skipped;
+        Ok(if records == u64::from(header.sparse) {
+            inside
+        } else {
+            0
+        })
+    }
+
     pub(crate) fn lenient(&self) -> Lenient<'_, F> {
         Lenient {
             file: &self.segment.files.store,

@@ -83,6 +83,10 @@ impl<E: SegmentEnv> Log<E> {
             let segment = sparse.base();
             return Err(TruncateError::Sparse { segment });
         }
+        if self.segments.range(target..).any(|it| it.framing.is_sparse) {
+            // New segments may get the names of absorbed ones.
+            self.finish_removals()?;
+        }
         let segment = &self.segments[target];
         assert!(
             (segment.base()..=segment.end()).contains(&from),
@@ -123,11 +127,20 @@ impl<E: SegmentEnv> Log<E> {
     ) -> Result<(), TruncateError> {
         let segment = &mut self.segments[target];
         let (base, stored) = (segment.base(), segment.files.store.len());
+        let is_lost = survey
+            .damage
+            .lost
+            .iter()
+            .any(|it| it.records.contains(&from));
         let position = if from == base {
             0
         } else {
             survey.truncate(from).min(stored)
         };
+        if segment.header.sparse > 0 && position == stored && from < segment.end() && !is_lost {
+            // Inside the last gap. The store would stay whole, and seem to have absorbed the next segments.
+            return Err(TruncateError::Sparse { segment: base });
+        }
         segment.fence = Fence::default();
         self.prepare_replace(target, position).await?;
         self.truncations.fetch_add(1, Ordering::SeqCst); // odd: a truncation is in progress

@@ -27,6 +27,10 @@ impl Fence {
         Tokens(Arc::clone(&self.0))
     }
 
+    pub(crate) fn is_source_of(&self, tokens: &Tokens) -> bool {
+        Arc::ptr_eq(&self.0, &tokens.0)
+    }
+
     /// Whether a token is the newest one of this segment.
     pub(crate) fn accepts(&self, token: &Token) -> bool {
         Arc::ptr_eq(&self.0, &token.state) && lock(&self.0).newest == token.number
@@ -44,6 +48,11 @@ impl Drop for Fence {
 pub(crate) struct Tokens(Arc<Mutex<State>>);
 
 impl Tokens {
+    /// Whether the segment has been changed or removed.
+    pub(crate) fn is_closed(&self) -> bool {
+        lock(&self.0).is_closed
+    }
+
     /// Calls `create` with a new token, unless the segment has been changed. Earlier tokens become invalid.
     pub(crate) fn issue<T>(&self, create: impl FnOnce(Token) -> T) -> Option<T> {
         let mut state = lock(&self.0);

@@ -15,7 +15,7 @@ mod verify;
 
 use std::panic::RefUnwindSafe;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use crate::env::{MemEnv, ReadAt, SegmentEnv, poll_ready};
 use crate::error::{Damage, OpenError};
@@ -23,6 +23,7 @@ use crate::format::StartFile;
 use crate::log::open::io;
 use crate::log::segment_probe::SegmentProbe;
 
+use neighbours::Listing;
 pub use records::StoredRecords;
 use source::{Overlay, Source, StoredFile};
 pub use verify::{Finding, Progress, Report, Severity};
@@ -51,6 +52,8 @@ pub struct StoredLog {
     source: Source,
     /// Segments with a lower base index are skipped.
     first_segment: u64,
+    /// The latest one, because making one reads the header of each segment.
+    listing: Arc<Mutex<Listing>>,
 }
 
 /// Result of [`StoredLog::inspect`].
@@ -62,7 +65,7 @@ pub struct Inspection {
     pub end_index: u64,
     /// Whether a reset of the log was interrupted; the next open completes it.
     pub resetting: bool,
-    /// All existing segments, ordered by index.
+    /// All existing segments, ordered by index, except those that were merged into another one.
     pub segments: Vec<StoredSegment>,
 }
 
@@ -149,6 +152,7 @@ impl StoredLog {
         Self {
             source,
             first_segment: 0,
+            listing: Arc::default(),
         }
     }
 
@@ -198,7 +202,8 @@ impl StoredLog {
                     .ok_or(OpenError::StartDamaged)?,
             ),
         };
-        let mut bases = poll_ready(source.list()).map_err(io("list the segments"))?;
+        let stored = poll_ready(source.list()).map_err(io("list the segments"))?;
+        let mut bases = self.without_absorbed(stored)?;
         bases.retain(|base| *base >= self.first_segment);
         Ok((start, bases))
     }

@@ -1,4 +1,6 @@
-//! Relations between the stored segments of a log: missing ones, and those that never change again.
+//! Relations between the stored segments of a log: missing ones, merged ones, and those that never change again.
+
+use std::sync::PoisonError;
 
 use super::source::StoredFile;
 use super::{StoredLog, removed};
@@ -6,7 +8,30 @@ use crate::env::poll_ready;
 use crate::error::OpenError;
 use crate::log::segment_probe::{OnDamage, SegmentProbe, find};
 
+/// The base indices in a directory, and those of them that belong to the log.
+#[derive(Debug, Default)]
+pub(super) struct Listing {
+    stored: Vec<u64>,
+    live: Vec<u64>,
+}
+
 impl StoredLog {
+    /// Leaves out the segments that were merged into an earlier one, and whose files are not removed yet.
+    pub(super) fn without_absorbed(&self, stored: Vec<u64>) -> Result<Vec<u64>, OpenError> {
+        let mut listing = self.listing.lock().unwrap_or_else(PoisonError::into_inner);
+        if listing.stored != stored {
+            let (mut live, mut rest) = (Vec::new(), &stored[..]);
+            while let Some((base, later)) = rest.split_first() {
+                live.push(*base);
+                // A segment that cannot be read is reported when it is needed.
+                let probe = self.probe(rest, 0).ok();
+                rest = &later[probe.map_or(Ok(0), |it| poll_ready(it.absorbed(later)))?..];
+            }
+            *listing = Listing { stored, live };
+        }
+        Ok(listing.live.clone())
+    }
+
     /// Skips the segments before the one with this base index, as if they had been deleted. So the records after a missing
     /// segment can be read.
     #[must_use]
@@ -32,8 +57,16 @@ impl StoredLog {
                 Err(OpenError::Damaged(_)) => continue,
                 Err(error) => return Err(error),
             };
-            if probe.has_header && probe.segment.header.previous_base != bases[number - 1] {
-                return Ok(Some(bases[number]));
+            let named = probe.segment.header.previous_base;
+            if !probe.has_header || named == bases[number - 1] {
+                continue;
+            }
+            match self.probe(&bases, number - 1) {
+                Ok(before) if before.segment.header.bases().contains(&named) => {}
+                Ok(_) => return Ok(Some(bases[number])),
+                // It may have absorbed the named one. Verifying the log reports it.
+                Err(OpenError::Damaged(_)) => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(None)

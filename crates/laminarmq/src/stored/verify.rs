@@ -4,6 +4,7 @@
 //! the segments follow each other, and which records had been durable.
 
 use std::io;
+use std::ops::RangeInclusive;
 
 use super::source::StoredFile;
 use super::{FooterState, StoredLog, StoredSegment, removed};
@@ -110,6 +111,15 @@ struct Walked {
     index: Option<Damage>,
     /// Base index of the previous segment, according to the file header.
     previous: Option<u64>,
+    /// What the next segment may have as `previous`.
+    bases: RangeInclusive<u64>,
+}
+
+impl Walked {
+    fn precedes(&self, next: &Self) -> bool {
+        next.previous
+            .is_none_or(|named| self.bases.contains(&named))
+    }
 }
 
 impl StoredLog {
@@ -188,6 +198,7 @@ fn walk(
         next_at: None,
         index: None,
         previous: found.has_header.then_some(segment.header.previous_base),
+        bases: segment.header.bases(),
     };
     let mut window = Window::default();
     if !found.has_header {
@@ -370,9 +381,9 @@ fn refused_behind(
             return info.damage.clone();
         };
         let before = &live[at - 1];
-        if walked
-            .previous
-            .is_some_and(|said| said != before.base_index)
+        if walks[at - 1]
+            .as_ref()
+            .is_some_and(|it| !it.precedes(walked))
         {
             return Some(Damage {
                 segment: before.base_index,
@@ -423,7 +434,7 @@ fn judge(report: &mut Report, skipped: usize, walks: &[Option<Walked>], mark: u6
         end = walked.end;
         let next = live.get(number + 1).map(|next| next.base_index);
         let behind = walks.get(number + 1).and_then(Option::as_ref);
-        if behind.is_some_and(|next| next.previous.is_some_and(|previous| previous != base)) {
+        if behind.is_some_and(|next| !walked.precedes(next)) {
             let what = "the segment after this one is missing";
             note(
                 Severity::Damage,

@@ -1,5 +1,7 @@
 //! Sparse segments: consecutive removed records take the space of one, and every lookup agrees with a plain list.
 
+mod merge;
+
 use crate::common::{changed, every_crash_of, open, small, try_open};
 use bytes::Bytes;
 use laminarmq::{

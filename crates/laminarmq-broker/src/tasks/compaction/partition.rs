@@ -2,15 +2,18 @@
 
 use super::{Compactor, Due, Pace, policy};
 use crate::disk::data_dir::{PartitionName, segment_paths};
-use crate::limits::{BATCH_BYTES_MAX, LARGE_FILE_BYTES, LOOKUP_INFLATION_BYTES_MAX};
+use crate::limits::{
+    BATCH_BYTES_MAX, LARGE_FILE_BYTES, LOOKUP_INFLATION_BYTES_MAX, MERGED_SEGMENT_BYTES_MAX,
+};
 use laminarmq::{RewriteError, RewrittenSegment, sync_directory};
-use laminarmq_core::features::Feature;
+use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::time::millis;
+use laminarmq_core::topics::TopicSettings;
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::FetchError;
 use laminarmq_replica::compaction::{
-    Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint,
+    Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint, merge_small,
 };
 use std::fs::File;
 use std::io;
@@ -31,6 +34,16 @@ pub(super) enum CompactError {
     /// The partition was deleted, or the broker stops.
     #[error(transparent)]
     Shard(#[from] ShardError),
+}
+
+/// The size up to which segments are merged; 0 if they are not.
+fn merged_bytes_max(settings: &TopicSettings, level: FeatureLevel) -> u64 {
+    // A segment expires with its newest record, so one that keeps absorbing others would never expire.
+    let expires = settings.retention_in_effect().age_ms.is_some();
+    if expires || !level.has(Feature::MergedSegments) {
+        return 0;
+    }
+    settings.segment_bytes.min(MERGED_SEGMENT_BYTES_MAX)
 }
 
 impl Compactor {
@@ -83,7 +96,8 @@ impl Compactor {
             &mut |bytes| pace.step(bytes),
         )?;
         let (mut before, mut after, mut removed) = (0, 0, 0);
-        for segment in segments.into_iter().take(pass.segments()) {
+        let segments = segments.into_iter().take(pass.segments());
+        for segment in merge_small(segments, merged_bytes_max(settings, image.level())) {
             let (base, old_bytes) = (segment.info().base_index, segment.info().store_bytes);
             before += old_bytes;
             if !self.dir.space().has_room_for_copy(old_bytes) {

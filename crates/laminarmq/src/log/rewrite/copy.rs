@@ -199,6 +199,7 @@ impl<E: LogEnv> Old<E> {
             header_crc: new.header_crc,
             footer: new.footer_as(SegmentEnd::Sealed),
             token,
+            absorbed: Vec::new(),
             durable_installs,
             damage,
             _files: new.into_files(),

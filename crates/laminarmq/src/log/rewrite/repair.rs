@@ -94,7 +94,9 @@ impl<E: LogEnv> Log<E> {
                 .min(self.start)
                 .saturating_sub(it.records.start)
         });
-        let is_sparse = damage.has_gaps || deleted.sum::<u64>() > PLACEHOLDERS_MAX;
+        let next = self.segments.get(number + 1);
+        let is_merged = next.is_some_and(|next| next.header.previous_base > base_index);
+        let is_sparse = is_merged || damage.has_gaps || deleted.sum::<u64>() > PLACEHOLDERS_MAX;
         rewrite.old.header = FileHeader {
             previous_base: previous.map_or(header.previous_base, |it| self.segments[it].base()),
             compacted: 0,
