@@ -3,6 +3,7 @@ use crate::Definition;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Deserialize;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -276,4 +277,17 @@ fn protobuf_numbers_are_neither_clamped_nor_rounded_to_other_integers() {
         round_trip(Format::Protobuf, schema, largest).as_deref(),
         Ok(largest)
     );
+}
+
+#[test]
+fn a_comparison_of_exponentially_many_alternatives_ends_with_its_budget() {
+    let object =
+        |required: &[String]| json!({"type": "object", "properties": {}, "required": required});
+    let choice = |it| json!({"anyOf": [object(&[format!("a{it}")]), object(&[format!("b{it}")])]});
+    let choices = json!({"allOf": Vec::from_iter((0..60).map(choice))});
+    let [old, new] =
+        [choices, object(&[])].map(|it| parse(Format::Json, &it.to_string()).unwrap().0);
+    let mut budget = Budget::default();
+    budget.charge(crate::limits::STEPS_MAX - 100_000).unwrap();
+    assert_eq!(new.incompatibilities(&old, &mut budget), Err(TooComplex));
 }
