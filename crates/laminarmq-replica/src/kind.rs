@@ -1,4 +1,6 @@
 //! Kinds and flags of log entries, as stored in their index entries.
+//!
+//! One table says how repair and compaction treat each kind. Other code asks it, or matches all kinds.
 
 /// The kind of a log entry. The numbers are part of the on-disk format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -24,7 +26,69 @@ pub enum EntryKind {
     Begin = 8,
 }
 
+/// What an entry changes, and therefore what waits while it is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Nothing,
+    /// The [derived state](crate::derived_state), when it is appended. A leader that lacks it proposes nothing.
+    OnAppend,
+    /// The replica or its state machine, when it is committed. A replica that lacks it applies no later entry.
+    OnCommit,
+}
+
+/// What compaction does with an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Compaction {
+    Keeps,
+    RemovesRecords,
+    /// It becomes a filler once a durable checkpoint follows it.
+    RemovesBeforeCheckpoint,
+    HasRemoved,
+}
+
+/// Whether an operator may discard an entry of which no copy is left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Discard {
+    Allowed,
+    /// Other replicas may have applied it.
+    IfOnlyMember,
+}
+
+/// How replicas treat the entries of one kind.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Treatment {
+    pub(crate) effect: Effect,
+    pub(crate) compaction: Compaction,
+    pub(crate) discard: Discard,
+}
+
+impl Compaction {
+    /// For the number that the log stores. Entries of unknown kinds are kept.
+    pub(crate) fn of_stored(number: u8) -> Self {
+        EntryKind::from_u8(number).map_or(Self::Keeps, |kind| kind.treatment().compaction)
+    }
+}
+
 impl EntryKind {
+    pub(crate) const fn treatment(self) -> Treatment {
+        use Compaction::{HasRemoved, Keeps, RemovesBeforeCheckpoint, RemovesRecords};
+        use Discard::{Allowed, IfOnlyMember};
+        use Effect::{Nothing, OnAppend, OnCommit};
+        let (effect, compaction, discard) = match self {
+            Self::Data => (OnAppend, RemovesRecords, Allowed),
+            Self::Producers | Self::Begin => (OnAppend, RemovesBeforeCheckpoint, Allowed),
+            Self::Membership | Self::Command => (OnCommit, Keeps, IfOnlyMember),
+            Self::Trim => (OnCommit, Keeps, Allowed),
+            Self::Noop => (Nothing, Keeps, Allowed),
+            Self::Filler => (Nothing, HasRemoved, Allowed),
+        };
+        Treatment {
+            effect,
+            compaction,
+            discard,
+        }
+    }
+
     /// The kind with this number, or `None` if it is unknown.
     #[must_use]
     pub const fn from_u8(number: u8) -> Option<Self> {
@@ -56,7 +120,10 @@ impl EntryKind {
     /// Whether a batch after this entry may skip offsets. A checkpoint or a begin can follow fillers if it came from a later
     /// leader that had not removed it.
     pub(crate) const fn may_precede_gap(self) -> bool {
-        matches!(self, Self::Filler | Self::Producers | Self::Begin)
+        match self.treatment().compaction {
+            Compaction::HasRemoved | Compaction::RemovesBeforeCheckpoint => true,
+            Compaction::Keeps | Compaction::RemovesRecords => false,
+        }
     }
 
     /// The number on disk and in messages between replicas.

@@ -29,6 +29,8 @@ pub mod codec;
 pub mod compaction;
 mod config;
 mod consensus;
+mod derived;
+mod derived_state;
 mod directory;
 mod effects;
 mod error;

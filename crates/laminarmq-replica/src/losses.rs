@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use laminarmq::{Log, LogEnv, LostRecords, ReadError};
 
+use crate::kind::Effect;
 use crate::{EntryKind, LogIndex, LogPoint, Offset};
 
 /// The offsets that are skipped after lost entries at the end of a log if nothing is known about them, so that none is used twice.
@@ -132,14 +133,11 @@ impl Losses {
         parts.into_iter().flatten()
     }
 
-    /// The first lost entry from `from` on that is, or may be, of a kind for which `matters` holds.
-    pub(crate) fn first_of_kind(
-        &self,
-        from: u64,
-        matters: impl Fn(EntryKind) -> bool,
-    ) -> Option<LogIndex> {
+    /// The first lost entry from `from` on that has this effect, or may have it.
+    pub(crate) fn first_with(&self, from: u64, effect: Effect) -> Option<LogIndex> {
+        let matters = |kind: EntryKind| kind.treatment().effect == effect;
         let is_wanted = |run: &&LostRecords| {
-            run.records.end > from && run.kind.and_then(EntryKind::from_u8).is_none_or(&matters)
+            run.records.end > from && run.kind.and_then(EntryKind::from_u8).is_none_or(matters)
         };
         let run = self.runs.iter().find(is_wanted)?;
         Some(LogIndex(run.records.start.max(from)))

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use laminarmq::{LogEnv, ReadError, RecordRef, SegmentRewrite};
 
+use crate::kind::Compaction;
 use crate::{EntryKind, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, LogIndex};
 
 /// What becomes of batches of which no record remains.
@@ -45,14 +46,14 @@ impl Removable {
         let mut ranges: Vec<Range<u64>> = Vec::new();
         let base = segment.info().base_index;
         let mut start = base;
-        segment.visit_entries(|entry| match EntryKind::from_u8(entry.kind) {
-            Some(EntryKind::Data) => {
+        segment.visit_entries(|entry| match Compaction::of_stored(entry.kind) {
+            Compaction::RemovesRecords => {
                 ranges.pop_if(|range| range.start == start);
                 ranges.push(start..entry.index);
             }
-            Some(EntryKind::Filler) => {}
-            Some(EntryKind::Producers | EntryKind::Begin) if entry.index < checkpoint => {}
-            _ => start = entry.index + 1,
+            Compaction::HasRemoved => {}
+            Compaction::RemovesBeforeCheckpoint if entry.index < checkpoint => {}
+            Compaction::RemovesBeforeCheckpoint | Compaction::Keeps => start = entry.index + 1,
         })?;
         Ok(Self {
             ranges,

@@ -13,6 +13,7 @@ use super::aborted::AbortedBatches;
 use super::gaps::Removable;
 use super::key_map::{KeyHash, Survivors};
 use super::{Backlog, EmptyBatches, KeyMap};
+use crate::kind::Compaction;
 use crate::{AbortSearch, EntryKind, FLAG_MARKER, FetchError, LogIndex, Offset};
 
 /// The rules and limits of a pass.
@@ -356,16 +357,16 @@ impl Pass {
         is_complete: bool,
         removed: &mut u64,
     ) -> Rewrite {
-        match EntryKind::from_u8(record.kind) {
-            Some(EntryKind::Data) if record.flags & FLAG_MARKER != 0 => {
+        match Compaction::of_stored(record.kind) {
+            Compaction::RemovesRecords if record.flags & FLAG_MARKER != 0 => {
                 return self.change_marker(record, removable, is_complete);
             }
-            Some(EntryKind::Data) => {}
-            Some(EntryKind::Filler) => return FILLER,
-            Some(EntryKind::Producers | EntryKind::Begin) if removable.contains(record) => {
+            Compaction::RemovesRecords => {}
+            Compaction::HasRemoved => return FILLER,
+            Compaction::RemovesBeforeCheckpoint if removable.contains(record) => {
                 return FILLER;
             }
-            _ => return Rewrite::Keep,
+            Compaction::RemovesBeforeCheckpoint | Compaction::Keeps => return Rewrite::Keep,
         }
         let mut removed_here = 0;
         let changed = self.compact(record, is_complete, &mut removed_here);

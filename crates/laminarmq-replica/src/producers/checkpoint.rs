@@ -13,8 +13,9 @@ use std::collections::VecDeque;
 
 use thiserror::Error;
 
-use super::{BATCHES_KEPT, KnownBatch, PRODUCERS_MAX, Producer, Table};
-use crate::transactions;
+use super::{BATCHES_KEPT, KnownBatch, PRODUCERS_MAX, Producer, Producers, Table};
+use crate::derived_state::DerivedState;
+use crate::transactions::{self, Transactions};
 use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
 
@@ -49,6 +50,16 @@ pub(crate) struct Checkpoint {
 }
 
 impl Checkpoint {
+    pub(crate) fn encode(producers: &Producers, transactions: &Transactions) -> Vec<u8> {
+        let mut out = Vec::new();
+        producers.write_checkpoint(&mut out);
+        if transactions.table().is_used() {
+            out[0] = VERSION_WITH_TRANSACTIONS;
+            transactions.write_checkpoint(&mut out);
+        }
+        out
+    }
+
     /// Decodes and checks the checkpoint in the entry at `index`. All its batches must be before that entry.
     pub(crate) fn decode(bytes: &[u8], index: LogIndex) -> Result<Self, CheckpointError> {
         let mut cursor = Cursor::new(bytes);
@@ -66,24 +77,6 @@ impl Checkpoint {
             producers,
             transactions: transactions.ok_or(CheckpointError::Contents)?,
         })
-    }
-}
-
-impl super::Producers {
-    /// Encodes a checkpoint with all transactions, and the `kept` producers that wrote last.
-    pub(crate) fn encode(&self, kept: usize) -> Vec<u8> {
-        let (mut out, transactions) = (self.table.encode_newest(kept), self.transactions.table());
-        if transactions.is_used() {
-            out[0] = VERSION_WITH_TRANSACTIONS;
-            transactions.encode(&mut out);
-        }
-        out
-    }
-
-    /// Replaces the state with a checkpoint that was appended to the log.
-    pub(crate) fn load(&mut self, index: LogIndex, checkpoint: Checkpoint) {
-        self.replace(index, checkpoint.producers);
-        self.transactions.replace(index, checkpoint.transactions);
     }
 }
 

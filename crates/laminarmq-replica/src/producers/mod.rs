@@ -14,6 +14,7 @@
 //! 0; an old epoch is rejected.
 
 mod checkpoint;
+mod derive;
 mod undo;
 
 pub(crate) use checkpoint::Checkpoint;
@@ -28,7 +29,7 @@ use laminarmq_kafka::batch::ProducerStamp;
 
 use self::undo::{Before, Of, Undo};
 
-use crate::transactions::{OPEN_BYTES, OPEN_TRANSACTIONS_MAX, Transactions};
+use crate::transactions::{OPEN_BYTES, OPEN_TRANSACTIONS_MAX};
 use crate::{LogIndex, Offset, ProducerDescription};
 
 /// Number of batches to keep per producer: the maximum that an idempotent client has in flight.
@@ -119,12 +120,29 @@ pub(crate) struct Table {
     by_age: BTreeMap<LogIndex, i64>,
 }
 
+/// The producers that a checkpoint leaves out, least recently used first.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Eviction {
+    /// Producers with a batch after this entry stay.
+    pub(crate) idle_up_to: LogIndex,
+    /// At least this many producers stay.
+    pub(crate) keep: usize,
+}
+
+impl Eviction {
+    pub(crate) fn count(self, table: &Table) -> usize {
+        let idle = table.count_up_to(self.idle_up_to);
+        idle.min(table.len().saturating_sub(self.keep))
+    }
+}
+
 /// The producer state of a partition; see the module documentation.
 #[derive(Debug, Default)]
 pub(crate) struct Producers {
     table: Table,
     undo: Undo,
-    pub(crate) transactions: Transactions,
+    /// What the checkpoint that was proposed since the last `Ready` evicts.
+    pub(crate) eviction: Option<Eviction>,
     /// Epoch and next sequence number of the producers with proposals since the last `Ready`.
     proposed: HashMap<i64, (i16, i32)>,
 }
@@ -213,24 +231,12 @@ impl Producers {
         self.proposed.insert(stamp.id, (stamp.epoch, next));
     }
 
-    /// The `Ready` is processed: proposed batches are now in the log, or were dropped.
-    pub(crate) fn end_ready(&mut self) {
-        self.proposed.clear();
-        self.transactions.end_ready();
-    }
-
     /// Records a batch that was appended to the log.
     pub(crate) fn append(&mut self, id: i64, epoch: i16, batch: KnownBatch) {
         let index = batch.index;
         let of = self.table.append(id, epoch, batch);
         let forgotten = self.table.forget_oldest().map(Box::new);
         self.undo.push(index, Before::Batch { id, of, forgotten });
-    }
-
-    /// Replaces the state with a checkpoint that was appended to the log.
-    pub(crate) fn replace(&mut self, index: LogIndex, table: Table) {
-        let before = std::mem::replace(&mut self.table, table);
-        self.undo.push(index, Before::Table(Box::new(before)));
     }
 }
 

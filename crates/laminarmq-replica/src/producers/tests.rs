@@ -1,4 +1,5 @@
 use super::*;
+use crate::derived_state::DerivedState;
 
 fn stamp(id: i64, epoch: i16, base_sequence: i32) -> ProducerStamp {
     ProducerStamp {
@@ -216,7 +217,7 @@ fn rebuilt(log: &[Step]) -> Producers {
                 let mut table = producers.table.clone();
                 table.known.retain(|other, _| *other == id);
                 table.by_age.retain(|_, other| *other == id);
-                producers.replace(LogIndex(index), table);
+                producers.load_checkpoint(LogIndex(index), table);
             }
             Step::Cut(_) | Step::Settle(_) => unreachable!("not in a log"),
         }
@@ -241,7 +242,7 @@ proptest::proptest! {
                             let epoch = now.table.known[&id].epoch;
                             producers.append(id, epoch, batch(index.get(), 0, 1));
                         }
-                        _ => producers.replace(index, now.table),
+                        _ => producers.load_checkpoint(index, now.table),
                     }
                 }
                 Step::Cut(count) => {

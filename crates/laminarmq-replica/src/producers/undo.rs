@@ -78,21 +78,13 @@ impl Undo {
 }
 
 impl Producers {
-    /// Drops undo information up to this entry: the entries are committed, or a truncation there rebuilds the state
-    /// from the log.
-    pub(crate) fn settle(&mut self, last: LogIndex) {
-        self.undo.forget_before(LogIndex(last.get() + 1));
-        self.transactions.settle(last);
-    }
-
     /// Undoes the changes of the entries from `from` on. Returns false if there is no undo information for them; the
     /// state must then be rebuilt from the log.
     #[must_use]
-    pub(crate) fn truncate(&mut self, from: LogIndex) -> bool {
+    pub(super) fn truncate(&mut self, from: LogIndex) -> bool {
         if from < self.undo.from {
             return false;
         }
-        self.transactions.truncate(from);
         while let Some(change) = self.undo.changes.pop_back_if(|it| it.index >= from) {
             match change.what {
                 Before::Batch { id, of, forgotten } => {

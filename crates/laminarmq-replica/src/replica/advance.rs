@@ -253,7 +253,7 @@ impl<E: LogEnv> Replica<E> {
         let visible = committed.min(self.last_written());
         if visible > self.visible {
             self.visible = visible;
-            self.producers.settle(visible);
+            self.derived.settle(visible);
             let count = self
                 .tracked
                 .partition_point(|tracked| tracked.index <= visible);

@@ -144,7 +144,7 @@ impl<E: LogEnv> Replica<E> {
             queued.expect("a payload is queued until its entry is appended");
         let (kind, flags, payload, header, records) = match waiting {
             Waiting::Checkpoint => {
-                let payload = self.checkpoint_payload();
+                let payload = Payload::whole(self.derived.encode_checkpoint().into());
                 (EntryKind::Producers, roll, payload, None, 0)
             }
             Waiting::Batch(batch) => {
@@ -209,7 +209,6 @@ impl<E: LogEnv> Replica<E> {
             } => (kind, flags, payload, None, 0),
         };
         let next_offset = Offset(base_offset.get() + records);
-        self.learn(at.index, kind, flags, &payload, header.as_ref())?;
         let cached = Cached {
             at,
             kind,
@@ -217,6 +216,7 @@ impl<E: LogEnv> Replica<E> {
             base_offset,
             payload,
         };
+        self.derive_from(&cached, header.as_ref())?;
         Ok(Placed {
             cached,
             timestamp: header.map_or(NO_TIMESTAMP, |header| header.max_timestamp),
@@ -287,9 +287,9 @@ impl<E: LogEnv> Replica<E> {
         let index = cached.at.index;
         let base_offset = cached.base_offset;
         let bytes = cached.payload.len() as u64;
-        let answered = match cached.kind {
-            EntryKind::Data => Answered::Committed,
-            _ => Answered::Applied,
+        let answered = match cached.kind.has_offsets() {
+            true => Answered::Committed,
+            false => Answered::Applied,
         };
         self.tracked.push_back(Tracked {
             index,
@@ -313,7 +313,7 @@ impl<E: LogEnv> Replica<E> {
         let ready = self.persisting.seen();
         self.consensus.store_mut().truncate(from, ready)?;
         self.tail_cache.truncate(from);
-        self.unlearn(from)?;
+        self.undo_derived(from)?;
         let kept = self.tracked.partition_point(|tracked| tracked.index < from);
         for gone in self.tracked.drain(kept..) {
             self.tracked_bytes -= gone.bytes;
@@ -331,8 +331,7 @@ impl<E: LogEnv> Replica<E> {
             self.queue.clear(&mut superseded);
             drop_never_appended(superseded, effects);
         }
-        self.producers.end_ready();
-        self.checkpoint.end_ready();
+        self.derived.end_ready();
     }
 }
 

@@ -28,7 +28,7 @@ use crate::payload_queue::Waiting;
 use crate::producers::Checkpoint;
 use crate::replica::Replica;
 use crate::replica::append::{parse_head, record_count};
-use crate::replica::transactions::{marker_note, orphan};
+use crate::transactions::{marker_note, orphan};
 use crate::trim::Trim;
 use crate::{
     AppendResult, Copies, EntryKind, FLAG_MARKER, FLAG_TRANSACTION, FLAGS_KNOWN, LogIndex,

@@ -37,7 +37,7 @@ impl<E: LogEnv> Replica<E> {
     /// the entries before it.
     #[must_use]
     pub fn durable_checkpoint(&self) -> LogIndex {
-        let last = self.checkpoint.last;
+        let last = self.derived.first_needed();
         let is_durable = last <= self.applied && last.get() < self.log().durable_index();
         if is_durable { last } else { LogIndex(0) }
     }
@@ -113,11 +113,11 @@ impl<E: LogEnv> Replica<E> {
 
     /// Compaction may have removed the markers before this entry.
     fn forget_aborts_before(&mut self, index: u64) {
-        if self.producers.transactions.table().is_used() {
+        if self.derived.transactions.table().is_used() {
             let offset = self
                 .base_offset_of(LogIndex(index))
                 .unwrap_or(self.end_offset);
-            self.producers.transactions.aborts.forget_before(offset);
+            self.derived.transactions.aborts.forget_before(offset);
         }
     }
 

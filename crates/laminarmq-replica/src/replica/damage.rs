@@ -15,6 +15,7 @@ use std::ops::Range;
 use laminarmq::{EntryInfo, LogEnv, poll_ready};
 
 use crate::jobs::{Outcome, Work};
+use crate::kind::Effect;
 use crate::replica::Replica;
 use crate::replica::lost_markers::{LostAbort, LostMarkers};
 use crate::replica::reopen::Change;
@@ -129,7 +130,7 @@ impl<E: LogEnv> Replica<E> {
     /// Those that no visible marker has ended since the replica was opened.
     pub(super) fn ambiguous_transactions(&self) -> impl Iterator<Item = &OpenTransaction> {
         let all = self.damage.markers.ambiguous.iter();
-        all.filter(|it| self.is_damaged() && self.producers.transactions.is_unstable(it))
+        all.filter(|it| self.is_damaged() && self.derived.transactions.is_unstable(it))
     }
 
     /// Shortens a read of the intact entries from `first` to `end`. A consumer cannot skip a transaction without its marker.
@@ -167,29 +168,17 @@ impl<E: LogEnv> Replica<E> {
         if losses.is_empty() || (self.is_only_member() && !self.config.state_machine) {
             return None;
         }
-        let matters = |kind| {
-            matches!(
-                kind,
-                EntryKind::Command | EntryKind::Membership | EntryKind::Trim
-            )
-        };
-        losses.first_of_kind(self.applied.get() + 1, matters)
+        losses.first_with(self.applied.get() + 1, Effect::OnCommit)
     }
 
     /// Whether the producer state may lack batches that a repair can bring back. A leader would then store retries twice, and pass the
     /// wrong state on in its checkpoints.
     pub(super) fn awaits_producers(&self) -> bool {
-        let matters = |kind| {
-            matches!(
-                kind,
-                EntryKind::Data | EntryKind::Producers | EntryKind::Begin
-            )
-        };
         let lost = || {
             self.consensus
                 .store()
                 .losses
-                .first_of_kind(self.checkpoint.last.get(), matters)
+                .first_with(self.derived.first_needed().get(), Effect::OnAppend)
         };
         self.damage
             .repair

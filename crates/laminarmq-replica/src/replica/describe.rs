@@ -65,7 +65,7 @@ impl<E: LogEnv> Replica<E> {
                 .map(|id| (*id, last_of(id)))
                 .collect(),
             settled_members: self.may_change_members().then(|| self.members().clone()),
-            producers: self.producers.table().describe(),
+            producers: self.derived.producers.table().describe(),
             transactions: self.open_transactions().copied().collect(),
             damage: self.damage(),
         }

@@ -10,6 +10,7 @@ use laminarmq::{LogEnv, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES, Outcome, set_base_offset_and_epoch};
 
 use crate::config::REPAIR_ENTRIES_MAX;
+use crate::kind::Discard;
 use crate::losses::LostRange;
 use crate::payload_queue::Waiting;
 use crate::replica::Replica;
@@ -27,8 +28,11 @@ impl<E: LogEnv> Replica<E> {
             return Ok(());
         };
         let losses = &self.consensus.store().losses;
-        let is_change = |kind| kind == Some(EntryKind::Membership.as_u8());
-        let has_changes = losses.runs().iter().any(|it| is_change(it.kind))
+        let mut kinds = losses
+            .runs()
+            .iter()
+            .filter_map(|it| EntryKind::from_u8(it.kind?));
+        let has_changes = kinds.any(|kind| kind.treatment().discard == Discard::IfOnlyMember)
             || losses.run_at(self.members.index.get()).is_some();
         if self.config.state_machine || (has_changes && !self.is_only_member()) {
             return Err(DiscardError::NotRecords);
@@ -70,9 +74,7 @@ impl<E: LogEnv> Replica<E> {
                 .propose(EntryKind::Data, self.queue.next_number());
             let index = proposed.map_err(|_| DiscardError::NotLeader)?;
             self.enqueue(index, 1, None, Waiting::Marker(Box::new(ending)));
-            self.producers
-                .transactions
-                .propose(ending.producer_id, None);
+            self.derived.transactions.propose(ending.producer_id, None);
         }
         Ok(())
     }

@@ -56,9 +56,7 @@ impl<E: LogEnv> Replica<E> {
         self.assert_offsets();
         self.assert_acknowledgements(effects);
         self.persisting.assert_invariants();
-        self.producers.assert_invariants(self.last_index());
-        self.producers
-            .transactions
+        self.derived
             .assert_invariants(self.visible, self.last_index());
     }
 

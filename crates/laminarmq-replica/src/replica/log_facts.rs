@@ -1,4 +1,4 @@
-//! What a replica reads from its log when it is opened: terms, offsets and producers.
+//! What a replica reads from its log when it is opened: terms, offsets and derived state.
 //!
 //! A lost entry whose term is unknown gets the term of the next known one. A log that has an entry with this index and that term
 //! got it from the leader of the known entry, so a match is never false. A mismatch may be: see
@@ -9,10 +9,9 @@ use std::ops::Range;
 use laminarmq::{Log, LogEnv, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
 
+use crate::derived::Derived;
 use crate::losses::{Losses, LostRange, UNKNOWN_OFFSETS};
-use crate::producers::Producers;
 use crate::replica::lost_markers::LostMarkers;
-use crate::replica::producer_state::{SinceCheckpoint, read_producers};
 use crate::state::LogStart;
 use crate::terms::TermRuns;
 use crate::{EntryKind, FLAG_MARKER, LogIndex, LogPoint, Offset, OpenError, Term};
@@ -23,8 +22,7 @@ const OFFSETS_PER_BYTE: u64 = 8;
 pub(super) struct LogFacts {
     pub(super) terms: TermRuns,
     pub(super) end_offset: Offset,
-    pub(super) producers: Producers,
-    pub(super) checkpoint: SinceCheckpoint,
+    pub(super) derived: Derived,
     pub(super) implied_commit: LogIndex,
     pub(super) losses: Losses,
     pub(super) markers: LostMarkers,
@@ -50,7 +48,7 @@ impl LogFacts {
         let terms = reader.term_runs(start.prev_term)?;
         let end_offset = end_offset.map_or_else(|| reader.end_offset(), Ok)?;
         let end = LogIndex(log.end_index());
-        let (mut producers, checkpoint) = read_producers(log, &losses, &[], end)?;
+        let mut derived = Derived::rebuild(log, &losses, [], end)?;
         let implied_commit = reader.implied_commit(commit)?;
         let describe = |entries| reader.describe(entries, &terms, end_offset);
         losses.ranges = losses
@@ -58,22 +56,21 @@ impl LogFacts {
             .into_iter()
             .map(describe)
             .collect::<Result<_, _>>()?;
-        let markers = match producers.transactions.table().is_used() {
+        let markers = match derived.transactions.table().is_used() {
             true => LostMarkers::find(log, &losses)?,
             false => LostMarkers::default(),
         };
         if markers
             .replacements
             .last()
-            .is_some_and(|it| it.index > checkpoint.last.get())
+            .is_some_and(|it| it.index > derived.first_needed().get())
         {
-            (producers, _) = read_producers(log, &losses, &markers.replacements, end)?;
+            derived = Derived::rebuild(log, &losses, markers.endings(), end)?;
         }
         Ok(Self {
             terms,
             end_offset,
-            producers,
-            checkpoint,
+            derived,
             implied_commit,
             losses,
             markers,

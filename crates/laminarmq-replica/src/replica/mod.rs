@@ -21,6 +21,7 @@ mod commands;
 mod compacting;
 mod compaction_progress;
 mod damage;
+mod deriving;
 mod describe;
 mod discard;
 mod doubt;
@@ -49,9 +50,9 @@ use bytes::Bytes;
 use laminarmq::{Log, LogEnv, poll_ready};
 
 use crate::consensus::{Consensus, VoteState};
+use crate::derived::Derived;
 use crate::membership::MembershipAt;
 use crate::payload_queue::{PayloadQueue, Waiting};
-use crate::producers::Producers;
 use crate::state::LogStart;
 use crate::tail_cache::TailCache;
 use crate::{
@@ -77,7 +78,6 @@ use compaction_progress::CompactionProgress;
 use damage::DamageState;
 use doubt::{Askers, Doubt};
 use persisting::Persisting;
-use producer_state::SinceCheckpoint;
 use quiesce::{HeartbeatKind, Quiescence};
 use reopen::Halt;
 use snapshot::SnapshotInstall;
@@ -137,8 +137,7 @@ pub struct Replica<E: LogEnv> {
     persisting: Persisting,
     /// A snapshot from the leader that is being installed.
     install: Option<SnapshotInstall>,
-    producers: Producers,
-    checkpoint: SinceCheckpoint,
+    derived: Derived,
     told: Leadership,
     quiescence: Quiescence,
     /// Set while the replica may be missing acknowledged entries.

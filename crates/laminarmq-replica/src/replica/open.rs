@@ -81,7 +81,7 @@ impl<E: LogEnv> Replica<E> {
         };
         let mut replica = Self::assemble(config, log, start, facts, random)?;
         replica.uninitialized = uninitialized;
-        replica.producers.settle(replica.visible);
+        replica.derived.settle(replica.visible);
         // After a snapshot, the start may be inside a batch that is not known to be committed.
         let committed = replica.offset_after(replica.visible)?;
         replica.high_watermark = committed.max(replica.start.offset);
@@ -147,8 +147,7 @@ impl<E: LogEnv> Replica<E> {
             roll_next: false,
             persisting,
             install: None,
-            producers: facts.producers,
-            checkpoint: facts.checkpoint,
+            derived: facts.derived,
             told: Leadership {
                 role: Role::Follower,
                 term: Term(0),

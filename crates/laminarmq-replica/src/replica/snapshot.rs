@@ -20,10 +20,9 @@
 use laminarmq::{Log, LogEnv, TruncateError, poll_ready};
 
 use crate::consensus::{Consensus, RaftReady};
+use crate::derived::Derived;
 use crate::membership::MembershipAt;
-use crate::producers::Producers;
 use crate::replica::Replica;
-use crate::replica::producer_state::SinceCheckpoint;
 use crate::state::LogStart;
 use crate::{
     DropReason, Effects, Fatal, GroupState, LogIndex, LogPoint, Offset, PeerBody, PeerError,
@@ -188,8 +187,7 @@ impl<E: LogEnv> Replica<E> {
         }
         self.tracked_bytes = 0;
         self.end_offset = start.offset;
-        self.producers = Producers::default();
-        self.checkpoint = SinceCheckpoint::default();
+        self.derived = Derived::default();
         self.own_noop = None;
         self.persisting.forget_starts();
         // In doubt: save the state again, since the one with the snapshot had to say that no entry

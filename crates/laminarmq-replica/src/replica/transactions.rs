@@ -5,13 +5,10 @@
 
 use super::Replica;
 use crate::payload_queue::Waiting;
-use crate::producers::Producers;
-use crate::transactions::MarkerNote;
 use crate::{
-    AbortSearch, Aborted, Ending, EntryKind, FLAG_ABORT, FLAG_MARKER, FLAG_TRANSACTION, LogIndex,
-    Offset, OpenTransaction, Payload, ProposeError, Token, Transaction,
+    AbortSearch, Aborted, Ending, EntryKind, FLAG_ABORT, FLAG_MARKER, Offset, OpenTransaction,
+    Payload, ProposeError, Token, Transaction,
 };
-use bytes::Bytes;
 use laminarmq::LogEnv;
 use laminarmq_kafka::batch::{
     BatchHeader, CheckedBatch, HEAD_BYTES, Outcome, set_base_offset_and_epoch,
@@ -21,12 +18,12 @@ use std::ops::Range;
 impl<E: LogEnv> Replica<E> {
     /// The open transaction of a producer, including the effects of all proposals.
     pub fn transaction_of(&self, producer_id: i64) -> Option<Transaction> {
-        self.producers.transactions.of(producer_id)
+        self.derived.transactions.of(producer_id)
     }
 
     /// The transactions that are open at the end of the log, the oldest first.
     pub fn open_transactions(&self) -> impl Iterator<Item = &OpenTransaction> {
-        self.producers.transactions.open()
+        self.derived.transactions.open()
     }
 
     /// Proposes to open a transaction of a producer that has none.
@@ -38,7 +35,7 @@ impl<E: LogEnv> Replica<E> {
         );
         // Its size does not count: batches that wait for room must not keep it waiting.
         self.may_propose(0)?;
-        if self.producers.transactions.is_full() {
+        if self.derived.transactions.is_full() {
             return Err(ProposeError::TooManyTransactions);
         }
         let first_offset = self.queue.last_offset().unwrap_or(self.end_offset);
@@ -52,7 +49,7 @@ impl<E: LogEnv> Replica<E> {
             .propose(EntryKind::Begin, self.queue.next_number())?;
         let waiting = Waiting::Own(EntryKind::Begin, Payload::whole(payload));
         self.enqueue(index, 0, None, waiting);
-        self.producers.transactions.propose(id, Some(transaction));
+        self.derived.transactions.propose(id, Some(transaction));
         Ok(())
     }
 
@@ -60,9 +57,7 @@ impl<E: LogEnv> Replica<E> {
     pub fn propose_marker(&mut self, ending: Ending, token: Token) -> Result<(), ProposeError> {
         self.may_propose(0)?;
         self.propose(EntryKind::Data, 1, token, Waiting::Marker(Box::new(ending)))?;
-        self.producers
-            .transactions
-            .propose(ending.producer_id, None);
+        self.derived.transactions.propose(ending.producer_id, None);
         Ok(())
     }
 
@@ -85,7 +80,7 @@ impl<E: LogEnv> Replica<E> {
         offset: i64,
         leader_epoch: i32,
     ) -> (u8, Payload, BatchHeader) {
-        let transactions = &self.producers.transactions;
+        let transactions = &self.derived.transactions;
         let aborts =
             ending.outcome == Outcome::Abort && transactions.open_of(ending.producer_id).is_some();
         let mut marker = transactions
@@ -104,7 +99,7 @@ impl<E: LogEnv> Replica<E> {
     /// The end offset for consumers that read only committed data: the first offset of the oldest transaction without a visible
     /// marker, or else the high watermark.
     pub fn last_stable_offset(&self) -> Offset {
-        let stable = self.producers.transactions.stable_end();
+        let stable = self.derived.transactions.stable_end();
         stable.map_or(self.high_watermark, |it| {
             it.max(self.start.offset).min(self.high_watermark)
         })
@@ -112,7 +107,7 @@ impl<E: LogEnv> Replica<E> {
 
     /// The aborted transactions for a fetch of these entries, from offset `from`.
     pub(super) fn aborted(&self, from: Offset, entries: Range<u64>) -> Aborted<E> {
-        let transactions = &self.producers.transactions;
+        let transactions = &self.derived.transactions;
         if !transactions.table().is_used() {
             return Aborted::Known(Vec::new());
         }
@@ -139,60 +134,8 @@ impl<E: LogEnv> Replica<E> {
         AbortSearch {
             log: self.log().reader(),
             end: self.visible.get() + 1,
-            searches: self.producers.transactions.aborts.searches(),
+            searches: self.derived.transactions.aborts.searches(),
             skipped: Vec::new(),
         }
     }
-}
-
-impl Producers {
-    /// Updates the transactions for an entry that is appended or read. `header` is that of a batch. `None`: it is invalid.
-    pub(super) fn learn_transaction(
-        &mut self,
-        index: LogIndex,
-        (kind, flags): (EntryKind, u8),
-        payload: &Payload,
-        header: Option<&BatchHeader>,
-    ) -> Option<()> {
-        match (kind, header) {
-            (EntryKind::Begin, _) => {
-                let open = OpenTransaction::decode_begin(&payload.body)?;
-                self.transactions.begin(index, open);
-            }
-            (EntryKind::Data, Some(_)) if flags & FLAG_MARKER != 0 => {
-                let note = marker_note(payload)?;
-                let aborted = (flags & FLAG_ABORT != 0).then(|| note.aborted());
-                self.transactions.end(index, note.producer_id, aborted);
-            }
-            // Compaction may have emptied the batch, and removed its marker.
-            (EntryKind::Data, Some(header))
-                if flags & FLAG_TRANSACTION != 0 && header.record_count > 0 =>
-            {
-                self.transactions.append(index, orphan(header)?);
-            }
-            _ => {}
-        }
-        Some(())
-    }
-}
-
-/// `None`: the payload is not a marker.
-pub(super) fn marker_note(payload: &Payload) -> Option<MarkerNote> {
-    MarkerNote::of(&Bytes::from(payload.pieces().concat())).filter(|it| it.producer_id >= 0)
-}
-
-/// The transaction of a batch whose begin entry is missing. `None`: the batch has no producer.
-pub(super) fn orphan(header: &BatchHeader) -> Option<OpenTransaction> {
-    let transaction = Transaction {
-        producer_id: Some(header.producer_id).filter(|id| *id >= 0)?,
-        producer_epoch: Some(header.producer_epoch).filter(|epoch| *epoch >= 0)?,
-        number: 0,
-        coordinator: 0,
-        started_ms: header.max_timestamp,
-    };
-    let first_offset = Offset(u64::try_from(header.base_offset).ok()?);
-    Some(OpenTransaction {
-        transaction,
-        first_offset,
-    })
 }

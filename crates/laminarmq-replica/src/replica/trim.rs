@@ -39,8 +39,7 @@ impl<E: LogEnv> Replica<E> {
         if everything && self.log().write_segment_bytes() >= ROLL_BYTES {
             self.roll_next();
         }
-        if trim.first > self.checkpoint.last {
-            // The trim would delete the newest checkpoint of the producer state.
+        if trim.first > self.derived.first_needed() {
             self.propose_checkpoint();
         }
         let waiting = Waiting::Own(EntryKind::Trim, Payload::whole(Bytes::from(trim.encode())));

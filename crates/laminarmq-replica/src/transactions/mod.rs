@@ -8,10 +8,12 @@
 //!   it reaches a checkpoint, and after an operator has discarded the entry.
 
 mod aborted;
+mod derive;
 mod format;
 
 pub(crate) use aborted::RecentAborts;
 pub use aborted::{AbortSearch, Aborted, AbortedTransaction};
+pub(crate) use derive::{marker_note, orphan};
 pub(crate) use format::{MarkerNote, OPEN_BYTES};
 
 use crate::{LogIndex, Offset};
@@ -212,11 +214,6 @@ impl Transactions {
         self.proposed.insert(producer_id, open);
     }
 
-    /// The `Ready` is processed: proposed entries are now in the log, or were dropped.
-    pub(crate) fn end_ready(&mut self) {
-        self.proposed.clear();
-    }
-
     /// The offset below which every transaction has a visible marker; `None` if all of them have one.
     pub(crate) fn stable_end(&self) -> Option<Offset> {
         if !self.table.is_used {
@@ -252,48 +249,8 @@ impl Transactions {
         }
     }
 
-    /// Replaces the state with a checkpoint that was appended to the log.
-    pub(crate) fn replace(&mut self, index: LogIndex, table: Table) {
-        if table.aborts_end > self.table.aborts_end {
-            // The markers are before the start of the log, or before the checkpoint with which it was opened.
-            self.aborts.forget_before(table.aborts_end);
-        }
-        let before = std::mem::replace(&mut self.table, table);
-        if before.is_used || self.table.is_used {
-            self.undo
-                .push_back((index, Before::Table(Box::new(before))));
-        }
-    }
-
     fn change(&mut self, index: LogIndex, id: i64, open: Option<OpenTransaction>) {
         let before = self.table.set(id, open);
         self.undo.push_back((index, Before::Producer(id, before)));
-    }
-
-    /// The entries up to this one are visible, and are never truncated.
-    pub(crate) fn settle(&mut self, visible: LogIndex) {
-        while self.undo.pop_front_if(|it| it.0 <= visible).is_some() {}
-        self.read_up_to.take_if(|last| *last <= visible);
-    }
-
-    /// Drops the undo information of the entries up to `last`, which were read from the log.
-    pub(crate) fn was_read(&mut self, last: LogIndex) {
-        self.undo.clear();
-        self.read_up_to = Some(last);
-    }
-
-    /// Undoes the changes of the entries from `from` on, none of which [was read](Self::was_read).
-    pub(crate) fn truncate(&mut self, from: LogIndex) {
-        let mut aborts_end = self.table.aborts_end;
-        while let Some((_, before)) = self.undo.pop_back_if(|it| it.0 >= from) {
-            match before {
-                Before::Producer(id, open) => drop(self.table.set(id, open)),
-                Before::Table(table) => self.table = *table,
-            }
-            // A bound that is too high is still a bound.
-            aborts_end = aborts_end.max(self.table.aborts_end);
-        }
-        self.table.aborts_end = aborts_end;
-        self.aborts.truncate(from);
     }
 }

@@ -81,6 +81,13 @@ impl Unmarked {
 }
 
 impl LostMarkers {
+    /// The index and the producer id of each replacement.
+    pub(super) fn endings(&self) -> impl Iterator<Item = (u64, i64)> {
+        self.replacements
+            .iter()
+            .map(|it| (it.index, it.ending.producer_id))
+    }
+
     /// Reads the entries between the checkpoints around each loss that may include a marker.
     pub(super) fn find<E: LogEnv>(log: &Log<E>, losses: &Losses) -> Result<Self, OpenError> {
         let mut found = Self::default();

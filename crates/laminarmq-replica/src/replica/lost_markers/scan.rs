@@ -13,7 +13,7 @@ use laminarmq_kafka::batch::{BatchHeader, Outcome};
 use super::{Fragment, LostAbort, LostMarker, LostMarkers, Place, Unmarked};
 use crate::losses::{Losses, LostRange, UNKNOWN_OFFSETS};
 use crate::producers::Checkpoint;
-use crate::replica::transactions::orphan;
+use crate::transactions::orphan;
 use crate::transactions::{MarkerNote, Table};
 use crate::{
     EntryKind, FLAG_ABORT, FLAG_MARKER, FLAG_TRANSACTION, LogIndex, Offset, OpenError,
@@ -126,7 +126,14 @@ impl<E: LogEnv> Scan<'_, E> {
                 self.possible_begin = index;
                 Some(())
             }
-            _ => Some(()),
+            Some(
+                EntryKind::Data
+                | EntryKind::Noop
+                | EntryKind::Membership
+                | EntryKind::Trim
+                | EntryKind::Command,
+            )
+            | None => Some(()),
         };
         visited.ok_or(OpenError::Entry {
             index: LogIndex(index),
