@@ -15,7 +15,7 @@ use crate::disk::data_dir::Restore;
 use crate::disk::space::Space;
 use crate::disk::timekeeping::Timekeeper;
 use crate::engine::controller::{ControllerHandle, ProducerIds};
-use crate::engine::groups::GroupsHandle;
+use crate::engine::coordinators::GroupsHandle;
 use crate::metrics::Metrics;
 use crate::net::Admission;
 use crate::net::listeners::{Listener, Listeners};

@@ -4,7 +4,7 @@ use super::context::{NodeContext, RequestContext};
 use super::metadata::{NoLeader, describe_partitions, unreachable_nodes};
 use super::security::access::{Topic, TransactionalId, op};
 use super::transactions;
-use crate::engine::groups::ServiceRequest;
+use crate::engine::coordinators::ServiceRequest;
 use laminarmq_control::health::{PartitionView, is_overdue};
 use laminarmq_control::messages::{Hidden, Share};
 use laminarmq_core::metadata::TopicImage;

@@ -12,9 +12,11 @@ use crate::engine::controller::{
     Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
     Opener, ProducerIds, Request,
 };
+use crate::engine::coordinators::{
+    CoordinatorService, CoordinatorWiring, GroupsHandle, ServiceRequest,
+};
 use crate::engine::errands::{Errand, Errands};
 use crate::engine::flusher::{FlushThreads, Flusher, NodeJournal};
-use crate::engine::groups::{GroupService, GroupsHandle, GroupsWiring, ServiceRequest};
 use crate::engine::shards::{DiskJobs, ShardThread, ShardWiring};
 use crate::limits::journal::{COPY_BYTES_MAX, EARLY_SYNC_BYTES, part_bytes};
 use crate::limits::{
@@ -88,7 +90,7 @@ impl Engine {
         let producer_ids = Arc::default();
         // Started before the controller, because it receives the committed commands while the partitions
         // are opened.
-        let wiring = GroupsWiring {
+        let wiring = CoordinatorWiring {
             config: config.groups.clone(),
             producer_ids: Arc::clone(&producer_ids),
             errands: storage.errands.clone(),
@@ -100,8 +102,8 @@ impl Engine {
             failure: failure.clone(),
             metrics: Arc::clone(metrics),
         };
-        let (groups, requests) = GroupService::channel();
-        let service = Box::pin(GroupService::new(wiring, requests).run());
+        let (groups, requests) = CoordinatorService::channel();
+        let service = Box::pin(CoordinatorService::new(wiring, requests).run());
         let groups_thread = spawn_thread("groups", failure, service).map_err(StartError::Thread)?;
         let wiring = ControllerWiring {
             local: LocalPartitions {

@@ -1,8 +1,7 @@
 //! Takes the questions of partitions to transaction coordinators, and the markers of these to partitions. Returns the results.
 
+use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
 use crate::engine::errands::Errand;
-use crate::engine::groups::ServiceRequest;
-use crate::engine::transactions::TransactionRequest;
 use crate::limits::TRANSACTION_ERRANDS_MAX;
 use crate::services::NodeContext;
 use crate::services::transactions::delivery;

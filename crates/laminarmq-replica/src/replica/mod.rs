@@ -435,11 +435,6 @@ impl<E: LogEnv> Replica<E> {
         self.config.has_copies
     }
 
-    /// See [`ReplicaConfig::hides_commands`].
-    pub fn hides_commands(&self) -> bool {
-        self.config.hides_commands
-    }
-
     /// Whether the entry at `index` is persisted on a quorum, so that it can be acknowledged.
     pub fn is_visible(&self, index: LogIndex) -> bool {
         index <= self.visible

@@ -1,12 +1,14 @@
 //! Maps each Raft group to the shard that owns it. Shard numbers are never written to disk.
 
 mod blocking;
+mod coordinator_kind;
 mod empty_runs;
 mod handover;
 mod inputs;
 mod proposals;
 mod watch;
 
+pub(crate) use coordinator_kind::CoordinatorKind;
 pub(crate) use handover::Handover;
 pub(crate) use inputs::{
     BrokerTypeConfig, CommandReply, Mailbox, ShardInput, append_input, host_input,
@@ -75,8 +77,8 @@ struct Table {
     routes: HashMap<GroupId, Arc<Route>>,
     /// Number of partitions per shard.
     load: Vec<usize>,
-    /// The partitions of `__transaction_state` that this process has had. They stay, because their events may come late.
-    transaction_logs: Vec<GroupId>,
+    /// The partitions with a coordinator that this process has had. They stay, because their events may come late.
+    coordinators: HashMap<GroupId, CoordinatorKind>,
 }
 
 impl Router {
@@ -90,7 +92,7 @@ impl Router {
             table: RwLock::new(Table {
                 routes: HashMap::new(),
                 load,
-                transaction_logs: Vec::new(),
+                coordinators: HashMap::new(),
             }),
         }
     }
@@ -128,19 +130,15 @@ impl Router {
         route
     }
 
-    /// Records that the commands of a group are those of transactions.
-    pub(crate) fn add_transaction_log(&self, group: GroupId) {
-        let logs = &mut self
-            .table
-            .write()
-            .expect("no holder panics")
-            .transaction_logs;
-        logs.extend((!logs.contains(&group)).then_some(group));
+    /// Records who gets the events of a group. Call it before the group is assigned to a shard.
+    pub(crate) fn set_coordinator(&self, group: GroupId, kind: CoordinatorKind) {
+        let mut table = self.table.write().expect("no holder panics");
+        table.coordinators.insert(group, kind);
     }
 
-    pub(crate) fn is_transaction_log(&self, group: GroupId) -> bool {
+    pub(crate) fn coordinator_of(&self, group: GroupId) -> Option<CoordinatorKind> {
         let table = self.table.read().expect("no holder panics");
-        table.transaction_logs.contains(&group)
+        table.coordinators.get(&group).copied()
     }
 
     /// Returns the load of each shard, ordered by shard number.

@@ -3,7 +3,7 @@
 use super::error::ControllerError;
 use super::opener::{OpenError, Opener};
 use crate::base::parallel::in_parallel;
-use crate::base::routing::Router;
+use crate::base::routing::{CoordinatorKind, Router};
 use crate::cluster::LeaderCache;
 use crate::disk::data_dir::PartitionName;
 use crate::engine::flusher::Flusher;
@@ -82,9 +82,6 @@ impl LocalPartitions {
         answer: Readiness,
     ) -> Result<Ready, ShardError> {
         let (reply, ready) = oneshot::channel();
-        if replica.hides_commands() {
-            self.router.add_transaction_log(group);
-        }
         let shard = self.router.add(group).shard;
         let doubt = replica
             .is_in_doubt()
@@ -120,6 +117,9 @@ impl LocalPartitions {
             };
             if let (Ok(_), Some(assignment)) = (&replica, placed.assignment(self.node)) {
                 self.replicas().insert(*group, assignment.first);
+            }
+            if let Some(kind) = CoordinatorKind::of_topic(&topics[topic].image.topic.name) {
+                self.router.set_coordinator(*group, kind);
             }
             let assigned = match replica {
                 Ok(None) => {

@@ -1,8 +1,7 @@
 //! Lists, describes and aborts transactions.
 
 use super::delivery;
-use crate::engine::groups::ServiceRequest;
-use crate::engine::transactions::TransactionRequest;
+use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
 use crate::services::RequestContext;
 use crate::services::security::access::{Cluster, Permit, TransactionalId, op};
 use laminarmq_core::participant::{

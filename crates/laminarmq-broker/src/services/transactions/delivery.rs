@@ -2,8 +2,7 @@
 
 use crate::cluster::peer::AnswerFuture;
 use crate::cluster::{LeaderRequest, Rpc};
-use crate::engine::groups::ServiceRequest;
-use crate::engine::transactions::TransactionRequest;
+use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
 use crate::limits::RPC_WAIT_MAX;
 use crate::services::{NodeContext, internal_topics};
 use bytes::Bytes;

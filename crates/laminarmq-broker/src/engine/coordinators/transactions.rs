@@ -1,12 +1,14 @@
-//! The transaction coordinators of a node. They share the thread of the [group coordinators](super::groups).
+//! The transaction coordinators of a node.
 
-use super::controller::ProducerIds;
-use super::errands::{Errand, Errands};
+use super::interface::{CoordinatorWiring, Coordinators, Outbox, perform};
 use crate::base::env::Env;
-use crate::base::routing::{Router, ShardInput, host_input};
+use crate::base::routing::Router;
+use crate::engine::controller::ProducerIds;
+use crate::engine::errands::{Errand, Errands};
 use crate::metrics::Metrics;
+use laminarmq_control::messages::Share;
 use laminarmq_core::groups::{EndOffsets, OffsetKey};
-use laminarmq_core::host::Now;
+use laminarmq_core::host::{LogEvent, Now, ProposalToken};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::participant::{Participant, Question, TransactionError};
 use laminarmq_core::topics::TRANSACTIONS_TOPIC;
@@ -15,7 +17,7 @@ use laminarmq_core::transactions::{
     coordinator_for,
 };
 use laminarmq_replica::GroupId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,8 +25,6 @@ use tokio::sync::oneshot;
 
 type Reply = oneshot::Sender<Answer>;
 type Described<T> = oneshot::Sender<Result<T, TransactionError>>;
-/// Inputs that are not yet sent to the shards, oldest first.
-pub(super) type Outbox = VecDeque<(GroupId, ShardInput)>;
 
 pub(crate) enum TransactionRequest {
     Client(String, Request, Reply),
@@ -61,36 +61,25 @@ pub(super) struct TransactionCoordinators {
 }
 
 impl TransactionCoordinators {
-    pub(super) fn new(
-        config: CoordinatorConfig,
-        producer_ids: Arc<ProducerIds>,
-        env: Env,
-        errands: Errands,
-        metrics: Arc<Metrics>,
-    ) -> Self {
-        metrics.transaction_memory.set_limit(config.state_bytes);
+    pub(super) fn new(wiring: &CoordinatorWiring) -> Self {
+        let config = wiring.config.to_transactions();
+        wiring
+            .metrics
+            .transaction_memory
+            .set_limit(config.state_bytes);
         Self {
             config,
-            producer_ids,
-            env,
-            errands,
-            metrics,
+            producer_ids: Arc::clone(&wiring.producer_ids),
+            env: wiring.env.clone(),
+            errands: wiring.errands.clone(),
+            metrics: Arc::clone(&wiring.metrics),
             coordinators: BTreeMap::new(),
             partitions: Vec::new(),
         }
     }
 
-    pub(super) fn refresh_image(&mut self, image: &Image) {
-        if let Some(topic) = image
-            .topic(TRANSACTIONS_TOPIC)
-            .filter(|_| self.partitions.is_empty())
-        {
-            self.partitions = topic.topic.partitions.iter().map(|it| it.group).collect();
-        }
-    }
-
     /// Calls one coordinator and performs its outputs.
-    pub(super) fn coordinate<T>(
+    fn coordinate<T>(
         &mut self,
         group: GroupId,
         outbox: &mut Outbox,
@@ -112,13 +101,7 @@ impl TransactionCoordinators {
                 .transaction_memory
                 .record(partition, coordinator.memory());
         }
-        for output in outputs {
-            // The client may have disconnected.
-            let input = host_input(group, output, |reply, answer| {
-                let _ = reply.send(answer);
-            });
-            outbox.extend(input.map(|input| (group, input)));
-        }
+        perform(group, outputs, outbox);
         result
     }
 
@@ -199,20 +182,47 @@ impl TransactionCoordinators {
         }
         Ok(all)
     }
+}
 
-    /// Whether a coordinator on this node rejects new ids.
-    pub(super) fn is_full(&self) -> bool {
-        self.coordinators.values().any(Coordinator::is_full)
+impl Coordinators for TransactionCoordinators {
+    fn on_event(&mut self, event: LogEvent, now: Now, outbox: &mut Outbox) -> Result<(), String> {
+        self.coordinate(event.group(), outbox, |it, out| {
+            it.on_event(event, now, out)
+        })
     }
 
-    pub(super) fn next_deadline(&self) -> Option<Duration> {
+    fn on_not_proposed(
+        &mut self,
+        group: GroupId,
+        token: ProposalToken,
+        now: Now,
+        outbox: &mut Outbox,
+    ) {
+        self.coordinate(group, outbox, |it, out| it.on_not_proposed(token, now, out));
+    }
+
+    fn on_image(&mut self, image: &Arc<Image>, _: &mut Outbox) {
+        if let Some(topic) = image
+            .topic(TRANSACTIONS_TOPIC)
+            .filter(|_| self.partitions.is_empty())
+        {
+            self.partitions = topic.topic.partitions.iter().map(|it| it.group).collect();
+        }
+    }
+
+    fn full_share(&self, _: Now) -> Option<Share> {
+        let is_full = self.coordinators.values().any(Coordinator::is_full);
+        is_full.then_some(Share::TransactionalIds)
+    }
+
+    fn next_deadline(&self) -> Option<Duration> {
         self.coordinators
             .values()
             .filter_map(Coordinator::next_deadline)
             .min()
     }
 
-    pub(super) fn tick(&mut self, now: Now, outbox: &mut Outbox) {
+    fn tick(&mut self, now: Now, outbox: &mut Outbox) {
         for group in self.coordinators.keys().copied().collect::<Vec<_>>() {
             self.coordinate(group, outbox, |it, out| it.tick(now, out));
         }
