@@ -92,6 +92,10 @@ pub(super) async fn recover_probed<E: SegmentEnv>(
         let end = found.segment.end();
         let is_whole = match all.front().map(|next| next.segment.base()) {
             None => (stop.is_none() || found.is_unused) && end >= proven,
+            // A merged store that is corrupt has not absorbed the next segment, and cannot be truncated.
+            Some(next) if found.segment.framing.is_sparse && on_damage == OnDamage::Keep => {
+                next == end
+            }
             // Records at or after the start of the next segment had been truncated before that was created.
             Some(next) => next <= end,
         };

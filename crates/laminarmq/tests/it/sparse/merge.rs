@@ -195,3 +195,26 @@ fn records_after_a_truncated_sparse_segment_do_not_count_as_absorbed() {
     poll_ready(log.close()).unwrap();
     assert!(contents(&open_damaged(&disk)) == model);
 }
+
+#[test]
+fn a_corrupt_merged_segment_leaves_the_parts_that_still_exist_in_use() {
+    let disk = MemEnv::new();
+    let (mut log, old) = five_segments(&disk);
+    merge(&mut log, is_removed).unwrap();
+    drop(log);
+    for at in 0..disk.file(11, Part::Store).unwrap().len() {
+        let flipped = changed(&disk, 11, Part::Store, |bytes| bytes[at] ^= 4);
+        let short = changed(&disk, 11, Part::Store, |bytes| bytes.truncate(at));
+        for disk in [flipped, short] {
+            let log = open_damaged(&disk);
+            assert!(
+                log.damaged_segments().all(|it| it.0.base_index == 11),
+                "{at}"
+            );
+            assert!(
+                poll_ready(log.read_range(21..44, u64::MAX)).unwrap() == old[20..],
+                "{at}"
+            );
+        }
+    }
+}
