@@ -43,7 +43,7 @@ impl KeyMap {
         }
     }
 
-    /// Records that the key has a record at `offset`, which is after all previous ones. Returns false if the map is full and
+    /// Records that the key has a record at `offset`, which is after its previous ones. Returns false if the map is full and
     /// does not contain the key.
     pub fn insert(&mut self, key: &[u8], offset: u64) -> bool {
         self.insert_hash(self.hash(key), offset)

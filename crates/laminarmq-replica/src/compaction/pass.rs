@@ -140,6 +140,8 @@ pub struct Pass {
     /// See [`Self::undecodable`].
     undecodable: Option<Offset>,
     tombstones: Option<Tombstones>,
+    /// The first expired tombstone whose key did not fit into the map. It is retained, and so are later ones.
+    unread_tombstone: Option<Offset>,
     aborted: AbortedBatches,
 }
 
@@ -171,6 +173,7 @@ impl Pass {
             resume: None,
             undecodable: None,
             tombstones: None,
+            unread_tombstone: None,
             aborted: AbortedBatches::new(aborts),
         };
         for (number, segment) in uncompacted.iter().enumerate() {
@@ -195,6 +198,9 @@ impl Pass {
                     break;
                 }
             }
+        }
+        for segment in compacted {
+            pass.read_expired_tombstones(segment, pace)?;
         }
         if let (Some(read), None) = (pass.read.take(), pass.undecodable) {
             pass.survivors = pass.newest.survivors(read);
@@ -239,6 +245,47 @@ impl Pass {
             }
         }
         Ok(None)
+    }
+
+    /// Lets the tombstones that this pass removes supersede older records once more. A copy of a running broker may have an
+    /// earlier segment from before the pass that first read them.
+    fn read_expired_tombstones<E: LogEnv>(
+        &mut self,
+        segment: &SegmentRewrite<E>,
+        pace: &mut impl FnMut(usize) -> bool,
+    ) -> Result<(), PassError> {
+        let rules = self.rules;
+        if segment.info().base_index >= rules.compacted_by_all.get() {
+            return Ok(());
+        }
+        let mut records = segment.records()?;
+        while self.unread_tombstone.is_none()
+            && let Some(record) = records.next()?
+        {
+            if !pace(record.value.len()) {
+                return Err(PassError::Stopped);
+            }
+            let is_batch =
+                EntryKind::stored_has_offsets(record.kind) && record.flags & FLAG_MARKER == 0;
+            let header = BatchHeader::parse(record.value).ok().filter(|_| is_batch);
+            let horizon_ms = header.and_then(|header| header.delete_horizon_ms());
+            if horizon_ms.is_some_and(|it| it <= rules.now_ms)
+                && visit_keys(record.value, &rules.limits, |it| self.insert_tombstone(it)).is_err()
+            {
+                self.undecodable.get_or_insert(Offset(record.key));
+            }
+        }
+        Ok(())
+    }
+
+    fn insert_tombstone(&mut self, record: RecordKey<'_>) {
+        let offset = record.offset.unsigned_abs();
+        if let Some(key) = record.key.filter(|_| !record.has_value)
+            && self.newest.newest(key) < Some(offset)
+            && !self.newest.insert(key, offset)
+        {
+            self.unread_tombstone.get_or_insert(Offset(offset));
+        }
     }
 
     /// Empties the list. Returns the first offset whose key did not fit into the map.
@@ -457,7 +504,8 @@ impl Pass {
                 let offset = record.offset.unsigned_abs();
                 let is_newest = survives(offset)
                     .unwrap_or_else(|| newest.newest(key).is_none_or(|newest| newest <= offset));
-                is_newest && (record.has_value || !is_expired)
+                let is_read = self.unread_tombstone.is_none_or(|it| offset < it.get());
+                is_newest && (record.has_value || !is_expired || !is_read)
             });
             *removed += u64::from(!is_retained);
             if is_retained && record.key.is_some() && !record.has_value {

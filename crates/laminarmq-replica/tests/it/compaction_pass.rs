@@ -1,7 +1,7 @@
 //! Compaction of a log: the newest record of each key stays, and nothing else changes.
 
 use bytes::{Bytes, BytesMut};
-use laminarmq::{Append, Installed, Log, LogOptions, MemEnv, SegmentRewrite, poll_ready};
+use laminarmq::{Append, Installed, Log, LogOptions, MemEnv, Part, SegmentRewrite, poll_ready};
 use laminarmq_kafka::batch::{
     BatchBuilder, BatchHeader, BatchLimits, Compression, HEAD_BYTES, NewRecord, records,
     retain_records, set_base_offset_and_epoch,
@@ -247,6 +247,44 @@ fn tombstones_are_removed_after_their_retention_once_all_members_have_compacted(
     }
     partition.compact(at(2_500, 2));
     assert_eq!(partition.offsets(), [1, 3]);
+}
+
+#[test]
+fn deleted_keys_do_not_return_with_a_segment_from_before_their_compaction() {
+    // The smaller map takes several passes.
+    for memory in [RULES.memory, 0] {
+        let disk = MemEnv::new();
+        let open = || poll_ready(Log::open_with(disk.clone(), LogOptions::default())).unwrap();
+        let mut partition = Partition {
+            log: open(),
+            ..Partition::new()
+        };
+        let keys: Vec<_> = (0..40).map(|key| key.to_string()).collect();
+        let mut write = |value| {
+            partition.batch(
+                Compression::None,
+                &Vec::from_iter(keys.iter().map(|key| (key.as_str(), value))),
+            );
+            partition.seal();
+            partition.compact(RULES);
+        };
+        write(Some("old"));
+        let copied = [Part::Store, Part::Index].map(|part| (part, disk.file(0, part)));
+        write(None);
+        poll_ready(partition.log.close()).unwrap();
+        for (part, bytes) in copied {
+            disk.set_file(0, part, bytes);
+        }
+        partition.log = open();
+        assert_eq!(partition.offsets().len(), 80);
+        while partition.compact(PassRules {
+            now_ms: 9_000,
+            memory,
+            ..RULES
+        }) > 0
+        {}
+        assert_eq!(partition.read().0, []);
+    }
 }
 
 #[test]

@@ -18,8 +18,8 @@ use laminarmq::FileEnv;
 use laminarmq_core::features::Feature;
 use laminarmq_core::shard::{CompactableSegments, Input, ShardError};
 use laminarmq_core::topics::TopicSettings;
-use laminarmq_replica::GroupId;
 use laminarmq_replica::compaction::{Backlog, CompactionPolicy, ResumePoint, Tombstones};
+use laminarmq_replica::{GroupId, LogIndex};
 use pace::Pace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -109,9 +109,8 @@ impl Compactor {
                         .await;
                 }
                 self.tombstones.extend(known.remove_entry(&group));
-                let has_expired = self.tombstones.get(&group).is_none_or(|oldest| {
-                    oldest.is_some_and(|it| it.are_expired(now_ms, compactable.compacted_by_all))
-                });
+                let has_expired =
+                    self.may_have_expired(group, now_ms, compactable.compacted_by_all);
                 if backlog.is_due(&policy) || (has_expired && backlog.compacted > 0) {
                     due.push(Due {
                         topic: topic.topic.name.clone(),
@@ -132,6 +131,12 @@ impl Compactor {
         self.resume.retain(|group, _| groups.contains(group));
         self.failing.retain(|group| groups.contains(group));
         due
+    }
+
+    /// Whether a pass may find tombstones to remove, as far as the previous one has shown.
+    fn may_have_expired(&self, group: GroupId, now_ms: i64, compacted_by_all: LogIndex) -> bool {
+        let known = self.tombstones.get(&group);
+        known.is_none_or(|oldest| oldest.is_some_and(|it| it.are_expired(now_ms, compacted_by_all)))
     }
 
     /// Returns the segments of a local partition that can be compacted now.

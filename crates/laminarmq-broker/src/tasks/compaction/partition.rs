@@ -11,10 +11,10 @@ use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::TopicSettings;
 use laminarmq_kafka::batch::BatchLimits;
-use laminarmq_replica::FetchError;
 use laminarmq_replica::compaction::{
     Backlog, EmptyBatches, Pass, PassError, PassRules, ResumePoint, merge_small,
 };
+use laminarmq_replica::{FetchError, LogIndex};
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
@@ -69,10 +69,13 @@ impl Compactor {
         if !settings.cleanup.compacts() || backlog.compacted + backlog.uncompacted == 0 {
             return Ok(None);
         }
+        // Removing tombstones takes another read of the compacted segments.
+        let compacted_by_all = Some(compactable.compacted_by_all)
+            .filter(|by_all| self.may_have_expired(due.group, now_ms, *by_all));
         let rules = PassRules {
             now_ms,
             delete_retention_ms: settings.compaction.delete_retention_ms,
-            compacted_by_all: compactable.compacted_by_all,
+            compacted_by_all: compacted_by_all.unwrap_or(LogIndex(0)),
             empty_batches: if image.level().has(Feature::SparseSegments) {
                 EmptyBatches::Merge {
                     checkpoint: compactable.checkpoint,
