@@ -351,7 +351,7 @@ async fn records_of_a_topic_that_is_only_compacted_are_not_deleted() {
 
 #[tokio::test]
 async fn emptied_segments_are_merged_unless_they_expire() {
-    const RECORDS: usize = 20;
+    const SEGMENTS: usize = 20;
     let dir = tempfile::tempdir().unwrap();
     let broker = compacting(dir.path(), FlushMode::Sync).await;
     let mut client = Client::connect(broker.kafka_addr()).await;
@@ -370,10 +370,11 @@ async fn emptied_segments_are_merged_unless_they_expire() {
             ("retention.ms", "9000000000000"),
         ];
         client.create(topic, 1, &settings).await;
-        for _ in 0..RECORDS {
+        // The second batch fills a segment. One record remains of the full segments, and two in the last one.
+        for _ in 0..2 * SEGMENTS {
             let batch = keyed(Compression::None, &[("key".into(), "x".repeat(3000))]);
             let end = client.produce(topic, 0, batch).await.base_offset + 1;
-            let compacted = async { while read_all(&mut client, topic, end).await.len() > 2 {} };
+            let compacted = async { while read_all(&mut client, topic, end).await.len() > 3 {} };
             in_time("the compaction", compacted).await;
         }
     }
@@ -383,7 +384,7 @@ async fn emptied_segments_are_merged_unless_they_expire() {
         }
     };
     in_time("the removal of merged segments", merged).await;
-    assert_eq!(stores("expiring"), RECORDS);
+    assert_eq!(stores("expiring"), SEGMENTS);
     assert_eq!(client.offset("kept", 0, -2).await.1, 0);
     stop(broker).await;
 }
