@@ -213,6 +213,16 @@ async fn with_small_segments() -> Fixture {
     fixture
 }
 
+/// Merging would shorten the runs of empty batches, by an amount that depends on timing. Segments that can expire are not merged.
+async fn prevent_merging(client: &mut Client) {
+    for (name, value) in [
+        ("retention.ms", "9000000000000"),
+        ("cleanup.policy", "compact,delete"),
+    ] {
+        client.set_config((2, "t"), name, Some(value)).await;
+    }
+}
+
 /// Writes one batch per character, which is its key. Compaction leaves an empty batch of each that is superseded.
 async fn write(client: &mut Client, partition: i32, keys: &str, value_bytes: usize) {
     for key in keys.chars() {
@@ -239,6 +249,7 @@ async fn fetch_of_any_size_skips_empty_batches() {
     for value_bytes in [1_100, 70_000] {
         let mut fixture = with_small_segments().await;
         let client = &mut fixture.client;
+        prevent_merging(client).await;
         let keys = format!("kka{}z", "k".repeat(60));
         write(client, 0, &keys, value_bytes).await;
         until_shape(client, 0, 0, &[(2, 1), (62, 1), (63, 1)]).await;
@@ -258,6 +269,7 @@ async fn fetch_of_any_size_skips_empty_batches() {
 async fn next_fetch_continues_a_search_that_reached_its_limit() {
     let mut fixture = with_small_segments().await;
     let client = &mut fixture.client;
+    prevent_merging(client).await;
     write(client, 0, "kkz", 1_100).await;
     write(client, 1, &format!("{}z", "k".repeat(100)), 1_100).await;
     until_shape(client, 0, 0, &[(1, 1), (2, 1)]).await;
