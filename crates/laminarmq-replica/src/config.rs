@@ -24,6 +24,8 @@ pub(crate) const SENT_FROM_FILE_MIN: u64 = 64 << 10;
 pub(crate) const REPAIR_ENTRIES_MAX: usize = 512;
 /// Size in bytes of the stored entries that one read for a peer returns; at least one entry.
 pub(crate) const PEER_READ_BYTES: u64 = 1 << 20;
+/// Approximate size in bytes of a record in a segment without its value. Only the leader's decisions to roll and to trim depend on it.
+pub(crate) const RECORD_OVERHEAD_BYTES: u64 = 64;
 
 /// When a write counts as persisted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

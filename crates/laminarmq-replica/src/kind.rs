@@ -24,6 +24,8 @@ pub enum EntryKind {
     Filler = 7,
     /// Opens a transaction of a producer, before its first batch.
     Begin = 8,
+    /// What a share group has done with records ([`crate::outcomes::Update`]).
+    Outcomes = 9,
 }
 
 /// What an entry changes, and therefore what waits while it is lost.
@@ -76,7 +78,9 @@ impl EntryKind {
         use Effect::{Nothing, OnAppend, OnCommit};
         let (effect, compaction, discard) = match self {
             Self::Data => (OnAppend, RemovesRecords, Allowed),
-            Self::Producers | Self::Begin => (OnAppend, RemovesBeforeCheckpoint, Allowed),
+            Self::Producers | Self::Begin | Self::Outcomes => {
+                (OnAppend, RemovesBeforeCheckpoint, Allowed)
+            }
             Self::Membership | Self::Command => (OnCommit, Keeps, IfOnlyMember),
             Self::Trim => (OnCommit, Keeps, Allowed),
             Self::Noop => (Nothing, Keeps, Allowed),
@@ -101,6 +105,7 @@ impl EntryKind {
             6 => Some(Self::Producers),
             7 => Some(Self::Filler),
             8 => Some(Self::Begin),
+            9 => Some(Self::Outcomes),
             _ => None,
         }
     }
@@ -159,7 +164,7 @@ mod tests {
         for number in 0..=u8::MAX {
             match EntryKind::from_u8(number) {
                 Some(kind) => assert_eq!(kind.as_u8(), number),
-                None => assert!(!(1..=8).contains(&number)),
+                None => assert!(!(1..=9).contains(&number)),
             }
         }
     }

@@ -41,6 +41,7 @@ mod losses;
 mod membership;
 mod memory;
 mod message;
+pub mod outcomes;
 mod payload_queue;
 mod persist_job;
 mod producers;

@@ -54,6 +54,14 @@ number! {
     Token(u64)
 }
 
+impl Offset {
+    /// The offset after this one.
+    #[must_use]
+    pub const fn next(self) -> Self {
+        Self(self.0 + 1)
+    }
+}
+
 impl Term {
     /// The maximum term: a leader epoch is an `i32` in the Kafka protocol.
     pub const MAX: Self = Self(i32::MAX.cast_unsigned());

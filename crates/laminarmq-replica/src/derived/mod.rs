@@ -4,6 +4,7 @@ mod rebuild;
 mod schedule;
 
 use crate::derived_state::{DerivedState, Entry, InvalidEntry};
+use crate::outcomes::Outcomes;
 use crate::producers::{Checkpoint, Producers};
 use crate::transactions::Transactions;
 use crate::{EntryKind, LogIndex};
@@ -13,17 +14,19 @@ use schedule::SinceCheckpoint;
 pub(crate) struct Derived {
     pub(crate) producers: Producers,
     pub(crate) transactions: Transactions,
+    pub(crate) outcomes: Outcomes,
     pub(crate) checkpoint: SinceCheckpoint,
 }
 
 impl Derived {
-    fn states(&mut self) -> [&mut dyn DerivedState; 2] {
+    fn states(&mut self) -> [&mut dyn DerivedState; 3] {
         let Self {
             producers,
             transactions,
+            outcomes,
             checkpoint: _,
         } = self;
-        [producers, transactions]
+        [producers, transactions, outcomes]
     }
 
     /// The first entry that a rebuild needs: the newest checkpoint, or 0. A trim beyond it must follow a new checkpoint.
@@ -81,7 +84,7 @@ impl Derived {
 
     /// The checkpoint for the next entry of the log.
     pub(crate) fn encode_checkpoint(&self) -> Vec<u8> {
-        Checkpoint::encode(&self.producers, &self.transactions)
+        Checkpoint::encode(&self.producers, &self.transactions, &self.outcomes)
     }
 
     fn load_checkpoint(&mut self, index: LogIndex, bytes: &[u8]) -> Result<(), InvalidEntry> {
@@ -89,9 +92,11 @@ impl Derived {
         let Checkpoint {
             producers,
             transactions,
+            outcomes,
         } = Checkpoint::decode(bytes, index).map_err(|_| InvalidEntry { index, what })?;
         self.producers.load_checkpoint(index, producers);
         self.transactions.load_checkpoint(index, transactions);
+        self.outcomes.load_checkpoint(index, outcomes);
         self.checkpoint.written(index);
         Ok(())
     }

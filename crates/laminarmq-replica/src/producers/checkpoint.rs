@@ -4,7 +4,8 @@
 //! version u8, count u32, then for each producer, the one with the oldest newest batch first:
 //!   id i64, epoch i16, batches u8 (1 to 5), then for each batch, oldest first:
 //!     index u64, base offset u64, base sequence i32, records minus one u32, max timestamp i64
-//! in version 2: the transactions
+//! in versions 2 and 4: the transactions
+//! in versions 3 and 4: the ledgers of share groups
 //! ```
 //!
 //! Numbers are little-endian. The format is described in `docs/formats/log-entries.md`.
@@ -15,6 +16,7 @@ use thiserror::Error;
 
 use super::{BATCHES_KEPT, KnownBatch, PRODUCERS_MAX, Producer, Producers, Table};
 use crate::derived_state::DerivedState;
+use crate::outcomes::{self, Outcomes};
 use crate::transactions::{self, Transactions};
 use crate::wire::{Cursor, Decode, Short};
 use crate::{LogIndex, Offset};
@@ -22,6 +24,9 @@ use crate::{LogIndex, Offset};
 const VERSION: u8 = 1;
 /// Written once the log has had a transaction, which needs feature level 9.
 const VERSION_WITH_TRANSACTIONS: u8 = 2;
+/// Written while the log has outcomes, which need feature level 17.
+const VERSION_WITH_OUTCOMES: u8 = 3;
+const VERSION_WITH_BOTH: u8 = 4;
 pub(super) const HEADER_BYTES: usize = 1 + 4;
 const BATCH_BYTES: usize = 8 + 8 + 4 + 4 + 8;
 pub(super) const PRODUCER_BYTES_MAX: usize = 8 + 2 + 1 + BATCHES_KEPT * BATCH_BYTES;
@@ -47,15 +52,27 @@ impl From<Short> for CheckpointError {
 pub(crate) struct Checkpoint {
     pub(crate) producers: Table,
     pub(crate) transactions: transactions::Table,
+    pub(crate) outcomes: outcomes::Table,
 }
 
 impl Checkpoint {
-    pub(crate) fn encode(producers: &Producers, transactions: &Transactions) -> Vec<u8> {
+    pub(crate) fn encode(
+        producers: &Producers,
+        transactions: &Transactions,
+        outcomes: &Outcomes,
+    ) -> Vec<u8> {
         let mut out = Vec::new();
         producers.write_checkpoint(&mut out);
         if transactions.table().is_used() {
             out[0] = VERSION_WITH_TRANSACTIONS;
             transactions.write_checkpoint(&mut out);
+        }
+        if outcomes.table.is_used() {
+            out[0] = match out[0] {
+                VERSION => VERSION_WITH_OUTCOMES,
+                _ => VERSION_WITH_BOTH,
+            };
+            outcomes.write_checkpoint(&mut out);
         }
         out
     }
@@ -64,18 +81,23 @@ impl Checkpoint {
     pub(crate) fn decode(bytes: &[u8], index: LogIndex) -> Result<Self, CheckpointError> {
         let mut cursor = Cursor::new(bytes);
         let version = cursor.u8()?;
-        if !matches!(version, VERSION | VERSION_WITH_TRANSACTIONS) {
+        if !matches!(version, VERSION..=VERSION_WITH_BOTH) {
             return Err(CheckpointError::Version);
         }
         let producers = Table::decode_from(&mut cursor, index)?;
         let transactions = match version {
-            VERSION => Some(transactions::Table::default()),
+            VERSION | VERSION_WITH_OUTCOMES => Some(transactions::Table::default()),
             _ => transactions::Table::decode(&mut cursor),
         };
-        let transactions = transactions.filter(|_| cursor.remaining() == 0);
+        let outcomes = match version {
+            VERSION | VERSION_WITH_TRANSACTIONS => Some(outcomes::Table::default()),
+            _ => outcomes::Table::decode(&mut cursor, index),
+        };
+        let outcomes = outcomes.filter(|_| cursor.remaining() == 0);
         Ok(Self {
             producers,
             transactions: transactions.ok_or(CheckpointError::Contents)?,
+            outcomes: outcomes.ok_or(CheckpointError::Contents)?,
         })
     }
 }

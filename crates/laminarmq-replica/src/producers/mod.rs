@@ -39,12 +39,13 @@ pub(crate) const BATCHES_KEPT: usize = 5;
 pub const PRODUCERS_MAX: usize = 10_000;
 
 /// Maximum size in bytes of a checkpoint; logs must accept records of this size.
-pub const PRODUCERS_BYTES_MAX: u64 = 2 << 20;
+pub const PRODUCERS_BYTES_MAX: u64 = 4 << 20;
 
 const _: () = assert!(
     (checkpoint::HEADER_BYTES
         + PRODUCERS_MAX * checkpoint::PRODUCER_BYTES_MAX
         + 12
+        + crate::outcomes::CHECKPOINT_PART_BYTES_MAX
         + OPEN_TRANSACTIONS_MAX * OPEN_BYTES) as u64
         <= PRODUCERS_BYTES_MAX
 );

@@ -233,6 +233,7 @@ impl<E: LogEnv> Replica<E> {
                 | EntryKind::Noop
                 | EntryKind::Producers
                 | EntryKind::Begin
+                | EntryKind::Outcomes
                 | EntryKind::Command
                 | EntryKind::Filler => {}
             }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use laminarmq::{Append, AppendError, LogEnv, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES, NO_TIMESTAMP};
 
+use crate::config::RECORD_OVERHEAD_BYTES;
 use crate::consensus::NewEntry;
 use crate::payload_queue::{Queued, Waiting};
 use crate::replica::{Answered, Replica, Tracked};
@@ -14,10 +15,6 @@ use crate::{
     DropReason, Effects, EntryKind, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, FLAG_TRANSACTION, Fatal,
     LogIndex, LogPoint, Offset, Payload, Token,
 };
-
-/// Approximate size in bytes of a record in a segment without its value. Only the leader's decision
-/// to roll depends on it, and followers learn that from a flag.
-const RECORD_OVERHEAD_BYTES: u64 = 64;
 
 impl<E: LogEnv> Replica<E> {
     /// Appends the entries of a `Ready`, with one write per segment. They replace existing entries

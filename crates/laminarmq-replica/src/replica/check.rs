@@ -24,6 +24,7 @@ use laminarmq::{LogEnv, poll_ready};
 use laminarmq_kafka::batch::BatchHeader;
 
 use crate::config::ENTRY_BYTES_CEILING;
+use crate::outcomes::Update;
 use crate::payload_queue::Waiting;
 use crate::producers::Checkpoint;
 use crate::replica::Replica;
@@ -509,6 +510,12 @@ fn check_entries_alone(term: Term, prev: LogPoint, entries: &[PeerEntry]) -> Res
                 let open = OpenTransaction::decode_begin(&entry.payload.body);
                 if !entry.payload.head.is_empty() || open.is_none() {
                     return at("not the begin of a transaction");
+                }
+            }
+            EntryKind::Outcomes => {
+                let update = Update::decode(&entry.payload.body, entry.index);
+                if !entry.payload.head.is_empty() || update.is_none() {
+                    return at("not the outcomes of a share group");
                 }
             }
             EntryKind::Command if entry.payload.is_empty() => return at("a command without bytes"),

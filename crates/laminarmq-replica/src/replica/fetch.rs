@@ -234,6 +234,22 @@ impl<E: LogEnv> FetchPlan<E> {
         Ok(out)
     }
 
+    /// Reads all batches on the current thread, each into one buffer.
+    pub fn read_whole(self) -> Result<Vec<Bytes>, ReadError> {
+        self.read().map(join_pieces)
+    }
+
+    /// As [`Self::read_whole`], for threads that must not block. `None`: use that on another thread.
+    #[must_use]
+    pub fn read_whole_cached(&self) -> Option<Vec<Bytes>> {
+        let in_memory = |part| match part {
+            Sendable::Memory(bytes) => Some(bytes),
+            Sendable::File(_) => None,
+        };
+        let pieces: Option<_> = self.read_cached()?.into_iter().map(in_memory).collect();
+        pieces.map(join_pieces)
+    }
+
     /// Reads all batches into one list, on the current thread.
     pub fn read(self) -> Result<Vec<Bytes>, ReadError> {
         let mut out = Vec::new();
@@ -251,6 +267,38 @@ impl<E: LogEnv> Replica<E> {
     /// Creates a plan for a fetch. Between the high watermark and the end offset, the plan is
     /// empty. An offset after the end is an error.
     pub fn fetch(&self, query: FetchQuery) -> Result<FetchPlan<E>, FetchError> {
+        let (plan, _) = self.plan_before(query, self.visible_end(query.isolation))?;
+        Ok(plan)
+    }
+
+    /// Plans a read of the batches that have these committed offsets: the first one, and as many as fit into `max_bytes`. Also returns
+    /// the first offset that the plan does not cover.
+    pub fn fetch_range(
+        &self,
+        offsets: Range<Offset>,
+        max_bytes: u64,
+    ) -> Result<(FetchPlan<E>, Offset), FetchError> {
+        let query = FetchQuery {
+            offset: offsets.start,
+            max_bytes,
+            at_least_one: true,
+            isolation: Isolation::ReadUncommitted,
+        };
+        let (plan, entries) = self.plan_before(query, offsets.end.min(self.high_watermark))?;
+        let end = match entries.last() {
+            // The offsets of a lost entry after the plan may be unknown.
+            Some(last) => self.offset_after(LogIndex(last))?.max(offsets.start.next()),
+            None => offsets.end,
+        };
+        Ok((plan, end))
+    }
+
+    /// Plans a read of batches that begin before `end`. Also returns their entries.
+    fn plan_before(
+        &self,
+        query: FetchQuery,
+        end: Offset,
+    ) -> Result<(FetchPlan<E>, Range<u64>), FetchError> {
         let FetchQuery { offset, .. } = query;
         self.must_know_watermark()?;
         let readable = self.readable_offsets();
@@ -270,27 +318,27 @@ impl<E: LogEnv> Replica<E> {
                 plan.bytes = range.byte_len();
                 plan.pieces.push(Piece::File(FileRange { plan: range }));
             }
-            return Ok(plan);
+            return Ok((plan, 0..0));
         }
         if offset < self.start_offset() || offset > self.end_offset() {
             let (start, end) = (self.start_offset(), self.end_offset());
             return Err(FetchError::OutOfRange { offset, start, end });
         }
-        if offset >= self.visible_end(query.isolation) {
-            return Ok(plan);
+        if offset >= end {
+            return Ok((plan, 0..0));
         }
-        let entries = match self.plan_from_memory(&query, &mut plan) {
+        let entries = match self.plan_from_memory(&query, end, &mut plan) {
             Some(entries) => entries,
-            None => self.plan_from_files(&query, &mut plan)?,
+            None => self.plan_from_files(&query, end, &mut plan)?,
         };
         if query.isolation == Isolation::ReadCommitted && !entries.is_empty() {
-            plan.aborted = self.aborted(offset, entries);
+            plan.aborted = self.aborted(offset, entries.clone());
         }
-        Ok(plan)
+        Ok((plan, entries))
     }
 
     /// The end offset (exclusive) for a consumer.
-    pub(super) fn visible_end(&self, isolation: Isolation) -> Offset {
+    pub fn visible_end(&self, isolation: Isolation) -> Offset {
         match isolation {
             _ if self.config.state_machine => self.readable_offsets().end,
             Isolation::ReadUncommitted => self.high_watermark(),
@@ -299,9 +347,13 @@ impl<E: LogEnv> Replica<E> {
     }
 
     /// Adds batches from the tail cache to the plan. Returns their entries, or `None` if the first one is not cached.
-    fn plan_from_memory(&self, query: &FetchQuery, plan: &mut FetchPlan<E>) -> Option<Range<u64>> {
+    fn plan_from_memory(
+        &self,
+        query: &FetchQuery,
+        end: Offset,
+        plan: &mut FetchPlan<E>,
+    ) -> Option<Range<u64>> {
         let entries = self.tail_cache.holding(query.offset)?;
-        let end = self.visible_end(query.isolation);
         let batches = entries
             .filter(|entry| entry.kind.has_offsets())
             .take_while(|entry| entry.base_offset < end);
@@ -335,10 +387,11 @@ impl<E: LogEnv> Replica<E> {
     fn plan_from_files(
         &self,
         query: &FetchQuery,
+        end: Offset,
         plan: &mut FetchPlan<E>,
     ) -> Result<Range<u64>, FetchError> {
         let planned = self
-            .plan_batches(query)
+            .plan_batches(query, end)
             .inspect_err(|error| self.suspect_read(error));
         let Some((first, range)) = planned? else {
             return Ok(0..0);
@@ -355,7 +408,12 @@ impl<E: LogEnv> Replica<E> {
 
     /// The index after the last entry that a consumer may read.
     pub(super) fn readable_entries_end(&self, isolation: Isolation) -> Result<u64, ReadError> {
-        let (end, offset) = (self.visible.get() + 1, self.visible_end(isolation));
+        self.entries_end_before(self.visible_end(isolation))
+    }
+
+    /// The index after the last visible entry that begins before this offset.
+    fn entries_end_before(&self, offset: Offset) -> Result<u64, ReadError> {
+        let end = self.visible.get() + 1;
         if offset >= self.high_watermark {
             return Ok(end);
         }
@@ -370,8 +428,9 @@ impl<E: LogEnv> Replica<E> {
     fn plan_batches(
         &self,
         query: &FetchQuery,
+        end: Offset,
     ) -> Result<Option<(EntryInfo, ReadPlan<E>)>, FetchError> {
-        let (log, end) = (self.log(), self.readable_entries_end(query.isolation)?);
+        let (log, end) = (self.log(), self.entries_end_before(end)?);
         let found = if self.is_damaged() {
             let found = self.batch_among_lost(query.offset)?;
             match (found, query.isolation) {
@@ -423,6 +482,20 @@ impl<E: LogEnv> Replica<E> {
         };
         Ok(first.map_or(self.start.index, LogIndex))
     }
+}
+
+/// Joins each header from the tail cache with its body.
+fn join_pieces(pieces: Vec<Bytes>) -> Vec<Bytes> {
+    let mut batches: Vec<Bytes> = Vec::with_capacity(pieces.len());
+    let is_head = |last: &mut Bytes| BatchHeader::parse(last).is_ok_and(|it| it.size > last.len());
+    for piece in pieces {
+        let batch = match batches.pop_if(is_head) {
+            Some(head) => [head, piece].concat().into(),
+            None => piece,
+        };
+        batches.push(batch);
+    }
+    batches
 }
 
 fn pieces_of<E: LogEnv>(batch: &Payload) -> impl Iterator<Item = Piece<E>> {

@@ -33,6 +33,7 @@ mod log_facts;
 mod lost_markers;
 mod offsets;
 mod open;
+mod outcomes;
 mod peers;
 mod persisting;
 mod producer_state;
@@ -192,6 +193,10 @@ impl<E: LogEnv> Replica<E> {
 
     fn may_propose(&self, bytes: u64) -> Result<(), ProposeError> {
         self.may_append(bytes)?;
+        self.must_know_derived_state()
+    }
+
+    fn must_know_derived_state(&self) -> Result<(), ProposeError> {
         if self.awaits_producers() || self.ambiguous_transactions().next().is_some() {
             return Err(ProposeError::HandingOver);
         }

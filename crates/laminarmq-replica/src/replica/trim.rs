@@ -58,6 +58,11 @@ impl<E: LogEnv> Replica<E> {
         self.consensus.store_mut().removal.take()
     }
 
+    /// The first entry and the first offset that this trim would keep.
+    pub fn start_after(&self, to: TrimTo) -> Result<(LogIndex, Offset), TrimError> {
+        self.resolve(to).map(|trim| (trim.first, trim.offset))
+    }
+
     /// Computes the first entry to keep.
     fn resolve(&self, to: TrimTo) -> Result<Trim, TrimError> {
         if !self.is_watermark_known() {
@@ -118,6 +123,7 @@ impl<E: LogEnv> Replica<E> {
             prev_term: prev_term.ok_or_else(|| bad("a trim before the start of the log"))?,
             offset,
         };
+        self.derived.outcomes.table.overhead.forget_before(first);
         self.persisting.state = true;
         Ok(())
     }

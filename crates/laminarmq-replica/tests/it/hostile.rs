@@ -310,7 +310,8 @@ impl Target {
                     | EntryKind::Command
                     | EntryKind::Producers
                     | EntryKind::Filler
-                    | EntryKind::Begin,
+                    | EntryKind::Begin
+                    | EntryKind::Outcomes,
                     _,
                 ) => Payload::whole(Bytes::from_static(b"bytes")),
             };

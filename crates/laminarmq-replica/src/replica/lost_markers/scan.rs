@@ -131,6 +131,7 @@ impl<E: LogEnv> Scan<'_, E> {
                 | EntryKind::Noop
                 | EntryKind::Membership
                 | EntryKind::Trim
+                | EntryKind::Outcomes
                 | EntryKind::Command,
             )
             | None => Some(()),

@@ -1,0 +1,346 @@
+//! The bytes of updates, and of ledgers in a checkpoint. `docs/formats/log-entries.md` describes them.
+//!
+//! A checkpoint stores each ledger as the amendment that makes it from an empty one.
+
+use std::sync::Arc;
+
+use super::derive::Table;
+use super::ledger::{
+    Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Stage, Timetable,
+    Update,
+};
+use super::overhead::{Overhead, SPANS_MAX, Span};
+use super::{GROUP_NAME_BYTES_MAX, JOBS_MAX};
+use crate::wire::{Cursor, Decode, Short};
+use crate::{LogIndex, Offset};
+
+const VERSION: u8 = 1;
+
+const START: u8 = 1;
+const AMEND: u8 = 2;
+const DELETE: u8 = 3;
+
+const REMOVED: u8 = 0;
+const READY: u8 = 1;
+const DELAYED: u8 = 2;
+const RETRY: u8 = 3;
+const HELD: u8 = 4;
+const REJECTED: u8 = 5;
+const EXHAUSTED: u8 = 6;
+
+pub(super) const TABLE_BYTES_MAX: usize = 4 + 4 + SPANS_MAX * (8 + 8);
+pub(super) const LEDGER_BYTES_MAX: usize = 1 + GROUP_NAME_BYTES_MAX + 8 + 8 + 3 * 4;
+pub(super) const RUN_BYTES_MAX: usize = 8 + 4 + 1 + (8 + 8 + 4) + 2 + 4;
+pub(super) const TIMETABLE_BYTES: usize = 8 + 4 + 4 * 8;
+
+/// A run of a few bytes stands for many jobs, so their number has a limit of its own. An update may remove all jobs, and add as many.
+const DECODED_JOBS_MAX: usize = 2 * JOBS_MAX;
+
+impl Update {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(128);
+        out.push(VERSION);
+        write_name(&mut out, &self.group);
+        match &self.change {
+            Change::Start(cursor) => {
+                out.push(START);
+                out.extend(cursor.get().to_le_bytes());
+            }
+            Change::Amend(amendment) => {
+                out.push(AMEND);
+                write_amendment(&mut out, amendment);
+            }
+            Change::Delete => out.push(DELETE),
+        }
+        out
+    }
+
+    /// Decodes and checks the payload of the entry at `index`.
+    #[must_use]
+    pub fn decode(bytes: &[u8], index: LogIndex) -> Option<Self> {
+        let mut reader = Reader::new(bytes, index);
+        reader.update().ok().filter(|_| reader.rest.is_empty())
+    }
+}
+
+impl Table {
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        write_list(out, &self.ledgers, |out, (group, ledger)| {
+            let whole = Amendment {
+                previous: ledger.updated,
+                cursor: ledger.cursor,
+                jobs: ledger
+                    .jobs
+                    .iter()
+                    .map(|(offset, job)| (*offset, Some(*job)))
+                    .collect(),
+                timetables: ledger
+                    .timetables
+                    .iter()
+                    .map(|(index, it)| (*index, Some(it.clone())))
+                    .collect(),
+                scheduled: Vec::new(),
+            };
+            write_name(out, group);
+            write_amendment(out, &whole);
+        });
+        write_list(out, &self.overhead.0, |out, span| {
+            out.extend(span.last.get().to_le_bytes());
+            out.extend(span.bytes.to_le_bytes());
+        });
+    }
+
+    /// Decodes and checks its part of the checkpoint in the entry at `index`.
+    pub(crate) fn decode(cursor: &mut Cursor<'_>, index: LogIndex) -> Option<Self> {
+        let mut reader = Reader::new(cursor.rest(), index);
+        let table = reader.table().ok()?;
+        *cursor.rest() = reader.rest;
+        Some(table)
+    }
+}
+
+fn write_name(out: &mut Vec<u8>, group: &str) {
+    out.push(u8::try_from(group.len()).expect("bounded by GROUP_NAME_BYTES_MAX"));
+    out.extend(group.as_bytes());
+}
+
+fn write_list<T>(
+    out: &mut Vec<u8>,
+    elements: impl IntoIterator<Item = T>,
+    write: impl Fn(&mut Vec<u8>, T),
+) {
+    let (at, mut count) = (out.len(), 0u32);
+    out.extend(count.to_le_bytes());
+    for element in elements {
+        write(out, element);
+        count += 1;
+    }
+    out[at..at + 4].copy_from_slice(&count.to_le_bytes());
+}
+
+fn write_amendment(out: &mut Vec<u8>, amendment: &Amendment) {
+    out.extend(amendment.previous.get().to_le_bytes());
+    out.extend(amendment.cursor.get().to_le_bytes());
+    let runs = amendment
+        .jobs
+        .chunk_by(|(offset, job), next| (offset.next(), *job) == *next);
+    write_list(out, runs, |out, run| {
+        let (first, job) = run[0];
+        out.extend(first.get().to_le_bytes());
+        out.extend(
+            u32::try_from(run.len())
+                .expect("bounded by JOBS_MAX")
+                .to_le_bytes(),
+        );
+        match job {
+            Some(job) => write_job(out, &job),
+            None => out.push(REMOVED),
+        }
+    });
+    write_list(out, &amendment.timetables, |out, (index, timetable)| {
+        out.extend(index.get().to_le_bytes());
+        out.extend(
+            timetable
+                .as_ref()
+                .map_or(0, |it| it.remaining)
+                .to_le_bytes(),
+        );
+        if let Some(timetable) = timetable {
+            out.extend(timetable.first_due_ms.to_le_bytes());
+            out.extend(timetable.last_due_ms.to_le_bytes());
+            out.extend(timetable.offsets.start.get().to_le_bytes());
+            out.extend(timetable.offsets.end.get().to_le_bytes());
+        }
+    });
+    write_list(out, &amendment.scheduled, |out, job| {
+        out.extend(job.due_ms.to_le_bytes());
+        out.extend(job.offset.get().to_le_bytes());
+    });
+}
+
+fn write_job(out: &mut Vec<u8>, job: &Job) {
+    match job.stage {
+        Stage::Ready => out.push(READY),
+        Stage::Delayed(due_ms) => {
+            out.push(DELAYED);
+            out.extend(due_ms.to_le_bytes());
+        }
+        Stage::Retry(deadline) => {
+            out.push(RETRY);
+            write_deadline(out, deadline);
+        }
+        Stage::Held(holder, deadline) => {
+            out.push(HELD);
+            out.extend(holder.0.to_le_bytes());
+            write_deadline(out, deadline);
+        }
+        Stage::Failed(Failure::Rejected) => out.push(REJECTED),
+        Stage::Failed(Failure::Exhausted) => out.push(EXHAUSTED),
+    }
+    out.extend(job.deliveries.to_le_bytes());
+    out.extend(job.key.map_or(0, KeyHash::get).to_le_bytes());
+}
+
+fn write_deadline(out: &mut Vec<u8>, deadline: Deadline) {
+    out.extend(deadline.at_ms.to_le_bytes());
+    out.extend(deadline.duration_ms.to_le_bytes());
+}
+
+struct Invalid;
+
+impl From<Short> for Invalid {
+    fn from(Short: Short) -> Self {
+        Self
+    }
+}
+
+fn require(condition: bool) -> Result<(), Invalid> {
+    condition.then_some(()).ok_or(Invalid)
+}
+
+struct Reader<'a> {
+    rest: &'a [u8],
+    /// The entry that is decoded.
+    index: LogIndex,
+    jobs_left: usize,
+}
+
+impl<'a> Decode<'a> for Reader<'a> {
+    type Error = Invalid;
+
+    fn rest(&mut self) -> &mut &'a [u8] {
+        &mut self.rest
+    }
+}
+
+impl<'a> Reader<'a> {
+    fn new(rest: &'a [u8], index: LogIndex) -> Self {
+        Self {
+            rest,
+            index,
+            jobs_left: DECODED_JOBS_MAX,
+        }
+    }
+
+    fn update(&mut self) -> Result<Update, Invalid> {
+        require(self.u8()? == VERSION)?;
+        let group = self.name()?;
+        let change = match self.u8()? {
+            START => Change::Start(self.offset()?),
+            AMEND => Change::Amend(self.amendment()?),
+            DELETE => Change::Delete,
+            _ => return Err(Invalid),
+        };
+        Ok(Update { group, change })
+    }
+
+    fn table(&mut self) -> Result<Table, Invalid> {
+        let ledgers = self.list(|reader| {
+            let (group, whole) = (reader.name()?, reader.amendment()?);
+            require(whole.scheduled.is_empty())?;
+            let mut ledger = Ledger::starting_at(whole.cursor, whole.previous);
+            ledger.amend(whole.previous, whole);
+            Ok((group, ledger))
+        })?;
+        let spans: Vec<_> = self.list(|reader| {
+            Ok(Span {
+                last: LogIndex(reader.u64()?),
+                bytes: reader.u64()?,
+            })
+        })?;
+        require(spans.len() <= SPANS_MAX)?;
+        Ok(Table {
+            ledgers,
+            overhead: Overhead(spans),
+        })
+    }
+
+    fn name(&mut self) -> Result<Arc<str>, Invalid> {
+        let length = self.u8()?;
+        let name = str::from_utf8(self.take(length.into())?);
+        name.map(Arc::from).map_err(|_| Invalid)
+    }
+
+    fn offset(&mut self) -> Result<Offset, Invalid> {
+        u64::try_from(self.i64()?).map(Offset).map_err(|_| Invalid)
+    }
+
+    fn earlier_entry(&mut self) -> Result<LogIndex, Invalid> {
+        let index = LogIndex(self.u64()?);
+        require(index < self.index).map(|()| index)
+    }
+
+    fn amendment(&mut self) -> Result<Amendment, Invalid> {
+        let (previous, cursor, jobs) = (self.earlier_entry()?, self.offset()?, self.jobs()?);
+        let timetables: Vec<_> =
+            self.list(|reader| Ok((reader.earlier_entry()?, reader.timetable()?)))?;
+        let scheduled: Vec<_> = self.list(|reader| {
+            Ok(DueJob {
+                due_ms: reader.i64()?,
+                offset: reader.offset()?,
+            })
+        })?;
+        require(jobs.last().is_none_or(|(last, _)| *last < cursor))?;
+        require(timetables.is_sorted_by(|(index, _), (next, _)| index < next))?;
+        require(scheduled.is_sorted() && scheduled.iter().all(|job| job.offset < cursor))?;
+        Ok(Amendment {
+            previous,
+            cursor,
+            jobs,
+            timetables,
+            scheduled,
+        })
+    }
+
+    fn jobs(&mut self) -> Result<Vec<(Offset, Option<Job>)>, Invalid> {
+        let mut jobs: Vec<(Offset, _)> = Vec::new();
+        for _ in 0..self.u32()? {
+            let (first, count, job) = (self.offset()?, self.u32()? as usize, self.job()?);
+            require(jobs.last().is_none_or(|(last, _)| *last < first))?;
+            self.jobs_left = self.jobs_left.checked_sub(count).ok_or(Invalid)?;
+            jobs.extend(
+                (first.get()..)
+                    .take(count)
+                    .map(|offset| (Offset(offset), job)),
+            );
+        }
+        Ok(jobs)
+    }
+
+    fn job(&mut self) -> Result<Option<Job>, Invalid> {
+        let stage = match self.u8()? {
+            REMOVED => return Ok(None),
+            READY => Stage::Ready,
+            DELAYED => Stage::Delayed(self.i64()?),
+            RETRY => Stage::Retry(self.deadline()?),
+            HELD => Stage::Held(Holder(self.u64()?), self.deadline()?),
+            REJECTED => Stage::Failed(Failure::Rejected),
+            EXHAUSTED => Stage::Failed(Failure::Exhausted),
+            _ => return Err(Invalid),
+        };
+        Ok(Some(Job {
+            stage,
+            deliveries: self.u16()?,
+            key: KeyHash::new(self.u32()?),
+        }))
+    }
+
+    fn deadline(&mut self) -> Result<Deadline, Invalid> {
+        Ok(Deadline {
+            at_ms: self.i64()?,
+            duration_ms: self.u32()?,
+        })
+    }
+
+    fn timetable(&mut self) -> Result<Option<Timetable>, Invalid> {
+        Ok(match self.u32()? {
+            0 => None,
+            remaining => Some(Timetable {
+                remaining,
+                first_due_ms: self.i64()?,
+                last_due_ms: self.i64()?,
+                offsets: self.offset()?..self.offset()?,
+            }),
+        })
+    }
+}

@@ -1,0 +1,36 @@
+//! What share groups have done with the records of a partition: a [`Ledger`] for each, which is the sum of the [`Update`]s in the log.
+//!
+//! - An update sets values, and names the entry of the update before it. If that entry was lost, the later ones have no effect,
+//!   so a loss causes redelivery and never skips a job.
+//! - The leader keeps the ledgers of a partition within the limits below, so that they fit into one checkpoint.
+
+mod derive;
+mod format;
+mod ledger;
+mod overhead;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use derive::{Outcomes, Table};
+pub use ledger::{
+    Amendment, Change, Deadline, DueJob, Failure, Holder, Job, KeyHash, Ledger, Stage, Timetable,
+    Update, key_hash,
+};
+
+/// Maximum number of share groups of a partition.
+pub const GROUPS_MAX: usize = 64;
+
+/// Maximum length of the name of a share group, in bytes.
+pub const GROUP_NAME_BYTES_MAX: usize = 255;
+
+/// Maximum number of jobs in all ledgers of a partition.
+pub const JOBS_MAX: usize = 40_960;
+
+/// Maximum number of timetables in all ledgers of a partition.
+pub const TIMETABLES_MAX: usize = 8192;
+
+/// Maximum size in bytes of the ledgers in a checkpoint.
+pub(crate) const CHECKPOINT_PART_BYTES_MAX: usize = format::TABLE_BYTES_MAX
+    + GROUPS_MAX * format::LEDGER_BYTES_MAX
+    + JOBS_MAX * format::RUN_BYTES_MAX
+    + TIMETABLES_MAX * format::TIMETABLE_BYTES;
