@@ -76,6 +76,8 @@ pub enum Feature {
     ConsoleQueries,
     /// Segments that compaction has merged.
     MergedSegments,
+    /// Share groups and queues: their entries in partitions, their configs, their group commands, and their requests between nodes.
+    Queues,
 }
 
 impl Feature {
@@ -107,6 +109,7 @@ impl Feature {
             Self::ExtendedSchemas => FeatureLevel(14),
             Self::ConsoleQueries => FeatureLevel(15),
             Self::MergedSegments => FeatureLevel(16),
+            Self::Queues => FeatureLevel(17),
         }
     }
 }
@@ -115,7 +118,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(16);
+    pub const SUPPORTED: Self = Self(17);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

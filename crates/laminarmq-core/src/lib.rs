@@ -18,6 +18,7 @@ pub mod limits;
 pub mod metadata;
 pub mod moves;
 pub mod participant;
+pub mod queues;
 pub mod restore;
 pub mod shard;
 pub mod space;

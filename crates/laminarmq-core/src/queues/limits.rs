@@ -1,0 +1,85 @@
+//! The limits of share groups in a partition.
+
+use laminarmq_replica::outcomes::{JOBS_MAX, TIMETABLES_MAX};
+use std::time::Duration;
+
+pub use laminarmq_replica::outcomes::{GROUP_NAME_BYTES_MAX, GROUPS_MAX};
+
+/// Maximum number of jobs of a partition that the workers of one group hold.
+pub const HELD_MAX: usize = 8192;
+
+/// Maximum duration of a lock or a lease, and of each extension.
+pub const LEASE_MAX: Duration = Duration::from_hours(12);
+
+/// Maximum wait before a retry.
+pub const RETRY_DELAY_MAX: Duration = Duration::from_hours(7 * 24);
+
+/// The highest delivery limit. Kafka's protocol counts deliveries in 15 bits.
+pub const DELIVERIES_MAX: u16 = 10_000;
+
+/// Maximum number of waiting workers of a group. A further one wakes the first.
+pub(super) const WAITERS_MAX: usize = 16_384;
+
+/// A worker that was woken has this long to take its jobs. Then others are woken for them.
+pub(super) const WAKE_TIMEOUT: Duration = Duration::from_millis(20);
+
+/// Maximum number of requests of a group that wait for a read of the log. Further ones get what is known.
+pub(super) const DEFERRED_MAX: usize = 1024;
+
+/// A request waits for at most this many reads, which may all find only delayed or aborted records.
+pub(super) const DEFERRED_READS_MAX: u64 = 4;
+
+/// Maximum number of separate reads in one answer.
+pub(super) const PLANS_MAX: usize = 256;
+
+/// Size in bytes of a read of new records: at most, and for each job that is wanted.
+pub(super) const SCAN_BYTES_MAX: u64 = 1 << 20;
+pub(super) const SCAN_BYTES_PER_JOB: u64 = 2 << 10;
+
+/// The shard itself scans cached batches up to this size in bytes: another thread would take longer to wake up.
+pub(super) const INLINE_SCAN_BYTES_MAX: u64 = 128 << 10;
+
+/// Time between attempts to read a part of the log that was unreadable.
+pub(super) const READ_RETRY: Duration = Duration::from_secs(1);
+
+/// A group without requests for jobs forgets after this time what it has read ahead.
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The read of a timetable also takes jobs that are due within so many milliseconds, which saves reads.
+pub(super) const TIMETABLE_HORIZON_MS: i64 = 5000;
+
+/// Numbers of jobs in the memory of one group. Tests and simulations lower them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct QueueLimits {
+    /// At most: ready, held, failed, and those that wait for a retry or a due time.
+    pub jobs_max: usize,
+    /// It may have so many whatever other groups use. At least 4.
+    pub jobs_guaranteed: usize,
+    /// It reads ahead until at most so many are ready.
+    pub ready_max: usize,
+    /// So many delayed ones move to a timetable.
+    pub timetable_jobs: usize,
+    /// Maximum number of timetables of all groups of a partition.
+    pub timetables_max: usize,
+}
+
+impl QueueLimits {
+    pub const DEFAULT: Self = Self {
+        jobs_max: 24_576,
+        jobs_guaranteed: 128,
+        ready_max: 4096,
+        timetable_jobs: 4096,
+        timetables_max: TIMETABLES_MAX,
+    };
+
+    /// The number of jobs in a partition from which on its groups get only what is guaranteed.
+    pub(super) const fn shared_jobs(&self) -> usize {
+        JOBS_MAX - GROUPS_MAX * self.jobs_guaranteed
+    }
+}
+
+impl Default for QueueLimits {
+    fn default() -> Self {
+        Self::DEFAULT
+    }
+}

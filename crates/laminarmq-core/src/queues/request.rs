@@ -1,0 +1,246 @@
+//! What the leader of a partition does for a share group, and its answers. The answer to a change follows its commit.
+
+use super::policy::Policy;
+use laminarmq::LogEnv;
+use laminarmq_replica::outcomes::{Failure, Holder};
+use laminarmq_replica::{FetchPlan, Offset};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct QueueTime {
+    /// Monotonic time, for locks, leases and backoff.
+    pub steady: Duration,
+    /// Milliseconds since the Unix epoch, for due times.
+    pub wall_ms: i64,
+}
+
+pub struct QueueRequest {
+    /// The share group.
+    pub group: Arc<str>,
+    pub policy: Policy,
+    pub now: QueueTime,
+    pub request: Request,
+}
+
+/// A group that the partition does not know starts at the oldest record: a plain one with [`Self::Acquire`] or [`Self::Wait`], that
+/// of a queue with any request but [`Self::Reset`] and [`Self::Delete`].
+pub enum Request {
+    /// Sets the start of a group that the partition does not know yet. The answer is [`Answer::Done`].
+    Start(Position),
+    /// Forgets all outcomes, locks and leases, and starts again. The answer is [`Answer::Done`].
+    Reset(Position),
+    /// Forgets the group. The answer is [`Answer::Done`].
+    Delete,
+    /// Takes ready jobs, and does not wait for new ones. The answer is [`Answer::Jobs`].
+    Acquire(Acquire),
+    /// Wakes the waiter when a job is ready, which may be now. It takes none. The answer is [`Answer::Done`].
+    Wait(Arc<dyn Waiter>),
+    /// The answer is [`Answer::Acknowledged`].
+    Acknowledge(Vec<Acknowledgement>, Atomicity),
+    /// Ends the locks of a session. The answer is [`Answer::Done`].
+    Disconnect(Holder),
+    /// The answer is [`Answer::Progress`].
+    Describe,
+    /// Returns the oldest jobs of those in memory, without taking them. The answer is [`Answer::Jobs`].
+    List(Listing, Amount),
+    /// Finishes failed jobs, whose dead letters are committed. The answer is [`Answer::Done`].
+    Archive(Vec<Offset>),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Position {
+    Oldest,
+    /// After the last record that the group may read.
+    End,
+    /// An offset outside of the log means its nearer end.
+    At(Offset),
+}
+
+pub struct Acquire {
+    pub holder: Holder,
+    pub hold: Hold,
+    pub amount: Amount,
+    pub mode: AcquireMode,
+    /// If the answer has no jobs, this is woken once: when one is ready, or the leadership ends.
+    pub waiter: Option<Arc<dyn Waiter>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Hold {
+    /// For [`Policy::lock_duration`]. It ends with its session or its leader, unless the queue is ordered.
+    Lock,
+    /// It outlasts restarts and leaders.
+    Lease(Duration),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Amount {
+    pub records_max: usize,
+    /// Of the batches that have the jobs. The first batch may be larger.
+    pub bytes_max: u64,
+}
+
+/// Kafka's `share.acquire.mode`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AcquireMode {
+    /// Takes the rest of the last batch too, beyond [`Amount::records_max`].
+    BatchOptimized,
+    RecordLimit,
+}
+
+/// A worker that waits for jobs. A partition wakes only as many as it has jobs for, in the order of their arrival.
+pub trait Waiter: Send + Sync {
+    /// Whether it would ask for jobs if it were woken now.
+    fn is_waiting(&self) -> bool;
+    /// Called once for each registration, also if the partition drops it because it is not waiting. It must not block.
+    fn wake(&self);
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Acknowledgement {
+    pub holder: Holder,
+    pub offsets: Range<Offset>,
+    pub outcome: Outcome,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    Accept,
+    /// The job is delivered again after this time, or after its backoff.
+    Release(Option<Duration>),
+    Reject,
+    /// The lock or lease ends this long from now.
+    Extend(Duration),
+    /// The offset has no record, because compaction has removed it. It may be finished already.
+    Gap,
+    /// The job did not reach its worker. It is ready again, and the delivery does not count.
+    Undelivered,
+}
+
+/// What a stale acknowledgement means for the others of its request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Atomicity {
+    /// None has an effect, and all get its error.
+    AllOrNone,
+    Each,
+}
+
+/// Why an acknowledgement has no effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Stale {
+    #[error("the job is finished already: it was accepted, moved to the dead letters, or removed")]
+    Finished,
+    #[error("the job is no longer held: it was released, or its lock or lease has ended")]
+    NotHeld,
+    #[error("the lock or lease has ended, and another worker holds the job")]
+    HeldByOther,
+    #[error("the job was rejected or has had its last delivery, and is moving to the dead letters")]
+    Failed,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Listing {
+    Unfinished,
+    /// Those whose dead letters are to be stored. The answer follows the commit of their failure.
+    Failed,
+}
+
+pub enum Answer<E: LogEnv> {
+    Done,
+    Jobs(Jobs<E>),
+    /// In the order of the request.
+    Acknowledged(Vec<Result<(), Stale>>),
+    /// `None`: the partition does not know the group.
+    Progress(Option<Progress>),
+    /// The groups that the partition knows.
+    Groups(Vec<Arc<str>>),
+}
+
+pub struct Jobs<E: LogEnv> {
+    /// Ascending.
+    pub runs: Vec<Run>,
+    /// Their batches, ascending and each once. These may have other records too, and lack those that compaction has removed.
+    pub reads: Vec<FetchPlan<E>>,
+}
+
+/// Consecutive jobs in the same state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Run {
+    pub offsets: Range<Offset>,
+    /// Including the current one.
+    pub deliveries: u16,
+    pub state: JobState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobState {
+    /// It waits for a worker, or for an earlier job with its key.
+    Ready,
+    Held,
+    /// It waits for its due time, or for a retry.
+    Delayed,
+    Failed(Failure),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Progress {
+    /// The oldest unfinished job, or the next record if there is none.
+    pub start_offset: Offset,
+    pub leader_epoch: i32,
+    /// Includes all offsets that the leader has not read yet, which may be markers, aborted or delayed.
+    pub ready: u64,
+    pub held: u64,
+    pub delayed: u64,
+    /// Those whose dead letters are not stored yet.
+    pub failed: u64,
+    /// The timestamp of the batch of the oldest unfinished job, in milliseconds since the Unix epoch.
+    pub oldest_timestamp_ms: Option<i64>,
+    /// For how long jobs have been ready without any delivery, as far as this leader knows.
+    pub unserved: Duration,
+    pub stall: Option<Stall>,
+    pub totals: Totals,
+}
+
+/// Why a partition takes up no further records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Stall {
+    #[error(
+        "too many jobs wait for a retry, for their dead letter or for an earlier job with their key"
+    )]
+    TooManyUnfinished,
+    #[error("too many jobs are delayed")]
+    TooManyDelayed,
+    #[error("the memory for queues is full")]
+    Memory,
+    #[error("its log cannot be read")]
+    Unreadable,
+}
+
+/// Numbers of jobs since this leadership began.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Totals {
+    pub delivered: u64,
+    pub accepted: u64,
+    pub released: u64,
+    pub rejected: u64,
+    /// Their lock or lease ended without an outcome.
+    pub expired: u64,
+    pub dead_lettered: u64,
+    /// They failed without a dead letter, or were trimmed while unfinished.
+    pub dropped: u64,
+}
+
+impl Run {
+    pub fn each_offset(&self) -> impl Iterator<Item = Offset> + use<> {
+        (self.offsets.start.get()..self.offsets.end.get()).map(Offset)
+    }
+}
+
+impl Progress {
+    /// Kafka's lag of a share partition.
+    pub fn unfinished(&self) -> u64 {
+        self.ready + self.held + self.delayed + self.failed
+    }
+}
