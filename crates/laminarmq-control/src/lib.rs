@@ -13,7 +13,9 @@ mod host_port;
 pub mod limits;
 mod local_brokers;
 pub mod messages;
+pub mod queues;
 mod security_protocol;
+pub mod shares;
 pub mod tokens;
 pub mod usage;
 

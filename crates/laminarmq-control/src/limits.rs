@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Maximum size of a control request, in bytes.
-pub const CONTROL_REQUEST_BYTES_MAX: u32 = 4096;
+pub const CONTROL_REQUEST_BYTES_MAX: u32 = 64 << 10;
 
 /// Timeout of a control request.
 pub const CONTROL_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -13,3 +13,17 @@ pub const MEMORY_MIN: u64 = 128 << 20;
 
 /// Maximum of the setting `memory`, in bytes.
 pub const MEMORY_MAX: u64 = 16 << 40;
+
+/// Maximum number of jobs that one request receives, shows or acknowledges.
+pub const JOBS_MAX: usize = 500;
+/// An acknowledgement has fewer bytes as JSON.
+const ACKNOWLEDGEMENT_BYTES_MAX: usize = 120;
+const _: () =
+    assert!(JOBS_MAX * ACKNOWLEDGEMENT_BYTES_MAX + 4096 <= CONTROL_REQUEST_BYTES_MAX as usize);
+
+/// Maximum time that a control request waits for a job.
+pub const JOB_WAIT_MAX: Duration = Duration::from_secs(20);
+const _: () = assert!(JOB_WAIT_MAX.as_secs() < CONTROL_WAIT_MAX.as_secs());
+
+/// Minimum duration of a lease.
+pub const LEASE_MIN: Duration = Duration::from_secs(1);

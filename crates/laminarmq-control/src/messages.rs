@@ -1,4 +1,4 @@
-//! Requests about the membership of a cluster and the disks and clients of its nodes, for which Kafka's protocol has none. Nodes accept them on the
+//! Requests about the membership of a cluster, its queues, and the disks and clients of its nodes, for which Kafka's protocol has none. Nodes accept them on the
 //! ports for clients and for nodes.
 //!
 //! ```text
@@ -7,7 +7,7 @@
 //! ```
 
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
-use crate::{authorities, explain, tokens, usage};
+use crate::{authorities, explain, queues, shares, tokens, usage};
 use bytes::Bytes;
 use laminarmq_core::access::Denied;
 use laminarmq_core::features::Feature;
@@ -86,6 +86,8 @@ pub enum Request {
     Authority(authorities::AuthorityRequest),
     Explain(explain::ExplainRequest),
     Usage(usage::UsageRequest),
+    Queue(queues::QueueRequest),
+    Share(shares::ShareRequest),
 }
 
 /// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.

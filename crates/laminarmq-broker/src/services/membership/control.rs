@@ -44,6 +44,8 @@ fn name(request: &Request) -> &'static str {
         Request::Authority(_) => "Authority",
         Request::Explain(_) => "ExplainAcl",
         Request::Usage(_) => "DescribeUsage",
+        Request::Queue(_) => "Queue",
+        Request::Share(_) => "SharePartition",
     }
 }
 
@@ -151,5 +153,8 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
         Request::Authority(request) => authorities::handle(context, request).await?,
         Request::Explain(request) => explain::handle(context, request)?,
         Request::Usage(request) => usage::handle(context, request).await?,
+        Request::Queue(_) | Request::Share(_) => {
+            json!(Err::<(), _>(control::queues::QueueError::Disabled))
+        }
     })
 }

@@ -50,11 +50,13 @@ fn needs(request: &Request) -> Needs {
         Request::Usage(UsageRequest::Topics { .. } | UsageRequest::Groups { .. })
         | Request::EndSession { .. }
         | Request::ApiAddress
+        | Request::Queue(_)
         | Request::Authority(AuthorityRequest::List)
         | Request::Explain(ExplainRequest::Decision(Question {
             principal: None, ..
         })) => return Needs::Login,
-        Request::Authority(AuthorityRequest::Key { .. } | AuthorityRequest::Progress { .. }) => {
+        Request::Share(_)
+        | Request::Authority(AuthorityRequest::Key { .. } | AuthorityRequest::Progress { .. }) => {
             return Needs::NodeKey;
         }
     })

@@ -1,0 +1,90 @@
+//! The state of a queue.
+
+use super::requests::Order;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct QueuePage {
+    /// In the order of their names. `dlq.NAME` is left out if it has the dead letters of a listed queue `NAME`.
+    pub queues: Vec<QueueDescription>,
+    pub next: Option<String>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct QueueDescription {
+    pub name: String,
+    pub replicas: usize,
+    pub policy: QueuePolicy,
+    /// The sum of all partitions. `None`: a leader has not responded.
+    pub counts: Option<Counts>,
+    /// The unfinished jobs of the queue of its dead letters. `None`: it has no such queue, the caller may not describe that, or a
+    /// leader has not responded.
+    pub dead: Option<u64>,
+    /// Of the oldest unfinished job in the partitions that have responded.
+    pub oldest_age_ms: Option<u64>,
+    /// By their numbers. `None`: the leader has not responded.
+    pub partitions: Vec<Option<PartitionProgress>>,
+    /// Each names its partitions.
+    pub problems: Vec<String>,
+}
+
+/// The configs in effect.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct QueuePolicy {
+    /// `None` in a queue of dead letters.
+    pub deliveries_max: Option<u16>,
+    pub backoff_ms: u64,
+    pub backoff_max_ms: u64,
+    pub lease_ms: u64,
+    pub order: Order,
+    /// `None`: jobs cannot be delayed.
+    pub delay_max_ms: Option<u64>,
+    /// Of each partition.
+    pub bytes_max: Option<u64>,
+    /// `None` in a queue of dead letters.
+    pub dead_letter_topic: Option<String>,
+}
+
+/// Numbers of unfinished jobs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counts {
+    /// Includes the offsets that the leader has not read yet, which may be markers, aborted or delayed.
+    pub ready: u64,
+    pub held: u64,
+    /// They wait for their due time, or for a retry.
+    pub delayed: u64,
+    /// Their dead letters are not stored yet.
+    pub failed: u64,
+}
+
+impl Counts {
+    pub fn unfinished(self) -> u64 {
+        [self.ready, self.held, self.delayed, self.failed]
+            .into_iter()
+            .fold(0, u64::saturating_add)
+    }
+}
+
+impl std::iter::Sum for Counts {
+    fn sum<I: Iterator<Item = Self>>(parts: I) -> Self {
+        parts.fold(Self::default(), |sum, part| Self {
+            ready: sum.ready.saturating_add(part.ready),
+            held: sum.held.saturating_add(part.held),
+            delayed: sum.delayed.saturating_add(part.delayed),
+            failed: sum.failed.saturating_add(part.failed),
+        })
+    }
+}
+
+/// Of one share group in one partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionProgress {
+    /// The oldest unfinished job, or the next record if there is none.
+    pub start_offset: i64,
+    /// The high watermark.
+    pub end_offset: i64,
+    pub leader_epoch: i32,
+    pub counts: Counts,
+    pub oldest_timestamp_ms: Option<i64>,
+    pub problems: Vec<String>,
+}

@@ -1,0 +1,51 @@
+//! Errors of requests about queues.
+
+use serde::{Deserialize, Serialize};
+
+/// The messages leave the name of the queue to the caller.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum QueueError {
+    #[error("there is no such queue; create it first")]
+    Unknown,
+    #[error(
+        "a topic has this name, and it is not a queue; use another name, or set its config queue.enable=true"
+    )]
+    NotAQueue,
+    #[error("the queue exists already")]
+    Exists,
+    #[error(
+        "queues need a later feature level; upgrade all nodes, then run `laminarmq cluster finalize-upgrade`"
+    )]
+    Disabled,
+    #[error("the receipt is malformed, or belongs to another queue; send it as it was received")]
+    InvalidReceipt,
+    /// The lease of a receipt has ended.
+    #[error("{0}")]
+    Stale(String),
+    /// The same request will fail again.
+    #[error("{0}")]
+    Invalid(String),
+    #[error("{0}")]
+    Full(String),
+    #[error("{0}")]
+    Denied(String),
+    /// The same request may succeed later.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The request may have taken effect.
+    #[error("{0}")]
+    Unconfirmed(String),
+}
+
+impl QueueError {
+    /// Whether the same request may succeed soon.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Unavailable(_) | Self::Unconfirmed(_))
+    }
+}
+
+impl From<laminarmq_core::access::Denied> for QueueError {
+    fn from(denied: laminarmq_core::access::Denied) -> Self {
+        Self::Denied(denied.to_string())
+    }
+}

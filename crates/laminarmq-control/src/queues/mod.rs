@@ -1,0 +1,17 @@
+//! Requests about declared queues. Any node serves them, from feature level [`LEVEL`], and waits some seconds for missing leaders.
+//!
+//! The value of a response is a `Result<T, QueueError>`. A missing right is a
+//! [`ControlError::Denied`](crate::messages::ControlError::Denied), as in all control requests.
+
+mod description;
+mod error;
+mod jobs;
+mod requests;
+
+pub use description::{Counts, PartitionProgress, QueueDescription, QueuePage, QueuePolicy};
+pub use error::QueueError;
+pub use jobs::{Job, JobState, LeasedJob, Outcome, Peeked, Received};
+pub use requests::{DeadLetters, NewQueue, Order, QueueAction, QueueRequest, RedriveStep};
+
+/// The first feature level with queues.
+pub const LEVEL: i16 = 17;

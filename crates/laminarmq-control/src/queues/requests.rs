@@ -1,0 +1,91 @@
+//! What a client can ask of a queue.
+
+use super::jobs::Outcome;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum QueueRequest {
+    /// Returns a [`QueuePage`](super::QueuePage) of those that the caller may describe.
+    List {
+        /// The field `next` of the previous page.
+        after: Option<String>,
+    },
+    /// With the name of the queue.
+    On(String, QueueAction),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum QueueAction {
+    /// Creates the queue, and that of its dead letters. It can be repeated after a failure. Returns nothing.
+    Create(NewQueue),
+    /// Returns a [`QueueDescription`](super::QueueDescription).
+    Describe,
+    /// Returns `true` once a job may be ready, or `false` after this time, which is at most
+    /// [`JOB_WAIT_MAX`](crate::limits::JOB_WAIT_MAX). It takes no job, so the client may close its connection meanwhile.
+    Wait { wait_ms: u64 },
+    /// Leases ready jobs, and does not wait for new ones. Returns what was [`Received`](super::Received).
+    Receive {
+        /// A number above [`JOBS_MAX`](crate::limits::JOBS_MAX) means that.
+        jobs_max: usize,
+        /// `None`: the default of the queue.
+        lease_ms: Option<u64>,
+    },
+    /// Takes at most [`JOBS_MAX`](crate::limits::JOBS_MAX) receipts. Returns a `Result<(), QueueError>` for each.
+    Acknowledge(Vec<(String, Outcome)>),
+    /// Returns the oldest unfinished jobs as [`Peeked`](super::Peeked), and takes none.
+    Peek { jobs_max: usize },
+    /// Removes all unfinished jobs, but no dead letters. Returns their number.
+    Purge,
+    /// Moves dead letters back into the queue, for a few seconds. Returns a [`RedriveStep`].
+    Redrive {
+        /// [`RedriveStep::next`] of the previous step.
+        cursor: Option<String>,
+    },
+    /// Returns nothing.
+    Delete(DeadLetters),
+}
+
+/// What is `None` has its default.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NewQueue {
+    pub partitions: Option<i32>,
+    pub replicas: Option<i16>,
+    pub deliveries_max: Option<u32>,
+    pub backoff_ms: Option<u64>,
+    pub backoff_max_ms: Option<u64>,
+    pub lease_ms: Option<u64>,
+    pub order: Order,
+    pub delay_max_ms: Option<u64>,
+    /// The size of a partition from which it rejects new jobs.
+    pub bytes_max: Option<u64>,
+    /// Further configs of the topic.
+    pub configs: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Order {
+    #[default]
+    None,
+    Key,
+}
+
+/// What the deletion of a queue does to the topic `dlq.NAME`. It is kept in any case if another queue uses it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DeadLetters {
+    Delete,
+    Keep,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct RedriveStep {
+    pub moved: u64,
+    /// Letters that stay, because they are of another topic, or the queue rejects them.
+    pub skipped: u64,
+    /// Why the last of those stays.
+    pub skip_reason: Option<String>,
+    /// `None`: it has reached the letters that arrived after its first step.
+    pub next: Option<String>,
+}
