@@ -133,6 +133,20 @@ pub const GROUP_SESSION_MAX_DEFAULT: Duration = Duration::from_secs(1800);
 /// Default retention time of the offsets of a group without members: seven days, as in Kafka.
 pub const OFFSETS_RETENTION_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 
+/// Number of partitions of a declared queue that each of its workers fetches from, if the queue has as many. Each costs the leader
+/// work for every fetch.
+pub const QUEUE_PARTITIONS_PER_WORKER: usize = 32;
+
+/// Time that a heartbeat has to start a share group in its topics. Clients send no other one meanwhile.
+pub const SHARE_START_TIME_MAX: Duration = Duration::from_secs(2);
+const _: () = assert!(2 * SHARE_START_TIME_MAX.as_secs() < GROUP_SESSION_MIN_DEFAULT.as_secs());
+
+/// Time for which a request about the offsets of a share group waits for the leaders of its partitions.
+pub const SHARE_LEADERS_WAIT_MAX: Duration = Duration::from_secs(4);
+
+/// Time after which members may join a share group again, if a change of its offsets was abandoned.
+pub const SHARE_CHANGE_TIME_MAX: Duration = SHARE_LEADERS_WAIT_MAX.saturating_mul(2);
+
 /// Maximum number of groups with configs. Every node keeps them in memory.
 pub const GROUPS_WITH_CONFIGS_MAX: usize = 4096;
 
@@ -159,6 +173,15 @@ pub const SEGMENT_AGE_DEFAULT_MS: u64 = 7 * 24 * 3600 * 1000;
 
 /// Default of the topic config `segment.bytes`.
 pub const SEGMENT_BYTES_DEFAULT: u64 = 1 << 30;
+
+/// The same in a declared queue, where one unfinished job keeps its whole segment.
+pub const QUEUE_SEGMENT_BYTES_DEFAULT: u64 = 64 << 20;
+
+/// Default of the topic config `queue.delay.max.ms` in a declared queue without order.
+pub const DELAY_MAX_DEFAULT_MS: u64 = 7 * 24 * 3600 * 1000;
+
+/// Maximum of the topic config `queue.delay.max.ms`. A delayed job keeps all later segments.
+pub const DELAY_MAX_MS: u64 = 366 * 24 * 3600 * 1000;
 
 /// Minimum of the topic config `segment.bytes`.
 pub const SEGMENT_BYTES_MIN: u64 = 1 << 10;

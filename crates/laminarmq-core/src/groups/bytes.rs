@@ -101,6 +101,10 @@ impl Decoder<'_> {
         String::from_utf8(self.short_bytes()?.to_vec()).map_err(|_| CommandError::Text)
     }
 
+    pub(super) fn boolean(&mut self) -> Result<bool, CommandError> {
+        Ok(self.optional(|_| Ok(()))?.is_some())
+    }
+
     pub(super) fn option(&mut self) -> Result<Option<String>, CommandError> {
         self.optional(Self::text)
     }

@@ -13,6 +13,9 @@ pub trait Catalog: Send + Sync {
     /// The racks that have a replica of the partition.
     fn racks(&self, partition: OffsetKey) -> Vec<&str>;
     fn timing(&self, group: &str) -> GroupTiming;
+    fn share_timing(&self, group: &str) -> GroupTiming;
+    /// The id of the declared queue with this name.
+    fn queue(&self, name: &str) -> Option<Uuid>;
 
     fn has(&self, key: OffsetKey) -> bool {
         let shape = self.name_of(key.topic).and_then(|name| self.shape(name));
@@ -63,6 +66,20 @@ impl Catalog for Image {
     }
 
     fn timing(&self, group: &str) -> GroupTiming {
-        GroupTiming::of(&self.configs_of(&Resource::Group(group.to_owned())))
+        GroupTiming::of(
+            "consumer",
+            &self.configs_of(&Resource::Group(group.to_owned())),
+        )
+    }
+
+    fn share_timing(&self, group: &str) -> GroupTiming {
+        GroupTiming::of(
+            "share",
+            &self.configs_of(&Resource::Group(group.to_owned())),
+        )
+    }
+
+    fn queue(&self, name: &str) -> Option<Uuid> {
+        Image::queue(self, name).map(|it| it.topic.id)
     }
 }

@@ -132,6 +132,12 @@ impl Chunk {
                 delta: record.to_delta(),
             });
         }
+        if let Some(record) = stored.share.as_deref() {
+            self.changes.push(Change::Share {
+                group: group(),
+                record: record.clone(),
+            });
+        }
         if stored.highest_generation > covered {
             self.changes.push(Change::Generation {
                 group: group(),

@@ -11,6 +11,7 @@ use super::bytes::{Decoder, Encoder};
 use super::consumer_record::Delta;
 use super::decode_error::{CommandError, VERSION};
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
+use super::share::record::ShareRecord;
 use crate::host::CheckpointMode;
 use crate::participant::TransactionRef;
 use laminarmq_kafka::Uuid;
@@ -31,6 +32,7 @@ const REMOVE_PENDING: u8 = 12;
 const CONSUMERS: u8 = 13;
 const RECOVERED: u8 = 14;
 const DELETE_PENDING: u8 = 15;
+const SHARE: u8 = 16;
 
 /// A command in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,6 +104,11 @@ pub(super) enum Change {
     Consumers {
         group: String,
         delta: Delta,
+    },
+    /// Creates a share group, or replaces its record.
+    Share {
+        group: String,
+        record: ShareRecord,
     },
     /// The log was recovered into a new cluster: the groups with the consumer protocol lose their members.
     Recovered {
@@ -232,6 +239,11 @@ impl Change {
                 out.text(group);
                 delta.encode(out);
             }
+            Change::Share { group, record } => {
+                out.u8(SHARE);
+                out.text(group);
+                record.encode(out);
+            }
             Change::Recovered { now_ms } => {
                 out.u8(RECOVERED);
                 out.i64(*now_ms);
@@ -289,6 +301,10 @@ impl Change {
                 group: input.text()?,
                 delta: Delta::decode(input)?,
             },
+            SHARE => Change::Share {
+                group: input.text()?,
+                record: ShareRecord::decode(input)?,
+            },
             RECOVERED => Change::Recovered {
                 now_ms: input.i64()?,
             },
@@ -321,6 +337,7 @@ impl Change {
             | Change::Group { group, .. }
             | Change::Generation { group, .. }
             | Change::Consumers { group, .. }
+            | Change::Share { group, .. }
             | Change::RemoveGroup { group }
             | Change::RemoveOffsets { group, .. } => Some(group),
             Change::RemoveTopics { .. }

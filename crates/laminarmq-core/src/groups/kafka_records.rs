@@ -66,6 +66,7 @@ fn items(index: u64, changes: &[Change]) -> impl Iterator<Item = (Offset, Item<'
                     .map(|it| Item::Consumers(group, delta.header.since_ms, it)),
             ),
             Change::Recovered { .. }
+            | Change::Share { .. }
             | Change::Generation { .. }
             | Change::RemoveTopics { .. }
             | Change::PendingOffsets { .. }

@@ -1,6 +1,6 @@
 //! How far a group is behind the ends of its partitions.
 
-use super::GroupOverview;
+use super::{GroupOverview, SHARE_PROTOCOL};
 use crate::metadata::Image;
 use laminarmq_replica::{GroupId, Offset};
 use std::collections::BTreeMap;
@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 pub struct GroupLag {
     pub group: String,
     pub members: usize,
+    /// A share group has no topics here: only the leaders of its partitions know its lag.
+    pub is_share_group: bool,
     /// All partitions of each existing topic in which the group has a committed offset, by the name of the topic.
     pub topics: BTreeMap<String, Vec<PartitionLag>>,
 }
@@ -49,6 +51,7 @@ impl GroupLag {
         Self {
             group: overview.group,
             members: overview.description.members.len(),
+            is_share_group: overview.description.protocol_type == SHARE_PROTOCOL,
             topics,
         }
     }

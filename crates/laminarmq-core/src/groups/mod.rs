@@ -1,4 +1,4 @@
-//! Consumer groups: Kafka's classic protocol, its consumer protocol (KIP-848), and committed offsets.
+//! Consumer groups: Kafka's classic protocol, its consumer protocol (KIP-848), share groups, and committed offsets.
 //!
 //! A group belongs to one partition of `__consumer_offsets` ([`partition_for`]). The log of that partition
 //! contains commands instead of record batches (`command`). A [`Coordinator`] manages the groups of one
@@ -37,6 +37,7 @@ mod pending;
 mod record;
 mod request;
 mod restored;
+mod share;
 mod state;
 mod state_machine;
 mod subscription;
@@ -63,9 +64,12 @@ pub use record::{CommittedOffset, OffsetKey};
 pub use request::{
     Answer, Commit, Description, GroupError, GroupLimit, GroupOverview, GroupStateName,
     GroupSummary, GroupType, Join, JoinRefused, Joined, MemberDescription, MemberRef, NewOffset,
-    Request, Sync,
+    Request, ShareDescription, ShareMembership, Sync,
 };
 pub use restored::{EndOffsets, LoweredOffset, RecoveredGroups};
+pub use share::request::{
+    SHARE_ASSIGNOR, SHARE_PROTOCOL, ShareHeartbeat, ShareMemberDescription, ShareRequest,
+};
 pub use subscription::assigned_partitions;
 pub use timing::GroupTiming;
 

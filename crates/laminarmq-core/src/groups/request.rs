@@ -2,8 +2,10 @@
 
 use super::consumer_request::{ConsumerDescription, ConsumerHeartbeat, Membership, Resolution};
 use super::record::{CommittedOffset, OffsetKey};
+use super::share::request::{ShareMemberDescription, ShareRequest};
 use crate::participant::{self, TransactionError};
 use bytes::Bytes;
+use laminarmq_kafka::Uuid;
 
 /// A request about one group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +22,7 @@ pub enum Request {
     ConsumerHeartbeat(Box<ConsumerHeartbeat>),
     /// Describes a group with the consumer protocol; others are not found.
     DescribeConsumers,
+    Share(ShareRequest),
     Commit(Commit),
     /// The offsets take effect when the transaction commits. The response is that of a commit.
     CommitInTransaction(Commit, Box<participant::Join>),
@@ -32,6 +35,7 @@ pub enum Request {
         keys: Option<Vec<OffsetKey>>,
     },
     Describe,
+    /// Fails with [`GroupError::Share`] for a share group, which its partitions must forget first.
     Delete,
     /// The name of each topic, by which members subscribe, and its partitions.
     DeleteOffsets {
@@ -158,6 +162,27 @@ pub enum GroupError {
         "the group cannot change to the consumer protocol while it has members, because {0}; stop them first"
     )]
     NotMigratable(&'static str),
+    #[error("share groups need a later feature level; see `laminarmq cluster finalize-upgrade`")]
+    SharesDisabled,
+    #[error("the id of a share group must have 1 to {max} bytes", max = crate::queues::limits::GROUP_NAME_BYTES_MAX)]
+    ShareGroupId,
+    #[error("the group is a share group; use a share consumer, or another group id")]
+    Share,
+    #[error(
+        "the group id belongs to the queue of the same name; use a share consumer to work on its jobs, or another group id to read them"
+    )]
+    Queue,
+    #[error("the group is not a share group; use another group id, or delete the consumer group")]
+    NotShare,
+    #[error(
+        "a topic has reached its limit of share groups; delete unused ones with `laminarmq group delete`"
+    )]
+    TopicFull,
+    /// Retriable. Other partitions may have the change.
+    #[error(
+        "partition {partition} of a topic of the group has not confirmed the change: {reason}; repeat the request"
+    )]
+    Unconfirmed { partition: i32, reason: String },
     #[error(transparent)]
     Transaction(#[from] TransactionError),
 }
@@ -185,6 +210,9 @@ pub enum Answer {
     /// The heartbeat had no effect. It must be repeated with the topics of this pattern.
     Unresolved(Resolution),
     DescribeConsumers(Result<ConsumerDescription, GroupError>),
+    ShareHeartbeat(Result<ShareMembership, GroupError>),
+    /// The share group after any other request about it.
+    Share(Result<ShareDescription, GroupError>),
     Commit(Result<(), GroupError>),
     /// The offsets were committed, except those of these partitions, for which there is no space.
     PartialCommit {
@@ -256,6 +284,24 @@ pub struct MemberDescription {
     pub assignment: Bytes,
 }
 
+/// Response to the heartbeat of a share group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShareMembership {
+    pub membership: Membership,
+    /// Topics in whose partitions the caller is to start the group. It then sends another heartbeat.
+    pub unstarted: Vec<Uuid>,
+}
+
+/// Response to ShareGroupDescribe.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShareDescription {
+    pub state: GroupStateName,
+    pub epoch: i32,
+    pub members: Vec<ShareMemberDescription>,
+    /// The topics whose partitions may know the group, in ascending order. They may have been deleted.
+    pub topics: Vec<Uuid>,
+}
+
 /// An entry of ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupSummary {
@@ -270,6 +316,7 @@ pub struct GroupSummary {
 pub enum GroupType {
     Classic,
     Consumer,
+    Share,
 }
 
 impl GroupType {
@@ -278,6 +325,7 @@ impl GroupType {
         match self {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
+            Self::Share => "share",
         }
     }
 }
@@ -336,6 +384,8 @@ impl Request {
             Request::Fetch { .. } | Request::FetchStable { .. } => Answer::Fetch(Err(error)),
             Request::ConsumerHeartbeat(_) => Answer::ConsumerHeartbeat(Err(error)),
             Request::DescribeConsumers => Answer::DescribeConsumers(Err(error)),
+            Request::Share(ShareRequest::Heartbeat(_)) => Answer::ShareHeartbeat(Err(error)),
+            Request::Share(_) => Answer::Share(Err(error)),
             Request::Describe => Answer::Describe(Err(error)),
             Request::Delete => Answer::Delete(Err(error)),
             Request::DeleteOffsets { .. } => Answer::DeleteOffsets(Err(error)),
@@ -363,6 +413,8 @@ impl Answer {
                 Answer::ConsumerHeartbeat(Err(error))
             }
             Answer::DescribeConsumers(_) => Answer::DescribeConsumers(Err(error)),
+            Answer::ShareHeartbeat(_) => Answer::ShareHeartbeat(Err(error)),
+            Answer::Share(_) => Answer::Share(Err(error)),
             Answer::Describe(_) => Answer::Describe(Err(error)),
             Answer::Delete(_) => Answer::Delete(Err(error)),
             Answer::DeleteOffsets(_) => Answer::DeleteOffsets(Err(error)),

@@ -10,6 +10,7 @@ use super::command::{Change, Command};
 use super::consumer_record::{ConsumerRecord, Delta};
 use super::pending::PendingOffsets;
 use super::record::{CommittedOffset, GroupRecord, OffsetKey};
+use super::share::record::ShareRecord;
 use crate::host::{CheckpointMode, Loading};
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(super) struct State {
     groups: BTreeMap<String, Stored>,
-    /// Number of offsets per topic.
+    /// Number of offsets and share groups per topic.
     topics: BTreeMap<Uuid, usize>,
     bytes: u64,
     pub(super) pending: PendingOffsets,
@@ -35,6 +36,8 @@ pub(super) struct Stored {
     pub(super) record: Option<GroupRecord>,
     /// Instead of `record`, if the group last had the consumer protocol.
     pub(super) consumers: Option<Box<ConsumerRecord>>,
+    /// Instead of all else, if it is a share group.
+    pub(super) share: Option<Box<ShareRecord>>,
     pub(super) offsets: BTreeMap<OffsetKey, CommittedOffset>,
 }
 
@@ -52,10 +55,11 @@ impl Stored {
         self.highest_generation == 0 && self.record_size() == 0 && self.offsets.is_empty()
     }
 
-    /// Approximate size of the record of either protocol; 0 if there is none.
+    /// Approximate size of the record of any protocol; 0 if there is none.
     pub(super) fn record_size(&self) -> u64 {
         self.record.as_ref().map_or(0, GroupRecord::size)
             + self.consumers.as_ref().map_or(0, |it| it.size())
+            + self.share.as_ref().map_or(0, |it| it.size())
     }
 
     /// When the members last changed: milliseconds since 1970.
@@ -89,7 +93,7 @@ impl State {
         self.groups.len()
     }
 
-    /// Returns the topics that have offsets.
+    /// Returns the topics that have offsets or share groups.
     pub(super) fn topics(&self) -> impl Iterator<Item = Uuid> {
         self.topics.keys().copied()
     }
@@ -148,17 +152,22 @@ impl State {
                 }
             }
             Change::Group { group, record } => self.stored(group, |state, stored| {
+                state.take_share(stored);
                 state.bytes += record.size();
                 state.bytes -= stored.record_size();
                 stored.highest_generation = stored.highest_generation.max(record.generation);
                 (stored.record, stored.consumers) = (Some(record), None);
             }),
             Change::Consumers { group, delta } => self.change_consumers(group, delta),
+            Change::Share { group, record } => {
+                self.stored(group, |state, stored| state.set_share(stored, record));
+            }
             Change::Recovered { now_ms } => self.remove_consumers(now_ms),
             Change::Generation { group, generation } => self.stored(group, |_, stored| {
                 stored.highest_generation = stored.highest_generation.max(generation);
             }),
             Change::RemoveGroup { group } => self.stored(group, |state, stored| {
+                state.take_share(stored);
                 for (key, offset) in std::mem::take(&mut stored.offsets) {
                     state.forget(key, &offset);
                 }
@@ -194,6 +203,22 @@ impl State {
             stored.consumers.get_or_insert_default().apply(delta);
             state.bytes += stored.record_size();
         });
+    }
+
+    fn set_share(&mut self, stored: &mut Stored, record: ShareRecord) {
+        self.take_share(stored);
+        self.bytes += record.size();
+        for topic in record.topics.keys() {
+            *self.topics.entry(*topic).or_default() += 1;
+        }
+        stored.share = Some(Box::new(record));
+    }
+
+    fn take_share(&mut self, stored: &mut Stored) -> Option<ShareRecord> {
+        let record = *stored.share.take()?;
+        self.bytes -= record.size();
+        record.topics.keys().for_each(|it| self.release_topic(*it));
+        Some(record)
     }
 
     fn remove_consumers(&mut self, now_ms: i64) {
@@ -233,13 +258,14 @@ impl State {
 
     fn forget(&mut self, key: OffsetKey, offset: &CommittedOffset) {
         self.bytes -= offset.size();
-        let count = self
-            .topics
-            .get_mut(&key.topic)
-            .expect("each offset is counted");
+        self.release_topic(key.topic);
+    }
+
+    fn release_topic(&mut self, topic: Uuid) {
+        let count = self.topics.get_mut(&topic).expect("each use is counted");
         *count -= 1;
         if *count == 0 {
-            self.topics.remove(&key.topic);
+            self.topics.remove(&topic);
         }
     }
 
@@ -250,6 +276,10 @@ impl State {
         let names: Vec<_> = self.groups.keys().cloned().collect();
         for name in names {
             self.stored(name, |state, stored| {
+                if let Some(mut record) = state.take_share(stored) {
+                    record.topics.retain(|topic, _| !topics.contains(topic));
+                    state.set_share(stored, record);
+                }
                 for topic in topics {
                     let of_topic = of_topic(*topic);
                     let keys: Vec<_> = stored

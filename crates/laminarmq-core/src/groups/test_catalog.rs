@@ -3,7 +3,8 @@
 use super::{Catalog, GroupTiming, OffsetKey, TopicShape};
 use laminarmq_kafka::Uuid;
 
-/// Topic number `n`, from 1, has an id of 16 bytes `n`. Even partitions are in the rack `even`, the others in `odd`.
+/// Topic number `n`, from 1, has an id of 16 bytes `n`. Even partitions are in the rack `even`, the others in `odd`. A topic
+/// named `queue` is a declared one.
 #[derive(Clone, Default)]
 pub(super) struct TestCatalog {
     pub(super) topics: Vec<(&'static str, usize)>,
@@ -42,5 +43,13 @@ impl Catalog for TestCatalog {
 
     fn timing(&self, _: &str) -> GroupTiming {
         self.timing
+    }
+
+    fn share_timing(&self, _: &str) -> GroupTiming {
+        self.timing
+    }
+
+    fn queue(&self, name: &str) -> Option<Uuid> {
+        self.shape(name).filter(|_| name == "queue").map(|it| it.id)
     }
 }

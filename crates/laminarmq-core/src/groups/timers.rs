@@ -10,7 +10,8 @@ use std::time::Duration;
 /// The purpose of a timer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
-    /// End of the wait for members to join. Dynamic members that have not joined are removed.
+    /// End of the wait for members to join. Dynamic members that have not joined are removed. In a share group: end of
+    /// the wait for its members or for a change of its offsets.
     Rebalance,
     /// Members that have not sent SyncGroup by then are removed.
     Sync,

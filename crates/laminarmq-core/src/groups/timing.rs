@@ -1,4 +1,4 @@
-//! The intervals and timeouts of a group with the consumer protocol.
+//! The intervals and timeouts of a group with the consumer protocol, or of a share group.
 //!
 //! Members learn of a new assignment only by their heartbeats, so the interval is the duration of a rebalance.
 
@@ -26,19 +26,20 @@ pub struct GroupTiming {
 }
 
 impl GroupTiming {
-    pub(super) fn of(configs: &BTreeMap<String, String>) -> Self {
+    /// `prefix` is that of the configs for the kind of group.
+    pub(super) fn of(prefix: &str, configs: &BTreeMap<String, String>) -> Self {
         let millis = |name: &str| {
             configs
-                .get(name)?
+                .get(&format!("{prefix}.{name}"))?
                 .trim()
                 .parse()
                 .ok()
                 .map(Duration::from_millis)
         };
         Self {
-            heartbeat_interval: millis("consumer.heartbeat.interval.ms"),
-            session_timeout: millis("consumer.session.timeout.ms"),
-            assignment_interval: millis("consumer.assignment.interval.ms"),
+            heartbeat_interval: millis("heartbeat.interval.ms"),
+            session_timeout: millis("session.timeout.ms"),
+            assignment_interval: millis("assignment.interval.ms"),
         }
     }
 

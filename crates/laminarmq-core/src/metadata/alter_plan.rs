@@ -5,10 +5,13 @@ use super::command::Command;
 use super::create_plan::CreatePolicy;
 use super::state::{MetadataState, Topic};
 use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
+use crate::queues::Order;
 use crate::shard::ShardError;
 use crate::topics::{
-    Edit, SettingError, TopicSettings, collect_pairs, edit_pairs, fit_to_level, is_internal,
+    Edit, Operation, SettingError, TopicSettings, collect_pairs, edit_pairs, fit_to_level,
+    is_internal,
 };
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A requested change of topic configs.
@@ -25,6 +28,41 @@ pub enum SettingsChange {
     Replace(Vec<(String, Option<String>)>),
     /// Edits these configs and keeps all others.
     Edit(Vec<Edit>),
+}
+
+impl SettingsChange {
+    /// The values that these configs would have after the change, without any validation. `None`: it does not concern them. They
+    /// must be no lists.
+    pub fn after(
+        &self,
+        before: &BTreeMap<String, String>,
+        names: &[&str],
+    ) -> Option<BTreeMap<String, String>> {
+        let requested = |name: &str| match self {
+            Self::Replace(pairs) => Some(
+                pairs
+                    .iter()
+                    .find(|it| it.0 == name)
+                    .and_then(|it| it.1.as_ref()),
+            ),
+            Self::Edit(edits) => {
+                let edit = edits.iter().find(|it| it.name == name)?;
+                Some(
+                    edit.value
+                        .as_ref()
+                        .filter(|_| edit.operation != Operation::Reset),
+                )
+            }
+        };
+        let pairs = names.iter().filter_map(|name| {
+            let value = requested(name).unwrap_or(before.get(*name))?;
+            Some(((*name).to_owned(), value.trim().to_owned()))
+        });
+        names
+            .iter()
+            .any(|name| requested(name).is_some())
+            .then(|| pairs.collect())
+    }
 }
 
 /// Why topic configs were not changed.
@@ -65,6 +103,11 @@ pub enum GrowError {
     NotMore { present: usize, wanted: i32 },
     #[error("{0} partitions, at most {TOPIC_PARTITIONS_MAX} are allowed")]
     TooMany(i32),
+    #[error(
+        "the queue is ordered by key, and further partitions would change the partition of a key; when it has no unfinished jobs, \
+         set queue.order=none, add the partitions, and set it again"
+    )]
+    Ordered,
     #[error("the node would have {wanted} partitions, at most {max} are allowed")]
     TooManyOnNode { wanted: usize, max: usize },
     #[error("{0}")]
@@ -101,6 +144,11 @@ pub fn plan_alter(
         .over(policy.defaults)
         .fix_again(&topic.settings, &mut pairs);
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
+    settings.check_queue_name(&topic.name)?;
+    // The end of an inherited compaction starts the deletion of old records, so it must be requested.
+    if !pairs.contains_key("cleanup.policy") && !topic.settings.contains_key("cleanup.policy") {
+        settings.check_cleanup_of(&dynamic.resolve(&topic.settings, policy.defaults)?)?;
+    }
     fit_to_level(&mut pairs, state.level())?;
     let command = Command::AlterTopic {
         topic_id: topic.id,
@@ -146,6 +194,11 @@ pub fn plan_grow(
         .ok_or_else(not_more)?;
     if wanted > TOPIC_PARTITIONS_MAX as usize {
         return Err(GrowError::TooMany(requested.count));
+    }
+    if TopicSettings::resolve(&topic.settings, policy.defaults)
+        .is_ok_and(|it| it.queue.order == Order::PerKey)
+    {
+        return Err(GrowError::Ordered);
     }
     let on_node = state.partitions() + reserved + added;
     if on_node > policy.partitions_max {
@@ -198,9 +251,8 @@ mod tests {
     use super::super::create_plan::{DeleteError, NewTopic, TopicRef, plan_create, plan_delete};
     use super::*;
     use crate::ids::NodeId;
-    use crate::topics::{Operation, TopicDefaults};
+    use crate::topics::TopicDefaults;
     use laminarmq_kafka::Uuid;
-    use std::collections::BTreeMap;
 
     fn policy() -> CreatePolicy {
         let node = NodeId::new(1).unwrap();

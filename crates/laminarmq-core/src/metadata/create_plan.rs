@@ -69,6 +69,9 @@ pub enum CreateError {
     Setting(#[from] SettingError),
     #[error("the topic's description is too large")]
     TooLarge,
+    /// The caller lacks a right that the configs need.
+    #[error("{0}")]
+    Denied(String),
     #[error("its partitions could not be opened: {0}")]
     Open(String),
     #[error(transparent)]
@@ -167,6 +170,7 @@ pub fn plan_create(
         dynamic.over(policy.defaults).fix(&mut pairs);
     }
     let settings = dynamic.resolve(&pairs, policy.defaults)?;
+    settings.check_queue_name(&requested.name)?;
     fit_to_level(&mut pairs, state.level())?;
     let command = CreateTopic {
         topic_id,

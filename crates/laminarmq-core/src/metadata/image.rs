@@ -7,7 +7,11 @@ use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
 use super::{Registry, SecurityState, TopicPartition};
 use crate::access::AclIndex;
 use crate::features::FeatureLevel;
-use crate::topics::{Described, DynamicConfigs, Resource, TopicDefaults, TopicSettings};
+use crate::queues::{Kind, Policy};
+use crate::topics::{
+    DeadLetterRoute, Described, DynamicConfigs, Resource, ShareConfigs, ShareSettings,
+    TopicDefaults, TopicSettings, describe_group,
+};
 use laminarmq_kafka::Uuid;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -126,6 +130,44 @@ impl Image {
         )
     }
 
+    /// Returns all configs of a group with the values in effect and their sources.
+    pub fn describe_group_configs(&self, group: &str) -> Vec<Described> {
+        describe_group(self.share_configs(self.queue(group).map(Arc::as_ref), group))
+    }
+
+    /// The declared queue with this name, which is also the name of its share group.
+    pub fn queue(&self, name: &str) -> Option<&Arc<TopicImage>> {
+        self.topic(name).filter(|it| it.settings.queue.is_declared)
+    }
+
+    /// How the partitions of a topic treat the jobs of a share group.
+    pub fn share_policy(&self, topic: &TopicImage, group: &str) -> Policy {
+        self.share_configs(Some(topic), group).policy()
+    }
+
+    pub fn share_settings(&self, group: &str) -> ShareSettings {
+        self.share_configs(self.queue(group).map(Arc::as_ref), group)
+            .settings()
+    }
+
+    /// Where the jobs of a topic go that have failed in a share group. `None`: they are dropped or retried.
+    pub fn dead_letter_route(&self, topic: &TopicImage, group: &str) -> Option<DeadLetterRoute> {
+        self.share_configs(Some(topic), group).dead_letter_route()
+    }
+
+    fn share_configs<'a>(&'a self, topic: Option<&TopicImage>, group: &'a str) -> ShareConfigs<'a> {
+        static NONE: BTreeMap<String, String> = BTreeMap::new();
+        let set = self.configs.get(&Resource::Group(group.to_owned()));
+        let is_queue =
+            topic.is_some_and(|it| it.settings.queue.is_declared && it.topic.name == group);
+        ShareConfigs {
+            group,
+            set: set.map_or(&NONE, Arc::as_ref),
+            kind: if is_queue { Kind::Queue } else { Kind::Plain },
+            topic: topic.map(|it| it.settings.queue).unwrap_or_default(),
+        }
+    }
+
     pub fn insert(&mut self, image: Arc<TopicImage>) {
         self.names.insert(image.topic.id, image.topic.name.clone());
         self.topics.insert(image.topic.name.clone(), image);
@@ -137,3 +179,6 @@ impl Image {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -17,11 +17,10 @@ pub fn plan_resource(
     requested: ResourceAlteration,
 ) -> Result<Option<Command>, SettingError> {
     let ResourceAlteration { resource, change } = requested;
+    let before = state.configs_of(&resource);
     let settings = match change {
         SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
-        SettingsChange::Edit(edits) => {
-            edit_dynamic(&resource, &state.configs_of(&resource), edits)?
-        }
+        SettingsChange::Edit(edits) => edit_dynamic(&resource, &before, edits)?,
     };
     resource.check(&settings)?;
     let is_new_group = matches!(resource, Resource::Group(_))
@@ -33,6 +32,9 @@ pub fn plan_resource(
     }
     let level = state.level();
     for (name, value) in &settings {
+        if before.get(name) != Some(value) {
+            resource.check_new(name, value)?;
+        }
         let feature = resource.feature_of(name);
         if !level.has(feature) {
             return Err(SettingError::Level {

@@ -8,7 +8,8 @@ pub use name::{
     is_internal,
 };
 pub use settings::{
-    Described, DynamicConfigs, Edit, Operation, Resource, SchemaValidation, SettingError,
-    TimestampType, TopicDefaults, TopicSettings, ValueType, collect_pairs, describe_group,
-    describe_loggers, edit_dynamic, edit_pairs, find_dynamic, fit_to_level,
+    DeadLetterRoute, Described, DynamicConfigs, Edit, OffsetReset, Operation, QueueSettings,
+    Resource, SchemaValidation, SettingError, ShareConfigs, ShareSettings, TimestampType,
+    TopicDefaults, TopicSettings, ValueType, collect_pairs, default_dead_letter_topic,
+    describe_group, describe_loggers, edit_dynamic, edit_pairs, find_dynamic, fit_to_level,
 };

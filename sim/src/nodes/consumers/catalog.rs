@@ -37,6 +37,14 @@ impl Catalog for Topics {
         }]
     }
 
+    fn queue(&self, _: &str) -> Option<Uuid> {
+        None
+    }
+
+    fn share_timing(&self, group: &str) -> GroupTiming {
+        self.timing(group)
+    }
+
     fn timing(&self, _: &str) -> GroupTiming {
         GroupTiming {
             session_timeout: Some(Duration::from_millis(SESSION_MILLIS)),

@@ -128,6 +128,7 @@ pub(super) fn create_code(error: &CreateError) -> ErrorCode {
         CreateError::Name(_) | CreateError::Lookalike(_) | CreateError::SameButForCase { .. } => {
             ErrorCode::INVALID_TOPIC_EXCEPTION
         }
+        CreateError::Denied(_) => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         CreateError::Exists => ErrorCode::TOPIC_ALREADY_EXISTS,
         CreateError::Twice => ErrorCode::INVALID_REQUEST,
         CreateError::Partitions(_) => ErrorCode::INVALID_PARTITIONS,
@@ -174,7 +175,7 @@ pub(super) fn grow_code(error: &GrowError) -> ErrorCode {
         GrowError::Unknown => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         GrowError::Internal | GrowError::Twice => ErrorCode::INVALID_REQUEST,
         GrowError::NotMore { .. } | GrowError::TooMany(_) => ErrorCode::INVALID_PARTITIONS,
-        GrowError::TooManyOnNode { .. } => ErrorCode::POLICY_VIOLATION,
+        GrowError::TooManyOnNode { .. } | GrowError::Ordered => ErrorCode::POLICY_VIOLATION,
         GrowError::Assignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
         GrowError::Open(_) => ErrorCode::KAFKA_STORAGE_ERROR,
         GrowError::Refused(error) => change_code(error),
@@ -199,8 +200,10 @@ pub(super) fn move_code(error: &MoveError) -> ErrorCode {
 pub(super) fn group_code(error: &GroupError) -> ErrorCode {
     match error {
         GroupError::NotCoordinator => ErrorCode::NOT_COORDINATOR,
-        GroupError::Loading => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
-        GroupError::GroupId => ErrorCode::INVALID_GROUP_ID,
+        GroupError::Loading | GroupError::Unconfirmed { .. } => {
+            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+        }
+        GroupError::GroupId | GroupError::ShareGroupId => ErrorCode::INVALID_GROUP_ID,
         GroupError::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,
         GroupError::FencedInstance => ErrorCode::FENCED_INSTANCE_ID,
         GroupError::IllegalGeneration => ErrorCode::ILLEGAL_GENERATION,
@@ -208,20 +211,25 @@ pub(super) fn group_code(error: &GroupError) -> ErrorCode {
         GroupError::InconsistentProtocol => ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
         GroupError::SessionTimeout => ErrorCode::INVALID_SESSION_TIMEOUT,
         GroupError::MemberIdRequired => ErrorCode::MEMBER_ID_REQUIRED,
-        GroupError::Full | GroupError::Limit(_) => ErrorCode::GROUP_MAX_SIZE_REACHED,
+        GroupError::Full | GroupError::TopicFull | GroupError::Limit(_) => {
+            ErrorCode::GROUP_MAX_SIZE_REACHED
+        }
         GroupError::NoRoomForOffsets => ErrorCode::INVALID_COMMIT_OFFSET_SIZE,
         // The group leader treats this error as fatal and reports it to the user.
         GroupError::AssignmentTooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
         GroupError::Invalid | GroupError::InvalidHeartbeat(_) => ErrorCode::INVALID_REQUEST,
-        GroupError::Disabled => ErrorCode::UNSUPPORTED_VERSION,
+        GroupError::Disabled | GroupError::SharesDisabled => ErrorCode::UNSUPPORTED_VERSION,
         GroupError::Pattern(_) => ErrorCode::INVALID_REGULAR_EXPRESSION,
         GroupError::FencedEpoch => ErrorCode::FENCED_MEMBER_EPOCH,
         GroupError::StaleEpoch => ErrorCode::STALE_MEMBER_EPOCH,
         GroupError::UnreleasedInstance => ErrorCode::UNRELEASED_INSTANCE_ID,
         GroupError::NotEmpty => ErrorCode::NON_EMPTY_GROUP,
-        GroupError::NotFound | GroupError::Classic | GroupError::NotMigratable(_) => {
-            ErrorCode::GROUP_ID_NOT_FOUND
-        }
+        GroupError::NotFound
+        | GroupError::Classic
+        | GroupError::Share
+        | GroupError::Queue
+        | GroupError::NotShare
+        | GroupError::NotMigratable(_) => ErrorCode::GROUP_ID_NOT_FOUND,
         GroupError::Subscribed => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
         GroupError::Transaction(error) => {
             participant_code(*error, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)

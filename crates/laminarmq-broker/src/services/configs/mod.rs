@@ -11,7 +11,7 @@ use laminarmq_core::access::Op;
 use laminarmq_core::metadata::{
     AlterError, Alteration, Image, ResourceAlteration, SettingsChange, TopicImage,
 };
-use laminarmq_core::topics::{Described, Resource, describe_group, describe_loggers};
+use laminarmq_core::topics::{Described, Resource, describe_loggers};
 use std::marker::PhantomData;
 
 /// Something that has configs.
@@ -71,9 +71,7 @@ pub(crate) fn describe(
             image.dynamic_configs().describe_all_nodes()
         }
         ConfigResource::Other(Resource::Broker(Some(_))) => node_settings::describe(context),
-        ConfigResource::Other(group @ Resource::Group(_)) => {
-            describe_group(&image.configs_of(group))
-        }
+        ConfigResource::Other(Resource::Group(group)) => image.describe_group_configs(group),
         ConfigResource::Other(Resource::Loggers(node)) => {
             let at_start = &context.node.config.log_levels;
             describe_loggers(&log_levels::in_effect(at_start, image, *node))

@@ -1,5 +1,6 @@
 use super::*;
 use crate::groups::record::MemberRecord;
+use crate::groups::share::record::TopicState;
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -58,6 +59,7 @@ fn all() -> Vec<Command> {
             generation: 4,
         },
         Change::RemoveGroup { group: group() },
+        share(),
         Change::RemoveOffsets {
             group: group(),
             keys: vec![key(1, 0)],
@@ -193,4 +195,30 @@ proptest! {
         prop_assert_eq!(Command::decode(&whole[..cut]), Err(CommandError::Short));
         let _ = Command::decode(&[&[VERSION, kind][..], &bytes].concat());
     }
+}
+
+fn share() -> Change {
+    let topics = [
+        (Uuid([7; 16]), TopicState::Starting),
+        (Uuid([8; 16]), TopicState::Started),
+    ];
+    Change::Share {
+        group: "g".to_owned(),
+        record: ShareRecord {
+            has_members: true,
+            topics: topics.into(),
+        },
+    }
+}
+
+#[test]
+fn a_share_group_has_the_documented_bytes() {
+    let want = [
+        &b"\x01\x10\x01\0g\x01\x02\0\0\0"[..],
+        &[7; 16],
+        b"\0",
+        &[8; 16],
+        b"\x01",
+    ];
+    assert_eq!(Command::from(share()).encode(), want.concat());
 }

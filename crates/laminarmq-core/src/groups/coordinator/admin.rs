@@ -7,6 +7,7 @@ use crate::groups::request::{
     Answer, Description, GroupError, GroupOverview, GroupStateName, GroupSummary, GroupType,
     MemberDescription,
 };
+use crate::groups::share::request::SHARE_PROTOCOL;
 use crate::groups::state::Stored;
 use crate::groups::subscription::CONSUMER;
 use crate::groups::{Now, Output, Outputs};
@@ -15,7 +16,7 @@ use std::sync::Arc;
 
 impl<R> Coordinator<R> {
     pub(super) fn describe(&mut self, name: &str, reply: R, now: Now, out: &mut Outputs<R>) {
-        if !self.is_known(name) {
+        if !self.is_known(name) || self.is_share_group(name) {
             let answer = Answer::Describe(Ok(Description {
                 state: GroupStateName::Dead,
                 protocol_type: String::new(),
@@ -60,7 +61,9 @@ impl<R> Coordinator<R> {
         let resting = resting.map(|(name, stored)| GroupSummary {
             group: name.to_owned(),
             state: GroupStateName::Empty,
-            group_type: if stored.consumers.is_some() {
+            group_type: if stored.share.is_some() {
+                GroupType::Share
+            } else if stored.consumers.is_some() {
                 GroupType::Consumer
             } else {
                 GroupType::Classic
@@ -84,19 +87,36 @@ impl<R> Coordinator<R> {
             state: group.state_name(),
             protocol_type: CONSUMER.to_owned(),
         });
-        Some(resting.chain(working).chain(consumers).collect())
+        let shares = self.shares.iter().map(|(name, group)| GroupSummary {
+            group: name.to_string(),
+            group_type: GroupType::Share,
+            state: group.state_name(),
+            protocol_type: SHARE_PROTOCOL.to_owned(),
+        });
+        Some(
+            resting
+                .chain(working)
+                .chain(consumers)
+                .chain(shares)
+                .collect(),
+        )
     }
 
     /// Returns all groups with their members and offsets; `None` while they are being loaded.
     pub fn overview(&self) -> Option<Vec<GroupOverview>> {
         let overview = |summary: GroupSummary| {
-            let group = self.groups.get(summary.group.as_str());
+            let name = summary.group.as_str();
             let stored = self.state.group(&summary.group);
             let offsets = stored.into_iter().flat_map(|stored| &stored.offsets);
             GroupOverview {
-                description: match (group, self.consumers.get(summary.group.as_str())) {
-                    (Some(group), _) => describe(group),
-                    (_, Some(group)) => describe_as_classic(group, &*self.catalog),
+                description: match (
+                    self.groups.get(name),
+                    self.consumers.get(name),
+                    self.shares.get(name),
+                ) {
+                    (Some(group), _, _) => describe(group),
+                    (_, Some(group), _) => describe_as_classic(group, &*self.catalog),
+                    (_, _, Some(group)) => group.overview(),
                     _ => resting(summary.protocol_type),
                 },
                 offsets: offsets.map(|(key, offset)| (*key, offset.offset)).collect(),
@@ -133,6 +153,7 @@ fn protocol_type(stored: &Stored) -> String {
     match (&stored.record, &stored.consumers) {
         (Some(record), _) => record.protocol_type.clone(),
         (_, Some(_)) => CONSUMER.to_owned(),
+        _ if stored.share.is_some() => SHARE_PROTOCOL.to_owned(),
         _ => String::new(),
     }
 }

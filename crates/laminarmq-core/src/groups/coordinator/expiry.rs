@@ -19,7 +19,9 @@ impl<R> Coordinator<R> {
         let retention = retention.unwrap_or(i64::MAX);
         let mut expired = Vec::new();
         for (name, stored) in self.state.groups() {
+            // An expired share group would start again at the latest record.
             if busy.contains(name)
+                || stored.share.is_some()
                 || self.is_in_use(name)
                 || self.participation.pending.has_group(name)
             {

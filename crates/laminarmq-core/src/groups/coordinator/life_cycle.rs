@@ -39,7 +39,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
     /// Restarts the session timers of all members.
     fn load(&mut self, now: Now, out: &mut Outputs<R>) {
         assert!(
-            self.groups.is_empty() && self.consumers.is_empty(),
+            self.groups.is_empty() && self.consumers.is_empty() && self.shares.is_empty(),
             "no group is loaded before activation"
         );
         self.expiry_due = now.mono.saturating_add(GROUP_EXPIRY_INTERVAL);
@@ -62,6 +62,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
         for name in Vec::from_iter(with_consumers.map(|(name, _)| Arc::from(name))) {
             self.run_consumer_step(&name, now, out, |step| step.wake());
         }
+        self.load_shares(now, out);
     }
 
     fn unload(&mut self, out: &mut Outputs<R>) {
@@ -80,6 +81,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
         self.refuse_registrations(out);
         self.participation.pending = PendingOffsets::default();
         self.consumers.clear();
+        self.shares.clear();
         self.member_bytes = 0;
         self.timers.clear();
         self.leaving_topics.clear();
@@ -92,8 +94,9 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
     /// Responses of the group no longer wait for this proposal.
     fn on_committed(&mut self, name: &str, token: ProposalToken, _: Now) {
         let classic = self.groups.get_mut(name).map(|it| &mut it.barrier);
-        let Some(barrier) = classic.or(self.consumers.get_mut(name).map(|it| &mut it.barrier))
-        else {
+        let consumers = self.consumers.get_mut(name).map(|it| &mut it.barrier);
+        let share = self.shares.get_mut(name).map(|it| &mut it.barrier);
+        let Some(barrier) = classic.or(consumers).or(share) else {
             return;
         };
         barrier.take_if(|barrier| *barrier == token);
@@ -103,7 +106,7 @@ impl<R> LifeCycle<State, R> for Coordinator<R> {
     fn assert_invariants(&self) {
         if !self.is_active() {
             return assert!(
-                self.groups.is_empty() && self.consumers.is_empty(),
+                self.groups.is_empty() && self.consumers.is_empty() && self.shares.is_empty(),
                 "only a leader has members"
             );
         }

@@ -6,6 +6,7 @@ mod expiry;
 mod life_cycle;
 mod offsets;
 mod participation;
+mod shares;
 mod space;
 mod transactions;
 
@@ -17,6 +18,7 @@ use super::catalog::Catalog;
 use super::consumer_group::ConsumerGroup;
 use super::group::Group;
 use super::request::{Answer, GroupError, Join, MemberRef, Request, Sync};
+use super::share::group::ShareGroup;
 use super::state::State;
 use super::state_machine::GroupStep;
 use super::timers::Timers;
@@ -45,13 +47,15 @@ pub struct Coordinator<R> {
     groups: BTreeMap<Arc<str>, Group<R>>,
     /// The same for groups with the consumer protocol.
     consumers: BTreeMap<Arc<str>, ConsumerGroup>,
+    /// The same for share groups.
+    shares: BTreeMap<Arc<str>, ShareGroup>,
     catalog: Arc<dyn Catalog>,
     /// Number of catalogs so far.
     catalog_version: u64,
     level: FeatureLevel,
     /// The topics with offsets that the catalog did not have at the last sweep.
     unknown_topics: BTreeSet<Uuid>,
-    /// Total size of the members in `groups` and `consumers`.
+    /// Total size of the members in `groups`, `consumers` and `shares`.
     member_bytes: u64,
     timers: Timers,
     host: GroupHost<R>,
@@ -59,6 +63,8 @@ pub struct Coordinator<R> {
     leaving_topics: BTreeSet<Uuid>,
     expiry_due: Duration,
     rejections: Rejections,
+    /// When a consumer with the name of a share group is logged again.
+    next_name_warning: Duration,
     participation: Participation<R>,
 }
 
@@ -73,6 +79,7 @@ impl<R> Coordinator<R> {
             state: State::default(),
             groups: BTreeMap::new(),
             consumers: BTreeMap::new(),
+            shares: BTreeMap::new(),
             catalog: Arc::new(Image::default()),
             catalog_version: 0,
             level: FeatureLevel::FIRST,
@@ -82,6 +89,7 @@ impl<R> Coordinator<R> {
             leaving_topics: BTreeSet::new(),
             expiry_due: Duration::ZERO,
             rejections: Rejections::default(),
+            next_name_warning: Duration::ZERO,
             participation: Participation::default(),
         }
     }
@@ -149,7 +157,8 @@ impl<R> Coordinator<R> {
         now: Now,
         out: &mut Outputs<R>,
     ) {
-        if let Err(error) = self.check(group, &request) {
+        let checked = self.check(group, &request);
+        if let Err(error) = checked.and_then(|()| self.check_kind(group, &request, now)) {
             if matches!(error, GroupError::Full | GroupError::NoRoomForOffsets) {
                 self.report_full(group, now);
             }
@@ -174,6 +183,7 @@ impl<R> Coordinator<R> {
             Request::ConsumerHeartbeat(beat) => {
                 self.consumer_heartbeat(group, *beat, reply, now, out);
             }
+            Request::Share(request) => self.handle_share(group, request, reply, now, out),
             Request::DescribeConsumers => self.describe_consumers(group, reply, now, out),
             Request::Join(join) => {
                 self.run_step(&group.into(), now, out, |step| step.join(join, reply));
@@ -229,7 +239,7 @@ impl<R> Coordinator<R> {
             Phase::Recovering => return Err(GroupError::Loading),
         }
         let known = self.is_known(group);
-        let groups = (self.groups.len() + self.consumers.len()).max(self.state.len());
+        let groups = self.group_count();
         match request {
             Request::Join(join) => {
                 self.check_join(join)?;
@@ -254,6 +264,10 @@ impl<R> Coordinator<R> {
             _ => {}
         }
         Ok(())
+    }
+
+    fn group_count(&self) -> usize {
+        (self.groups.len() + self.consumers.len() + self.shares.len()).max(self.state.len())
     }
 
     fn check_join(&self, join: &Join) -> Result<(), GroupError> {
@@ -335,6 +349,11 @@ impl<R> Coordinator<R> {
         if self.consumers.get(name).is_some_and(ConsumerGroup::is_idle) {
             self.remove_consumers(name);
         }
+        if self.shares.get(name).is_some_and(ShareGroup::is_idle)
+            && let Some(group) = self.shares.remove(name)
+        {
+            self.member_bytes -= group.bytes();
+        }
         if self.groups.get(name).is_some_and(Group::is_idle)
             && let Some(group) = self.groups.remove(name)
         {
@@ -350,6 +369,8 @@ impl<R> Coordinator<R> {
         while let Some((name, timer)) = self.timers.pop(now.mono) {
             if self.consumers.contains_key(&name) {
                 self.run_consumer_step(&name, now, out, |step| step.expire(timer));
+            } else if self.shares.contains_key(&name) {
+                self.run_share_step(&name, now, out, |step| step.expire(timer));
             } else {
                 self.run_step(&name, now, out, |step| step.expire(timer));
             }

@@ -102,7 +102,9 @@ impl<R> Coordinator<R> {
 
     /// Whether the group has more state than its stored record.
     pub(super) fn is_in_use(&self, group: &str) -> bool {
-        self.groups.contains_key(group) || self.consumers.contains_key(group)
+        self.groups.contains_key(group)
+            || self.consumers.contains_key(group)
+            || self.shares.contains_key(group)
     }
 
     /// Returns committed offsets. Uncommitted ones are not acknowledged yet.
@@ -235,6 +237,7 @@ impl<R> Coordinator<R> {
             .collect();
         for topics in gone.chunks(TOPICS_PER_COMMAND) {
             self.leaving_topics.extend(topics);
+            self.forget_share_topics(topics);
             let topics = topics.to_vec();
             self.host.propose(Change::RemoveTopics { topics });
         }

@@ -16,7 +16,7 @@ use crate::limits::GROUPS_PER_PARTITION_MAX;
 use std::time::Duration;
 
 /// Minimum time between two warnings of a partition.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+pub(super) const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// About the size of a group with one member and a few offsets.
 const SMALL_GROUP_BYTES: u64 = 1024;

@@ -110,6 +110,8 @@ impl<R> Coordinator<R> {
         now: Now,
         out: &mut Outputs<R>,
     ) -> Result<Option<ProposalToken>, GroupError> {
+        // A share group may have taken the name while the request has waited.
+        self.check_consumer_name(group)?;
         // Early versions of the request do not name the member.
         if commit.generation >= 0 || !commit.member.id.is_empty() {
             match self.may_commit(group, &commit, now, out) {

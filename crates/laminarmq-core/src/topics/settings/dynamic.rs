@@ -7,7 +7,7 @@ use super::describe::{Source, Synonym};
 use super::setting::{Rule, Setting, stored};
 use super::table::{RETENTION_MS, TOPIC_CONFIGS};
 use super::values::{NO_LIMIT, bound, int, long};
-use super::{Described, SettingError, TopicDefaults, TopicSettings, ValueType};
+use super::{CleanupPolicy, Described, SettingError, TopicDefaults, TopicSettings, ValueType};
 use crate::topics::is_internal;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -120,6 +120,10 @@ impl DynamicConfigs {
             if let Some(value) = self.get(setting) {
                 settings.set(setting.name, value, pairs)?;
             }
+        }
+        // A default of the node can change at any time, so it is overridden, not rejected.
+        if settings.cleanup.compacts() && settings.queue.against_compaction().is_some() {
+            settings.cleanup = CleanupPolicy::Delete;
         }
         // The two can come from different sources, each of which is valid. Compacting later loses nothing.
         let lags = &mut settings.compaction;

@@ -4,9 +4,10 @@
 //! never change.
 
 use super::SettingError;
+use super::queue::{DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
 use super::table::SCHEMA_VALIDATION;
 use super::values::NO_LIMIT;
-use crate::features::Feature::{AllTopicConfigs, Compaction, Schemas};
+use crate::features::Feature::{AllTopicConfigs, Compaction, Queues, Schemas};
 use crate::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
@@ -44,6 +45,15 @@ const UNKNOWN_DEFAULTS: [(&str, &str); 13] = [
     ("segment.index.bytes", "10485760"),
 ];
 
+/// Configs that later features have added, with their defaults. Without the feature, those are accepted, but not stored.
+pub(super) const ADDED: [(&str, &str, Feature); 5] = [
+    (SCHEMA_VALIDATION, "none", Schemas),
+    (DEAD_LETTERS_ENABLE, "false", Queues),
+    (QUEUE_DELAY_MAX, "0", Queues),
+    (QUEUE_ENABLE, "false", Queues),
+    (QUEUE_ORDER, "none", Queues),
+];
+
 /// Removes the defaults that may not be stored at this level, and rejects other such values.
 pub fn fit_to_level(
     pairs: &mut BTreeMap<String, String>,
@@ -54,9 +64,14 @@ pub fn fit_to_level(
             !unknown_default(name).is_some_and(|it| it.eq_ignore_ascii_case(value))
         });
     }
-    if !level.has(Schemas) {
-        pairs
-            .retain(|name, value| name != SCHEMA_VALIDATION || !value.eq_ignore_ascii_case("none"));
+    for (name, default, feature) in ADDED {
+        if !level.has(feature)
+            && pairs
+                .get(name)
+                .is_some_and(|it| it.eq_ignore_ascii_case(default))
+        {
+            pairs.remove(name);
+        }
     }
     for (name, value) in pairs {
         if let Some(feature) = feature_of(name, value).filter(|it| !level.has(*it)) {
@@ -73,9 +88,11 @@ pub fn fit_to_level(
 
 /// The feature that all nodes need to read this pair.
 fn feature_of(name: &str, value: &str) -> Option<Feature> {
+    if let Some((.., feature)) = ADDED.iter().find(|(added, ..)| *added == name) {
+        return Some(*feature);
+    }
     match ONLY_VALUES.iter().find(|(known, ..)| *known == name) {
         Some((_, only, feature)) => (!only.eq_ignore_ascii_case(value)).then_some(*feature),
-        None if name == SCHEMA_VALIDATION => Some(Schemas),
         None => unknown_default(name).map(|_| AllTopicConfigs),
     }
 }

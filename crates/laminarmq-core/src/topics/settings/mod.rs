@@ -9,8 +9,12 @@ mod describe;
 mod dynamic;
 mod edit;
 mod levels;
+mod offset_reset;
+pub mod queue;
+mod queue_rules;
 mod resources;
 mod setting;
+pub mod share;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -23,8 +27,11 @@ pub use describe::Described;
 pub use dynamic::{DynamicConfigs, check_dynamic, find_dynamic};
 pub use edit::{Edit, Operation, edit_dynamic, edit_pairs};
 pub use levels::fit_to_level;
+pub use offset_reset::OffsetReset;
+pub use queue::QueueSettings;
 pub use resources::{Resource, describe_group, describe_loggers};
 pub use setting::ValueType;
+pub use share::{DeadLetterRoute, ShareConfigs, ShareSettings, default_dead_letter_topic};
 pub use types::{SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings};
 
 use describe::{Source, Synonym};
@@ -90,6 +97,7 @@ impl TopicSettings {
             cleanup: CleanupPolicy::default(),
             compaction: CompactionSettings::default(),
             schema_validation: SchemaValidation::None,
+            queue: QueueSettings::default(),
         }
     }
 
@@ -103,6 +111,8 @@ impl TopicSettings {
             settings.set(name, value, pairs)?;
         }
         settings.check_compaction_lags()?;
+        settings.add_queue_defaults(pairs);
+        settings.check_queue()?;
         Ok(settings)
     }
 

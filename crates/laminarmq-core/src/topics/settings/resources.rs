@@ -3,6 +3,7 @@
 use super::describe::{Described, Source, Synonym};
 use super::dynamic::{THROTTLE_CONFIGS, find_dynamic};
 use super::setting::{Setting, stored};
+use super::share::{self, ShareConfigs};
 use super::values::{boolean, int};
 use super::{SettingError, TopicDefaults, TopicSettings, ValueType, check_dynamic};
 use crate::features::Feature;
@@ -19,7 +20,7 @@ pub enum Resource {
     Group(String),
 }
 
-const NO_EFFECT: &str = "Has no effect: share groups and streams groups are not supported.";
+const NO_EFFECT: &str = "Has no effect: streams groups are not supported.";
 
 const fn count<const MIN: i32>(name: &'static str, default: &'static str) -> Setting {
     number::<MIN>(name, default, NO_EFFECT)
@@ -40,7 +41,7 @@ const fn number<const MIN: i32>(
     )
 }
 
-static GROUP_CONFIGS: [Setting; 17] = [
+static GROUP_CONFIGS: [Setting; 21] = [
     number::<0>(
         "consumer.assignment.interval.ms",
         "1000",
@@ -56,41 +57,99 @@ static GROUP_CONFIGS: [Setting; 17] = [
         "45000",
         "Consumer protocol: time without a heartbeat after which a member is removed, within the limits of the node for session timeouts.",
     ),
-    count::<0>("share.assignment.interval.ms", "1000"),
-    count::<1>("share.delivery.count.limit", "5"),
-    count::<1>("share.heartbeat.interval.ms", "5000"),
-    count::<1>("share.partition.max.record.locks", "2000"),
-    count::<1>("share.record.lock.duration.ms", "30000"),
-    count::<1>("share.session.timeout.ms", "45000"),
+    stored(
+        share::DEAD_LETTER_COPY,
+        "",
+        ValueType::Boolean,
+        "false",
+        boolean,
+        "Share groups: whether a dead letter has the key, value and headers of its job. In a queue it always has.",
+    ),
+    stored(
+        share::DEAD_LETTER_TOPIC,
+        "",
+        ValueType::String,
+        "",
+        share::check_destination,
+        "Share groups: the topic for jobs that were rejected or have had their last delivery. Without one, they are dropped.",
+    ),
+    number::<0>(
+        "share.assignment.interval.ms",
+        "1000",
+        "Share groups: minimum time between two assignments. Unless it is set, it grows with the group up to this value.",
+    ),
+    number::<1>(
+        share::DELIVERY_LIMIT,
+        "5",
+        "Share groups: number of deliveries after which a job has failed.",
+    ),
+    number::<1>(
+        "share.heartbeat.interval.ms",
+        "5000",
+        "Share groups: time between heartbeats. Unless it is set, it grows with the group from 1000 up to this value.",
+    ),
+    number::<1>(
+        share::LOCKS_MAX,
+        "2000",
+        "Share groups: maximum number of jobs of a partition that workers hold.",
+    ),
+    number::<1>(
+        share::LOCK_DURATION,
+        "30000",
+        "Share groups: time for which a worker holds a job, unless it renews its lock.",
+    ),
+    number::<0>(
+        share::BACKOFF_MAX,
+        "900000",
+        "Share groups: the wait before a delivery at which its doubling ends.",
+    ),
+    number::<0>(
+        share::BACKOFF,
+        "0",
+        "Share groups: wait before the second delivery of a job. It doubles with each further one.",
+    ),
+    number::<1>(
+        "share.session.timeout.ms",
+        "45000",
+        "Share groups: time without a heartbeat after which a member is removed, within the limits of the node for session timeouts.",
+    ),
     count::<0>("streams.assignment.interval.ms", "1000"),
     count::<1>("streams.heartbeat.interval.ms", "5000"),
     count::<0>("streams.initial.rebalance.delay.ms", "3000"),
     count::<0>("streams.num.standby.replicas", "0"),
     count::<1>("streams.session.timeout.ms", "45000"),
     stored(
-        "share.auto.offset.reset",
+        share::OFFSET_RESET,
         "",
         ValueType::String,
         "latest",
         offset_reset,
-        NO_EFFECT,
+        "Share groups: where the group starts in a topic. That of a queue always starts at the oldest record.",
     ),
     stored(
-        "share.isolation.level",
+        share::ISOLATION,
         "",
         ValueType::String,
         "read_uncommitted",
         |value| one_of(value, &["read_committed", "read_uncommitted"]),
-        NO_EFFECT,
+        "Share groups: whether records of open and aborted transactions are delivered.",
     ),
     stored(
-        "share.renew.acknowledge.enable",
+        share::RENEWAL,
         "",
         ValueType::Boolean,
         "true",
         boolean,
-        NO_EFFECT,
+        "Share groups: whether Kafka's clients may renew their locks.",
     ),
+];
+
+/// The group configs that versions without [`Feature::Queues`] do not know.
+const ADDED_WITH_QUEUES: [&str; 4] = [
+    share::BACKOFF,
+    share::BACKOFF_MAX,
+    share::DEAD_LETTER_COPY,
+    share::DEAD_LETTER_TOPIC,
 ];
 
 /// The logger whose level applies to all modules without one of their own.
@@ -161,6 +220,7 @@ impl Resource {
             Self::Broker(_) if THROTTLE_CONFIGS.iter().any(|it| it.node_name == name) => {
                 Feature::Membership
             }
+            Self::Group(_) if ADDED_WITH_QUEUES.contains(&name) => Feature::Queues,
             _ => self.feature(),
         }
     }
@@ -177,6 +237,18 @@ impl Resource {
         found.ok_or_else(|| SettingError::NotListed {
             what,
             name: name.to_owned(),
+        })
+    }
+
+    /// Applies the rules that hold only for a value that is not stored yet.
+    pub fn check_new(&self, name: &str, value: &str) -> Result<(), SettingError> {
+        let Self::Group(_) = self else {
+            return Ok(());
+        };
+        share::check_new(name, value).map_err(|want| SettingError::Invalid {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            want,
         })
     }
 
@@ -211,18 +283,23 @@ fn described(setting: &Setting, values: impl Iterator<Item = (String, Source)>) 
     }
 }
 
-/// Describes all configs of a group that has set these.
-pub fn describe_group(set: &BTreeMap<String, String>) -> Vec<Described> {
+/// Describes all configs of a group, with the values in effect.
+pub fn describe_group(configs: ShareConfigs<'_>) -> Vec<Described> {
     let unused = TopicSettings::of_defaults(TopicDefaults::default());
+    let defaults = ShareConfigs {
+        set: &BTreeMap::new(),
+        ..configs
+    };
     let describe = |setting: &Setting| {
-        let own = set
-            .get(setting.name)
-            .map(|value| (value.clone(), Source::Group));
-        described(
-            setting,
-            own.into_iter()
-                .chain([(setting.value(&unused, None), Source::Default)]),
-        )
+        let name = setting.name;
+        let own = configs.set.get(name).map(|stored| {
+            let value = configs.in_effect(name).unwrap_or_else(|| stored.clone());
+            (value, Source::Group)
+        });
+        let default = defaults
+            .in_effect(name)
+            .unwrap_or_else(|| setting.value(&unused, None));
+        described(setting, own.into_iter().chain([(default, Source::Default)]))
     };
     GROUP_CONFIGS.iter().map(describe).collect()
 }

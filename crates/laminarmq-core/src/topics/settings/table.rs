@@ -2,6 +2,7 @@
 //!
 //! A new config, or a new value of one, also needs a row in [`super::levels`]. A test compares the table with `docs/settings.md`.
 
+use super::queue::{DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
 use super::setting::{Rule, Setting, ValueType, stored};
 use super::values::{
     NO_LIMIT, boolean, bound, bound_text, int, long, number, replicas, time_limit, time_limit_text,
@@ -92,6 +93,17 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
                 s.compaction.delete_retention_ms = number(value, 0, i64::MAX.unsigned_abs())?;
                 Ok(())
             },
+        },
+    },
+    Setting {
+        name: DEAD_LETTERS_ENABLE,
+        node_name: "",
+        value_type: ValueType::Boolean,
+        documentation: "Whether share groups may store their dead letters in this topic. Its own failed jobs never move \
+                        to another topic.",
+        rule: Rule::Field {
+            get: |s| s.queue.takes_dead_letters.to_string(),
+            set: |s, value| s.queue.set_takes_dead_letters(value),
         },
     },
     stored(
@@ -317,6 +329,39 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         boolean,
         "Whether a new segment is allocated at its full size. Has no effect: segments grow as records are written.",
     ),
+    Setting {
+        name: QUEUE_DELAY_MAX,
+        node_name: "",
+        value_type: ValueType::Long,
+        documentation: "How far ahead the header \"laminarmq-due\" of a record may be, in milliseconds: up to 366 days. \
+                        With 0, the header has no effect. The default of a queue without order is seven days.",
+        rule: Rule::Field {
+            get: |s| s.queue.delay_max_ms.to_string(),
+            set: |s, value| s.queue.set_delay_max(value),
+        },
+    },
+    Setting {
+        name: QUEUE_ENABLE,
+        node_name: "",
+        value_type: ValueType::Boolean,
+        documentation: "Whether the topic is a declared queue: it keeps each record until the share group of the same \
+                        name has finished it. The default of \"segment.bytes\" is then 64 MiB.",
+        rule: Rule::Field {
+            get: |s| s.queue.is_declared.to_string(),
+            set: |s, value| s.queue.set_declared(value),
+        },
+    },
+    Setting {
+        name: QUEUE_ORDER,
+        node_name: "",
+        value_type: ValueType::String,
+        documentation: "Order of the jobs of a queue: \"none\", or \"key\" to deliver a job once all earlier ones with its \
+                        key are finished. Such a queue has no delays, and gets no further partitions.",
+        rule: Rule::Field {
+            get: |s| s.queue.order_name().to_owned(),
+            set: |s, value| s.queue.set_order(value),
+        },
+    },
     stored(
         "remote.log.copy.disable",
         "",

@@ -1,4 +1,4 @@
-use super::levels::ONLY_VALUES;
+use super::levels::{ADDED, ONLY_VALUES};
 use super::*;
 use crate::features::FeatureLevel;
 
@@ -50,6 +50,7 @@ fn settings_override_the_defaults() {
             delete_retention_ms: 0,
         },
         schema_validation: SchemaValidation::None,
+        queue: QueueSettings::default(),
     };
     assert_eq!(settings, Ok(want));
     let defaults = TopicDefaults {
@@ -411,7 +412,7 @@ fn defaults_are_accepted_and_unknown_configs_not_stored() {
         );
         assert_eq!(
             is_stored(name, &value, FeatureLevel(3)),
-            Ok(name != "schema.validation")
+            Ok(ADDED.iter().all(|(added, ..)| *added != name))
         );
         // The first release had another default of this one.
         let is_known = KNOWN_TO_ALL.contains(&name) && name != "message.timestamp.after.max.ms";

@@ -2,6 +2,7 @@
 
 use super::cleanup::{CleanupPolicy, CompactionSettings};
 use super::compression::CompressionSettings;
+use super::queue::QueueSettings;
 use crate::features::FeatureLevel;
 use crate::limits;
 use crate::shard::Retention;
@@ -77,6 +78,7 @@ pub struct TopicSettings {
     pub cleanup: CleanupPolicy,
     pub compaction: CompactionSettings,
     pub schema_validation: SchemaValidation,
+    pub queue: QueueSettings,
 }
 
 /// Why a config is rejected.

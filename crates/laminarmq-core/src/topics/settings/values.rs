@@ -50,10 +50,12 @@ pub(super) fn time_limit_text(limit: Option<i64>) -> String {
 }
 
 pub(super) fn boolean(value: &str) -> Result<(), String> {
-    let parsed = value.to_ascii_lowercase().parse::<bool>();
-    parsed
-        .map(drop)
-        .map_err(|_| "\"true\" or \"false\"".to_owned())
+    boolean_value(value).map(drop)
+}
+
+pub(super) fn boolean_value(value: &str) -> Result<bool, String> {
+    let parsed = value.to_ascii_lowercase().parse();
+    parsed.map_err(|_| "\"true\" or \"false\"".to_owned())
 }
 
 /// Validates a list of replicas.

@@ -9,6 +9,7 @@ mod lifetimes;
 mod migrating;
 mod pending;
 mod random;
+mod shares;
 mod space;
 mod statics;
 mod syncing;

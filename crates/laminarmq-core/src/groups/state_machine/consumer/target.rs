@@ -5,7 +5,6 @@ use crate::groups::assignors::{Assignor, SubscribedTopic, Subscriber};
 use crate::groups::consumer_group::CatalogView;
 use crate::groups::consumer_record::{AWAY_EPOCH, Header, Partitions};
 use crate::groups::partitioner::fnv1a;
-use crate::limits::GROUP_PARTITIONS_MAX;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -113,16 +112,6 @@ impl<R> ConsumerStep<'_, R> {
                 .subscribed()
                 .for_each(|it| by_name.entry(it).or_default().push(index));
         }
-        let mut left = GROUP_PARTITIONS_MAX;
-        let topics = by_name.into_iter().filter_map(|(topic, subscribers)| {
-            let shape = self.catalog.shape(topic)?;
-            let Some(rest) = left.checked_sub(shape.partitions) else {
-                tracing::warn!(group = %self.name, topic, partitions_max = GROUP_PARTITIONS_MAX, "a topic is not assigned, because the topics of its group have grown beyond the limit of partitions; read it with another group");
-                return None;
-            };
-            left = rest;
-            Some(SubscribedTopic { shape, subscribers })
-        });
-        topics.collect()
+        SubscribedTopic::within_limit(self.name, by_name, |topic| self.catalog.shape(topic))
     }
 }

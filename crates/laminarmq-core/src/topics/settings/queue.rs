@@ -1,0 +1,85 @@
+//! The topic configs of work queues.
+
+use super::values::{boolean_value, number};
+use crate::limits::{DELAY_MAX_DEFAULT_MS, DELAY_MAX_MS};
+use crate::queues::Order;
+use std::time::Duration;
+
+pub const QUEUE_ENABLE: &str = "queue.enable";
+pub const QUEUE_ORDER: &str = "queue.order";
+pub const QUEUE_DELAY_MAX: &str = "queue.delay.max.ms";
+pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+
+/// What a topic is to share groups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct QueueSettings {
+    /// Whether the topic and the share group of the same name are a declared queue.
+    pub is_declared: bool,
+    pub order: Order,
+    /// Whether share groups may store their dead letters here.
+    pub takes_dead_letters: bool,
+    /// See [`Self::delay_max`].
+    pub delay_max_ms: u64,
+}
+
+impl QueueSettings {
+    /// How far ahead a record may be due. `None`: its due time has no effect.
+    pub fn delay_max(&self) -> Option<Duration> {
+        (self.delay_max_ms > 0).then(|| Duration::from_millis(self.delay_max_ms))
+    }
+
+    /// Whether failed jobs move to another topic. Those of a destination never do, so that there are no cycles.
+    pub fn sends_dead_letters(&self) -> bool {
+        self.is_declared && !self.takes_dead_letters
+    }
+
+    /// The config because of which the topic must not be compacted: that would remove unfinished jobs that share a key.
+    pub fn against_compaction(&self) -> Option<&'static str> {
+        let configs = [
+            (QUEUE_ENABLE, self.is_declared),
+            (DEAD_LETTERS_ENABLE, self.takes_dead_letters),
+            (QUEUE_DELAY_MAX, self.delay_max_ms > 0),
+        ];
+        configs
+            .into_iter()
+            .find_map(|(name, is_on)| is_on.then_some(name))
+    }
+
+    pub(super) fn default_delay_max_ms(&self) -> u64 {
+        match self.order {
+            Order::None if self.is_declared => DELAY_MAX_DEFAULT_MS,
+            Order::None | Order::PerKey => 0,
+        }
+    }
+
+    pub(super) fn order_name(&self) -> &'static str {
+        match self.order {
+            Order::None => "none",
+            Order::PerKey => "key",
+        }
+    }
+
+    pub(super) fn set_order(&mut self, value: &str) -> Result<(), String> {
+        self.order = match value.to_ascii_lowercase().as_str() {
+            "none" => Order::None,
+            "key" => Order::PerKey,
+            _ => return Err("\"none\" or \"key\"".to_owned()),
+        };
+        Ok(())
+    }
+
+    pub(super) fn set_declared(&mut self, value: &str) -> Result<(), String> {
+        self.is_declared = boolean_value(value)?;
+        Ok(())
+    }
+
+    pub(super) fn set_takes_dead_letters(&mut self, value: &str) -> Result<(), String> {
+        self.takes_dead_letters = boolean_value(value)?;
+        Ok(())
+    }
+
+    pub(super) fn set_delay_max(&mut self, value: &str) -> Result<(), String> {
+        self.delay_max_ms = number(value, 0, DELAY_MAX_MS)?;
+        Ok(())
+    }
+}
