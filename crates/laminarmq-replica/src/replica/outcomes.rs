@@ -63,9 +63,9 @@ impl<E: LogEnv> Replica<E> {
         self.derived.outcomes.table.overhead.bytes_from(first)
     }
 
-    /// The largest timestamp of the batch that has this offset, if it is known.
+    /// The largest timestamp up to the batch that has this offset, if it is known.
     pub fn timestamp_at(&self, offset: Offset) -> Option<i64> {
         let entry = poll_ready(self.log().last_with_key_at_most(offset.get())).ok()??;
-        (entry.timestamp >= 0).then_some(entry.timestamp)
+        (entry.max_timestamp >= 0).then_some(entry.max_timestamp)
     }
 }

@@ -11,7 +11,7 @@ use crate::payload_queue::Waiting;
 use crate::replica::Replica;
 use crate::state::LogStart;
 use crate::trim::Trim;
-use crate::{EntryKind, Fatal, LogIndex, Payload, Token, TrimError, TrimTo};
+use crate::{EntryKind, Fatal, LogIndex, Offset, Payload, Token, TrimError, TrimTo};
 
 /// If a trim covers all records, the write segment is rolled if it has at least this size in bytes, so that it can be
 /// deleted too. For less, a new segment is not worth it.
