@@ -127,7 +127,7 @@ impl<R> Coordinator<R> {
             let result = match request {
                 ShareRequest::Heartbeat(beat) => {
                     let answer = Answer::ShareHeartbeat(step.heartbeat(*beat));
-                    return step.answer(reply, answer);
+                    return step.respond(reply, answer);
                 }
                 ShareRequest::Describe => Ok(()),
                 ShareRequest::BeginReset(topics) => step.begin_change(topics),
@@ -135,7 +135,7 @@ impl<R> Coordinator<R> {
                 ShareRequest::EndChange(forgotten) => step.end_change(&forgotten),
                 ShareRequest::Remove => step.remove(),
             };
-            step.answer(reply, Answer::Share(result.map(|()| step.describe())));
+            step.respond(reply, Answer::Share(result.map(|()| step.describe())));
         });
     }
 

@@ -93,8 +93,8 @@ impl<R> ShareStep<'_, R> {
         }
     }
 
-    /// A member of an earlier coordinator that repeats its subscription is admitted with any epoch. An error would make it give
-    /// up its jobs.
+    /// A member of an earlier coordinator that repeats its subscription is admitted with any epoch. An error would make it
+    /// release its jobs.
     fn changed_profile(&self, beat: &ShareHeartbeat) -> Result<Option<Profile>, GroupError> {
         let before = match self.group.members().get(&beat.member_id) {
             Some(member) if beat.epoch > member.epoch => return Err(GroupError::FencedEpoch),

@@ -32,7 +32,7 @@ pub(in crate::groups) struct ShareStep<'a, R> {
 
 impl<R> ShareStep<'_, R> {
     /// Sends a response once the current record of the group is committed.
-    pub(in crate::groups) fn answer(&mut self, reply: R, answer: Answer) {
+    pub(in crate::groups) fn respond(&mut self, reply: R, answer: Answer) {
         self.save();
         match self.group.barrier {
             Some(barrier) => self.host.hold(barrier, reply, answer),

@@ -136,6 +136,12 @@ impl TopicSettings {
     /// starts new segments in time for `max.compaction.lag.ms`, because only full segments are compacted.
     pub fn retention_in_effect(&self) -> Retention {
         let mut retention = self.retention;
+        // Only a declared queue keeps unfinished jobs. Elsewhere a record would expire before it is due.
+        if !self.queue.is_declared {
+            retention.age_ms = retention
+                .age_ms
+                .map(|it| it.saturating_add(self.queue.delay_max_ms));
+        }
         if !self.cleanup.deletes() {
             (retention.age_ms, retention.bytes) = (None, None);
         }

@@ -334,7 +334,8 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         node_name: "",
         value_type: ValueType::Long,
         documentation: "How far ahead the header \"laminarmq-due\" of a record may be, in milliseconds: up to 366 days. \
-                        With 0, the header has no effect. The default of a queue without order is seven days.",
+                        With 0, the header has no effect. The default of a queue without order is seven days. In a topic that is \
+                        no queue, it is added to \"retention.ms\".",
         rule: Rule::Field {
             get: |s| s.queue.delay_max_ms.to_string(),
             set: |s, value| s.queue.set_delay_max(value),
@@ -356,7 +357,8 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         node_name: "",
         value_type: ValueType::String,
         documentation: "Order of the jobs of a queue: \"none\", or \"key\" to deliver a job once all earlier ones with its \
-                        key are finished. Such a queue has no delays, and gets no further partitions.",
+                        key are finished. Such a queue has no delays, and gets no further partitions. Change it only \
+                        while there are no unfinished jobs.",
         rule: Rule::Field {
             get: |s| s.queue.order_name().to_owned(),
             set: |s, value| s.queue.set_order(value),

@@ -455,3 +455,15 @@ fn all_kafka_topic_configs_are_described() {
         assert!(find(name).is_some(), "{name}");
     }
 }
+
+#[test]
+fn delayed_records_do_not_expire_before_they_are_due() {
+    for (is_queue, age_ms) in [("false", 75), ("true", 5)] {
+        let settings = resolve(&[
+            ("retention.ms", "5"),
+            ("queue.delay.max.ms", "70"),
+            ("queue.enable", is_queue),
+        ]);
+        assert_eq!(settings.unwrap().retention_in_effect().age_ms, Some(age_ms));
+    }
+}
