@@ -175,7 +175,7 @@ fn newer_and_corrupt_commands_are_distinguished() {
     long.push(0);
     assert_eq!(Command::decode(&long), Err(CommandError::Long(1)));
     // Chunks must not be nested: decoding would be recursive.
-    let nested = [&all()[8].encode()[..14], &[1, 0, 0, 0, CHECKPOINT_CHUNK]].concat();
+    let nested = [&all()[9].encode()[..14], &[1, 0, 0, 0, CHECKPOINT_CHUNK]].concat();
     assert_eq!(
         Command::decode(&nested),
         Err(CommandError::Kind(CHECKPOINT_CHUNK))
