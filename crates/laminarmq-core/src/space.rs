@@ -28,6 +28,9 @@ pub trait DiskSpace: Send + Sync {
     /// Returns whether there is space for a client's batch, and subtracts it from the budget.
     fn admits(&self, bytes: usize) -> bool;
 
+    /// How many more bytes of batches there is space for.
+    fn spare_bytes(&self) -> u64;
+
     /// Reports that a replica waits for space.
     fn is_short(&self, need: Need);
 
@@ -61,6 +64,14 @@ impl FixedSpace {
 }
 
 impl DiskSpace for FixedSpace {
+    fn spare_bytes(&self) -> u64 {
+        if self.level() == Level::Open {
+            u64::MAX
+        } else {
+            0
+        }
+    }
+
     fn level(&self) -> Level {
         self.lock().0
     }

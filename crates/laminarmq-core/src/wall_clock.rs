@@ -100,6 +100,15 @@ impl WallClock {
         (at(earliest), at(self.last()))
     }
 
+    /// The time by which jobs become due: that of the wall clock, unless other nodes contradict it. By the earliest possible time,
+    /// a node that was off overnight would deliver late for a day.
+    pub fn due_time(&self, now: Reading) -> i64 {
+        match self.contradicted && !self.is_settled() {
+            true => now.steady_ms.saturating_add(self.times[0].offset_ms),
+            false => now.wall_ms,
+        }
+    }
+
     /// Whether there is only one possible time.
     pub fn is_settled(&self) -> bool {
         self.times.len() == 1 && self.behind.is_none()

@@ -382,6 +382,7 @@ impl World {
         for topic in engine.metadata.state().topics() {
             let retention = settings_of(topic).retention_in_effect();
             let inputs = topic.partitions.iter().map(|it| Input::Retain {
+                queue: None,
                 group: it.group,
                 retention,
                 now_ms: now.expiry_ms,

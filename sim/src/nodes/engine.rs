@@ -44,6 +44,7 @@ impl ShardTypeConfig for Simulated {
     type CommandReply = Requester;
     type TrimReply = Option<Call>;
     type ChangeReply = ();
+    type QueueReply = ();
 }
 
 /// Who waits for the result of an append.

@@ -21,7 +21,8 @@ use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
 /// Shares in percent of the memory that remains after the fixed part. The rest covers fragmentation in the allocator
 /// and the pages of `/metrics`.
 const REQUESTS: u64 = 20;
-const FETCHES: u64 = 16;
+const FETCHES: u64 = 13;
+const QUEUES: u64 = 3;
 const SESSIONS: u64 = 1;
 const TAILS: u64 = 3;
 const INDEXES: u64 = 1;
@@ -39,6 +40,7 @@ const PARTITIONS: u64 = 8;
 const _: () = assert!(
     REQUESTS
         + FETCHES
+        + QUEUES
         + SESSIONS
         + TAILS
         + INDEXES
@@ -102,6 +104,11 @@ impl Memory {
             index_bytes: all / 100 * INDEXES / shards as u64,
             exempt_index_bytes: PARTITION_INDEX_BYTES,
         }
+    }
+
+    /// Memory for the jobs of all share groups, in bytes.
+    pub(crate) fn of_queues(config: &BrokerConfig) -> u64 {
+        config.limits.memory.saturating_sub(MEMORY_FIXED_BYTES) / 100 * QUEUES
     }
 
     /// Divides `limits.memory`: lowers every limit that exceeds its share.
@@ -181,6 +188,7 @@ mod tests {
                 + u64::from(limits.fetch_bytes_in_flight)
                 + limits.tail_cache_bytes
                 + Memory::caches_of_shard(&config, 1).index_bytes
+                + Memory::of_queues(&config)
                 + shares.schema_bytes as u64
                 + jobs as u64 * SEARCH_MEMORY_BYTES
                 + shares.compaction_bytes

@@ -8,6 +8,7 @@
 use crate::base::env::Env;
 use crate::disk::data_dir::{SavedClock, SavedTime};
 use bytes::Bytes;
+use laminarmq_core::queues::QueueTime;
 use laminarmq_core::time::millis;
 use laminarmq_core::wall_clock::{self, Event, Reading, Time, WallClock};
 use std::sync::{Mutex, MutexGuard};
@@ -79,6 +80,15 @@ impl Timekeeper {
         Times {
             earliest_ms,
             latest_ms,
+        }
+    }
+
+    /// The time for locks, leases and due times. The periodic checks of the clock observe its jumps.
+    pub(crate) fn for_queues(&self) -> QueueTime {
+        let now = read(&self.env);
+        QueueTime {
+            steady: self.env.monotonic(),
+            wall_ms: self.lock().clock.due_time(now),
         }
     }
 

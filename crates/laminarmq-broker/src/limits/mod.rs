@@ -13,6 +13,7 @@ mod http;
 pub(crate) mod journal;
 mod monitoring;
 mod peers;
+pub(crate) mod queues;
 mod recovery;
 mod renamed;
 mod requests;

@@ -122,9 +122,10 @@ pub const TAIL_CACHE_BYTES_DEFAULT: u64 = 256 << 20;
 /// Maximum size of the tail cache of one partition, in bytes.
 pub const PARTITION_TAIL_BYTES_MAX: u64 = 8 << 20;
 
-/// Number of threads that read stored entries for other replicas.
+/// Number of threads that read stored entries for other replicas and for share groups.
 pub(crate) const READ_THREADS: usize = 2;
 
-/// Capacity of the queues of their jobs, and of those of repairs. A replica has fewer than eight in flight; those of removed and
+/// Capacity of the queues of their jobs, and of those of repairs. A replica has fewer than eight in flight, and one for each share group; those of removed and
 /// reopened ones may still be queued.
-pub(crate) const DISK_JOBS_LEN: usize = 32 * super::PARTITIONS_MAX;
+pub(crate) const DISK_JOBS_LEN: usize =
+    4 * (8 + laminarmq_core::queues::limits::GROUPS_MAX) * super::PARTITIONS_MAX;

@@ -6,7 +6,9 @@ use super::security::Security;
 use crate::base::budget::LongFrames;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
+use crate::base::queue_reports::QueueReports;
 use crate::base::routing::{Router, ShardInput};
+use crate::base::supervisor::blocking;
 use crate::cluster::{Cluster, RelayError};
 use crate::config::BrokerConfig;
 use crate::config::Memory;
@@ -71,6 +73,7 @@ pub(crate) struct NodeContext {
     pub(crate) failure: FailStop,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) monitoring: Arc<Monitoring>,
+    pub(crate) queue_reports: QueueReports,
     pub(crate) space: Arc<Space>,
     pub(crate) disk_budget: Arc<DiskBudget>,
     pub(crate) schemas: Schemas,
@@ -107,6 +110,21 @@ impl NodeContext {
         let reply = Box::new(|result| drop(reply.send(result)));
         self.router.send(route.shard, input(reply)).await?;
         answer.await.unwrap_or(Err(ShardError::Closing))
+    }
+
+    /// Runs work that decompresses batches on another thread. The budget of requests does not cover their records, which may be
+    /// much larger.
+    pub(crate) async fn run_batch_job<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ShardError> {
+        let permit = Arc::clone(&self.batch_jobs).acquire_owned().await;
+        let running = blocking(move || {
+            // The thread holds the permit, because it goes on if the client disconnects.
+            let _permit = permit;
+            work()
+        });
+        running.await.ok_or(ShardError::Closing)
     }
 
     /// The latest metadata.

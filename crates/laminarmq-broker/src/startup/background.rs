@@ -15,7 +15,7 @@ use crate::net::Sockets;
 use crate::services::transactions::delivery;
 use crate::services::{NodeContext, RequestContext, node_port, restore, schemas};
 use crate::tasks::{
-    balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
+    balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers, queues,
     retention, scrub, watchdog,
 };
 use std::io;
@@ -93,6 +93,9 @@ pub(super) fn start_periodic(
     tasks.spawn("producer state", producers::run(it()));
     tasks.spawn("schemas", schemas::follow(it()));
     tasks.spawn("retention", retention::run(it()));
+    tasks.spawn("queue timers", queues::send_clocks(it()));
+    tasks.spawn("queue checks", queues::check(it()));
+    tasks.spawn("dead letters", queues::move_dead_letters(it()));
     tasks.spawn("scrub", scrub::run(it()));
     tasks.spawn("preferred leaders", preferred_leaders::run(it()));
     tasks.spawn("feature levels", features::run(it()));

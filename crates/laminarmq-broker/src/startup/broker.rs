@@ -330,6 +330,7 @@ impl Start {
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
             monitoring: Arc::default(),
+            queue_reports: Default::default(),
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
             api_address: self
                 .http_address

@@ -27,6 +27,7 @@ use crate::startup::error::StartError;
 use laminarmq::OpenFiles;
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::metadata::{CreatePolicy, Image, Registry};
+use laminarmq_core::queues::QueueBudget;
 use laminarmq_core::shard::Input;
 use laminarmq_replica::journal::JournalLimits;
 use laminarmq_replica::{RaftStateFile, StateDir};
@@ -266,10 +267,12 @@ impl Storage {
         let (removals, jobs) = (Arc::clone(dir.removals()), DiskJobs::new());
         let (errands, errands_to_run) = Errands::channel();
         let job_threads = jobs.start(&router, failure)?;
+        let queue_budget = QueueBudget::new(Memory::of_queues(config));
         let shard = |(number, mailbox)| {
             ShardThread::spawn(ShardWiring {
                 number,
                 caches: Memory::caches_of_shard(config, router.shard_count()),
+                queue_budget: Arc::clone(&queue_budget),
                 mailbox,
                 router: Arc::clone(&router),
                 flusher: flusher.clone(),

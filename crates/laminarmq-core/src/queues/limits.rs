@@ -24,10 +24,10 @@ pub(super) const WAITERS_MAX: usize = 16_384;
 pub(super) const WAKE_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// Maximum number of requests of a group that wait for a read of the log. Further ones get what is known.
-pub(super) const DEFERRED_MAX: usize = 1024;
+pub(crate) const DEFERRED_MAX: usize = 1024;
 
 /// A request waits for at most this many reads, which may all find only delayed or aborted records.
-pub(super) const DEFERRED_READS_MAX: u64 = 4;
+pub(crate) const DEFERRED_READS_MAX: u64 = 4;
 
 /// Maximum number of separate reads in one answer.
 pub(super) const PLANS_MAX: usize = 256;
@@ -35,6 +35,9 @@ pub(super) const PLANS_MAX: usize = 256;
 /// Size in bytes of a read of new records: at most, and for each job that is wanted.
 pub(super) const SCAN_BYTES_MAX: u64 = 1 << 20;
 pub(super) const SCAN_BYTES_PER_JOB: u64 = 2 << 10;
+
+/// A group reads ahead by about this many bytes at most, so that they are still cached when they are delivered.
+pub(super) const READ_AHEAD_BYTES_MAX: u64 = 16 << 20;
 
 /// The shard itself scans cached batches up to this size in bytes: another thread would take longer to wake up.
 pub(super) const INLINE_SCAN_BYTES_MAX: u64 = 128 << 10;

@@ -16,6 +16,13 @@ pub struct QueueTime {
     pub wall_ms: i64,
 }
 
+impl QueueTime {
+    /// Zero if the due time has come.
+    pub(super) fn until(self, due_ms: i64) -> Duration {
+        Duration::from_millis(due_ms.saturating_sub(self.wall_ms).max(0).unsigned_abs())
+    }
+}
+
 pub struct QueueRequest {
     /// The share group.
     pub group: Arc<str>,
@@ -122,7 +129,7 @@ pub enum Outcome {
 /// What a stale acknowledgement means for the others of its request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Atomicity {
-    /// None has an effect, and all get its error.
+    /// None has an effect, and all get its error. As in Kafka, offsets that were trimmed are ignored.
     AllOrNone,
     Each,
 }
@@ -143,7 +150,8 @@ pub enum Stale {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listing {
     Unfinished,
-    /// Those whose dead letters are to be stored. The answer follows the commit of their failure.
+    /// Those whose dead letters are to be stored. The answer follows the commit of their failure. Each list continues after the
+    /// one before, so that a letter which cannot be stored blocks no other.
     Failed,
 }
 

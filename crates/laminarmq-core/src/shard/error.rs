@@ -1,6 +1,7 @@
 //! Errors of shard requests.
 
 use crate::participant::TransactionError;
+use laminarmq_replica::outcomes::GROUPS_MAX;
 use laminarmq_replica::{FetchError, Offset, ProposeError, TrimError};
 
 /// Why a shard rejected a request. After any error but [`ShardError::Unconfirmed`] and
@@ -111,6 +112,18 @@ pub enum ShardError {
     /// The disk of this node is full, or the disks of a majority are.
     #[error("the disk is full; delete records or topics, or make the disk larger")]
     NoRoom,
+    /// The unfinished jobs of a declared queue have reached its `retention.bytes`.
+    #[error(
+        "the queue is full: the partition has {bytes} bytes from its oldest unfinished job on, and retention.bytes is {max}; finish jobs, or raise that limit"
+    )]
+    QueueFull { bytes: u64, max: u64 },
+    /// The free disk space is reserved for the outcomes and the dead letters of the jobs that are stored.
+    #[error(
+        "the queue is full: the rest of the disk is needed to finish its jobs; run workers, or make the disk larger"
+    )]
+    NoRoomForJobs,
+    #[error("the partition has {GROUPS_MAX} share groups, which is the limit; delete one")]
+    TooManyShareGroups,
     /// The data directory failed. It is unknown whether the data is on disk.
     #[error("the data directory failed")]
     Failed,

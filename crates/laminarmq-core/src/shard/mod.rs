@@ -17,9 +17,11 @@ mod log_size;
 mod output;
 mod partition;
 mod producer_share;
+mod queue_capacity;
 mod reconfiguration;
 mod replica_replacement;
 mod retention;
+mod share_groups;
 mod step;
 
 #[cfg(test)]
@@ -47,7 +49,7 @@ mod transfer_tests;
 
 pub use caches::CacheLimits;
 pub use error::ShardError;
-pub use output::Output;
+pub use output::{Output, QueueOutput};
 pub use producer_share::{ProducerShare, ProducerUsage};
 pub use replica_replacement::next_step as next_membership_change;
 pub use retention::Retention;
@@ -57,6 +59,7 @@ use crate::envelope::Envelope;
 use crate::ids::NodeId;
 use crate::moves::Target;
 use crate::participant::{Ending, Join, Ticket, TransactionError, Verdict};
+use crate::queues::{QueueRequest, QueueTime, ReadDone};
 use bytes::Bytes;
 use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
@@ -87,6 +90,8 @@ pub trait ShardTypeConfig {
     type TrimReply;
     /// Reply handle of a request that opens, configures or removes a partition, or closes the shard.
     type ChangeReply;
+    /// Reply handle of a request of a share group.
+    type QueueReply;
 }
 
 /// Called once a replica that was in doubt has recovered its entries, or was removed.
@@ -140,6 +145,8 @@ pub enum Input<O: ShardTypeConfig> {
     Append(Append<O>),
     /// Takes part in a transaction.
     Transaction(GroupId, Box<TransactionInput<O>>),
+    /// Serves share groups.
+    Queue(GroupId, Box<QueueInput<O>>),
     /// Plans reads.
     Read {
         /// The reads.
@@ -240,6 +247,8 @@ pub enum Input<O: ShardTypeConfig> {
         group: GroupId,
         /// The retention limits.
         retention: Retention,
+        /// For a declared queue: its share group, whose unfinished jobs stay. The limit of size then rejects producers.
+        queue: Option<Arc<str>>,
         /// The current time for retention, in milliseconds since the Unix epoch.
         now_ms: i64,
         /// Upper bound of the current time. Later timestamps are invalid and are ignored for retention.
@@ -326,6 +335,17 @@ pub enum TransactionInput<O: ShardTypeConfig> {
     Verdict(Ticket, Result<Verdict, TransactionError>),
     /// Ends a transaction. The result is an [`Output::Appended`].
     Mark(Ending, O::AppendReply),
+}
+
+/// What a partition gets for its [share groups](crate::queues).
+pub enum QueueInput<O: ShardTypeConfig> {
+    Request(QueueRequest, O::QueueReply),
+    /// Lists the groups that the partition knows.
+    Groups(O::QueueReply),
+    /// The response to [`QueueOutput::ClockAt`].
+    Clock(QueueTime),
+    /// The result of [`QueueOutput::Read`].
+    Read(ReadDone),
 }
 
 /// A partition that a shard takes ownership of.
@@ -443,6 +463,7 @@ pub struct PartitionStatus {
     pub in_doubt: bool,
     /// Number of segments of this replica that are known to be corrupt.
     pub corrupt_segments: u32,
+    pub has_share_groups: bool,
     /// Size of the local log in bytes. A change of this field alone is not published.
     pub log_bytes: u64,
 }

@@ -7,12 +7,15 @@ use super::{
 use crate::envelope::Envelope;
 use crate::moves::MoveCommand;
 use crate::participant::Inquiry;
+use crate::queues::{Answer, ReadJob};
 use bytes::Bytes;
 use laminarmq::PrefixRemoval;
 use laminarmq_replica::{
     DiskJob, FetchPlan, GroupId, GroupState, LogIndex, Offset, OffsetAnswer, PersistJob,
     ReplicaDescription, ReplicaId, Term,
 };
+use std::sync::Arc;
+use std::time::Duration;
 
 /// An action that the caller must perform for a shard.
 pub enum Output<O: ShardTypeConfig> {
@@ -181,6 +184,8 @@ pub enum Output<O: ShardTypeConfig> {
     /// Take this question of a partition to its coordinator, and return the result as
     /// [`TransactionInput::Verdict`](super::TransactionInput::Verdict).
     Inquire(GroupId, Box<Inquiry>),
+    /// An action for the share groups of a partition.
+    Queue(GroupId, Box<QueueOutput<O>>),
     /// A tick was processed.
     Ticked,
     /// At that tick, a partition had work that needs further ticks even without other nodes.
@@ -190,4 +195,15 @@ pub enum Output<O: ShardTypeConfig> {
         /// Human-readable reason.
         reason: String,
     },
+}
+
+/// See [`QueueInput`](super::QueueInput).
+pub enum QueueOutput<O: ShardTypeConfig> {
+    Reply(O::QueueReply, Result<Answer<O::Env>, ShardError>),
+    /// Run this on another thread, and return its result.
+    Read(ReadJob<O::Env>),
+    /// Send the time once the steady clock has reached this. It replaces a later one of the partition.
+    ClockAt(Duration),
+    /// This group has failed jobs, whose dead letters are to be stored.
+    Failed(Arc<str>),
 }

@@ -10,6 +10,7 @@ mod members;
 mod nodes;
 mod participation;
 mod producer_limit;
+mod queues;
 mod room;
 mod sequence_gaps;
 mod status;
@@ -22,7 +23,9 @@ use super::caches::Caching;
 use super::delayed_appends::DelayedAppends;
 use super::in_sync::InSync;
 use super::log_size::LogSize;
+use super::queue_capacity::QueueCapacity;
 use super::retention::{Observed, RetentionTime};
+use super::share_groups::{Outbox, QueueResources, ShareGroups};
 use super::{
     Ack, Append, AssignedPartition, Lookup, NextScrub, OnRecovered, Output, PartitionStatus, Read,
     ReadFrom, Readiness, Retention, ShardError, ShardTypeConfig, retention,
@@ -74,6 +77,11 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     sequence_gaps: SequenceGaps,
     participation: Participation<O>,
     producer_account: Option<Box<ProducerAccount>>,
+    /// Set once a share group has used the partition.
+    share_groups: Option<Box<ShareGroups<O>>>,
+    /// Set for a declared queue, by the check of its retention.
+    queue_capacity: Option<Box<QueueCapacity>>,
+    queue_resources: Arc<QueueResources>,
     space: Arc<dyn DiskSpace>,
     observed: Observed,
     target: Option<Box<Target>>,
@@ -105,7 +113,11 @@ enum Waiting<O: ShardTypeConfig> {
 type Outputs<O> = Vec<Output<O>>;
 
 impl<O: ShardTypeConfig> Partition<O> {
-    pub(super) fn new(assigned: AssignedPartition<O>, space: Arc<dyn DiskSpace>) -> Self {
+    pub(super) fn new(
+        assigned: AssignedPartition<O>,
+        space: Arc<dyn DiskSpace>,
+        queue_resources: Arc<QueueResources>,
+    ) -> Self {
         let AssignedPartition {
             replica,
             group,
@@ -132,6 +144,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             sequence_gaps: SequenceGaps::default(),
             participation: Participation::default(),
             producer_account: None,
+            share_groups: None,
+            queue_capacity: None,
+            queue_resources,
             space,
             observed: Observed::default(),
             target: None,
@@ -203,11 +218,15 @@ impl<O: ShardTypeConfig> Partition<O> {
     pub(super) fn retain(
         &mut self,
         rules: &Retention,
+        queue: Option<Arc<str>>,
         time: &RetentionTime,
         reply: O::TrimReply,
         token: &mut Token,
         out: &mut Outputs<O>,
     ) {
+        let budget = &self.queue_resources.budget;
+        self.queue_capacity = queue
+            .map(|name| Box::new(QueueCapacity::new(name, rules.bytes, budget, &self.replica)));
         if self.replica.is_damaged() && !self.replica.is_only_member() {
             // The timestamps of lost records are unknown until they are repaired.
             let result = Ok(self.replica.start_offset());
@@ -215,7 +234,16 @@ impl<O: ShardTypeConfig> Partition<O> {
         }
         let segments: Vec<_> = self.replica.log().segments().collect();
         let since = self.observed.update(&segments, time.steady);
-        let plan = retention::plan(&segments, time, since, rules);
+        // Outcomes must not push records out.
+        let outcome_bytes = self.replica.outcome_bytes_from(self.replica.start_index());
+        let rules = Retention {
+            bytes: rules.bytes.map(|max| max.saturating_add(outcome_bytes)),
+            ..*rules
+        };
+        let mut plan = retention::plan(&segments, time, since, &rules);
+        if let Some(capacity) = &self.queue_capacity {
+            plan.trim = capacity.limit(plan.trim, &segments, &self.replica, &*self.space);
+        }
         if plan.roll {
             self.replica.roll_next();
         }
@@ -324,6 +352,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             delayed.refuse(unconfirmed.clone(), out);
         }
         self.refuse_registrations(error, out);
+        if let Some(mut groups) = self.share_groups.take() {
+            groups.refuse_all(error, &mut Outbox(self.group, out));
+        }
         for append in std::mem::take(&mut self.backlog) {
             out.push(Output::Appended {
                 reply: append.reply,

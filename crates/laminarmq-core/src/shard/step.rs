@@ -3,10 +3,13 @@
 use super::caches::{CacheLimits, Caches};
 use super::partition::Partition;
 use super::retention::RetentionTime;
+use super::share_groups::{Outbox, QueueResources};
 use super::{
-    Append, AssignedPartition, Input, Output, Read, ShardError, ShardTypeConfig, TransactionInput,
+    Append, AssignedPartition, Input, Output, QueueInput, Read, ShardError, ShardTypeConfig,
+    TransactionInput,
 };
 use crate::ids::NodeId;
+use crate::queues::{QueueBudget, QueueLimits};
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
 use laminarmq_replica::{Fatal, FetchPlan, GroupId, PersistDone, Replica, Token};
@@ -26,6 +29,7 @@ pub struct Shard<O: ShardTypeConfig> {
     removing: BTreeMap<GroupId, O::ChangeReply>,
     space: Arc<dyn DiskSpace>,
     slow_nodes: Arc<[NodeId]>,
+    queue_resources: Arc<QueueResources>,
     state: State<O>,
 }
 
@@ -61,6 +65,10 @@ impl<O: ShardTypeConfig> Shard<O> {
             removing: BTreeMap::new(),
             space,
             slow_nodes: Arc::default(),
+            queue_resources: Arc::new(QueueResources {
+                limits: QueueLimits::DEFAULT,
+                budget: QueueBudget::new(u64::MAX),
+            }),
             state: State::Open,
         }
     }
@@ -69,6 +77,20 @@ impl<O: ShardTypeConfig> Shard<O> {
     #[must_use]
     pub fn with_cache_limits(mut self, limits: CacheLimits) -> Self {
         self.caches.limits = limits;
+        self
+    }
+
+    /// Limits the jobs that each share group has in memory.
+    #[must_use]
+    pub fn with_queue_limits(mut self, limits: QueueLimits) -> Self {
+        Arc::make_mut(&mut self.queue_resources).limits = limits;
+        self
+    }
+
+    /// Charges share groups to the budget of the node.
+    #[must_use]
+    pub fn with_queue_budget(mut self, budget: Arc<QueueBudget>) -> Self {
+        Arc::make_mut(&mut self.queue_resources).budget = budget;
         self
     }
 
@@ -149,6 +171,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Several(inputs) => inputs.into_iter().for_each(|it| self.take(it, out)),
             Input::Append(append) => self.append(append, out),
             Input::Transaction(group, input) => self.take_part(group, *input, out),
+            Input::Queue(group, input) => self.take_queue_input(group, *input, out),
             Input::Read { reads, reply } => {
                 let results = reads.iter().map(|read| self.read(read, out)).collect();
                 out.push(Output::Read { reply, results });
@@ -244,18 +267,19 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Retain {
                 group,
                 retention,
+                queue,
                 now_ms,
                 latest_ms,
                 steady,
                 reply,
-            } => match self.partition(group) {
+            } => match self.settled_partition(group, out) {
                 Ok((partition, token)) => {
                     let time = RetentionTime {
                         now_ms,
                         latest_ms,
                         steady,
                     };
-                    partition.retain(&retention, &time, reply, token, out);
+                    partition.retain(&retention, queue, &time, reply, token, out);
                 }
                 Err(error) => out.push(Output::Trimmed {
                     reply,
@@ -358,7 +382,11 @@ impl<O: ShardTypeConfig> Shard<O> {
             });
             return;
         }
-        let mut partition = Partition::new(assigned, Arc::clone(&self.space));
+        let mut partition = Partition::new(
+            assigned,
+            Arc::clone(&self.space),
+            Arc::clone(&self.queue_resources),
+        );
         partition.set_slow_nodes(&self.slow_nodes);
         let before = self.partitions.insert(group, Box::new(partition));
         assert!(before.is_none(), "group {group} is assigned twice");
@@ -421,6 +449,20 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
     }
 
+    fn take_queue_input(&mut self, group: GroupId, input: QueueInput<O>, out: &mut Vec<Output<O>>) {
+        match (self.partition(group), input) {
+            (Ok((partition, token)), input) => {
+                if let Err(fatal) = partition.take_queue_input(input, token, out) {
+                    self.fail_of(group, &fatal, out);
+                }
+            }
+            (Err(error), QueueInput::Request(_, reply) | QueueInput::Groups(reply)) => {
+                Outbox(group, out).reply(reply, Err(error));
+            }
+            (Err(_), QueueInput::Clock(_) | QueueInput::Read(_)) => {}
+        }
+    }
+
     /// The result of a job whose partition was removed meanwhile is ignored.
     fn persisted(&mut self, group: GroupId, done: PersistDone, out: &mut Vec<Output<O>>) {
         if let Some(reply) = self.removing.remove(&group) {
@@ -452,6 +494,16 @@ impl<O: ShardTypeConfig> Shard<O> {
             .ok_or(ShardError::NoPartition)?;
         self.dirty.insert(group);
         Ok((partition, &mut self.token))
+    }
+
+    /// As [`Self::partition`], with all earlier proposals in its log: a trim must respect the reset of a queue before it.
+    fn settled_partition(
+        &mut self,
+        group: GroupId,
+        out: &mut Vec<Output<O>>,
+    ) -> Result<(&mut Partition<O>, &mut Token), ShardError> {
+        self.settle_if_dirty(group, out);
+        self.partition(group)
     }
 
     /// Applies `work` to all partitions. Those for which it returns true run at the end of the step.

@@ -20,6 +20,7 @@ impl ShardTypeConfig for Test {
     type CommandReply = u32;
     type TrimReply = u32;
     type ChangeReply = u32;
+    type QueueReply = u32;
 }
 
 pub(super) const ONE: GroupId = GroupId(1);
@@ -31,7 +32,7 @@ pub(super) fn config(group: GroupId) -> ReplicaConfig {
     ReplicaConfig::new(group, ReplicaId(1), Membership::of_voters([ReplicaId(1)]))
 }
 
-fn open(config: ReplicaConfig, disk: &MemEnv) -> Replica<MemEnv> {
+pub(super) fn open(config: ReplicaConfig, disk: &MemEnv) -> Replica<MemEnv> {
     let options = LogOptions {
         initial_index: 1,
         auto_roll: false,
@@ -190,6 +191,7 @@ impl Bench {
                 Seen::Trimmed(reply, result.map(|offset| offset.0))
             }
             Output::Move(_)
+            | Output::Queue(..)
             | Output::Ticked
             | Output::NeedsTicks
             | Output::Inquire(..)

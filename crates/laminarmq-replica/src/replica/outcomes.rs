@@ -63,6 +63,24 @@ impl<E: LogEnv> Replica<E> {
         self.derived.outcomes.table.overhead.bytes_from(first)
     }
 
+    /// The size in bytes of the log from this entry on, without outcomes. It may be somewhat too low.
+    pub fn record_bytes_from(&self, first: LogIndex) -> u64 {
+        let segments = self
+            .log()
+            .segments()
+            .filter(|it| it.end_index > first.get());
+        let before = poll_ready(self.log().entry(first.get())).map_or(0, |entry| entry.position);
+        let stored: u64 = segments.map(|it| it.store_bytes).sum();
+        stored
+            .saturating_sub(before)
+            .saturating_sub(self.outcome_bytes_from(first))
+    }
+
+    /// The size in bytes of the proposals that are not in the log yet.
+    pub fn proposed_bytes(&self) -> u64 {
+        self.queue.bytes()
+    }
+
     /// The largest timestamp up to the batch that has this offset, if it is known.
     pub fn timestamp_at(&self, offset: Offset) -> Option<i64> {
         let entry = poll_ready(self.log().last_with_key_at_most(offset.get())).ok()??;

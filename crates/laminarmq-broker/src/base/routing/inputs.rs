@@ -3,6 +3,7 @@
 use laminarmq::FileEnv;
 use laminarmq_core::host::{self, ProposalToken};
 use laminarmq_core::participant::Join;
+use laminarmq_core::queues::Answer;
 use laminarmq_core::shard::{
     Append, Appended, Input, ShardError, ShardTypeConfig, TransactionInput,
 };
@@ -22,6 +23,7 @@ impl ShardTypeConfig for BrokerTypeConfig {
     type CommandReply = CommandReply;
     type TrimReply = oneshot::Sender<Result<Offset, ShardError>>;
     type ChangeReply = oneshot::Sender<Result<(), ShardError>>;
+    type QueueReply = oneshot::Sender<Result<Answer<FileEnv>, ShardError>>;
 }
 
 pub(crate) type ShardInput = Input<BrokerTypeConfig>;

@@ -21,6 +21,7 @@ pub(crate) use proposals::{confirmed, propose_here};
 pub(crate) use watch::{PartitionWatch, Waiter};
 
 use super::disk_watch::DiskWatch;
+use super::queue_signals::QueueSignals;
 use blocking::Blocking;
 use empty_runs::EmptyRuns;
 use laminarmq_core::shard::{PartitionStatus, ShardError};
@@ -50,6 +51,7 @@ pub(crate) struct Router {
     blockings: tokio::sync::watch::Sender<u64>,
     /// What the shards and the threads that work for them do on the disk.
     pub(crate) disk: DiskWatch,
+    pub(crate) queue_signals: QueueSignals,
 }
 
 /// Why an input was not accepted by a mailbox.
@@ -88,6 +90,7 @@ impl Router {
             blocking: mailboxes.iter().map(|_| Blocking::default()).collect(),
             blockings: Default::default(),
             disk: DiskWatch::default(),
+            queue_signals: QueueSignals::default(),
             mailboxes,
             table: RwLock::new(Table {
                 routes: HashMap::new(),

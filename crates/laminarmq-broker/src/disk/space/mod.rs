@@ -131,6 +131,13 @@ impl DiskSpace for Space {
         false
     }
 
+    fn spare_bytes(&self) -> u64 {
+        match self.level() {
+            Level::Open => self.budget.load(Ordering::Relaxed).max(0).unsigned_abs(),
+            Level::Stopped | Level::Exhausted => 0,
+        }
+    }
+
     fn is_short(&self, need: Need) {
         let waits = match need {
             Need::Data => &self.data_waits,

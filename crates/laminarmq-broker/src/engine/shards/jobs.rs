@@ -1,4 +1,4 @@
-//! The threads that read stored entries for other replicas and repair corrupt segments, so that no shard waits for that.
+//! The threads that read stored entries for other replicas and for share groups, and repair corrupt segments, so that no shard waits for that.
 
 use crate::base::failure::FailStop;
 use crate::base::routing::Router;
@@ -6,7 +6,8 @@ use crate::base::supervisor::spawn_blocking_thread;
 use crate::engine::queue::Queue;
 use crate::limits::{DISK_JOBS_LEN, READ_THREADS};
 use laminarmq::FileEnv;
-use laminarmq_core::shard::Input;
+use laminarmq_core::queues::ReadJob;
+use laminarmq_core::shard::{Input, QueueInput};
 use laminarmq_replica::{DiskJob, GroupId};
 use std::io;
 use std::sync::Arc;
@@ -16,7 +17,12 @@ use std::thread::JoinHandle;
 struct Job {
     shard: usize,
     group: GroupId,
-    job: DiskJob<FileEnv>,
+    work: Work,
+}
+
+pub(super) enum Work {
+    OfReplica(DiskJob<FileEnv>),
+    OfShareGroup(ReadJob<FileEnv>),
 }
 
 /// The pending jobs. A repair may take minutes, so short reads have threads of their own.
@@ -33,13 +39,12 @@ impl DiskJobs {
         })
     }
 
-    pub(super) fn submit(&self, shard: usize, group: GroupId, job: DiskJob<FileEnv>) {
-        let queue = if job.is_long() {
-            &self.repairs
-        } else {
-            &self.reads
+    pub(super) fn submit(&self, shard: usize, group: GroupId, work: Work) {
+        let queue = match &work {
+            Work::OfReplica(job) if job.is_long() => &self.repairs,
+            Work::OfReplica(_) | Work::OfShareGroup(_) => &self.reads,
         };
-        queue.push(Job { shard, group, job });
+        queue.push(Job { shard, group, work });
     }
 
     /// Starts the threads. They end after [`Self::close`].
@@ -76,11 +81,15 @@ impl std::fmt::Debug for DiskJobs {
 
 fn run(queue: &Queue<Job>, router: &Router) {
     let probe = router.disk.probe("reading a log", None);
-    while let Some(Job { shard, group, job }) = queue.pop() {
-        let done = match job.is_long() {
-            true => job.run(),
-            false => probe.during(|| job.run()),
+    while let Some(Job { shard, group, work }) = queue.pop() {
+        let result = match work {
+            Work::OfReplica(job) if job.is_long() => Input::JobDone(group, job.run()),
+            Work::OfReplica(job) => Input::JobDone(group, probe.during(|| job.run())),
+            Work::OfShareGroup(job) => Input::Queue(
+                group,
+                Box::new(QueueInput::Read(probe.during(|| job.run()))),
+            ),
         };
-        router.send_result(shard, Input::JobDone(group, done));
+        router.send_result(shard, result);
     }
 }

@@ -4,6 +4,7 @@
 //! The flusher's queue always has room, because each partition has at most one job in flight.
 
 use super::DiskJobs;
+use super::jobs::Work;
 use crate::base::failure::FailStop;
 use crate::base::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
 use crate::base::supervisor::spawn_blocking_thread;
@@ -17,7 +18,9 @@ use laminarmq_core::envelope::Envelope;
 use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::shard::{CacheLimits, Output, Shard};
+use laminarmq_core::queues::QueueBudget;
+use laminarmq_core::shard::{CacheLimits, Output, QueueOutput, Shard};
+use laminarmq_replica::GroupId;
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -28,6 +31,7 @@ pub(crate) struct ShardWiring {
     /// Index of the shard in the router's table.
     pub(crate) number: usize,
     pub(crate) caches: CacheLimits,
+    pub(crate) queue_budget: Arc<QueueBudget>,
     pub(crate) mailbox: mpsc::Receiver<ShardInput>,
     pub(crate) router: Arc<Router>,
     pub(crate) flusher: Flusher,
@@ -76,7 +80,9 @@ struct Runner {
 impl Runner {
     fn new(wiring: ShardWiring) -> Self {
         Self {
-            shard: Shard::on(wiring.space.clone()).with_cache_limits(wiring.caches),
+            shard: Shard::on(wiring.space.clone())
+                .with_cache_limits(wiring.caches)
+                .with_queue_budget(Arc::clone(&wiring.queue_budget)),
             wiring,
             inputs: Vec::with_capacity(SHARD_BATCH_LEN),
             outputs: Vec::new(),
@@ -137,6 +143,20 @@ impl Runner {
         let _ = events.blocking_send(event);
     }
 
+    fn submit(&self, group: GroupId, work: Work) {
+        self.wiring.jobs.submit(self.wiring.number, group, work);
+    }
+
+    fn perform_for_queues(&self, group: GroupId, output: QueueOutput<BrokerTypeConfig>) {
+        let signals = &self.wiring.router.queue_signals;
+        match output {
+            QueueOutput::Reply(reply, result) => drop(reply.send(result)),
+            QueueOutput::Read(job) => self.submit(group, Work::OfShareGroup(job)),
+            QueueOutput::ClockAt(at) => signals.set_timer(group, at),
+            QueueOutput::Failed(name) => signals.report_failures((group, name)),
+        }
+    }
+
     /// Executes an output. If the requester no longer waits for a response, the response is dropped.
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn perform(&mut self, output: Output<BrokerTypeConfig>) {
@@ -148,7 +168,8 @@ impl Runner {
                 shard: self.wiring.number,
             }),
             Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
-            Output::Job { group, job } => self.wiring.jobs.submit(self.wiring.number, group, job),
+            Output::Job { group, job } => self.submit(group, Work::OfReplica(job)),
+            Output::Queue(group, output) => self.perform_for_queues(group, *output),
             Output::Appended { reply, result } => drop(reply.send(result)),
             Output::Read { reply, results } => drop(reply.send(results)),
             Output::Lookup { reply, result } => drop(reply.send(result)),
@@ -185,6 +206,9 @@ impl Runner {
             Output::Status { group, status } => {
                 let (term, node) = (status.epoch, status.leader.and_then(NodeId::of));
                 cluster.leaders.learn(group, PartitionLeader { term, node });
+                if status.has_share_groups {
+                    self.wiring.router.queue_signals.record_share_groups();
+                }
                 if let Some(route) = self.wiring.router.route(group) {
                     route.watch.update(status);
                 }

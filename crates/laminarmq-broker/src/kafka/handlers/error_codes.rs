@@ -34,14 +34,18 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         ShardError::NotAvailable => ErrorCode::OFFSET_NOT_AVAILABLE,
         ShardError::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
         ShardError::Unsuitable(_) => ErrorCode::INVALID_CONFIG,
+        ShardError::QueueFull { .. } | ShardError::TooManyShareGroups => {
+            ErrorCode::POLICY_VIOLATION
+        }
         ShardError::Discard(_) => ErrorCode::INVALID_REQUEST,
         ShardError::SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         ShardError::OldProducerEpoch { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
         ShardError::Transaction(error) => participant_code(*error, ErrorCode::NOT_ENOUGH_REPLICAS),
         // Producers refresh their metadata and retry, here or on a leader that has disk space.
-        ShardError::NoRoom | ShardError::Unreadable(_) | ShardError::Failed => {
-            ErrorCode::KAFKA_STORAGE_ERROR
-        }
+        ShardError::NoRoom
+        | ShardError::NoRoomForJobs
+        | ShardError::Unreadable(_)
+        | ShardError::Failed => ErrorCode::KAFKA_STORAGE_ERROR,
     }
 }
 
@@ -56,9 +60,10 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         ProduceError::TransactionDenied | ProduceError::TransactionsDisabled => {
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
         }
-        ProduceError::NoRecords | ProduceError::Keys(_) | ProduceError::SchemaIds(_) => {
-            ErrorCode::INVALID_RECORD
-        }
+        ProduceError::NoRecords
+        | ProduceError::Keys(_)
+        | ProduceError::SchemaIds(_)
+        | ProduceError::Delay(_) => ErrorCode::INVALID_RECORD,
         // Producers retry, and know that nothing was written.
         ProduceError::Schemas(_) => ErrorCode::NOT_ENOUGH_REPLICAS,
         ProduceError::Batch(error) => error.error_code(),

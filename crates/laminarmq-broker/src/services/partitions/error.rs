@@ -1,5 +1,6 @@
 //! Errors of produce requests and trims.
 
+use super::delays::InvalidDelays;
 use super::keys::MissingKeys;
 use super::schema_ids::InvalidSchemaIds;
 use super::timestamps::InvalidTimestamps;
@@ -34,6 +35,8 @@ pub(crate) enum ProduceError {
     Timestamps(#[from] InvalidTimestamps),
     #[error(transparent)]
     SchemaIds(#[from] InvalidSchemaIds),
+    #[error(transparent)]
+    Delay(#[from] InvalidDelays),
     #[error(transparent)]
     Schemas(#[from] schemas::Unavailable),
     #[error(

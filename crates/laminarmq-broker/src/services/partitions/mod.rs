@@ -4,6 +4,7 @@
 //! to the shard.
 
 mod compression;
+mod delays;
 mod empty_batches;
 mod error;
 mod fetch;
@@ -15,6 +16,7 @@ mod produce;
 mod read;
 mod schema_ids;
 mod service;
+mod shares;
 mod timestamps;
 mod trim;
 

@@ -3,21 +3,23 @@
 use super::compression::convert_and_append;
 use super::keys::MissingKeys;
 use super::timestamps::InvalidTimestamps;
-use super::{PartitionService, ProduceError, schema_ids};
+use super::{PartitionService, ProduceError, delays, schema_ids};
 use crate::base::routing::Handover;
 use crate::base::routing::append_input;
 use crate::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
 use crate::metrics::Amount;
-use crate::services::NodeContext;
 use crate::services::security::access::{Permit, Topic, op};
 use crate::services::transactions::Transactional;
+use crate::services::{NodeContext, Principal};
 use bytes::Bytes;
+use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::participant::{Join, Participant, Producer};
 use laminarmq_core::shard::{Ack, Append, Appended, ShardError};
 use laminarmq_core::topics::{SchemaValidation, TimestampType, TopicSettings};
 use laminarmq_kafka::batch::{
     BatchError, BatchHeader, BatchLimits, CheckedBatch, validate, validate_transactional,
 };
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// The acknowledgement that the client requested.
@@ -111,7 +113,9 @@ impl PartitionService<'_> {
             .partition(partition)
             .ok_or(ProduceError::UnknownPartition)?;
         let (group, settings) = (partition.group, &topic.settings);
-        let sent = (settings.schema_validation != SchemaValidation::None).then(|| records.clone());
+        let has_record_checks =
+            settings.schema_validation != SchemaValidation::None || delays::are_checked(settings);
+        let sent = has_record_checks.then(|| records.clone());
         let (batch, join) = match wait {
             Wait::Transaction(it) if is_transactional(&records) => {
                 check_in_transaction(context, settings, records, *it, participant)?
@@ -120,10 +124,8 @@ impl PartitionService<'_> {
         };
         let shard = self.shard_of(group)?;
         if let Some(sent) = sent {
-            let (earlier, limits) = (handover.as_deref_mut(), limits(settings));
             // Boxed, so that the future of other topics stays small.
-            let checking = schema_ids::check(context, topic, sent, limits, earlier);
-            Box::pin(checking).await?;
+            Box::pin(self.check_records(topic, sent, handover.as_deref_mut())).await?;
         }
         let (reply, result) = oneshot::channel();
         let appending = Appending::of(&batch, result);
@@ -163,6 +165,33 @@ impl PartitionService<'_> {
         };
         place.send(append_input(append, join));
         Ok(appending)
+    }
+
+    /// The checks that read each record of a batch which is valid otherwise.
+    async fn check_records(
+        self,
+        topic: &Arc<TopicImage>,
+        batch: Bytes,
+        mut earlier: Option<&mut Handover>,
+    ) -> Result<(), ProduceError> {
+        let (settings, limits) = (&topic.settings, limits(&topic.settings));
+        if delays::are_checked(settings) {
+            delays::check(
+                self.context,
+                settings,
+                batch.clone(),
+                limits,
+                earlier.as_deref_mut(),
+            )
+            .await?;
+        }
+        // A dead letter must be stored whatever it contains.
+        let is_dead_letter =
+            settings.queue.takes_dead_letters && self.caller.principal == Principal::Broker;
+        if settings.schema_validation != SchemaValidation::None && !is_dead_letter {
+            schema_ids::check(self.context, topic, batch, limits, earlier).await?;
+        }
+        Ok(())
     }
 }
 

@@ -8,7 +8,7 @@ use laminarmq_core::groups::to_batches;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::messages::fetch::AbortedTransaction;
-use laminarmq_replica::{FetchError, FetchPlan, Offset, Piece, Sendable};
+use laminarmq_replica::{FetchError, FetchPlan, GroupId, Offset, Piece, Sendable};
 use std::sync::Arc;
 
 pub(super) type Plan = Result<FetchPlan<FileEnv>, ShardError>;
@@ -141,13 +141,16 @@ fn read_now(plans: Vec<Plan>, image: &Image, router: &Router) -> Vec<Result<Batc
             Ok(records) => records,
             // The end of the log was truncated and replaced. The next fetch returns the new entries.
             Err(ReadError::Truncated) => Vec::new(),
-            Err(error) => {
-                tracing::error!(%group, %error, "cannot read a record batch from the log; see `laminarmq cluster health`, and check the disk");
-                router.report_unreadable(group, &error);
-                return Err(ShardError::Unreadable(error.to_string()));
-            }
+            Err(error) => return Err(unreadable(group, &error, router)),
         };
         Ok(batches)
     };
     plans.into_iter().map(read).collect()
+}
+
+/// Logs a failed read, and has the log repaired.
+pub(super) fn unreadable(group: GroupId, error: &ReadError, router: &Router) -> ShardError {
+    tracing::error!(%group, %error, "cannot read a record batch from the log; see `laminarmq cluster health`, and check the disk");
+    router.report_unreadable(group, error);
+    ShardError::Unreadable(error.to_string())
 }

@@ -2,14 +2,12 @@
 
 use super::error::ProduceError;
 use crate::base::routing::Handover;
-use crate::base::supervisor::blocking;
 use crate::limits::RECORD_ERRORS_MAX;
 use crate::limits::api::LEADER_WAIT_MAX;
 use crate::services::NodeContext;
 use crate::services::schemas::catch_up;
 use bytes::Bytes;
 use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::SchemaValidation;
 use laminarmq_kafka::batch::{BatchError, BatchHeader, BatchLimits, Compression, records};
 use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
@@ -68,23 +66,16 @@ pub(super) async fn check(
     }
 }
 
-/// The budget of requests does not cover the decompressed records, which may be much larger.
 async fn scan_compressed(
     node: &NodeContext,
     topic: Arc<TopicImage>,
     batch: Bytes,
     limits: BatchLimits,
 ) -> Result<Found, ProduceError> {
-    let (permit, catalog) = (
-        Arc::clone(&node.batch_jobs).acquire_owned().await,
-        Arc::clone(&node.schemas.catalog),
-    );
-    let scanning = blocking(move || {
-        // The thread holds the permit, because it goes on if the client disconnects.
-        let _permit = permit;
-        scan(&catalog, &topic, &batch, &limits)
-    });
-    Ok(scanning.await.ok_or(ShardError::Closing)??)
+    let catalog = Arc::clone(&node.schemas.catalog);
+    Ok(node
+        .run_batch_job(move || scan(&catalog, &topic, &batch, &limits))
+        .await??)
 }
 
 #[derive(Default)]

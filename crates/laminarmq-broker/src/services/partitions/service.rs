@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 pub(crate) struct PartitionService<'a> {
     pub(super) context: &'a NodeContext,
     pub(super) image: &'a Image,
-    caller: &'a Caller,
+    pub(super) caller: &'a Caller,
 }
 
 /// A request that a shard has received, or that was rejected before. Callers send all of their requests before they wait for
@@ -95,9 +95,12 @@ impl<'a> PartitionService<'a> {
         };
         let before = route.watch.status().start_offset;
         let now = self.context.time.now();
+        // By the latest metadata, since the topic may have become a queue during a long check.
+        let queue = self.context.image().queue(topic).map(|_| topic.into());
         let input = |group, reply| Input::Retain {
             group,
             retention,
+            queue,
             now_ms: now.earliest_ms,
             latest_ms: now.latest_ms,
             steady: self.context.env.monotonic(),

@@ -48,6 +48,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             Ok(()) if stamp.is_some_and(|stamp| self.comes_too_early(stamp)) => {
                 Err(ShardError::NotLeader)
             }
+            // Producers do not retry such a batch.
+            full @ Err(ShardError::QueueFull { .. }) => full,
             may => may.inspect_err(|_| self.comes_again(stamp)),
         };
         if let Err(error) = refused {

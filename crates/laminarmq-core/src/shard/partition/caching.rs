@@ -12,10 +12,15 @@ use laminarmq_replica::LogIndex;
 impl<O: ShardTypeConfig> Partition<O> {
     /// Counts a fetch. One that finds nothing is no use of the caches, but will want the next batches.
     pub(in crate::shard) fn record_fetch(&mut self, bytes: u64, caches: &mut Caches) {
-        self.caching.fetched_end = LogIndex(self.replica.log().end_index());
+        self.expect_fetch();
         if bytes > 0 {
             self.touch_caches(caches);
         }
+    }
+
+    /// Keeps the next batches in the cache.
+    pub(super) fn expect_fetch(&mut self) {
+        self.caching.fetched_end = LogIndex(self.replica.log().end_index());
     }
 
     /// Call this after the replica has run.

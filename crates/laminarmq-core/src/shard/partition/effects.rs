@@ -15,6 +15,8 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<(), Fatal> {
+        // First, so that outcomes share a write with the batches of this step.
+        self.run_share_groups(out);
         loop {
             let effects = self.replica.advance()?;
             let more = effects.more;
@@ -31,7 +33,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             if got_on && self.retry_backlog(token, out) {
                 continue;
             }
-            if !more {
+            if !more && !self.run_share_groups(out) {
                 break;
             }
         }

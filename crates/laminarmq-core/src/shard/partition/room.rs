@@ -16,16 +16,22 @@ use laminarmq_replica::{FLAG_MARKER, PeerBody, PeerMessage, ReplicaId};
 impl<O: ShardTypeConfig> Partition<O> {
     /// Checks that there is disk space for a batch. Duplicates need none. A replica that is not the leader
     /// returns `Ok`: the proposal then fails with that error.
-    pub(super) fn check_room(&self, batch: &CheckedBatch) -> Result<(), ShardError> {
+    pub(super) fn check_room(&mut self, batch: &CheckedBatch) -> Result<(), ShardError> {
         if !self.replica.is_leader() {
             return Ok(());
         }
-        let has_room = self.quorum_has_room() && self.space.admits(batch.size());
-        if has_room || self.replica.is_stored(batch) {
-            Ok(())
-        } else {
-            Err(ShardError::NoRoom)
+        match self.take_room(batch) {
+            Err(_) if self.replica.is_stored(batch) => Ok(()),
+            taken => taken,
         }
+    }
+
+    fn take_room(&mut self, batch: &CheckedBatch) -> Result<(), ShardError> {
+        if let Some(capacity) = &mut self.queue_capacity {
+            capacity.admit(batch, &self.replica, &*self.space)?;
+        }
+        let has_room = self.quorum_has_room() && self.space.admits(batch.size());
+        has_room.then_some(()).ok_or(ShardError::NoRoom)
     }
 
     /// Checks that there is disk space for a command. Commands of the metadata group are always allowed,

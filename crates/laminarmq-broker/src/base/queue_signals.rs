@@ -1,0 +1,89 @@
+//! What shards ask of the tasks for queues. A shard never waits for those, and no signal is lost: repeated ones are merged.
+
+use laminarmq_replica::GroupId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// A partition, and the name of one of its share groups.
+pub(crate) type SharedPartition = (GroupId, Arc<str>);
+
+#[derive(Debug, Default)]
+pub(crate) struct QueueSignals {
+    has_share_groups: AtomicBool,
+    timers: Mutex<Timers>,
+    /// There is a new first timer.
+    pub(crate) timers_changed: Notify,
+    failures: Mutex<BTreeSet<SharedPartition>>,
+    pub(crate) failures_changed: Notify,
+}
+
+/// At most one for each partition, in steady time.
+#[derive(Debug, Default)]
+struct Timers {
+    by_partition: BTreeMap<GroupId, Duration>,
+    by_time: BTreeSet<(Duration, GroupId)>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("no holder panics")
+}
+
+impl QueueSignals {
+    /// Whether a partition of this process has ever had a share group.
+    pub(crate) fn has_share_groups(&self) -> bool {
+        self.has_share_groups.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_share_groups(&self) {
+        if !self.has_share_groups() {
+            self.has_share_groups.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn set_timer(&self, partition: GroupId, at: Duration) {
+        let mut timers = lock(&self.timers);
+        if let Some(before) = timers.by_partition.insert(partition, at) {
+            timers.by_time.remove(&(before, partition));
+        }
+        timers.by_time.insert((at, partition));
+        if timers.by_time.first() == Some(&(at, partition)) {
+            self.timers_changed.notify_one();
+        }
+    }
+
+    pub(crate) fn next_timer(&self) -> Option<Duration> {
+        lock(&self.timers).by_time.first().map(|(at, _)| *at)
+    }
+
+    pub(crate) fn take_due_timer(&self, now: Duration) -> Option<GroupId> {
+        let mut timers = lock(&self.timers);
+        let (at, partition) = *timers.by_time.first().filter(|(at, _)| *at <= now)?;
+        timers.by_time.remove(&(at, partition));
+        timers.by_partition.remove(&partition);
+        Some(partition)
+    }
+
+    /// It has failed jobs, whose dead letters are to be stored.
+    pub(crate) fn report_failures(&self, source: SharedPartition) {
+        lock(&self.failures).insert(source);
+        self.failures_changed.notify_one();
+    }
+
+    /// Takes the next one after `last` that is not busy, so that each gets its turn.
+    pub(crate) fn take_failures(
+        &self,
+        last: &SharedPartition,
+        busy: &BTreeSet<SharedPartition>,
+    ) -> Option<SharedPartition> {
+        let mut failures = lock(&self.failures);
+        let later = failures.range(last..).filter(|it| *it != last);
+        let next = later
+            .chain(&*failures)
+            .find(|it| !busy.contains(it))?
+            .clone();
+        failures.take(&next)
+    }
+}

@@ -1,0 +1,139 @@
+//! The memory and the disk space that the share groups of a node need together.
+
+use super::limits::QueueLimits;
+use super::request::Stall;
+use laminarmq_replica::outcomes::Ledger;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// Approximate memory in bytes, with the unused parts of the trees: of a job or a timetable in a ledger, and in a dispatcher.
+const STORED_BYTES: u64 = 96;
+const DISPATCHED_BYTES: u64 = 160;
+
+/// Shared by all shards. Followers count too, but only leaders can take up fewer jobs.
+#[derive(Debug)]
+pub struct QueueBudget {
+    memory_max: u64,
+    memory: AtomicU64,
+    /// Free disk space that is needed to work off all queues, in bytes.
+    headroom: AtomicU64,
+}
+
+impl QueueBudget {
+    pub fn new(memory_max: u64) -> Arc<Self> {
+        Arc::new(Self {
+            memory_max,
+            memory: AtomicU64::new(0),
+            headroom: AtomicU64::new(0),
+        })
+    }
+}
+
+/// What groups of a partition keep in memory.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Usage {
+    jobs: usize,
+    timetables: usize,
+    bytes: u64,
+}
+
+impl Usage {
+    pub(crate) fn of_ledger(ledger: &Ledger) -> Self {
+        Self::of(ledger.jobs.len(), ledger.timetables.len(), STORED_BYTES)
+    }
+
+    /// Including the ledger.
+    pub(super) fn of_dispatcher(jobs: usize, timetables: usize) -> Self {
+        Self::of(jobs, timetables, STORED_BYTES + DISPATCHED_BYTES)
+    }
+
+    fn of(jobs: usize, timetables: usize, bytes_each: u64) -> Self {
+        Self {
+            jobs,
+            timetables,
+            bytes: (jobs + timetables) as u64 * bytes_each,
+        }
+    }
+
+    pub(crate) fn plus(self, other: Self) -> Self {
+        Self {
+            jobs: self.jobs + other.jobs,
+            timetables: self.timetables + other.timetables,
+            bytes: self.bytes + other.bytes,
+        }
+    }
+}
+
+/// How much one group may have now, given what the others have.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Room {
+    pub(super) jobs: usize,
+    /// What limits the jobs.
+    pub(super) cause: Stall,
+    pub(super) timetables: usize,
+}
+
+/// The part of the budget that one partition uses, until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Charge {
+    budget: Arc<QueueBudget>,
+    memory: u64,
+    headroom: u64,
+}
+
+impl Charge {
+    pub(crate) fn new(budget: &Arc<QueueBudget>) -> Self {
+        Self {
+            budget: Arc::clone(budget),
+            memory: 0,
+            headroom: 0,
+        }
+    }
+
+    pub(crate) fn set_usage(&mut self, usage: Usage) {
+        replace_part(&self.budget.memory, &mut self.memory, usage.bytes);
+    }
+
+    pub(crate) fn set_headroom(&mut self, bytes: u64) {
+        replace_part(&self.budget.headroom, &mut self.headroom, bytes);
+    }
+
+    pub(crate) fn headroom_of_node(&self) -> u64 {
+        self.budget.headroom.load(Relaxed)
+    }
+
+    /// The room of a group, if the other groups of this partition use so much. It gets half of the free memory at most, so that
+    /// some is left for the next one.
+    pub(crate) fn room(&self, limits: &QueueLimits, others: Usage) -> Room {
+        let used = self.budget.memory.load(Relaxed) - self.memory + others.bytes;
+        let affordable =
+            self.budget.memory_max.saturating_sub(used) / 2 / (STORED_BYTES + DISPATCHED_BYTES);
+        let affordable = usize::try_from(affordable).unwrap_or(usize::MAX);
+        let allowed = limits
+            .shared_jobs()
+            .saturating_sub(others.jobs)
+            .min(limits.jobs_max);
+        Room {
+            jobs: allowed.min(affordable).max(limits.jobs_guaranteed),
+            cause: if affordable < allowed {
+                Stall::Memory
+            } else {
+                Stall::TooManyUnfinished
+            },
+            timetables: limits.timetables_max.saturating_sub(others.timetables),
+        }
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set_usage(Usage::default());
+        self.set_headroom(0);
+    }
+}
+
+fn replace_part(sum: &AtomicU64, part: &mut u64, new: u64) {
+    if new != *part {
+        sum.fetch_add(new.wrapping_sub(std::mem::replace(part, new)), Relaxed);
+    }
+}

@@ -1,0 +1,183 @@
+//! Selects jobs, and plans the reads of their batches.
+
+use super::Dispatcher;
+use crate::queues::job_table::{Recorded, Tracked, deadline};
+use crate::queues::limits::{LEASE_MAX, PLANS_MAX};
+use crate::queues::policy::{Kind, OnFailure, Order};
+use crate::queues::request::{Acquire, AcquireMode, Amount, Hold, Jobs, Run};
+use laminarmq::LogEnv;
+use laminarmq_replica::outcomes::{Job, Stage};
+use laminarmq_replica::{FetchError, FetchPlan, Offset, Replica};
+
+/// Where the count of deliveries stops if there is no limit.
+const COUNTED_MAX: u16 = i16::MAX.unsigned_abs();
+
+/// Jobs, ascending, and the reads that cover all offsets of them.
+struct Selection<E: LogEnv> {
+    offsets: Vec<Offset>,
+    reads: Vec<FetchPlan<E>>,
+    /// The offset after the last batch.
+    end: Offset,
+}
+
+impl Dispatcher {
+    pub(super) fn acquire<E: LogEnv>(
+        &mut self,
+        acquire: Acquire,
+        replica: &Replica<E>,
+    ) -> Result<Jobs<E>, FetchError> {
+        let Acquire {
+            holder,
+            hold,
+            amount,
+            mode,
+            waiter,
+        } = acquire;
+        self.waiters.arrived(amount.records_max);
+        let mut selection = select(self.candidates(), amount, replica)?;
+        if mode == AcquireMode::BatchOptimized {
+            selection.offsets = self
+                .candidates()
+                .take_while(|offset| *offset < selection.end)
+                .collect();
+        }
+        let (duration, recorded) = self.terms(hold);
+        let stage = Stage::Held(holder, deadline(duration.min(LEASE_MAX), self.now));
+        for &offset in &selection.offsets {
+            let Job {
+                deliveries, key, ..
+            } = self.job(offset);
+            let job = Job {
+                stage,
+                deliveries: deliveries.saturating_add(1).min(COUNTED_MAX),
+                key,
+            };
+            self.jobs.set(offset, Tracked::new(job, recorded, self.now));
+            match recorded {
+                Recorded::Lease | Recorded::Delivery => self.record(offset),
+                Recorded::Nothing => self.touch(offset),
+            }
+            self.totals.delivered += 1;
+            self.served_at = self.now.steady;
+        }
+        if let Some(waiter) = waiter.filter(|_| selection.offsets.is_empty()) {
+            self.waiters.add(waiter, amount.records_max);
+        }
+        Ok(self.describe(selection))
+    }
+
+    fn terms(&self, hold: Hold) -> (std::time::Duration, Recorded) {
+        let recorded = match (hold, self.policy.order, self.policy.kind) {
+            (Hold::Lease(duration), ..) => return (duration, Recorded::Lease),
+            // The worker may go on after its session or its leader has ended, and the key must stay blocked meanwhile.
+            (Hold::Lock, Order::PerKey, _) => Recorded::Lease,
+            (Hold::Lock, Order::None, Kind::Queue) => Recorded::Delivery,
+            (Hold::Lock, Order::None, Kind::Plain) => Recorded::Nothing,
+        };
+        (self.policy.lock_duration, recorded)
+    }
+
+    /// The jobs that one worker may take together. A job that has failed repeatedly gets its last delivery alone, so that one
+    /// which crashes its workers does not take others with it.
+    fn candidates(&self) -> impl Iterator<Item = Offset> {
+        let goes_alone = |offset: &Offset| {
+            self.policy.on_failure != OnFailure::Retry
+                && self.job(*offset).deliveries
+                    >= self.policy.deliveries_max.saturating_sub(1).max(2)
+        };
+        let mut available = self
+            .jobs
+            .deliverable()
+            .iter()
+            .copied()
+            .take(self.available())
+            .peekable();
+        let alone = available.next_if(goes_alone);
+        alone
+            .into_iter()
+            .chain(available.take_while(move |offset| alone.is_none() && !goes_alone(offset)))
+    }
+
+    pub(super) fn list_unfinished<E: LogEnv>(
+        &self,
+        amount: Amount,
+        replica: &Replica<E>,
+    ) -> Result<Jobs<E>, FetchError> {
+        Ok(self.describe(select(self.jobs.offsets(..), amount, replica)?))
+    }
+
+    pub(super) fn list_failed<E: LogEnv>(
+        &mut self,
+        amount: Amount,
+        replica: &Replica<E>,
+    ) -> Result<Jobs<E>, FetchError> {
+        let failed = self.jobs.failed();
+        if failed.last().is_none_or(|last| *last < self.next_failed) {
+            self.next_failed = Offset(0);
+        }
+        let selection = select(failed.range(self.next_failed..).copied(), amount, replica)?;
+        self.next_failed = selection
+            .offsets
+            .last()
+            .map_or(Offset(0), |last| last.next());
+        Ok(self.describe(selection))
+    }
+
+    fn describe<E: LogEnv>(&self, selection: Selection<E>) -> Jobs<E> {
+        let mut runs: Vec<Run> = Vec::new();
+        for offset in selection.offsets {
+            let tracked = &self.jobs.all()[&offset];
+            let (deliveries, state) = (tracked.job.deliveries, tracked.state());
+            match runs.last_mut() {
+                Some(run)
+                    if (run.offsets.end, run.deliveries, run.state)
+                        == (offset, deliveries, state) =>
+                {
+                    run.offsets.end = offset.next();
+                }
+                _ => runs.push(Run {
+                    offsets: offset..offset.next(),
+                    deliveries,
+                    state,
+                }),
+            }
+        }
+        Jobs {
+            runs,
+            reads: selection.reads,
+        }
+    }
+}
+
+/// Takes as many of the first candidates as the amount allows.
+fn select<E: LogEnv>(
+    candidates: impl Iterator<Item = Offset>,
+    amount: Amount,
+    replica: &Replica<E>,
+) -> Result<Selection<E>, FetchError> {
+    let mut offsets: Vec<_> = candidates.take(amount.records_max).collect();
+    let (mut reads, mut end, mut bytes_left) = (Vec::new(), Offset(0), amount.bytes_max);
+    for run in offsets.chunk_by(|offset, next| offset.next() == *next) {
+        let uncovered = run[0].max(end)..run[run.len() - 1].next();
+        if uncovered.is_empty() {
+            continue;
+        }
+        match replica.fetch_range(uncovered.clone(), bytes_left) {
+            Ok((plan, covered)) if reads.is_empty() || plan.bytes <= bytes_left => {
+                (end, bytes_left) = (covered, bytes_left.saturating_sub(plan.bytes));
+                reads.push(plan);
+            }
+            Err(error) if reads.is_empty() => return Err(error),
+            Ok(_) | Err(_) => break,
+        }
+        if end < uncovered.end || reads.len() >= PLANS_MAX {
+            break;
+        }
+    }
+    offsets.retain(|offset| *offset < end);
+    Ok(Selection {
+        offsets,
+        reads,
+        end,
+    })
+}

@@ -1,0 +1,46 @@
+//! Describes how far a group has got.
+
+use super::Dispatcher;
+use crate::queues::request::Progress;
+use laminarmq::LogEnv;
+use laminarmq_replica::{Offset, Replica};
+
+impl Dispatcher {
+    /// All records before this one are finished.
+    pub(super) fn start_offset(&self) -> Offset {
+        let scheduled = self.timetables.all().values().map(|it| it.offsets.start);
+        scheduled
+            .fold(self.next_job_from(Offset(0)), Offset::min)
+            .max(self.log_start)
+    }
+
+    pub(super) fn progress<E: LogEnv>(&mut self, replica: &Replica<E>) -> Progress {
+        let (jobs, end, start_offset) = (
+            &self.jobs,
+            replica.visible_end(self.policy.isolation),
+            self.start_offset(),
+        );
+        let (held, failed) = (jobs.held().len(), jobs.failed().len());
+        let waiting = jobs.delayed().len() + jobs.retry_count();
+        let unread = end.get().saturating_sub(self.cursor.get());
+        let overdue = self.timetables.due_count(self.now.wall_ms);
+        let has_nothing_to_deliver = jobs.deliverable().is_empty();
+        if has_nothing_to_deliver && (unread == 0 || self.intake.stall.is_some()) {
+            self.served_at = self.now.steady;
+        }
+        Progress {
+            start_offset,
+            leader_epoch: replica.leader_epoch().leader_epoch(),
+            ready: (jobs.all().len() - held - failed - waiting) as u64 + unread + overdue,
+            held: held as u64,
+            delayed: waiting as u64 + self.timetables.job_count() - overdue,
+            failed: failed as u64,
+            oldest_timestamp_ms: (start_offset < end)
+                .then(|| replica.timestamp_at(start_offset))
+                .flatten(),
+            unserved: self.now.steady.saturating_sub(self.served_at),
+            stall: self.intake.stall.filter(|_| has_nothing_to_deliver),
+            totals: self.totals,
+        }
+    }
+}
