@@ -8,6 +8,8 @@ import { groupPage, groupsPage } from "./groups.js";
 import { currentSession, logOut, loginForm, loginMethods } from "./login.js";
 import { nodePage, nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
+import { queuePage } from "./queue.js";
+import { queuesPage } from "./queues.js";
 import { subjectPage, subjectsPage } from "./schemas.js";
 import { topicPage } from "./topic.js";
 import { topicsPage } from "./topics.js";
@@ -19,6 +21,7 @@ import { topicsPage } from "./topics.js";
 const SECTIONS = [
   { title: "Overview", list: overviewPage, needsCluster: true },
   { title: "Topics", list: topicsPage, item: topicPage },
+  { title: "Queues", list: queuesPage, item: queuePage },
   { title: "Groups", list: groupsPage, item: groupPage },
   { title: "Schemas", list: subjectsPage, item: subjectPage },
   { title: "Nodes", list: nodesPage, item: nodePage, needsCluster: true },

@@ -209,3 +209,29 @@ interface KafkaClient {
   bytes_in: number;
   bytes_out: number;
 }
+
+interface JobCounts {
+  ready: number | null;
+  held: number | null;
+  delayed: number | null;
+  failed: number | null;
+}
+interface Queue extends JobCounts {
+  name: string;
+  dead: number | null;
+  oldest_age: number | null;
+  problems: string[];
+  partitions: number;
+  max_deliveries: number | null;
+  backoff: number;
+  lease: number;
+  order: "none" | "key";
+  max_delay: number;
+  max_bytes: number | null;
+  dead_letter_queue: string | null;
+  partition_states: (JobCounts & { partition: number; start_offset: number | null })[];
+}
+interface Job extends LogRecord {
+  state: "ready" | "held" | "delayed" | "failed";
+  deliveries: number;
+}

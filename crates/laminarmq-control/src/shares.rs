@@ -1,7 +1,7 @@
 //! What one node asks of the leader of partitions about a share group. The asking node has authorized its client, so only the
 //! principal `Broker` may send these requests. The value of a response is a `Result<ShareAnswer, LeaderError>`.
 
-use crate::queues::{Job, Outcome, PartitionProgress};
+use crate::queues::{Job, Outcome, PartitionProgress, QueueError};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -93,6 +93,8 @@ pub enum LeaderError {
     Unconfirmed,
     #[error("there is no such topic or partition")]
     NoPartition,
+    #[error("the partition has its maximum number of share groups; delete one of them")]
+    TooManyGroups,
     /// The job was released.
     #[error(
         "the job at offset {offset} of partition {partition} is too large for the HTTP API and the command line; receive it with a Kafka client"
@@ -101,4 +103,16 @@ pub enum LeaderError {
     /// The leader cannot serve it now, for example because its disk is full.
     #[error("{0}")]
     Refused(String),
+}
+
+impl From<LeaderError> for QueueError {
+    fn from(error: LeaderError) -> Self {
+        let reason = error.to_string();
+        match error {
+            LeaderError::NoPartition => Self::Unknown,
+            LeaderError::NoLeader | LeaderError::Refused(_) => Self::Unavailable(reason),
+            LeaderError::Unconfirmed => Self::Unconfirmed(reason),
+            LeaderError::TooManyGroups | LeaderError::JobTooLarge { .. } => Self::Invalid(reason),
+        }
+    }
 }

@@ -39,6 +39,8 @@ const FILES: &[(&str, &str)] = files![
     "offsets.js",
     "overview.js",
     "position.js",
+    "queue.js",
+    "queues.js",
     "reading.js",
     "record.js",
     "records.js",

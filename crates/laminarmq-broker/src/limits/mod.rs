@@ -10,6 +10,7 @@ mod cluster;
 mod disks;
 mod groups;
 mod http;
+pub(crate) mod jobs;
 pub(crate) mod journal;
 mod monitoring;
 mod peers;

@@ -1,5 +1,6 @@
 //! What a service knows about its node, and about the request that it serves.
 
+use super::job_watchers::JobWatchers;
 use super::monitoring::Monitoring;
 use super::schema_state::Schemas;
 use super::security::Security;
@@ -48,6 +49,7 @@ pub(crate) struct NodeContext {
     pub(crate) image: watch::Receiver<Arc<Image>>,
     pub(crate) router: Arc<Router>,
     pub(crate) controller: ControllerHandle,
+    pub(crate) job_watchers: JobWatchers,
     pub(crate) groups: GroupsHandle,
     pub(crate) producer_ids: Arc<ProducerIds>,
     pub(crate) restore: Arc<Restore>,

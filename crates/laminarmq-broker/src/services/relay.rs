@@ -36,6 +36,21 @@ impl RequestContext<'_> {
         Ok(response.slice(PREFIX.min(response.len())..))
     }
 
+    /// The same with another node, as a future that may outlive the request.
+    pub(super) fn exchange_detached(
+        self,
+        other: i32,
+        frame: &Bytes,
+    ) -> impl Future<Output = Result<Bytes, RelayError>> + Send + use<> {
+        let cluster = self.node.cluster.clone();
+        let addressed = NodeId::new(other).zip(self.to_forward(frame.slice(PREFIX..)));
+        async move {
+            let (other, request) = addressed.ok_or(RelayError::NotServed)?;
+            let response = cluster.relay(other, &request, RESPONSE_WAIT_MAX).await?;
+            Ok(response.slice(PREFIX.min(response.len())..))
+        }
+    }
+
     pub(crate) async fn ask<R: Request + Sync>(
         self,
         node: i32,

@@ -23,7 +23,7 @@ use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::Schemas;
 use crate::services::security::Security;
-use crate::services::{NodeContext, restore};
+use crate::services::{JobWatchers, NodeContext, restore};
 use futures_util::future::BoxFuture;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
@@ -331,6 +331,7 @@ impl Start {
             metrics: Arc::clone(&self.metrics),
             monitoring: Arc::default(),
             queue_reports: Default::default(),
+            job_watchers: JobWatchers::new(),
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
             api_address: self
                 .http_address

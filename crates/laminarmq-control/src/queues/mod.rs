@@ -11,7 +11,10 @@ mod requests;
 pub use description::{Counts, PartitionProgress, QueueDescription, QueuePage, QueuePolicy};
 pub use error::QueueError;
 pub use jobs::{Job, JobState, LeasedJob, Outcome, Peeked, Received};
+use laminarmq_core::features::Feature;
+pub use laminarmq_core::queues::delay::DUE_HEADER;
+pub use laminarmq_core::queues::limits::LEASE_MAX;
 pub use requests::{DeadLetters, NewQueue, Order, QueueAction, QueueRequest, RedriveStep};
 
 /// The first feature level with queues.
-pub const LEVEL: i16 = 17;
+pub const LEVEL: i16 = Feature::Queues.level().0.cast_signed();

@@ -21,6 +21,9 @@ pub enum QueueAction {
     Create(NewQueue),
     /// Returns a [`QueueDescription`](super::QueueDescription).
     Describe,
+    /// Fails unless the queue exists. It needs no right on the group, and asks no leader. Returns
+    /// [`delay_max_ms`](super::QueuePolicy::delay_max_ms).
+    Find,
     /// Returns `true` once a job may be ready, or `false` after this time, which is at most
     /// [`JOB_WAIT_MAX`](crate::limits::JOB_WAIT_MAX). It takes no job, so the client may close its connection meanwhile.
     Wait { wait_ms: u64 },

@@ -72,6 +72,11 @@ impl Call {
             .map_or(Ok(()), |login| login.check(self.node()))?)
     }
 
+    /// The context for a service that is called without the gateway, which checks the login otherwise.
+    pub(super) fn checked_context(&self) -> Result<RequestContext<'_>, Problem> {
+        self.check_login().map(|()| self.context())
+    }
+
     /// Runs a long wait, which ends with the login or with the node.
     pub(super) async fn wait_for<T>(&self, waiting: impl Future<Output = T>) -> Result<T, Problem> {
         let mut stopping = self.node().stopping.clone();

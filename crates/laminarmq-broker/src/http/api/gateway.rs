@@ -2,11 +2,11 @@
 
 use super::call::Call;
 use super::problem::{Problem, Retry};
-use crate::base::env::pause;
 use crate::cluster::RelayError;
 use crate::cluster::control::{self, ControlError};
-use crate::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX, RETRY_PAUSE};
+use crate::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
 use crate::services::metadata;
+use crate::services::shares::{leader_of, may_retry};
 
 use futures_util::future::join_all;
 
@@ -129,14 +129,7 @@ impl Call {
     }
 
     pub(super) fn leader(&self, topic: &TopicImage, partition: i32) -> Option<i32> {
-        let (leader, _) =
-            metadata::leader(self.context(), topic.topic.partition(partition)?.group)?;
-        // If it had the only replica, no other reports that it is gone.
-        let is_reachable = leader == self.node().node_id
-            || !metadata::unreachable_nodes(self.context())
-                .iter()
-                .any(|node| node.get() == leader);
-        is_reachable.then_some(leader)
+        leader_of(self.node(), topic, partition)
     }
 
     /// Waits for leaders for a limited time.
@@ -172,7 +165,7 @@ impl Call {
             });
             if pending.is_empty()
                 || self.node().image().topic_by_id(topic.topic.id).is_none()
-                || !self.may_retry(deadline).await
+                || !may_retry(self.node(), deadline).await
             {
                 return results;
             }
@@ -256,7 +249,7 @@ impl Call {
             if !result
                 .as_ref()
                 .is_err_and(|problem| problem.retry != Retry::Never)
-                || !self.may_retry(deadline).await
+                || !may_retry(self.node(), deadline).await
             {
                 return result;
             }
@@ -265,13 +258,5 @@ impl Call {
 
     fn deadline(&self) -> Duration {
         self.node().env.monotonic() + self.leader_wait
-    }
-
-    async fn may_retry(&self, deadline: Duration) -> bool {
-        if self.node().env.monotonic() >= deadline {
-            return false;
-        }
-        pause(RETRY_PAUSE).await;
-        !*self.node().stopping.borrow()
     }
 }

@@ -6,7 +6,7 @@ use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-const DESCRIPTION: &str = "Records, topics, groups, nodes, users and ACLs. Times are milliseconds since 1970. A request that does not match \
+const DESCRIPTION: &str = "Records, topics, queues, groups, nodes, users and ACLs. Times are milliseconds since 1970. A request that does not match \
     this document gets 400; one that matches and cannot be served as it is gets 422. If the broker has logins, so has the API.";
 
 pub(super) fn document(operations: &[Operation], version: &str) -> Value {

@@ -70,6 +70,21 @@ impl<T: DeserializeOwned + JsonSchema + Send + 'static> Input for Json<T> {
     }
 }
 
+/// The input of an operation of which many run at a time. It takes what memory it needs from the budgets.
+pub(super) struct Budgeted<I>(pub(super) I);
+
+impl<I: Input> Input for Budgeted<I> {
+    const IS_BUDGETED: bool = true;
+
+    fn describe(operation: &mut Value, generator: &mut SchemaGenerator) {
+        I::describe(operation, generator);
+    }
+
+    async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
+        I::read(call, request).await.map(Self)
+    }
+}
+
 /// The error names the field.
 pub(super) fn parse_object<'a, T: Deserialize<'a>>(text: &'a [u8]) -> Result<T, String> {
     // serde would also accept an array, as positional fields.

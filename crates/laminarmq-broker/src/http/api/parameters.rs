@@ -40,6 +40,12 @@ pub(super) struct OfGroup {
     pub(super) group: String,
 }
 
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfQueue {
+    pub(super) queue: String,
+}
+
 /// The bytes of the field `name`, or of `name_base64`. That may have either alphabet; a `+` in a URL has become a space.
 pub(super) fn either(
     name: &str,

@@ -7,6 +7,7 @@ use crate::services::security::logins::{Ending, LoginError};
 use crate::services::security::throttles::Exceeded;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use laminarmq_control::queues::QueueError;
 use laminarmq_kafka::ErrorCode;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -248,6 +249,27 @@ impl From<ControlError> for Problem {
                 Self::new(StatusCode::FORBIDDEN, "authorization_failed", why)
             }
         }
+    }
+}
+
+impl From<QueueError> for Problem {
+    fn from(error: QueueError) -> Self {
+        let (status, code) = match error {
+            QueueError::Unknown => (StatusCode::NOT_FOUND, "unknown_queue"),
+            QueueError::NotAQueue => (StatusCode::CONFLICT, "not_a_queue"),
+            QueueError::Exists => (StatusCode::CONFLICT, "queue_exists"),
+            QueueError::Disabled => (StatusCode::CONFLICT, "queues_disabled"),
+            QueueError::Stale(_) => (StatusCode::CONFLICT, "stale_receipt"),
+            QueueError::InvalidReceipt => (StatusCode::UNPROCESSABLE_ENTITY, "invalid_receipt"),
+            QueueError::Full(_) => (StatusCode::INSUFFICIENT_STORAGE, "queue_full"),
+            QueueError::Invalid(why) => return Self::invalid(why),
+            QueueError::Denied(why) => return ControlError::Denied(why).into(),
+            QueueError::Unavailable(why) => return Self::unavailable(why),
+            QueueError::Unconfirmed(why) => {
+                return Self::kafka(ErrorCode::REQUEST_TIMED_OUT, Some(why));
+            }
+        };
+        Self::new(status, code, error.to_string())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::operation::Operation;
 use super::{
-    acls, append, configs, groups, health, moves, nodes, offsets, read, sessions, topics,
+    acls, append, configs, groups, health, moves, nodes, offsets, queues, read, sessions, topics,
     transactions, trim, users,
 };
 use axum::http::Method;
@@ -31,6 +31,22 @@ pub(super) fn operations() -> Vec<Operation> {
         GET "/v1/topics/{topic}/configs" getConfigs "List the configs of a topic" => configs::describe;
         PATCH "/v1/topics/{topic}/configs" changeConfigs "Set configs of a topic; null restores the default" => configs::change;
         GET "/v1/topics/{topic}/groups" listTopicGroups "List the first 1000 groups that read a topic" => groups::of_topic;
+
+        POST "/v1/queues/{queue}/jobs" sendJobs "Send jobs to a queue" => append::jobs::send;
+        POST "/v1/queues/{queue}/receive" receiveJobs "Lease jobs, or wait for one" => queues::receive;
+        POST "/v1/queues/{queue}/leases/{receipt}/accept" acceptJob "Finish a job" => queues::accept;
+        POST "/v1/queues/{queue}/leases/{receipt}/release" releaseJob "Return a job for a retry" => queues::release;
+        POST "/v1/queues/{queue}/leases/{receipt}/reject" rejectJob "Move a job to the dead letters" => queues::reject;
+        POST "/v1/queues/{queue}/leases/{receipt}/extend" extendLease "Set the end of a lease" => queues::extend;
+        POST "/v1/queues/{queue}/outcomes" acknowledgeJobs "Accept, release, reject or extend several jobs" => queues::acknowledge;
+        GET "/v1/queues/{queue}/jobs" peekJobs "Show the oldest unfinished jobs, and take none" => queues::peek;
+
+        GET "/v1/queues" listQueues "List queues with the numbers of their jobs" => queues::list;
+        POST "/v1/queues" createQueue "Create a queue, and one for its dead letters" => queues::create;
+        GET "/v1/queues/{queue}" getQueue "Describe a queue" => queues::describe;
+        DELETE "/v1/queues/{queue}" deleteQueue "Delete a queue with its jobs and dead letters" => queues::delete;
+        POST "/v1/queues/{queue}/purge" purgeQueue "Remove all unfinished jobs" => queues::purge;
+        POST "/v1/queues/{queue}/redrive" redriveQueue "Move dead letters back into their queue" => queues::redrive;
 
         GET "/v1/groups" listGroups "List groups with their lag" => groups::list;
         GET "/v1/groups/{group}" getGroup "Describe a group, its members and its lag" => groups::describe;

@@ -6,8 +6,11 @@ use crate::services::security::access::{Cluster, Denied, Permit, Topic, op};
 use crate::services::security::audit::Outcome;
 use crate::services::security::logins::sessions;
 use crate::services::security::{authorities, explain, tokens};
-use crate::services::{Origin, Principal, RequestContext, connections, disk, membership};
+use crate::services::{
+    Origin, Principal, RequestContext, connections, disk, membership, queues, shares,
+};
 use bytes::Bytes;
+use laminarmq_control::shares::ShareRequest;
 use laminarmq_core::balance::Scope;
 use laminarmq_core::metadata::Operation;
 use serde_json::{Value, json};
@@ -44,7 +47,7 @@ fn name(request: &Request) -> &'static str {
         Request::Authority(_) => "Authority",
         Request::Explain(_) => "ExplainAcl",
         Request::Usage(_) => "DescribeUsage",
-        Request::Queue(_) => "Queue",
+        Request::Queue(request) => queues::name(request),
         Request::Share(_) => "SharePartition",
     }
 }
@@ -153,8 +156,23 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
         Request::Authority(request) => authorities::handle(context, request).await?,
         Request::Explain(request) => explain::handle(context, request)?,
         Request::Usage(request) => usage::handle(context, request).await?,
-        Request::Queue(_) | Request::Share(_) => {
-            json!(Err::<(), _>(control::queues::QueueError::Disabled))
-        }
+        Request::Queue(request) => Box::pin(queues::handle(context, request)).await?,
+        Request::Share(request) => Box::pin(serve_other_node(context, request)).await?,
     })
+}
+
+/// The asking node has authorized its client. No ACL allows a client to send the request itself.
+async fn serve_other_node(
+    context: RequestContext<'_>,
+    request: ShareRequest,
+) -> Result<Value, ControlError> {
+    let principal = &context.caller.principal;
+    if *principal != Principal::Broker {
+        let denied = Denied::new(principal, Operation::ClusterAction, &Cluster);
+        context.record_denial(&denied, Outcome::Denied, "only for nodes");
+        return Err(ControlError::Denied(
+            "only the nodes of the cluster send this request".to_owned(),
+        ));
+    }
+    Ok(json!(shares::serve(context.node, request).await))
 }

@@ -5,11 +5,12 @@ mod draft;
 mod encoding;
 mod formats;
 mod headers;
+pub(super) mod jobs;
 mod lines;
 mod produce;
 
 use self::batches::{Batches, Sequence, Sorted};
-use self::draft::Common;
+use self::draft::{Common, Headers};
 use self::encoding::Encoded;
 use self::formats::Format;
 use self::produce::Append;
@@ -122,7 +123,18 @@ pub(super) enum Appended {
 pub(super) async fn handle(
     call: Call,
     parameters: Parameters,
+    records: Records,
+) -> Result<Json<Appended>, Problem> {
+    append(call, parameters, records, None, Headers::new()).await
+}
+
+/// Without `topic`, it is found by its name, or created. Each record gets `shared_headers`.
+async fn append(
+    call: Call,
+    parameters: Parameters,
     Records { body, headers }: Records,
+    topic: Option<Arc<TopicImage>>,
+    mut shared_headers: Headers,
 ) -> Result<Json<Appended>, Problem> {
     let sequence = Sequence::of(&call, parameters.producer.clone(), parameters.sequence)?;
     let common = parameters
@@ -143,10 +155,9 @@ pub(super) async fn handle(
             records: Vec::new(),
         }));
     }
-    let shared_headers = match &parameters.headers {
-        Some(chosen) => headers::select(chosen, &headers)?,
-        None => Vec::new(),
-    };
+    if let Some(chosen) = &parameters.headers {
+        shared_headers.extend(headers::select(chosen, &headers)?);
+    }
     if let Some(encoded) = parameters.encode {
         let message = parameters.schema_message.as_deref();
         Box::pin(encoding::encode(&call, name, encoded, message, &mut drafts)).await?;
@@ -156,7 +167,7 @@ pub(super) async fn handle(
         batches.push_all(&drafts, &shared_headers)?;
         Ok(batches.finish())
     };
-    let known = call.node().image().topic(name).cloned();
+    let known = topic.or_else(|| call.node().image().topic(name).cloned());
     let topic = match known {
         Some(topic) => topic,
         None => Box::pin(create_topic(&call, name, sort)).await?,

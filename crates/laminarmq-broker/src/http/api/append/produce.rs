@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use laminarmq_control::queues::QueueError;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
@@ -78,6 +79,7 @@ fn base_offset(response: PartitionProduceResponse) -> Result<i64, Problem> {
             code,
             explained("this sequence is stored with other records; continue with a higher one"),
         ),
+        (ErrorCode::POLICY_VIOLATION, Some(why)) => return Err(QueueError::Full(why).into()),
         other => other,
     };
     Err(Problem::kafka(code, message))

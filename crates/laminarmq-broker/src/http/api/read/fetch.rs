@@ -1,7 +1,7 @@
 //! Fetches batches of one partition, and takes the records that a consumer would get from them.
 
 use super::decoding::Decoder;
-use super::record::{Found, detach, size};
+use super::record::{Found, size};
 use crate::base::supervisor::blocking;
 use crate::http::api::call::Call;
 use crate::http::api::gateway::{ByPartition, LeaderQuery, all, only};
@@ -10,6 +10,7 @@ use crate::http::api::problem::Problem;
 use crate::limits::LOOKUP_INFLATION_BYTES_MAX;
 use crate::limits::api::{DECODE_WAIT_MAX, FETCH_BYTES, PAGE_BYTES};
 use crate::services::schemas::{catch_up, job};
+use crate::services::shares::detach;
 use axum::http::StatusCode;
 use laminarmq_core::metadata::{QuotaKey, TopicImage};
 use laminarmq_core::topics::SCHEMAS_TOPIC;

@@ -12,13 +12,14 @@ mod record;
 mod stream;
 mod tails;
 
+pub(super) use self::record::RecordView;
 pub(in crate::http) use self::stream::{keep_reconnecting, wants_events};
 
 use self::fetch::{Source, Wanted};
 use self::page::{Format, Page, RecordPage};
 use self::parameters::Parameters;
 use self::reader::Reader;
-use self::record::{Found, RecordView, size};
+use self::record::{Found, size};
 use self::stream::EVENTS;
 use super::call::{Call, check_partition};
 use super::isolation::Isolation;
@@ -64,7 +65,7 @@ impl Input for Headers {
 pub(super) struct Read<T>(Response, PhantomData<T>);
 
 impl<T> Read<T> {
-    fn new(media_type: &'static str, body: impl IntoResponse) -> Self {
+    pub(super) fn new(media_type: &'static str, body: impl IntoResponse) -> Self {
         Self(
             ([(header::CONTENT_TYPE, media_type)], body).into_response(),
             PhantomData,

@@ -3,8 +3,7 @@
 use super::decoding::{Decoded, Parts};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
-use laminarmq_kafka::batch::{Header, Record};
+use laminarmq_kafka::batch::Record;
 use laminarmq_query::Filter;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -76,6 +75,15 @@ impl<'a> Value<'a> {
 
 impl<'a> RecordView<'a> {
     pub(super) fn of(partition: i32, record: &'a Found) -> Self {
+        Self {
+            key_decoded: record.decoded[0].as_deref(),
+            value_decoded: record.decoded[1].as_deref(),
+            ..Self::plain(partition, record)
+        }
+    }
+
+    /// Without what schemas decode.
+    pub(in crate::http::api) fn plain(partition: i32, record: &'a Record) -> Self {
         let Value {
             value: key,
             value_base64: key_base64,
@@ -96,8 +104,8 @@ impl<'a> RecordView<'a> {
             key_base64,
             value: Value::of(record.value.as_deref()),
             headers,
-            key_decoded: record.decoded[0].as_deref(),
-            value_decoded: record.decoded[1].as_deref(),
+            key_decoded: None,
+            value_decoded: None,
         }
     }
 }
@@ -136,23 +144,4 @@ pub(super) fn size(record: &Found) -> usize {
         .flatten()
         .map(|part| part.further_bytes());
     record.json().size_with(record) + further.sum::<usize>()
-}
-
-/// Returns a record that does not keep its batch in memory.
-pub(super) fn detach(record: &Record) -> Record {
-    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-    let headers = record
-        .headers
-        .iter()
-        .map(|header| Header {
-            key: Bytes::copy_from_slice(&header.key),
-            value: copy(&header.value),
-        })
-        .collect();
-    Record {
-        key: copy(&record.key),
-        value: copy(&record.value),
-        headers,
-        ..*record
-    }
 }

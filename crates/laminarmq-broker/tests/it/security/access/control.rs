@@ -4,6 +4,8 @@ use super::{Right, SECRET, World, allow, deny, has};
 use crate::common::Client;
 use laminarmq_broker::control::authorities::AuthorityRequest;
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
+use laminarmq_broker::control::queues::{DeadLetters, NewQueue, QueueAction, QueueRequest};
+use laminarmq_broker::control::shares::{ShareAction, ShareRequest};
 use laminarmq_broker::control::tokens::{PublicKey, TokenRequest, TokenVerifier};
 use laminarmq_broker::control::usage::UsageRequest;
 use laminarmq_broker::control::{ControlError, NodeId, NodeState, Request, Subject};
@@ -15,6 +17,7 @@ use serde_json::Value;
 #[derive(Debug, Clone, Copy)]
 enum Needs {
     Right(Right),
+    TopicAndGroup(Operation),
     Login,
     /// No ACL allows it.
     NodeKey,
@@ -42,6 +45,19 @@ fn needs(request: &Request) -> Needs {
         | Request::Authority(AuthorityRequest::Rotate { .. } | AuthorityRequest::Activate { .. }) => {
             (Alter, Cluster)
         }
+        // What each needs before it looks at the queue. `ci/http` tests the further rights.
+        Request::Queue(QueueRequest::On(_, action)) => match action {
+            QueueAction::Create(_) => (Operation::Create, Topic),
+            QueueAction::Find => (Describe, Topic),
+            QueueAction::Delete(_) => (Delete, Topic),
+            QueueAction::Redrive { .. } => (Write, Topic),
+            QueueAction::Describe => return Needs::TopicAndGroup(Describe),
+            QueueAction::Wait { .. }
+            | QueueAction::Receive { .. }
+            | QueueAction::Acknowledge(_)
+            | QueueAction::Peek { .. }
+            | QueueAction::Purge => return Needs::TopicAndGroup(Read),
+        },
         Request::Discard { .. } => (Delete, Topic),
         Request::Usage(UsageRequest::Partitions(_) | UsageRequest::GroupsOfTopic(_)) => {
             (Describe, Topic)
@@ -50,7 +66,7 @@ fn needs(request: &Request) -> Needs {
         Request::Usage(UsageRequest::Topics { .. } | UsageRequest::Groups { .. })
         | Request::EndSession { .. }
         | Request::ApiAddress
-        | Request::Queue(_)
+        | Request::Queue(QueueRequest::List { .. })
         | Request::Authority(AuthorityRequest::List)
         | Request::Explain(ExplainRequest::Decision(Question {
             principal: None, ..
@@ -133,6 +149,34 @@ fn requests() -> Vec<Request> {
     ]
 }
 
+fn queue_requests() -> Vec<Request> {
+    let actions = [
+        QueueAction::Create(NewQueue::default()),
+        QueueAction::Describe,
+        QueueAction::Find,
+        QueueAction::Wait { wait_ms: 0 },
+        QueueAction::Receive {
+            jobs_max: 1,
+            lease_ms: None,
+        },
+        QueueAction::Acknowledge(Vec::new()),
+        QueueAction::Peek { jobs_max: 1 },
+        QueueAction::Purge,
+        QueueAction::Redrive { cursor: None },
+        QueueAction::Delete(DeadLetters::Keep),
+    ];
+    let mut requests = Vec::from(
+        actions.map(|action| Request::Queue(QueueRequest::On(SECRET.to_owned(), action))),
+    );
+    requests.push(Request::Queue(QueueRequest::List { after: None }));
+    requests.push(Request::Share(ShareRequest {
+        topic_id: [1; 16],
+        group: SECRET.to_owned(),
+        action: ShareAction::Wait(vec![0]),
+    }));
+    requests
+}
+
 fn denying_rule() -> Rule {
     Rule {
         resource_type: Topic as i8,
@@ -178,21 +222,13 @@ async fn denial(client: &mut Client, request: &Request) -> Option<String> {
 #[tokio::test]
 async fn each_control_request_needs_a_login_and_its_right() {
     let mut world = World::start().await;
-    for request in requests() {
+    for request in requests().into_iter().chain(queue_requests()) {
         let response = call(&mut world.node.connect().await, &request).await;
         let is_refused = matches!(response, None | Some(Err(ControlError::Denied(_))));
         assert!(is_refused, "{request:?}: {response:?}");
         let rights = match needs(&request) {
-            Needs::Right(right) => {
-                world.deny_only(right).await;
-                let why = denial(&mut world.shop, &request).await;
-                let missing = format!("User:shop lacks the right {:?} on {:?}:", right.0, right.1);
-                assert!(
-                    why.is_some_and(|it| it.starts_with(&missing)),
-                    "{request:?}"
-                );
-                vec![right]
-            }
+            Needs::Right(right) => vec![right],
+            Needs::TopicAndGroup(operation) => vec![(operation, Topic), (operation, Group)],
             Needs::Login => Vec::new(),
             Needs::NodeKey => {
                 assert!(
@@ -202,6 +238,15 @@ async fn each_control_request_needs_a_login_and_its_right() {
                 continue;
             }
         };
+        for &right in &rights {
+            world.deny_only(right).await;
+            let why = denial(&mut world.shop, &request).await;
+            let missing = format!("User:shop lacks the right {:?} on {:?}:", right.0, right.1);
+            assert!(
+                why.is_some_and(|it| it.starts_with(&missing)),
+                "{request:?}"
+            );
+        }
         world.allow_only(&rights).await;
         assert_eq!(denial(&mut world.shop, &request).await, None, "{request:?}");
     }

@@ -1,0 +1,65 @@
+// The list of queues.
+
+import { get, path, send, withQuery } from "./api.js";
+import { badge, button, heading, link, pair, table, update } from "./dom.js";
+import { count, duration } from "./format.js";
+import { ask, choice, field } from "./forms.js";
+import { searchable } from "./live.js";
+
+/** @type {Column<JobCounts>[]} */
+export const COUNT_COLUMNS = [
+  ["Ready", (row) => count(row.ready), "number"],
+  ["Held", (row) => count(row.held), "number"],
+  ["Delayed", (row) => count(row.delayed), "number"],
+];
+
+/** @param {Queue} queue */
+export const oldestAge = ({ oldest_age: age }) => (age === null ? count(null) : duration(age));
+
+/** @param {Queue} queue */
+const title = ({ name, problems }) => [
+  link(path`#/queues/${name}`, name),
+  problems.length > 0 && [" ", badge("Problem", "bad")],
+];
+
+/** @param {Visit} visit */
+export function queuesPage(visit) {
+  /** @type {(query: Query) => Promise<{queues: Queue[], next: string | null}>} */
+  const load = (query) => get(withQuery("queues", query), visit.signal);
+  const none = "There are no queues yet. A queue gives each job to one worker, and retries it.";
+  const list = searchable(visit, "Search queues", load, (page, search) =>
+    table("Queues", page.queues, search ? "No queue has such a name." : none, [
+      ["Name", title, "wrap"],
+      ...COUNT_COLUMNS,
+      ["Dead", (queue) => count(queue.dead), "number"],
+      ["Oldest", oldestAge, "number"],
+    ]),
+  );
+  update(visit.root, heading("h1", "Queues", button("Create queue", create, "primary")), list);
+}
+
+function create() {
+  const number = { type: "number", min: 1, placeholder: "default" };
+  const fields = [
+    field("Name", "name", { required: true }),
+    pair(
+      field("Deliveries of a job", "max_deliveries", { ...number, placeholder: 5 }),
+      field("Backoff in seconds", "backoff", { ...number, min: 0, step: "any", placeholder: 1 }),
+    ),
+    field("Lease in seconds", "lease", { ...number, placeholder: 30 }),
+    choice("Jobs with the same key", "order", [
+      ["none", "may run at the same time"],
+      ["key", "run one after another"],
+    ]),
+    pair(
+      field("Partitions", "partitions", number),
+      field("Replicas", "replication_factor", number),
+    ),
+  ];
+  ask({ title: "Create queue", action: "Create" }, fields, async ({ name, order, ...typed }) => {
+    const given = Object.entries(typed).filter(([, text]) => text !== "");
+    const numbers = Object.fromEntries(given.map(([option, text]) => [option, Number(text)]));
+    await send("POST", "queues", { name: name.trim(), order, ...numbers });
+    location.hash = path`#/queues/${name.trim()}`;
+  });
+}

@@ -1,0 +1,327 @@
+//! Creates, purges and deletes queues.
+//!
+//! A queue exists as long as its topic does. So that is created last and deleted last, and both can be repeated after a failure.
+//! All rights and values are checked before the first change.
+
+use super::describe::{progress, total};
+use super::queue::{Queue, check_level, destination, find};
+use crate::limits::BATCH_BYTES_MAX;
+use crate::limits::api::LEADER_WAIT_MAX;
+use crate::services::configs::{self, ConfigChangeError, ConfigPermit, ConfigResource};
+use crate::services::security::access::{Permit, Topic, op};
+use crate::services::shares::concurrently;
+use crate::services::topics::{self, Deletion};
+use crate::services::{Caller, ChangeError, NodeContext, RequestContext};
+use laminarmq_control::queues::{DeadLetters, NewQueue, Order, QueueError};
+use laminarmq_control::shares::{Change, Position};
+use laminarmq_core::metadata::{
+    AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
+};
+use laminarmq_core::queues::dead_letter;
+use laminarmq_core::topics::settings::queue::{
+    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER,
+};
+use laminarmq_core::topics::settings::share::{
+    BACKOFF, BACKOFF_MAX, DELIVERY_LIMIT, LOCK_DURATION,
+};
+use laminarmq_core::topics::{Edit, GROUPS_TOPIC, Operation, Resource, default_dead_letter_topic};
+use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// How long finished jobs stay in the topic.
+const RETENTION_MS: u64 = 60 * 60 * 1000;
+/// Small, because one unfinished job keeps its whole segment.
+const SEGMENT_BYTES: u64 = 16 << 20;
+
+type MayCreate = Permit<op::Create, Topic<NewTopic>>;
+type ConfigChange = (ConfigPermit<op::AlterConfigs>, SettingsChange);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Validate,
+    Apply,
+}
+
+/// A queue whose name starts with `dlq.` is one for dead letters, and has none of its own.
+pub(crate) async fn create(
+    context: RequestContext<'_>,
+    name: &str,
+    new: &NewQueue,
+) -> Result<(), QueueError> {
+    let topic = context.permit(op::Create, Topic(new_topic(name, new)))?;
+    let image = context.node.image();
+    check_level(&image)?;
+    let planned = create_topic(context, topic.clone(), Pass::Validate).await?;
+    let letters = plan_dead_letters(context, &image, &planned, new)?;
+    if has_consumer_group(context.node, name).await == Some(true) {
+        return Err(QueueError::Invalid("a consumer group has this name, which the share group of the queue needs; use another name, or delete that group".to_owned()));
+    }
+    let edits = group_edits(&image, name, new);
+    alter_group(
+        context,
+        permit_edits(context, name, edits.clone())?,
+        Pass::Validate,
+    )
+    .await?;
+    if let Some(letters) = letters {
+        match create_topic(context, letters, Pass::Apply).await {
+            Ok(_) | Err(QueueError::Exists) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    alter_group(context, permit_edits(context, name, edits)?, Pass::Apply).await?;
+    create_topic(context, topic, Pass::Apply).await.map(drop)
+}
+
+/// `None`: no coordinator responds. That must not prevent a queue, since only its workers with Kafka clients need one.
+async fn has_consumer_group(node: &NodeContext, name: &str) -> Option<bool> {
+    node.image().topic(GROUPS_TOPIC)?;
+    let context = RequestContext::new(node, &Caller::RELAYED_BROKER);
+    let find = FindCoordinatorRequest {
+        key: name.to_owned(),
+        ..Default::default()
+    };
+    let coordinator = context.ask(node.node_id, 3, &find).await.ok()?.node_id;
+    let describe = DescribeGroupsRequest {
+        groups: vec![name.to_owned()],
+        ..Default::default()
+    };
+    let group = context
+        .ask(coordinator, 5, &describe)
+        .await
+        .ok()?
+        .groups
+        .pop()?;
+    group
+        .error_code
+        .is_none()
+        .then_some(group.group_state != "Dead")
+}
+
+fn new_topic(name: &str, new: &NewQueue) -> NewTopic {
+    let mut configs = BTreeMap::from([
+        ("flush", "sync".to_owned()),
+        ("retention.ms", RETENTION_MS.to_string()),
+        // A default of the node is meant to delete old records, and would reject new jobs here.
+        ("retention.bytes", "-1".to_owned()),
+        ("segment.bytes", SEGMENT_BYTES.to_string()),
+    ]);
+    if name.starts_with(dead_letter::TOPIC_PREFIX) {
+        configs.insert(DEAD_LETTERS_ENABLE, true.to_string());
+    }
+    configs.extend(
+        new.configs
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.clone())),
+    );
+    configs.insert(QUEUE_ENABLE, true.to_string());
+    configs.extend((new.order == Order::Key).then(|| (QUEUE_ORDER, "key".to_owned())));
+    configs.extend(
+        new.delay_max_ms
+            .map(|delay_ms| (QUEUE_DELAY_MAX, delay_ms.to_string())),
+    );
+    configs.extend(
+        new.bytes_max
+            .map(|bytes| ("retention.bytes", bytes.to_string())),
+    );
+    NewTopic {
+        name: name.to_owned(),
+        partitions: new.partitions,
+        replication_factor: new.replicas,
+        settings: configs
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), Some(value)))
+            .collect(),
+        ..NewTopic::default()
+    }
+}
+
+/// `None`: the queue needs no further topic.
+fn plan_dead_letters(
+    context: RequestContext<'_>,
+    image: &Image,
+    queue: &TopicImage,
+    new: &NewQueue,
+) -> Result<Option<MayCreate>, QueueError> {
+    let Some(name) = destination(image, queue) else {
+        return Ok(None);
+    };
+    let letter_bytes =
+        BATCH_BYTES_MAX.min(queue.settings.max_message_bytes + dead_letter::HEADER_BYTES_MAX);
+    let letters = NewQueue {
+        partitions: Some(1),
+        replicas: new.replicas,
+        configs: [("max.message.bytes".to_owned(), letter_bytes.to_string())].into(),
+        ..NewQueue::default()
+    };
+    let permit = context.permit(op::Create, Topic(new_topic(&name, &letters)))?;
+    match image.topic(&name) {
+        None => Ok(Some(permit)),
+        Some(topic) if holds_dead_letters(topic) => Ok(None),
+        Some(_) => Err(QueueError::Invalid(format!(
+            "the topic {name} exists, and is not a queue for dead letters; use another name, or set its configs {QUEUE_ENABLE} and {DEAD_LETTERS_ENABLE} to true"
+        ))),
+    }
+}
+
+fn holds_dead_letters(topic: &TopicImage) -> bool {
+    topic.settings.queue.is_declared && topic.settings.queue.takes_dead_letters
+}
+
+async fn create_topic(
+    context: RequestContext<'_>,
+    topic: MayCreate,
+    pass: Pass,
+) -> Result<Arc<TopicImage>, QueueError> {
+    let name = topic.name().to_owned();
+    let mut results = topics::create(
+        context,
+        vec![topic],
+        pass == Pass::Validate,
+        LEADER_WAIT_MAX,
+    )
+    .await?;
+    results
+        .pop()
+        .expect("one per topic")
+        .map_err(|error| match error {
+            CreateError::Exists => match find(&context.node.image(), &name) {
+                Err(QueueError::NotAQueue) => QueueError::NotAQueue,
+                _ => QueueError::Exists,
+            },
+            CreateError::Refused(error) => ChangeError::from(error).into(),
+            other => QueueError::Invalid(other.to_string()),
+        })
+}
+
+/// An option that is left out is reset, because a failed attempt may have set it.
+fn group_edits(image: &Image, group: &str, new: &NewQueue) -> Vec<Edit> {
+    let stored = image.configs_of(&Resource::Group(group.to_owned()));
+    let options = [
+        (DELIVERY_LIMIT, new.deliveries_max.map(u64::from)),
+        (BACKOFF, new.backoff_ms),
+        (BACKOFF_MAX, new.backoff_max_ms),
+        (LOCK_DURATION, new.lease_ms),
+    ];
+    let changed = options
+        .into_iter()
+        .filter(|(name, value)| value.is_some() || stored.contains_key(*name));
+    changed.map(|(name, value)| edit(name, value)).collect()
+}
+
+fn edit(name: &str, value: Option<u64>) -> Edit {
+    Edit {
+        name: name.to_owned(),
+        operation: value.map_or(Operation::Reset, |_| Operation::Set),
+        value: value.map(|value| value.to_string()),
+    }
+}
+
+/// `None`: there is nothing to change, which needs no right.
+fn permit_edits(
+    context: RequestContext<'_>,
+    group: &str,
+    edits: Vec<Edit>,
+) -> Result<Option<ConfigChange>, QueueError> {
+    if edits.is_empty() {
+        return Ok(None);
+    }
+    let names = Vec::from_iter(edits.iter().map(|edit| edit.name.as_str())).join(",");
+    let permit = ConfigResource::Other(Resource::Group(group.to_owned())).permit(
+        context,
+        op::AlterConfigs,
+        &names,
+    )?;
+    Ok(Some((permit, SettingsChange::Edit(edits))))
+}
+
+async fn alter_group(
+    context: RequestContext<'_>,
+    change: Option<ConfigChange>,
+    pass: Pass,
+) -> Result<(), QueueError> {
+    let mut results = configs::alter(context, Vec::from_iter(change), pass == Pass::Validate).await;
+    results
+        .pop()
+        .unwrap_or(Ok(()))
+        .map_err(|error| match error {
+            ConfigChangeError::Change(error) => error.into(),
+            ConfigChangeError::Alter(AlterError::Refused(error)) => ChangeError::from(error).into(),
+            ConfigChangeError::Alter(error) => QueueError::Invalid(error.to_string()),
+        })
+}
+
+/// Returns the number of jobs that were unfinished just before. It starts only if all partitions respond.
+pub(crate) async fn purge(context: RequestContext<'_>, name: &str) -> Result<u64, QueueError> {
+    let queue = &Queue::open(context, op::Read, name)?;
+    context.permit(op::DeleteRecords, Topic(name))?;
+    let deadline = context.node.env.monotonic() + LEADER_WAIT_MAX;
+    let counts = total(&progress(queue, deadline).await)?;
+    let requests = Vec::from_iter(queue.partitions().into_iter().map(|partition| async move {
+        let result = queue
+            .partition(partition, deadline)
+            .change(name, Change::Reset(Position::End))
+            .await;
+        result.map_err(|error| {
+            QueueError::Unconfirmed(format!(
+                "the queue may be partly purged; partition {partition}: {error}"
+            ))
+        })
+    }));
+    concurrently(requests)
+        .await
+        .into_iter()
+        .collect::<Result<(), _>>()?;
+    Ok(counts.unfinished())
+}
+
+pub(crate) async fn delete(
+    context: RequestContext<'_>,
+    name: &str,
+    dead_letters: DeadLetters,
+) -> Result<(), QueueError> {
+    let image = context.node.image();
+    // By its id, so that no topic is deleted that has replaced it.
+    let permit = |name: &str| {
+        let id = image.topic(name).map(|topic| topic.topic.id);
+        context
+            .permit(op::Delete, Topic((name.to_owned(), id)))
+            .map(Deletion::Known)
+    };
+    let mut deletions = vec![permit(name)?];
+    find(&image, name)?;
+    if dead_letters == DeadLetters::Delete
+        && let Some(letters) = own_dead_letters(&image, name)
+    {
+        deletions.insert(0, permit(&letters)?);
+    }
+    let stored = image.configs_of(&Resource::Group(name.to_owned()));
+    let resets = stored.keys().map(|config| edit(config, None)).collect();
+    alter_group(context, permit_edits(context, name, resets)?, Pass::Apply).await?;
+    for result in topics::delete(context, deletions, LEADER_WAIT_MAX).await? {
+        // The other errors mean that it is gone already.
+        if let Err(DeleteError::Refused(error)) = result {
+            return Err(ChangeError::from(error).into());
+        }
+    }
+    Ok(())
+}
+
+/// The queue `dlq.NAME`, unless another queue uses it.
+fn own_dead_letters(image: &Image, queue: &str) -> Option<String> {
+    let name = default_dead_letter_topic(queue);
+    let mut others = image
+        .topics()
+        .filter(|other| other.settings.queue.is_declared && other.topic.name != queue);
+    let is_shared = others.any(|other| destination(image, other).as_ref() == Some(&name));
+    (holds_dead_letters(image.topic(&name)?) && !is_shared).then_some(name)
+}
+
+impl From<ChangeError> for QueueError {
+    fn from(error: ChangeError) -> Self {
+        Self::Unconfirmed(format!(
+            "cannot change the metadata: {error}; see `laminarmq cluster health`, and try again"
+        ))
+    }
+}

@@ -1,0 +1,12 @@
+//! The state of share groups in partitions, from any node. It acts as the broker: its callers authorize their clients.
+
+mod leader;
+mod local;
+mod reading;
+mod routing;
+mod waiting;
+
+pub(super) use leader::serve;
+pub(crate) use reading::detach;
+pub(crate) use routing::{SharePartition, concurrently, leader_of, may_retry};
+pub(super) use routing::{ask_node, by_leader, call};
