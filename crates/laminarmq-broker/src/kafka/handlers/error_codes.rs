@@ -272,8 +272,13 @@ pub(super) fn config_error(error: &ConfigChangeError) -> (ErrorCode, String) {
 pub(super) fn offset_code(error: &OffsetError) -> ErrorCode {
     match error {
         OffsetError::Denied => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-        OffsetError::UnknownPartition => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        OffsetError::UnknownPartition | OffsetError::NoOffsets => {
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+        }
         OffsetError::MetadataTooLarge => ErrorCode::OFFSET_METADATA_TOO_LARGE,
+        OffsetError::Negative => ErrorCode::INVALID_REQUEST,
+        OffsetError::OfQueue => ErrorCode::POLICY_VIOLATION,
+        OffsetError::Leader(_) => ErrorCode::LEADER_NOT_AVAILABLE,
         OffsetError::Group(error) => group_code(error),
     }
 }

@@ -1,6 +1,6 @@
 //! Groups with the consumer protocol.
 
-use super::{mismatch, send};
+use super::routing::{mismatch, send};
 use crate::services::RequestContext;
 use crate::services::patterns::{Alphabet, whole_name};
 use crate::services::security::access::{Denied, Group, Permit, Topic, op};

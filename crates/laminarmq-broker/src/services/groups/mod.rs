@@ -1,7 +1,9 @@
-//! Consumer groups and their offsets. Requests about a group succeed only on its [`coordinator`].
+//! Groups and their offsets. Requests about a group succeed only on its [`coordinator`].
 
 mod consumers;
 mod offsets;
+mod routing;
+mod shares;
 
 use super::RequestContext;
 use super::internal_topics;
@@ -11,13 +13,17 @@ use super::security::access::{Cluster, Group, Permit, op};
 pub(crate) use consumers::{HeartbeatError, describe_consumers, heartbeat};
 use laminarmq_core::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
-    partition_for,
 };
 use laminarmq_core::topics::GROUPS_TOPIC;
-use laminarmq_replica::GroupId;
 pub(crate) use offsets::{
     FetchedOffsets, OffsetCommit, OffsetError, PartitionCommit, Partitions, Stability,
     commit_offsets, delete_offsets, fetch_offsets,
+};
+pub(crate) use routing::mismatch;
+use routing::{raft_group, send};
+pub(crate) use shares::{
+    ShareOffset, alter_share_offsets, delete_share_offsets, describe_share_group,
+    describe_share_offsets, share_heartbeat,
 };
 
 /// The node that leads the partition that stores the group, if it is known.
@@ -26,12 +32,6 @@ pub(crate) fn coordinator(
     permit: Permit<op::Describe, Group<&str>>,
 ) -> Option<i32> {
     leader(context, raft_group(context, permit.name())?).map(|(node, _)| node)
-}
-
-fn raft_group(context: RequestContext<'_>, group: &str) -> Option<GroupId> {
-    let image = context.node.image();
-    let partitions = &image.topic(GROUPS_TOPIC)?.topic.partitions;
-    Some(partitions[partition_for(group, partitions.len())].group)
 }
 
 /// Creates the topic `__consumer_offsets` if it does not exist.
@@ -54,34 +54,6 @@ pub(crate) async fn ask(
     send(context, permit, request).await
 }
 
-async fn send<O>(
-    context: RequestContext<'_>,
-    permit: Permit<O, Group<String>>,
-    request: Request,
-) -> Answer {
-    let Group(group) = permit.into_resource();
-    if is_blocked(context, &group) {
-        return request.refuse(GroupError::NotCoordinator);
-    }
-    context.node.groups.ask(group, request).await
-}
-
-/// Whether the shard that stores the group is blocked. Its coordinator then does not learn that another node has taken over.
-fn is_blocked(context: RequestContext<'_>, group: &str) -> bool {
-    let router = &context.node.router;
-    let is_blocked = |shard| router.is_blocked(shard);
-    // The first condition saves the lookup in the usual case.
-    (0..router.shard_count()).any(is_blocked)
-        && raft_group(context, group)
-            .and_then(|it| router.shard_of(it))
-            .is_some_and(is_blocked)
-}
-
-/// A response of the wrong kind is a bug of the coordinator.
-pub(crate) fn mismatch(answer: &Answer) -> ! {
-    unreachable!("the response does not match the request: {answer:?}")
-}
-
 /// Those of the groups of this node that the caller may describe; with that right for the cluster, all of them.
 pub(crate) async fn list(context: RequestContext<'_>) -> Result<Vec<GroupSummary>, GroupError> {
     let mut groups = context.node.groups.list().await?;
@@ -91,7 +63,7 @@ pub(crate) async fn list(context: RequestContext<'_>) -> Result<Vec<GroupSummary
     Ok(groups)
 }
 
-/// A group that does not exist is described as dead.
+/// A group that does not exist, or is a share group, is described as dead.
 pub(crate) async fn describe(
     context: RequestContext<'_>,
     permit: Permit<op::Describe, Group<String>>,
@@ -107,7 +79,8 @@ pub(crate) async fn delete(
     context: RequestContext<'_>,
     permit: Permit<op::Delete, Group<String>>,
 ) -> Result<(), GroupError> {
-    match send(context, permit, Request::Delete).await {
+    match send(context, permit.clone(), Request::Delete).await {
+        Answer::Delete(Err(GroupError::Share)) => shares::delete_share_group(context, permit).await,
         Answer::Delete(result) => result,
         other => mismatch(&other),
     }

@@ -2,10 +2,11 @@
 //!
 //! Each function takes the permit for the group, and asks for those of the topics.
 
-use super::{mismatch, send};
+use super::routing::{mismatch, send};
 use crate::limits::OFFSET_METADATA_BYTES_MAX;
 use crate::services::RequestContext;
 use crate::services::security::access::{Group, Permit, Topic, op};
+use laminarmq_control::shares::LeaderError;
 use laminarmq_core::groups::{
     Answer, Commit, CommittedOffset, GroupError, MemberRef, NewOffset, OffsetKey, Request,
 };
@@ -20,15 +21,28 @@ pub(crate) type Partitions = Vec<(String, Vec<i32>)>;
 pub(crate) type TopicOffsets = Vec<(String, Vec<(i32, Option<CommittedOffset>)>)>;
 
 /// One result for each partition of each topic of a request, in its order.
-type ByPartition = Vec<(String, Vec<(i32, Result<(), OffsetError>)>)>;
+pub(super) type ByPartition<T = ()> = Vec<(String, Vec<(i32, Result<T, OffsetError>)>)>;
 
-/// Why the offset of a partition was not changed.
-#[derive(Debug, Clone)]
+/// Why the offset of a partition was not changed or described.
+#[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum OffsetError {
-    /// The caller lacks the right for the topic.
+    #[error("a right for the topic is missing")]
     Denied,
+    #[error("there is no such topic or partition")]
     UnknownPartition,
+    #[error("the metadata has more than {OFFSET_METADATA_BYTES_MAX} bytes")]
     MetadataTooLarge,
+    #[error("a start offset must not be negative")]
+    Negative,
+    #[error("the group has no offsets in the topic")]
+    NoOffsets,
+    #[error(
+        "the offsets of a queue say which jobs are finished, and cannot be deleted; reset them, or use `laminarmq queue purge`"
+    )]
+    OfQueue,
+    #[error(transparent)]
+    Leader(LeaderError),
+    #[error(transparent)]
     Group(GroupError),
 }
 
