@@ -7,7 +7,7 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use crate::{
-    acl, cluster, consume, group, produce, profile, quota, schema, topic, transaction, user,
+    acl, cluster, consume, group, produce, profile, queue, quota, schema, topic, transaction, user,
 };
 
 #[derive(Debug, Subcommand)]
@@ -22,6 +22,9 @@ pub enum ClientCommand {
     /// List, describe, reset and delete consumer groups
     #[command(subcommand, visible_alias = "groups")]
     Group(group::GroupCommand),
+    /// Create work queues, send jobs, and run a command for each job
+    #[command(subcommand, alias = "queues")]
+    Queue(Box<queue::QueueCommand>),
     /// List, describe and abort transactions
     #[command(subcommand, alias = "transactions")]
     Transaction(transaction::TransactionCommand),
@@ -65,6 +68,7 @@ impl ClientCommand {
         match self {
             Self::Topic(command) => command.json(),
             Self::Group(command) => command.json(),
+            Self::Queue(command) => command.json(),
             Self::Transaction(command) => command.json(),
             Self::Cluster(command) => command.json(),
             Self::Produce(args) => args.json.json,
@@ -81,6 +85,7 @@ impl ClientCommand {
         match self {
             Self::Topic(command) => on_client_runtime(topic::run(command)),
             Self::Group(command) => on_client_runtime(group::run(command)),
+            Self::Queue(command) => on_client_runtime(queue::run(*command)),
             Self::Transaction(command) => on_client_runtime(transaction::run(command)),
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),

@@ -44,6 +44,18 @@ impl Gaps {
         }
     }
 
+    /// Partitions for which another node has asked in vain.
+    pub(super) fn silent_leaders(
+        &mut self,
+        topic: &str,
+        partitions: impl IntoIterator<Item = i32>,
+    ) {
+        for partition in partitions {
+            let key = (topic.to_owned(), String::from("no response from a leader"));
+            self.partitions.entry(key).or_default().push(partition);
+        }
+    }
+
     pub(super) fn node(&mut self, node: i32, reason: &impl Display) {
         self.nodes.insert(node, reason.to_string());
     }

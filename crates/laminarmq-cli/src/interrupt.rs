@@ -15,6 +15,13 @@ pub(super) struct Interrupt {
 impl Interrupt {
     /// Installs the handlers: from now on the signals do not terminate the process.
     pub(super) fn listen() -> Result<Self, Failure> {
+        Self::listen_with(|| {})
+    }
+
+    /// The same. The second signal calls `before_exit`.
+    pub(super) fn listen_with(
+        before_exit: impl FnOnce() + Send + 'static,
+    ) -> Result<Self, Failure> {
         let listen = |kind, name| {
             signal(kind).map_err(|error: io::Error| {
                 Failure::failed(format_args!("cannot listen for {name}: {error}"))
@@ -27,9 +34,14 @@ impl Interrupt {
             either(&mut interrupts, &mut terminations).await;
             tell.send_replace(true);
             either(&mut interrupts, &mut terminations).await;
+            before_exit();
             std::process::exit(i32::from(EXIT_FAILED));
         });
         Ok(Self { seen })
+    }
+
+    pub(super) fn has_arrived(&self) -> bool {
+        *self.seen.borrow()
     }
 
     /// Returns at the first signal; later calls return immediately. Cancel safe.

@@ -37,6 +37,7 @@ mod partitions;
 mod pattern;
 mod produce;
 mod profile;
+mod queue;
 mod quota;
 mod rate;
 mod recover;

@@ -1,6 +1,9 @@
-//! Names of topics and groups on the command line.
+//! Names of topics, queues and groups on the command line.
 
 use crate::values::typed;
+
+/// Kafka's limit for the name of a topic.
+const TOPIC_BYTES_MAX: usize = 249;
 
 /// Parses the name of a topic. White space and quotes around it are ignored: no name contains them.
 pub(super) fn topic(text: &str) -> Result<String, String> {
@@ -22,6 +25,19 @@ pub(super) fn topic(text: &str) -> Result<String, String> {
         ));
     }
     Ok(name.to_owned())
+}
+
+/// Parses the name of a queue, which is also that of its topic.
+pub(super) fn queue(text: &str) -> Result<String, String> {
+    match typed::clean(text) {
+        "" => Err(String::from(
+            "the name of the queue is empty (is a shell variable unset?)",
+        )),
+        name if name.len() > TOPIC_BYTES_MAX => Err(format!(
+            "no name of a queue has more than {TOPIC_BYTES_MAX} bytes"
+        )),
+        name => Ok(name.to_owned()),
+    }
 }
 
 /// Parses the name of a group.

@@ -43,6 +43,11 @@ pub(super) fn parse(text: &str, now: i64) -> Result<i64, String> {
     time.filter(|time| *time >= 0).ok_or_else(wrong)
 }
 
+/// The same for a time that is to come: `15:04` is today, or tomorrow if that time has passed.
+pub(super) fn parse_upcoming(text: &str, now: i64) -> Option<i64> {
+    last_time_of_day(text, now + DAY_MS).or_else(|| parse(text, now).ok())
+}
+
 /// Once, because a range is parsed in several ways.
 fn warn_of_missing_unit(number: &str) {
     static WARNING: Once = Once::new();
@@ -79,6 +84,13 @@ mod tests {
     use super::*;
 
     const NOW: i64 = 1_700_000_000_000;
+
+    #[test]
+    fn upcoming_time_of_day_is_in_the_future() {
+        assert_eq!(parse_upcoming("22:14", NOW), Some(NOW + 40_000));
+        assert_eq!(parse_upcoming("22:13", NOW), Some(NOW - 20_000 + DAY_MS));
+        assert_eq!(parse_upcoming("1970-01-02", NOW), Some(DAY_MS));
+    }
 
     #[test]
     fn every_form_of_a_time() {

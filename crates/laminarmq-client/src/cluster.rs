@@ -134,6 +134,11 @@ impl Client {
         Ok(client)
     }
 
+    /// The bootstrap brokers.
+    pub fn seeds(&self) -> &[BrokerAddress] {
+        &self.inner.seeds
+    }
+
     pub fn options(&self) -> &ClientOptions {
         &self.inner.options
     }

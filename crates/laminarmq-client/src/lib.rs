@@ -93,7 +93,7 @@ pub use reassignments::Moves;
 pub use security::{Login, SecretSource, Security, Tls};
 pub use throttle::Throttle;
 pub use transactions::{Abort, OpenTransactions, TransactionCoordinator, TransactionPhase};
-pub use transport::{BrokerAddress, exchange_frame};
+pub use transport::{BrokerAddress, FrameConnection};
 
 /// The client id in requests.
 pub const CLIENT_ID: &str = "laminarmq";

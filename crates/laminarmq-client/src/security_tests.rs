@@ -192,6 +192,24 @@ async fn a_connection_outlives_its_session_with_the_current_token() {
     }
 }
 
+#[tokio::test]
+async fn a_connection_for_frames_outlives_its_session() {
+    let broker = start(None, &[SHA_512]).await;
+    broker.guard(|it| it.lifetime = Some(Duration::from_secs(6)));
+    let options = options(None, Some(login(SECRET, None)));
+    let mut connection = FrameConnection::open(&broker.address(), &options)
+        .await
+        .unwrap();
+    let frame = laminarmq_kafka::encode_request(4, 0, None, &MetadataRequest::default()).unwrap();
+    while broker.guard(|it| it.logins.len()) < 2 {
+        let exchanged = connection
+            .exchange(frame.concat().into(), options.request_timeout)
+            .await;
+        (connection, _) = exchanged.expect("no request fails");
+        clock::pause(Duration::from_millis(10)).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_blocking_stream_logs_in_again_and_carries_large_frames() {
     let ca = Ca::new("ca");

@@ -107,17 +107,56 @@ async fn open_once(
     Ok((Opened { stream, session }, versions))
 }
 
-/// Sends a frame with its length on a new connection, and returns the next frame without its length. It is for requests
-/// outside of Kafka's protocol, whose responses have no correlation id.
-pub async fn exchange_frame(
-    broker: &BrokerAddress,
-    options: &ClientOptions,
-    frame: Bytes,
-    patience: Duration,
-) -> Result<Bytes, ClientError> {
-    let stream = open_silently(broker, options).await?.stream;
-    let mut line = Line { broker, stream };
-    within(broker, patience, line.exchange(vec![frame])).await
+/// A connection for requests outside of Kafka's protocol, whose responses have no correlation id.
+pub struct FrameConnection {
+    broker: BrokerAddress,
+    opened: Opened,
+}
+
+impl FrameConnection {
+    pub async fn open(
+        broker: &BrokerAddress,
+        options: &ClientOptions,
+    ) -> Result<Self, ClientError> {
+        Ok(Self {
+            broker: broker.clone(),
+            opened: open_silently(broker, options).await?,
+        })
+    }
+
+    pub fn broker(&self) -> &BrokerAddress {
+        &self.broker
+    }
+
+    /// Sends a frame with its length, and returns the next frame without its length. The connection is returned only with a
+    /// response, so that a late one cannot be taken for that of another request.
+    pub async fn exchange(
+        self,
+        frame: Bytes,
+        patience: Duration,
+    ) -> Result<(Self, Bytes), ClientError> {
+        let Self { broker, opened } = self;
+        let Opened {
+            stream,
+            mut session,
+        } = opened;
+        let mut line = Line {
+            broker: &broker,
+            stream,
+        };
+        let exchanging = async {
+            if let Some(session) = session.as_mut().filter(|session| session.is_due()) {
+                line.log_in(session).await?;
+            }
+            line.exchange(vec![frame]).await
+        };
+        let response = within(&broker, patience, exchanging).await?;
+        let opened = Opened {
+            stream: line.stream,
+            session,
+        };
+        Ok((Self { broker, opened }, response))
+    }
 }
 
 /// Returns the error for a broker that takes logins, after it has closed a connection without one.

@@ -1,6 +1,6 @@
 //! Sends laminarmq's own requests to nodes, with the TLS and the login of the command.
 
-use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions};
+use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions, FrameConnection};
 use laminarmq_control::limits::CONTROL_WAIT_MAX;
 use laminarmq_control::messages::{ControlError, Request};
 use laminarmq_text::failure::Failure;
@@ -31,22 +31,39 @@ pub(crate) async fn call_with<T: DeserializeOwned>(
     node: &BrokerAddress,
     request: &Request,
 ) -> Result<T, ControlError> {
-    let invalid = || {
-        ControlError::Unavailable(format!(
-            "{node}: no valid response; check that it is a port of laminarmq for clients or nodes, in this version"
-        ))
+    let exchanging = async {
+        let connection = FrameConnection::open(node, options).await?;
+        connection
+            .exchange(request.encode(), CONTROL_WAIT_MAX)
+            .await
     };
-    match laminarmq_client::exchange_frame(node, options, request.encode(), CONTROL_WAIT_MAX).await
-    {
-        Ok(response) => serde_json::from_slice(&response).map_err(|_| invalid())?,
-        Err(ClientError::Lost { .. }) => Err(invalid()),
-        Err(ClientError::Unreachable { reason, .. }) => {
-            Err(ControlError::Unavailable(format!("{node}: {reason}")))
+    let (_, response) = exchanging.await.map_err(|error| unanswered(node, error))?;
+    decode(node, &response)
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(
+    node: &BrokerAddress,
+    response: &[u8],
+) -> Result<T, ControlError> {
+    serde_json::from_slice(response).map_err(|_| invalid_response(node))?
+}
+
+pub(crate) fn unanswered(node: &BrokerAddress, error: ClientError) -> ControlError {
+    match error {
+        ClientError::Lost { .. } => invalid_response(node),
+        ClientError::Unreachable { reason, .. } => {
+            ControlError::Unavailable(format!("{node}: {reason}"))
         }
-        Err(error) if error.retriable() => Err(ControlError::Unavailable(error.to_string())),
-        Err(error) => Err(ControlError::Denied(match error.hint() {
+        error if error.retriable() => ControlError::Unavailable(error.to_string()),
+        error => ControlError::Denied(match error.hint() {
             Some(hint) => format!("{error}: {hint}"),
             None => error.to_string(),
-        })),
+        }),
     }
+}
+
+fn invalid_response(node: &BrokerAddress) -> ControlError {
+    ControlError::Unavailable(format!(
+        "{node}: no valid response; check that it is a port of laminarmq for clients or nodes, in this version"
+    ))
 }

@@ -4,6 +4,7 @@ mod check;
 mod conventions;
 #[cfg(test)]
 mod csv_tests;
+mod destination;
 pub(super) mod import;
 #[cfg(test)]
 mod input_tests;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use laminarmq_client::clock;
-use laminarmq_client::{Acks, Client, ClientError, Missing, Producer, ProducerOptions, Topic};
+use laminarmq_client::{Acks, Client, ClientError, Producer, ProducerOptions, Topic};
 use laminarmq_kafka::batch::Compression;
 use laminarmq_text::encoding::{self, Encoding};
 use laminarmq_text::failure::Failure;
@@ -30,6 +31,7 @@ use laminarmq_text::read::input::{Chunk, Input};
 use laminarmq_text::read::record::Form;
 
 use self::conventions::Conventions;
+pub(super) use self::destination::{Destination, Due};
 use self::outcome::{End, Outcome};
 use self::reading::Reading;
 use self::writer::Writer;
@@ -73,7 +75,7 @@ const BATCH_BYTES_MAX: u64 = 64 << 20;
 pub(super) struct ProduceArgs {
     /// The topic; created if missing and if the broker allows it
     #[arg(value_parser = names::topic)]
-    topic: String,
+    pub(super) topic: String,
     /// File with the records [default: standard input]
     file: Option<PathBuf>,
     /// The same as the argument FILE
@@ -164,11 +166,13 @@ pub(super) struct ProduceArgs {
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
-    brokers: BrokerArgs,
+    pub(super) brokers: BrokerArgs,
     #[command(flatten)]
     pub(super) json: JsonArgs,
     #[command(flatten)]
     schemas: schemas::SchemaArgs,
+    #[arg(skip)]
+    pub(super) destination: Destination,
 }
 
 /// Compression codecs, as named by `--compression`.
@@ -236,6 +240,15 @@ fn parse_batch_bytes(text: &str) -> Result<usize, String> {
 }
 
 impl ProduceArgs {
+    /// Must precede the login, which may read standard input.
+    pub(super) fn check_stdin(&self) -> Result<(), Failure> {
+        if self.brokers.login.reads_stdin() && self.value.is_none() && self.file().is_none() {
+            let what = "standard input cannot have both a secret and the records";
+            return Err(Failure::usage(what).hint("name a file for one of them"));
+        }
+        Ok(())
+    }
+
     /// `None`: standard input.
     fn file(&self) -> Option<&Path> {
         let file = self.file.as_deref().or(self.named_file.as_deref());
@@ -260,10 +273,7 @@ impl ProduceArgs {
 }
 
 pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
-    if args.brokers.login.reads_stdin() && args.value.is_none() && args.file().is_none() {
-        let what = "standard input cannot have both a secret and the records";
-        return Err(Failure::usage(what).hint("name a file for one of them"));
-    }
+    args.check_stdin()?;
     // Before the input is read, which may be the same terminal as that of a prompt.
     args.brokers.bootstrap()?;
     // Before anything is read: all records that were read are sent, also after Ctrl-C.
@@ -311,13 +321,14 @@ pub(super) async fn run(mut args: ProduceArgs) -> Result<(), Failure> {
     outcome.report(&args, input.length().is_some())
 }
 
-/// Creates the topic if it is missing.
 async fn open_writer<'a>(
     args: &'a ProduceArgs,
     reading: Reading,
     client: &Client,
 ) -> Result<Writer<'a>, Failure> {
-    let topic = client.topic(&args.topic, Missing::Create).await?;
+    let topic = client
+        .topic(&args.topic, args.destination.if_missing())
+        .await?;
     let partition = args.partition(&topic)?;
     let options = ProducerOptions {
         acks: args.acks,

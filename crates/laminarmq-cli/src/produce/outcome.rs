@@ -43,7 +43,8 @@ impl Outcome {
         if args.json.json {
             out.json(&self.json(args))?;
         } else if !args.quiet {
-            out.line(describe(&args.topic, args.acks, &self.summary))?;
+            let noun = args.destination.noun();
+            out.line(describe(noun, &args.topic, args.acks, &self.summary))?;
         }
         out.flush()?;
         self.failure(args, is_file).map_or(Ok(()), Err)
@@ -168,8 +169,8 @@ fn name(summary: &Summary) -> String {
 }
 
 /// `wrote 3 records to `greetings`: partition 0 offsets 0 to 2`
-fn describe(topic: &str, acks: Acks, summary: &Summary) -> String {
-    let records = human::plural(summary.records(), "record");
+fn describe(noun: &str, topic: &str, acks: Acks, summary: &Summary) -> String {
+    let records = human::plural(summary.records(), noun);
     let verb = if acks == Acks::None { "sent" } else { "wrote" };
     let mut text = format!("{verb} {records} to `{topic}`");
     match &summary.partitions[..] {

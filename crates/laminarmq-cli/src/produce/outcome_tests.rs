@@ -106,7 +106,7 @@ fn summary_lists_partitions_and_offsets() {
             partitions: partitions.to_vec(),
             ..Summary::default()
         };
-        describe("t", acks, &summary)
+        describe("record", "t", acks, &summary)
     };
     assert_eq!(text(Acks::All, &[]), "wrote 0 records to `t`");
     assert_eq!(

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use laminarmq_client::clock;
 use laminarmq_client::{ClientError, Producer, Stopped};
+use laminarmq_control::queues::DUE_HEADER;
 use laminarmq_kafka::batch::NewRecord;
 use laminarmq_text::output;
 use laminarmq_text::read::input::{Chunk, Input};
@@ -113,7 +114,13 @@ impl Writer<'_> {
         let own = parsed.headers.iter();
         let own = own.map(|(name, value)| (name.as_str(), value.as_deref()));
         let all: Vec<(&str, Option<&[u8]>)>;
-        let headers = if parsed.headers.is_empty() {
+        let due = self.args.destination.due_header(timestamp);
+        let headers = if let Some(due) = &due {
+            let others = own.chain(self.headers.iter().copied());
+            let others = others.filter(|(name, _)| *name != DUE_HEADER);
+            all = others.chain([(DUE_HEADER, Some(due.as_bytes()))]).collect();
+            &all
+        } else if parsed.headers.is_empty() {
             &self.headers
         } else {
             all = own.chain(self.headers.iter().copied()).collect();

@@ -117,11 +117,16 @@ fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Translated, Fai
     let mut arguments = arguments.into_iter();
     let program: Vec<OsString> = arguments.next().into_iter().collect();
     let mut words: Vec<OsString> = Vec::new();
-    for word in arguments {
+    while let Some(word) = arguments.next() {
         let is_text = words
             .last()
             .is_some_and(|last| VERBATIM.iter().any(|flag| last == flag));
+        let ends_flags = word == "--" && !is_text;
         words.push(if is_text { word } else { plain_dashes(word) });
+        if ends_flags {
+            // The rest may be the arguments of another program.
+            words.extend(arguments.by_ref());
+        }
     }
     super::login::reject_secrets(&words, &VERBATIM)?;
     let has = |names: &[&str]| {
@@ -208,7 +213,11 @@ fn complete(mut words: Vec<OsString>) -> Vec<OsString> {
     // `create topic orders`, `list-topics`
     let (verb, noun) = word(0).split_once('-').unwrap_or((word(0), word(1)));
     let length = if verb == word(0) { 2 } else { 1 };
-    if let Some(noun) = noun_of(noun).filter(|_| VERBS.contains(&verb)) {
+    // `create queue` alone creates a topic of that name.
+    let has_name = !word(length).is_empty() && !word(length).starts_with('-');
+    let is_of_queues = matches!(noun, "queue" | "queues") && (has_name || verb == "list");
+    let noun = noun_of(noun).or(is_of_queues.then_some("queue"));
+    if let Some(noun) = noun.filter(|_| VERBS.contains(&verb)) {
         let ours = [noun, verb].map(OsString::from);
         words.splice(..length, ours);
         return words;

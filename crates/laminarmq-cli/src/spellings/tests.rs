@@ -495,3 +495,14 @@ fn logins_of_other_tools() {
         Ok(format!("consume t {config}"))
     );
 }
+
+#[test]
+fn commands_of_queues() {
+    let work = "queue work mails -- send \u{2014}to --password --topic";
+    check(&[
+        ("create queue mails", "queue create mails"),
+        ("list queues", "queue list"),
+        ("create queue -p 3", "topic create queue -p 3"),
+        (work, work),
+    ]);
+}

@@ -12,6 +12,7 @@ use super::existing;
 use super::sizes::Sizes;
 use crate::confirm::ConfirmArgs;
 use crate::pattern::{self, Patterns};
+use crate::queue::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -21,7 +22,8 @@ Examples:
   laminarmq topic delete --regex 'tmp-.*'          list the matching topics, and ask
   laminarmq topic delete --regex 'tmp-.*' --yes
 
-Only --regex asks. It never matches internal topics.";
+Only --regex asks. It never matches internal topics. For a queue, a warning has the number of its
+unfinished jobs, also with --dry-run; `laminarmq queue delete` asks first.";
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
@@ -60,6 +62,8 @@ async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
         existing::reject_patterns("delete", &args.names)?;
     }
     let client = args.brokers.connect().await?;
+    let removals = args.names.iter().map(|name| (name, Removal::Everything));
+    losses::warn(&client, removals.collect()).await;
     for name in &args.names {
         delete(&client, name, args, out).await?;
     }
@@ -80,6 +84,10 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
     let mut plan = Page::default();
     plan.line(format_args!("{count} to delete"));
     plan.table(table(&topics, &Sizes::fetch(&client, &topics).await));
+    let removals = topics
+        .iter()
+        .map(|topic| (&topic.name, Removal::Everything));
+    losses::warn(&client, removals.collect()).await;
     let question = format!("Delete {count} with all records?");
     let decision = args.confirm.decide(&plan, &question, args.json, out)?;
     if decision.applies() {

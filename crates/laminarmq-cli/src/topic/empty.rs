@@ -18,6 +18,7 @@ use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
 use crate::offset_position::Bounds;
 use crate::pattern::{self, Patterns};
+use crate::queue::losses;
 use crate::{BrokerArgs, JsonArgs, names};
 
 pub(super) const EXAMPLES: &str = "\
@@ -64,6 +65,11 @@ async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
         yes: args.confirm.yes || total == 0,
         ..args.confirm
     };
+    let removals = topics
+        .iter()
+        .zip(&listed)
+        .map(|(topic, rows)| (&topic.name, trim::removal(rows)));
+    losses::warn(&client, removals.collect()).await;
     let question = format!("Delete {count} permanently?");
     let decision = confirm.decide(&plan, &question, args.json, out)?;
     if decision.applies() {

@@ -13,7 +13,7 @@ mod list;
 mod reassign;
 mod sizes;
 mod trim;
-mod typed_setting;
+pub(super) mod typed_setting;
 
 use clap::Subcommand;
 use laminarmq_text::failure::Failure;

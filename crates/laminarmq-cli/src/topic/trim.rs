@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::existing;
 use crate::gaps::Gaps;
 use crate::offset_position::{self, Bounds, Position};
+use crate::queue::losses::{self, Removal};
 use crate::{BrokerArgs, JsonArgs, partitions};
 
 pub(super) const EXAMPLES: &str = "\
@@ -25,6 +26,7 @@ Examples:
 
 The record at this position and all later ones are kept. Deleted records cannot be recovered.
 In a compacted topic, this also deletes keys whose newest record is before the position.
+In a queue, it also deletes unfinished jobs; a warning has their number, also with --dry-run.
 `laminarmq topic empty` deletes all records.";
 
 #[derive(Debug, Args)]
@@ -74,6 +76,7 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
             start: target,
         });
     }
+    losses::warn(&client, vec![(&topic.name, removal(&rows))]).await;
     if !args.dry_run {
         rows = apply(&client, &topic.name, rows, &mut gaps).await?;
     }
@@ -108,6 +111,10 @@ pub(super) async fn apply(
 /// Number of deleted offsets in all these partitions.
 pub(super) fn deleted(rows: &[Row]) -> u64 {
     rows.iter().map(Row::deleted).sum()
+}
+
+pub(super) fn removal(rows: &[Row]) -> Removal {
+    Removal::Before(rows.iter().map(|row| (row.partition, row.start)).collect())
 }
 
 /// A trimmed partition.

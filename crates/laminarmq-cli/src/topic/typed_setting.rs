@@ -8,10 +8,11 @@ use laminarmq_text::failure::Failure;
 use crate::values::{quantity, suggest, typed};
 
 /// Topic configs, except those of tiered storage and those without an effect.
-const NAMES: [&str; 18] = [
+const NAMES: [&str; 22] = [
     "cleanup.policy",
     "compression.type",
     "delete.retention.ms",
+    "errors.deadletterqueue.group.enable",
     "flush",
     "flush.messages",
     "flush.ms",
@@ -23,6 +24,9 @@ const NAMES: [&str; 18] = [
     "min.cleanable.dirty.ratio",
     "min.compaction.lag.ms",
     "min.insync.replicas",
+    "queue.delay.max.ms",
+    "queue.enable",
+    "queue.order",
     "retention.bytes",
     "retention.ms",
     "segment.bytes",
@@ -51,7 +55,7 @@ const OTHER_NAMES: [(&str, &str); 14] = [
 ];
 
 /// Parses `NAME=VALUE`.
-pub(super) fn parse(text: &str) -> Result<(String, String), String> {
+pub(crate) fn parse(text: &str) -> Result<(String, String), String> {
     let text = typed::clean(text);
     let (name, value) = match text.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => (name.trim(), typed::clean(value)),

@@ -25,6 +25,7 @@ mod one_node_away;
 mod other_history;
 mod other_tools;
 mod profiles;
+mod queues;
 mod search;
 mod security;
 mod serve;

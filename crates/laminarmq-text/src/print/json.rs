@@ -21,6 +21,11 @@ pub fn render(record: &Printable<'_>, fields: Fields, out: &mut Vec<u8>) {
     out.push(b'\n');
 }
 
+/// The same object, for a caller that adds fields.
+pub fn value(record: &Printable<'_>) -> serde_json::Value {
+    serde_json::to_value(Line(record)).expect("maps with text as keys become JSON")
+}
+
 struct Line<'a>(&'a Printable<'a>);
 
 impl Serialize for Line<'_> {

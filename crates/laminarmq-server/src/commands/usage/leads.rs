@@ -26,6 +26,7 @@ const LOGIN: &str = "--user NAME --password-file FILE logs in, and --tls-ca FILE
 const NEW_PASSWORD: &str = "a password is generated, unless --new-password-file FILE has one";
 const GRANT: &str = "`laminarmq acl create --principal NAME --produce --topic TOPIC` allows something, `laminarmq acl list` shows what is allowed";
 const PREFIXES: &str = "--topic NAME and --group NAME are literal names, --topic-prefix TEXT and --group-prefix TEXT are prefixes";
+const WORK: &str = "`laminarmq queue work NAME -- COMMAND` runs a command for each job, `laminarmq queue peek NAME` only shows jobs";
 const JOIN: &str = "`laminarmq serve --join HOST:PORT` on the new machine adds a node";
 
 /// The command, the guessed words after it, and the lead.
@@ -66,6 +67,7 @@ const LEADS: &[(&str, &[&str], &str)] = &[
         "`laminarmq serve --secure` turns on TLS and logins; `laminarmq user --help` and `laminarmq acl --help` list the commands"),
     ("", &["grant", "allow", "deny", "permission", "permissions", "role", "roles"], GRANT),
     ("", &["password", "passwd"], "`laminarmq user password NAME` replaces a password"),
+    ("", &["work", "worker", "job", "jobs"], WORK),
     ("", &["benchmark", "perf"], "`laminarmq bench` measures throughput and latency"),
     ("", &["show"], "the noun comes first: `laminarmq topic list`, `laminarmq group list`, `laminarmq cluster info`"),
     ("topic", &["rename", "mv"], RENAME),
@@ -95,6 +97,12 @@ const LEADS: &[(&str, &[&str], &str)] = &[
     ("group", &["members", "offsets", "status", "state", "get"], MEMBERS),
     ("group", &["rewind", "skip", "replay", "commit", "set", "set-offset", "move", "alter"], SEEK),
     ("group", &["watch", "top"], WATCH),
+    ("queue", &["add", "new", "make", "declare"], "`laminarmq queue create NAME` creates a queue"),
+    ("queue", &["produce", "publish", "put", "push", "enqueue"], "`laminarmq queue send NAME --value TEXT` sends a job"),
+    ("queue", &["consume", "receive", "get", "pop", "pull", "dequeue", "run", "worker", "ack"], WORK),
+    ("queue", &["retry", "requeue", "replay", "dead", "dlq", "failed"],
+        "`laminarmq queue peek dlq.NAME` shows the dead letters, `laminarmq queue redrive NAME` sends them to their queue again"),
+    ("queue", &["count", "size", "stats", "length", "status"], "`laminarmq queue list` shows the numbers of jobs"),
     ("cluster", &["disk", "disks", "df", "du", "size", "usage"], DISKS),
     ("cluster", &["describe", "brokers", "show", "ls", "members"], "`laminarmq cluster info` shows the nodes"),
     ("cluster", &["add", "add-node", "join", "create", "start", "init"], JOIN),

@@ -176,3 +176,35 @@ fn node_with_a_hung_disk_forwards_requests_for_their_users() {
     };
     assert_eq!((count("shop"), count("admin")), (1, 2));
 }
+
+#[test]
+fn senders_and_workers_of_a_queue_need_the_acls_of_producers_and_consumers() {
+    let broker = Secured::start(&[]);
+    let password = broker.machine.write("both", "the password of both");
+    for user in ["shop", "mailer"] {
+        broker.ok(&["user", "create", user, "--new-password-file", &password]);
+    }
+    broker.ok(&words(
+        "acl create --principal shop --produce --topic mails",
+    ));
+    broker.ok(&words(
+        "acl create --principal mailer --consume --topic mails --group mails",
+    ));
+    let as_user = |user, line| broker.as_user(user, &password, &words(line));
+    let (send, work) = ("queue send mails --value x", "queue work mails -e");
+    // This user may create the topic.
+    let missing = said(&mut as_user("shop", send));
+    assert!(missing.stderr.contains("there is no queue"), "{missing:?}");
+    broker.ok(&words("queue create mails"));
+
+    ok(&mut as_user("shop", send));
+    for denied in [
+        &mut as_user("mailer", send),
+        &mut as_user("mailer", "queue purge mails --yes"),
+        &mut as_user("shop", "queue peek mails"),
+        as_user("shop", work).args(["--", "cat"]),
+    ] {
+        assert_eq!(said(denied).code, Some(1), "{denied:?}");
+    }
+    assert_eq!(ok(as_user("mailer", work).args(["--", "cat"])), "x");
+}

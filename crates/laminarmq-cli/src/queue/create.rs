@@ -1,0 +1,101 @@
+//! `laminarmq queue create`.
+
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_control::queues::{NewQueue, Order, QueueAction, QueueError};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::Out;
+use serde_json::json;
+
+use super::client::millis;
+use super::target::Target;
+use super::work::parse_lease;
+use crate::topic::typed_setting;
+use crate::values::quantity;
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq queue create mails
+  laminarmq queue create mails --max-deliveries 10 --backoff 10s --max-backoff 1h
+  laminarmq queue create payments --order key      one job of each key at a time, in their order
+  laminarmq queue create uploads --max-bytes 10GiB -c max.message.bytes=2MiB
+
+A job stays until a worker accepts it, it is among the dead letters in `dlq.NAME`, or you remove it.
+A queue is a topic and a share group of the same name. One partition serves many workers.";
+
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    /// Deliveries of a job before it becomes a dead letter [default: 5]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    max_deliveries: Option<u32>,
+    /// Wait before the second delivery; it doubles with each further one [default: 1s]
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    backoff: Option<Duration>,
+    /// Wait at which the doubling ends [default: 15m]
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    max_backoff: Option<Duration>,
+    /// Time after which a job returns if its worker does not respond [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = parse_lease)]
+    lease: Option<Duration>,
+    /// With `key`, a job waits until all earlier ones with its key are finished
+    #[arg(long, value_name = "none|key", default_value = "none", value_parser = parse_order)]
+    order: Order,
+    /// Longest delay that a job may have [default: 7d; none with --order key]
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    max_delay: Option<Duration>,
+    /// Size of a partition from which it rejects new jobs [default: the broker's retention by size]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::parse_bytes)]
+    max_bytes: Option<u64>,
+    /// Number of partitions [default: the broker's]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    partitions: Option<i32>,
+    /// Replicas of each partition [default: the broker's]
+    #[arg(short, long, alias = "replication-factor", value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    replicas: Option<i16>,
+    /// Topic config, such as `max.message.bytes=2MiB`; may be repeated
+    #[arg(short, long = "config", value_name = "KEY=VALUE", value_parser = typed_setting::parse)]
+    configs: Vec<(String, String)>,
+    /// Succeed if the queue already exists; it keeps its configs
+    #[arg(long)]
+    if_not_exists: bool,
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+fn parse_order(text: &str) -> Result<Order, String> {
+    match text {
+        "none" => Ok(Order::None),
+        "key" => Ok(Order::Key),
+        _ => Err(format!("`{text}` is neither `none` nor `key`")),
+    }
+}
+
+pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
+    let queue = args.target.connect().await?;
+    let new = NewQueue {
+        partitions: args.partitions,
+        replicas: args.replicas,
+        deliveries_max: args.max_deliveries,
+        backoff_ms: args.backoff.map(millis),
+        backoff_max_ms: args.max_backoff.map(millis),
+        lease_ms: args.lease.map(millis),
+        order: args.order,
+        delay_max_ms: args.max_delay.map(millis),
+        bytes_max: args.max_bytes,
+        configs: args.configs.iter().cloned().collect(),
+    };
+    let is_created = match queue.change(QueueAction::Create(new)).await {
+        Err(QueueError::Exists) if args.if_not_exists => false,
+        result => queue.explain(result).await.map(|()| true)?,
+    };
+    let (mut out, name) = (Out::stdout(), &queue.name);
+    if args.target.json.json {
+        out.json(&json!({ "queue": name, "created": is_created }))?;
+    } else if is_created {
+        out.line(format_args!("created queue `{name}`"))?;
+    } else {
+        out.line(format_args!("queue `{name}` already exists"))?;
+    }
+    out.flush()
+}

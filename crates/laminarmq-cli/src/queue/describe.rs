@@ -1,0 +1,198 @@
+//! `laminarmq queue list` and `laminarmq queue describe`. A number that a leader has not reported is never shown as 0.
+
+use std::slice;
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_control::queues::{Counts, Order, PartitionProgress, QueueDescription, QueuePolicy};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Out, human};
+use serde_json::{Value, json};
+
+use super::client::QueueClient;
+use super::target::Target;
+use crate::gaps::Gaps;
+use crate::values::quantity;
+use crate::{BrokerArgs, JsonArgs};
+
+pub(super) const LIST_EXAMPLES: &str = "\
+Examples:
+  laminarmq queue list
+  laminarmq queue list --json | jq -r '.[] | select(.dead > 0) | .queue'
+
+`laminarmq queue describe --help` explains the columns.";
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq queue describe mails
+  laminarmq queue describe mails --json | jq .unfinished
+
+Ready jobs wait for a worker, held ones have a worker, and delayed ones wait for their time or for
+a retry. Failed jobs are moving to the dead letters, and dead ones have arrived there.
+Jobs far back in a long queue count as ready until the broker has read them.";
+
+#[derive(Debug, Args)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(super) json: JsonArgs,
+}
+
+pub(super) async fn list(args: &ListArgs) -> Result<(), Failure> {
+    let client = QueueClient::new(args.brokers.connect().await?).await?;
+    let queues = client.list().await;
+    let queues =
+        queues.map_err(|error| Failure::failed(format_args!("cannot list the queues: {error}")))?;
+    let mut out = Out::stdout();
+    if args.json.json {
+        out.json(&queues.iter().map(queue_json).collect())?;
+    } else {
+        out.table(&table(&queues))?;
+    }
+    out.flush()?;
+    report_problems(&queues, args.json)
+}
+
+pub(super) async fn run(target: &Target) -> Result<(), Failure> {
+    let queue = target.connect().await?.describe().await?;
+    let mut out = Out::stdout();
+    if target.json.json {
+        out.json(&queue_json(&queue))?;
+    } else {
+        page(&queue).print(&mut out)?;
+    }
+    out.flush()?;
+    report_problems(slice::from_ref(&queue), target.json)
+}
+
+/// Fails if a partition is missing.
+fn report_problems(queues: &[QueueDescription], json: JsonArgs) -> Result<(), Failure> {
+    let mut gaps = Gaps::default();
+    for queue in queues {
+        for problem in queue.problems.iter().filter(|_| !json.json) {
+            output::warn(format_args!("queue `{}`: {problem}", queue.name));
+        }
+        let silent = (0..)
+            .zip(&queue.partitions)
+            .filter(|(_, progress)| progress.is_none());
+        gaps.silent_leaders(&queue.name, silent.map(|(partition, _)| partition));
+    }
+    gaps.report("the numbers of jobs are incomplete")
+}
+
+pub(super) fn table(queues: &[QueueDescription]) -> Table {
+    let mut table = Table::new(&[
+        ("QUEUE", Align::Left),
+        ("READY", Align::Right),
+        ("HELD", Align::Right),
+        ("DELAYED", Align::Right),
+        ("FAILED", Align::Right),
+        ("DEAD", Align::Right),
+        ("OLDEST", Align::Right),
+    ]);
+    for queue in queues {
+        let counts = by_state(queue.counts).map(|(_, count)| human::or_dash(count));
+        let rest = [human::or_dash(queue.dead), oldest(queue)];
+        table.row([queue.name.clone()].into_iter().chain(counts).chain(rest));
+    }
+    table
+}
+
+fn by_state(counts: Option<Counts>) -> [(&'static str, Option<u64>); 4] {
+    [
+        ("ready", counts.map(|counts| counts.ready)),
+        ("held", counts.map(|counts| counts.held)),
+        ("delayed", counts.map(|counts| counts.delayed)),
+        ("failed", counts.map(|counts| counts.failed)),
+    ]
+}
+
+fn oldest(queue: &QueueDescription) -> String {
+    human::or_dash(queue.oldest_age_ms.map(|age| human::elapsed(age / 1000)))
+}
+
+fn page(queue: &QueueDescription) -> Page {
+    let mut page = Page::default();
+    page.table(table(slice::from_ref(queue)));
+    page.line("");
+    let size = [
+        ("partitions", queue.partitions.len().to_string()),
+        ("replicas", queue.replicas.to_string()),
+    ];
+    for (name, value) in policy_lines(&queue.policy).into_iter().chain(size) {
+        page.line(format_args!("{name:16}{value}"));
+    }
+    page
+}
+
+fn policy_lines(policy: &QueuePolicy) -> [(&'static str, String); 8] {
+    let time = |millis| quantity::exact_duration(Duration::from_millis(millis));
+    let or_unlimited = |limit: Option<String>| limit.unwrap_or_else(|| String::from("unlimited"));
+    let order = match policy.order {
+        Order::None => "none",
+        Order::Key => "key",
+    };
+    [
+        (
+            "max deliveries",
+            or_unlimited(policy.deliveries_max.map(|max| max.to_string())),
+        ),
+        ("backoff", time(policy.backoff_ms)),
+        ("max backoff", time(policy.backoff_max_ms)),
+        ("lease", time(policy.lease_ms)),
+        ("order", order.to_owned()),
+        ("max delay", human::or_dash(policy.delay_max_ms.map(time))),
+        (
+            "max bytes",
+            or_unlimited(policy.bytes_max.map(quantity::exact_bytes)),
+        ),
+        (
+            "dead letters",
+            human::or_dash(policy.dead_letter_topic.as_ref()),
+        ),
+    ]
+}
+
+fn queue_json(queue: &QueueDescription) -> Value {
+    let policy = &queue.policy;
+    let partitions = queue.partitions.iter().enumerate();
+    let partitions =
+        partitions.map(|(partition, progress)| partition_json(partition, progress.as_ref()));
+    let object = json!({
+        "queue": queue.name,
+        "dead": queue.dead,
+        "oldest_age_ms": queue.oldest_age_ms,
+        "max_deliveries": policy.deliveries_max,
+        "backoff_ms": policy.backoff_ms,
+        "max_backoff_ms": policy.backoff_max_ms,
+        "lease_ms": policy.lease_ms,
+        "order": policy.order,
+        "max_delay_ms": policy.delay_max_ms,
+        "max_bytes": policy.bytes_max,
+        "dead_letter_topic": policy.dead_letter_topic,
+        "replicas": queue.replicas,
+        "partitions": partitions.collect::<Value>(),
+        "problems": queue.problems,
+    });
+    with_counts(object, queue.counts)
+}
+
+fn partition_json(partition: usize, progress: Option<&PartitionProgress>) -> Value {
+    let object = json!({
+        "partition": partition,
+        "start_offset": progress.map(|progress| progress.start_offset),
+        "end_offset": progress.map(|progress| progress.end_offset),
+    });
+    with_counts(object, progress.map(|progress| progress.counts))
+}
+
+fn with_counts(mut object: Value, counts: Option<Counts>) -> Value {
+    for (state, count) in by_state(counts) {
+        object[state] = count.into();
+    }
+    object["unfinished"] = counts.map(Counts::unfinished).into();
+    object
+}

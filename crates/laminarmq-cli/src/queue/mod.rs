@@ -1,0 +1,76 @@
+//! `laminarmq queue`: work queues and their jobs.
+
+mod client;
+mod create;
+mod describe;
+mod limits;
+pub(super) mod losses;
+mod peek;
+mod redrive;
+mod remove;
+mod send;
+mod target;
+mod work;
+
+use clap::Subcommand;
+use laminarmq_text::failure::Failure;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum QueueCommand {
+    /// Create a queue, and the queue of its dead letters
+    #[command(after_help = create::EXAMPLES)]
+    Create(create::CreateArgs),
+    /// List all queues with their numbers of jobs
+    #[command(after_help = describe::LIST_EXAMPLES, visible_alias = "ls")]
+    List(describe::ListArgs),
+    /// Show a queue: its ready, held, delayed and dead jobs, and its configs
+    #[command(after_help = describe::EXAMPLES, aliases = ["info", "show"])]
+    Describe(target::Target),
+    /// Send jobs: one per line of standard input or a file
+    #[command(after_help = send::EXAMPLES)]
+    Send(Box<send::SendArgs>),
+    /// Run a command for each job
+    #[command(after_help = work::EXAMPLES)]
+    Work(work::WorkArgs),
+    /// Show the oldest unfinished jobs, without taking them
+    #[command(after_help = peek::EXAMPLES)]
+    Peek(peek::PeekArgs),
+    /// Remove all unfinished jobs, and keep the queue
+    #[command(after_help = remove::PURGE_EXAMPLES, aliases = ["empty", "clear"])]
+    Purge(remove::PurgeArgs),
+    /// Move the dead letters of a queue back into it
+    #[command(after_help = redrive::EXAMPLES)]
+    Redrive(target::Target),
+    /// Delete a queue with its jobs and dead letters
+    #[command(after_help = remove::DELETE_EXAMPLES, visible_alias = "rm")]
+    Delete(remove::DeleteArgs),
+}
+
+impl QueueCommand {
+    pub(super) fn json(&self) -> bool {
+        match self {
+            Self::Create(args) => args.target.json.json,
+            Self::List(args) => args.json.json,
+            Self::Describe(target) | Self::Redrive(target) => target.json.json,
+            Self::Send(args) => args.produce.json.json,
+            Self::Work(args) => args.target.json.json,
+            Self::Peek(args) => args.target.json.json,
+            Self::Purge(args) => args.target.json.json,
+            Self::Delete(args) => args.target.json.json,
+        }
+    }
+}
+
+pub(super) async fn run(command: QueueCommand) -> Result<(), Failure> {
+    match command {
+        QueueCommand::Create(args) => create::run(&args).await,
+        QueueCommand::List(args) => describe::list(&args).await,
+        QueueCommand::Describe(target) => describe::run(&target).await,
+        QueueCommand::Send(args) => send::run(*args).await,
+        QueueCommand::Work(args) => work::run(&args).await,
+        QueueCommand::Peek(args) => peek::run(&args).await,
+        QueueCommand::Purge(args) => remove::purge(&args).await,
+        QueueCommand::Redrive(target) => redrive::run(&target).await,
+        QueueCommand::Delete(args) => remove::delete(&args).await,
+    }
+}

@@ -1,0 +1,151 @@
+//! `laminarmq queue purge` and `laminarmq queue delete`. Both show the jobs and ask, unless it is known that there are none.
+
+use std::slice;
+
+use clap::Args;
+use laminarmq_control::queues::{Counts, DeadLetters, QueueAction, QueueDescription, QueueError};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
+use laminarmq_text::output::{Out, human};
+use serde_json::json;
+
+use super::describe;
+use super::target::Target;
+use crate::confirm::ConfirmArgs;
+
+pub(super) const PURGE_EXAMPLES: &str = "\
+Examples:
+  laminarmq queue purge mails              show the numbers of jobs, and ask
+  laminarmq queue purge dlq.mails --yes    remove the dead letters of `mails`
+
+It removes ready, held, delayed and failed jobs, also those that arrive while it asks. Workers are
+not stopped, and dead letters stay.";
+
+pub(super) const DELETE_EXAMPLES: &str = "\
+Examples:
+  laminarmq queue delete mails             asks if it has unfinished jobs or dead letters
+  laminarmq queue delete mails --keep-dead-letters --yes
+
+`dlq.NAME` stays if another queue uses it. Deleted jobs cannot be recovered.";
+
+#[derive(Debug, Args)]
+pub(crate) struct PurgeArgs {
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DeleteArgs {
+    /// Keep the queue `dlq.NAME`
+    #[arg(long)]
+    keep_dead_letters: bool,
+    /// Succeed if the queue does not exist
+    #[arg(long)]
+    if_exists: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+pub(super) async fn purge(args: &PurgeArgs) -> Result<(), Failure> {
+    let queue = args.target.connect().await?;
+    let described = queue.describe().await?;
+    let (name, unfinished) = (&queue.name, described.counts.map(Counts::unfinished));
+    let jobs = amount(unfinished, "unfinished job");
+    // Without a question, a job that arrives now must not be removed.
+    let has_nothing_to_do = unfinished == Some(0) && !args.confirm.yes;
+    let confirm = ConfirmArgs {
+        yes: args.confirm.yes || has_nothing_to_do,
+        ..args.confirm
+    };
+    let mut out = Out::stdout();
+    let question = format!("Remove {jobs} of queue `{name}`?");
+    let decision = confirm.decide(
+        &plan(&described, &jobs),
+        &question,
+        args.target.json,
+        &mut out,
+    )?;
+    let removed: u64 = match decision.applies() && !has_nothing_to_do {
+        true => {
+            queue
+                .explain(queue.change(QueueAction::Purge).await)
+                .await?
+        }
+        false => 0,
+    };
+    if args.target.json.json {
+        out.json(&json!({ "queue": name, "purged": decision.applies(), "unfinished": unfinished, "removed": removed }))?;
+    } else if decision.applies() {
+        out.line(format_args!(
+            "removed {} of queue `{name}`",
+            human::plural(removed, "job")
+        ))?;
+    }
+    decision.finish("remove these jobs", &mut out)
+}
+
+pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
+    let queue = args.target.connect().await?;
+    let (mut out, name) = (Out::stdout(), &queue.name);
+    let described: QueueDescription = match queue.ask(QueueAction::Describe).await {
+        Err(QueueError::Unknown) if args.if_exists => {
+            match args.target.json.json {
+                true => out.json(&json!({ "queue": name, "deleted": false }))?,
+                false => out.line(format_args!("there is no queue `{name}`"))?,
+            }
+            return out.flush();
+        }
+        result => queue.explain(result).await?,
+    };
+    let (dead_letters, dead) =
+        match args.keep_dead_letters || described.policy.dead_letter_topic.is_none() {
+            true => (DeadLetters::Keep, Some(0)),
+            false => (DeadLetters::Delete, described.dead),
+        };
+    let unfinished = described.counts.map(Counts::unfinished);
+    let jobs = format!(
+        "{} and {}",
+        amount(unfinished, "unfinished job"),
+        amount(dead, "dead letter")
+    );
+    let is_empty = unfinished == Some(0) && dead == Some(0);
+    let confirm = ConfirmArgs {
+        yes: args.confirm.yes || is_empty,
+        ..args.confirm
+    };
+    let question = format!("Delete queue `{name}` with {jobs}?");
+    let decision = confirm.decide(
+        &plan(&described, &jobs),
+        &question,
+        args.target.json,
+        &mut out,
+    )?;
+    if decision.applies() {
+        let deleted = queue.change::<()>(QueueAction::Delete(dead_letters)).await;
+        queue.explain(deleted).await?;
+    }
+    if args.target.json.json {
+        out.json(&json!({ "queue": name, "deleted": decision.applies(), "unfinished": unfinished, "dead": dead }))?;
+    } else if decision.applies() {
+        out.line(format_args!("deleted queue `{name}`"))?;
+    }
+    decision.finish("delete the queue", &mut out)
+}
+
+fn amount(count: Option<u64>, noun: &str) -> String {
+    count.map_or_else(
+        || format!("an unknown number of {noun}s"),
+        |count| human::plural(count, noun),
+    )
+}
+
+fn plan(queue: &QueueDescription, jobs: &str) -> Page {
+    let mut plan = Page::default();
+    plan.line(format_args!("{jobs} to remove"));
+    plan.table(describe::table(slice::from_ref(queue)));
+    plan
+}

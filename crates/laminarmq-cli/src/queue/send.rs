@@ -1,0 +1,93 @@
+//! `laminarmq queue send`: `produce` to a queue that exists, with a delay.
+
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_client::clock;
+use laminarmq_control::queues::QueueAction;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output;
+
+use super::target::Queue;
+use crate::produce::{self, Destination, Due, ProduceArgs};
+use crate::values::quantity;
+use crate::{names, time};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  echo '{\"to\": \"a@example.com\"}' | laminarmq queue send mails
+  laminarmq queue send mails --value reminder --delay 1h
+  laminarmq queue send reports --value daily --at 06:00+01:00
+  laminarmq queue send payments -k .account payments.ndjson    the key is a field of each line
+  laminarmq queue send thumbnails --input whole photo.jpg      the whole file is one job
+
+Each line is a job. The input is read as by `laminarmq produce`. Exit code 0: all jobs are stored.";
+
+/// Smaller than that of `produce`, because the broker reads the whole batch of each job that it delivers.
+const BATCH_BYTES_DEFAULT: &str = "16KiB";
+
+#[derive(Debug, Args)]
+#[command(mut_args(for_jobs))]
+pub(crate) struct SendArgs {
+    /// Deliver each job only after this time, such as 90s or 2h
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    delay: Option<Duration>,
+    /// Deliver the jobs at this time, such as 2027-01-31T06:00 or 06:00; UTC unless an offset follows
+    #[arg(long, value_name = "TIME", conflicts_with = "delay", value_parser = parse_time)]
+    at: Option<i64>,
+    #[command(flatten)]
+    pub(super) produce: ProduceArgs,
+}
+
+fn for_jobs(argument: clap::Arg) -> clap::Arg {
+    match argument.get_id().as_str() {
+        "topic" => argument
+            .value_name("NAME")
+            .value_parser(names::queue)
+            .help("The queue"),
+        "batch_bytes" => argument.default_value(BATCH_BYTES_DEFAULT),
+        // A queue is never compacted.
+        "tombstone" | "null_empty" => argument.hide(true),
+        _ => argument,
+    }
+}
+
+fn parse_time(text: &str) -> Result<i64, String> {
+    let time = time::parse_upcoming(text.trim_start_matches('@'), clock::wall_ms());
+    time.ok_or_else(|| format!("`{text}` is not a time (want e.g. 2027-01-31T06:00Z or 06:00; --delay takes a duration)"))
+}
+
+pub(super) async fn run(mut args: SendArgs) -> Result<(), Failure> {
+    args.produce.check_stdin()?;
+    let due = args.delay.map(Due::After).or(args.at.map(Due::At));
+    let queue = Queue::connect(&args.produce.brokers, &args.produce.topic).await?;
+    let delay_max_ms = queue.explain(queue.ask(QueueAction::Find).await).await?;
+    if let Some(due) = due {
+        check_delay(&queue.name, due, delay_max_ms)?;
+    }
+    drop(queue);
+    args.produce.destination = Destination::Queue(due);
+    produce::run(args.produce).await
+}
+
+fn check_delay(name: &str, due: Due, delay_max_ms: Option<u64>) -> Result<(), Failure> {
+    let now = clock::wall_ms();
+    let Ok(delay_ms) = u64::try_from(due.time_ms(now) - now) else {
+        output::warn("the time of --at has passed, so the jobs are ready at once");
+        return Ok(());
+    };
+    match delay_max_ms {
+        max if delay_ms <= max.unwrap_or(0) => Ok(()),
+        Some(max) => {
+            let max = quantity::exact_duration(Duration::from_millis(max));
+            let what = format_args!("queue `{name}` allows delays of at most {max}");
+            let command =
+                format_args!("laminarmq topic alter-config {name} -c queue.delay.max.ms=TIME");
+            Err(Failure::failed(what).hint(format_args!("`{command}` changes that")))
+        }
+        None => Err(
+            Failure::failed(format_args!("queue `{name}` allows no delays"))
+                .hint("it has --order key or --max-delay 0; send delayed jobs to another queue"),
+        ),
+    }
+}

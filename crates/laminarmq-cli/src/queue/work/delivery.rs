@@ -1,0 +1,137 @@
+//! One delivery of a job: keeps its lease while its command runs, and acknowledges the outcome.
+
+use std::convert::Infallible;
+use std::io;
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use laminarmq_client::clock;
+use laminarmq_control::queues::{Outcome, QueueAction, QueueError};
+use laminarmq_text::output;
+
+use super::program::Process;
+use crate::queue::client::{Retries, millis};
+use crate::queue::limits::{RESPONSE_WAIT_MAX, RESPONSE_WAIT_MIN, RETRY_TIME};
+use crate::queue::target::Queue;
+
+/// The exit code that rejects a job: `EX_DATAERR` of `sysexits.h`.
+const EXIT_REJECT: i32 = 65;
+/// A lease is extended after a third of its time. That leaves a third for a node that hangs, and one for the next node.
+const LEASE_PARTS: u32 = 3;
+
+pub(super) struct Delivery {
+    pub(super) queue: Arc<Queue>,
+    /// Names the job and the delivery in messages.
+    pub(super) label: String,
+    pub(super) receipt: String,
+    pub(super) lease: Duration,
+    /// The lease began no earlier.
+    pub(super) requested_at: Instant,
+}
+
+/// Numbers of deliveries.
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    pub(super) accepted: u64,
+    pub(super) released: u64,
+    pub(super) rejected: u64,
+    pub(super) unconfirmed: u64,
+}
+
+impl Tally {
+    /// Takes the result of [`Delivery::finish`].
+    pub(super) fn count(&mut self, confirmed: Option<Outcome>) {
+        match confirmed {
+            Some(Outcome::Accept) => self.accepted += 1,
+            Some(Outcome::Release { .. }) => self.released += 1,
+            Some(Outcome::Reject) => self.rejected += 1,
+            Some(Outcome::Undelivered | Outcome::Extend { .. }) => {}
+            None => self.unconfirmed += 1,
+        }
+    }
+}
+
+impl Delivery {
+    /// Waits for the command, and finishes with the outcome that its exit code stands for.
+    pub(super) async fn supervise(self, process: Process) -> Option<Outcome> {
+        let status = tokio::select! {
+            status = process.wait() => status,
+            never = self.keep_lease() => match never {},
+        };
+        let outcome = self.outcome_of(status);
+        self.finish(outcome).await
+    }
+
+    /// Returns the outcome if the broker has confirmed it.
+    pub(super) async fn finish(self, outcome: Outcome) -> Option<Outcome> {
+        let Err(error) = self.acknowledge(outcome).await else {
+            return Some(outcome);
+        };
+        output::warn(format_args!(
+            "{}: its outcome is not confirmed: {error}",
+            self.label
+        ));
+        None
+    }
+
+    fn outcome_of(&self, status: io::Result<ExitStatus>) -> Outcome {
+        let (outcome, verb) = match status.as_ref().map(ExitStatus::code) {
+            Ok(Some(0)) => return Outcome::Accept,
+            Ok(Some(EXIT_REJECT)) => (Outcome::Reject, "rejected it"),
+            _ => (Outcome::Release { delay_ms: None }, "failed"),
+        };
+        let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
+        output::warn(format_args!(
+            "{}: the command {verb} ({status})",
+            self.label
+        ));
+        outcome
+    }
+
+    /// A command that loses its lease is not killed: half of its work may do more harm than all of it twice.
+    async fn keep_lease(&self) -> Infallible {
+        let extension = Outcome::Extend {
+            lease_ms: Some(millis(self.lease)),
+        };
+        let mut since = self.requested_at;
+        loop {
+            clock::pause((self.lease / LEASE_PARTS).saturating_sub(clock::now() - since)).await;
+            since = clock::now();
+            if let Err(error) = self.acknowledge(extension).await
+                && !error.is_transient()
+            {
+                output::warn(format_args!(
+                    "{}: its command continues without a lease: {error}",
+                    self.label
+                ));
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Tries for as long as the lease may last.
+    async fn acknowledge(&self, outcome: Outcome) -> Result<(), QueueError> {
+        let mut retries = Retries::begin();
+        loop {
+            match self.acknowledge_once(outcome).await {
+                Err(error)
+                    if error.is_transient() && retries.elapsed() < self.lease.max(RETRY_TIME) =>
+                {
+                    retries.pause().await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn acknowledge_once(&self, outcome: Outcome) -> Result<(), QueueError> {
+        let patience = (self.lease / LEASE_PARTS).clamp(RESPONSE_WAIT_MIN, RESPONSE_WAIT_MAX);
+        let action = QueueAction::Acknowledge(vec![(self.receipt.clone(), outcome)]);
+        let [result]: [Result<(), QueueError>; 1] = self.queue.call(action, patience).await?;
+        if result.as_ref().is_err_and(QueueError::is_transient) {
+            self.queue.client.change_node();
+        }
+        result
+    }
+}

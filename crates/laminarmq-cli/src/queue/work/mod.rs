@@ -1,0 +1,130 @@
+//! `laminarmq queue work`: runs a command for each job.
+//!
+//! Invariants:
+//! - A job is accepted only after its command has exited with 0.
+//! - The worker takes only as many jobs as it can start at once. One that it does not start returns without using a delivery.
+//! - A request for jobs is never abandoned at a signal, because its jobs would stay held until their leases end.
+
+mod delivery;
+mod outage;
+mod program;
+mod worker;
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_control::limits::LEASE_MIN;
+use laminarmq_control::queues::LEASE_MAX;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::{self, Out, human};
+use serde_json::json;
+
+use self::delivery::Tally;
+use self::program::{Input, Program};
+use self::worker::Worker;
+use super::limits::CONCURRENCY_MAX;
+use super::target::Target;
+use crate::values::quantity;
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq queue work mails -- ./send-mail
+  laminarmq queue work thumbnails -j 8 -- python3 resize.py --width 200
+  laminarmq queue work mails --until-empty -- sh -c 'jq -r .to >> sent.txt'
+
+The job is the standard input of the command. Exit code 0 accepts it, and 65 moves it to the dead
+letters. After any other end it is retried, until it has had all deliveries of the queue.
+The command has the variables LAMINARMQ_QUEUE, LAMINARMQ_JOB_ID and LAMINARMQ_JOB_DELIVERIES.
+
+The lease of a job is extended while its command runs; `timeout 10m COMMAND` limits that.
+The worker waits for brokers that are down. A job may arrive twice.
+At Ctrl-C or SIGTERM, running commands finish. A second signal kills them.";
+
+#[derive(Debug, Args)]
+pub(crate) struct WorkArgs {
+    /// Number of commands that run at the same time
+    #[arg(
+        short = 'j',
+        long,
+        short_alias = 'c',
+        value_name = "N",
+        default_value_t = 1
+    )]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(CONCURRENCY_MAX)))]
+    concurrency: u16,
+    /// Exit after this many deliveries, whatever their outcome
+    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    max_jobs: Option<u64>,
+    /// Exit when the queue has no unfinished job; this waits for delayed jobs and for other workers
+    #[arg(short = 'e', long, alias = "exit")]
+    until_empty: bool,
+    /// Time after which a job returns if this worker is lost [default: the queue's]
+    #[arg(long, value_name = "TIME", value_parser = parse_lease)]
+    lease: Option<Duration>,
+    /// What the command reads: the `value` of the job, or a line of `json` with its key and headers too
+    #[arg(
+        long,
+        value_name = "value|json",
+        default_value = "value",
+        hide_possible_values = true
+    )]
+    input: Input,
+    /// Do not print a summary
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    pub(super) target: Target,
+    /// The program and its arguments; no shell interprets them
+    #[arg(last = true, required = true)]
+    command: Vec<OsString>,
+}
+
+pub(super) fn parse_lease(text: &str) -> Result<Duration, String> {
+    let lease = quantity::parse_duration(text)?;
+    if !(LEASE_MIN..=LEASE_MAX).contains(&lease) {
+        let [min, max] = [LEASE_MIN, LEASE_MAX].map(quantity::exact_duration);
+        return Err(format!("a lease must be between {min} and {max}"));
+    }
+    Ok(lease)
+}
+
+pub(super) async fn run(args: &WorkArgs) -> Result<(), Failure> {
+    let program = Program::find(&args.command, args.input)?;
+    let queue = args.target.connect().await?;
+    // The worker is patient with errors; a wrong name must fail at once.
+    queue.describe().await?;
+    let mut worker = Worker::new(args, queue, program)?;
+    let ended = worker.run().await;
+    ended.and(report(args, &worker.finish().await))
+}
+
+fn report(args: &WorkArgs, tally: &Tally) -> Result<(), Failure> {
+    let Tally {
+        accepted,
+        released,
+        rejected,
+        unconfirmed,
+    } = *tally;
+    let mut out = Out::stdout();
+    if args.target.json.json {
+        out.json(&json!({
+            "queue": args.target.name,
+            "accepted": accepted,
+            "released": released,
+            "rejected": rejected,
+            "unconfirmed": unconfirmed,
+        }))?;
+    } else if !args.quiet {
+        let accepted = human::plural(accepted, "job");
+        let doubt = match unconfirmed {
+            0 => String::new(),
+            count => format!("; {} not confirmed", human::plural(count, "outcome")),
+        };
+        // Standard output belongs to the commands.
+        output::note(format_args!(
+            "accepted {accepted}, released {released}, rejected {rejected}{doubt}"
+        ));
+    }
+    out.flush()
+}

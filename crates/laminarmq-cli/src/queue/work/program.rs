@@ -1,0 +1,142 @@
+//! Starts the command of a worker. No byte of a job becomes an argument or a variable.
+
+use std::collections::HashSet;
+use std::env;
+use std::ffi::{OsStr, OsString};
+use std::fmt::Display;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::process::ExitStatus;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use clap::ValueEnum;
+use laminarmq_control::queues::Job;
+use laminarmq_text::failure::Failure;
+use rustix::fs::{Access, MemfdFlags, access, memfd_create};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::process::{Child, Command};
+
+use crate::queue::peek::{job_id, job_json};
+
+/// The form in which a command reads its job.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(super) enum Input {
+    Value,
+    Json,
+}
+
+pub(super) struct Program {
+    name: OsString,
+    arguments: Vec<OsString>,
+    input: Input,
+    pub(super) groups: ProcessGroups,
+}
+
+/// Those of the running commands. Each has its own, since a terminal sends Ctrl-C to the whole group of the worker.
+#[derive(Clone, Default)]
+pub(super) struct ProcessGroups(Arc<Mutex<HashSet<Pid>>>);
+
+pub(super) struct Process {
+    child: Child,
+    id: Pid,
+    groups: ProcessGroups,
+}
+
+impl Program {
+    /// Fails if there is no such program, which otherwise only the first job would reveal.
+    pub(super) fn find(command: &[OsString], input: Input) -> Result<Self, Failure> {
+        let (name, arguments) = command.split_first().expect("the argument is required");
+        if !is_program(name) {
+            let hint = if is_executable(Path::new(name)) {
+                "a program in this directory needs `./` before its name"
+            } else if name.as_encoded_bytes().contains(&b' ') {
+                "give each argument as a word of its own, or use `sh -c 'COMMAND'`"
+            } else {
+                "check its path and its permissions"
+            };
+            return Err(cannot_start(name, "there is no such executable file").hint(hint));
+        }
+        Ok(Self {
+            name: name.clone(),
+            arguments: arguments.to_vec(),
+            input,
+            groups: ProcessGroups::default(),
+        })
+    }
+
+    pub(super) fn start(&self, queue: &str, job: &Job) -> Result<Process, Failure> {
+        let child = self.spawn(queue, job).map_err(|error| {
+            cannot_start(&self.name, error).hint(
+                "the job stays in the queue; check the program, and the first line of a script",
+            )
+        })?;
+        let id = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+        let id = id.expect("a child has an id until it is waited for");
+        self.groups.lock().insert(id);
+        Ok(Process {
+            child,
+            id,
+            groups: self.groups.clone(),
+        })
+    }
+
+    fn spawn(&self, queue: &str, job: &Job) -> io::Result<Child> {
+        let content = match self.input {
+            Input::Value => job.record.value.clone().unwrap_or_default(),
+            Input::Json => format!("{}\n", job_json(queue, job)).into(),
+        };
+        // With a pipe, the command of a worker that is killed would take a part of its job for the whole.
+        let stdin = File::from(memfd_create("job", MemfdFlags::CLOEXEC)?);
+        stdin.write_all_at(&content, 0)?;
+        Command::new(&self.name)
+            .args(&self.arguments)
+            .env("LAMINARMQ_QUEUE", queue)
+            .env("LAMINARMQ_JOB_ID", job_id(job))
+            .env("LAMINARMQ_JOB_DELIVERIES", job.deliveries.to_string())
+            .stdin(stdin)
+            .process_group(0)
+            .spawn()
+    }
+}
+
+impl Process {
+    pub(super) async fn wait(mut self) -> io::Result<ExitStatus> {
+        let status = self.child.wait().await;
+        // In the same step of the runtime, since another process may get the id from now on.
+        self.groups.lock().remove(&self.id);
+        status
+    }
+}
+
+impl ProcessGroups {
+    pub(super) fn kill(&self) {
+        for group in self.lock().drain() {
+            // It may have ended just now.
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashSet<Pid>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn cannot_start(name: &OsStr, reason: impl Display) -> Failure {
+    Failure::failed(format_args!("cannot start `{}`: {reason}", name.display()))
+}
+
+fn is_program(name: &OsStr) -> bool {
+    if name.as_encoded_bytes().contains(&b'/') {
+        return is_executable(Path::new(name));
+    }
+    // Without the variable, the C library has a default.
+    env::var_os("PATH").is_none_or(|path| {
+        env::split_paths(&path).any(|directory| is_executable(&directory.join(name)))
+    })
+}
+
+fn is_executable(path: &Path) -> bool {
+    path.is_file() && access(path, Access::EXEC_OK).is_ok()
+}

@@ -1,0 +1,129 @@
+//! Creating, filling, inspecting and removing queues.
+
+use laminarmq_testkit::{Deadline, eventually};
+use serde_json::json;
+
+use super::{Mails, words};
+
+#[test]
+fn flags_of_create_are_in_effect() {
+    let mails = Mails::create(
+        "-p 2 --max-deliveries 7 --backoff 3s --max-backoff 1m --lease 2m --max-delay 1h --max-bytes 1GiB",
+    );
+    mails.says("queue create mails", 1, "already exists");
+    assert_eq!(
+        mails.json("queue create mails --if-not-exists")["created"],
+        false
+    );
+    let described = mails.ok("queue describe mails");
+    let expected = "QUEUE READY HELD DELAYED FAILED DEAD OLDEST mails 0 0 0 0 0 - max deliveries 7 backoff 3s max backoff 1m \
+                    lease 2m order none max delay 1h max bytes 1GiB dead letters dlq.mails partitions 2 replicas 1";
+    assert_eq!(words(&described), words(expected));
+    assert_eq!(
+        mails.json("queue list"),
+        json!([mails.json("queue describe mails")])
+    );
+}
+
+#[test]
+fn wrong_names_and_delays_are_refused_and_create_nothing() {
+    let mails = Mails::create("--max-delay 1h");
+    mails.ok("queue create ordered --order key");
+    mails.ok("topic create plain");
+    for command in [
+        "send mials --value x",
+        "describe mials",
+        "work mials -- cat",
+        "peek mials",
+        "redrive mials",
+        "purge mials",
+        "delete mials",
+    ] {
+        mails.says(&format!("queue {command}"), 1, "did you mean `mails`?");
+    }
+    mails.says("queue send plain --value x", 1, "not a queue");
+    mails.says("queue delete plain --yes", 1, "not a queue");
+    mails.says("queue send mails --value x --delay 2h", 1, "at most 1h");
+    mails.says("queue send ordered --value x --delay 1s", 1, "no delays");
+    mails.says("queue send mails --value x --at 1h", 2, "--delay");
+    mails.says("queue work mails --lease 13h -- cat", 2, "12h");
+    assert!(!mails.ok("topic list").contains("mials"));
+    for topic in ["mails", "ordered", "plain"] {
+        assert_eq!(mails.broker.all(topic, "%s"), "");
+    }
+}
+
+#[test]
+fn delayed_job_does_not_hold_back_later_ones() {
+    let mails = Mails::create("");
+    mails.ok("queue send mails --value later --delay 1h -H laminarmq-due:1");
+    let record = mails.json("consume mails -o start -e");
+    let due = record["timestamp"].as_i64().expect("a number") + 3_600_000;
+    assert_eq!(
+        record["headers"],
+        json!([{ "key": "laminarmq-due", "value": due.to_string() }])
+    );
+    mails.ok(&format!("queue send mails --value later --at {due}"));
+    mails.ok("queue send mails --value soon --delay 100ms");
+    assert_eq!(mails.ok("queue work mails -q -n 1 -- cat"), "soon");
+    assert_eq!((mails.count("delayed"), mails.count("ready")), (2, 0));
+}
+
+#[test]
+fn peek_escapes_jobs_and_takes_none() {
+    let mails = Mails::create("");
+    mails.send(&["a\u{1b}[2J", "b"]);
+    let table = mails.ok("queue peek mails -n 1");
+    assert!(table.ends_with("a\\x1b[2J\n"), "{table}");
+    assert_eq!(mails.count("ready"), 2);
+}
+
+#[test]
+fn jobs_and_dead_letters_are_removed_only_after_a_confirmation() {
+    let mails = Mails::create("--max-deliveries 1");
+    mails.send(&["a", "b", "c"]);
+    mails.says("queue work mails -n 1 -- false", 0, "released 1");
+    let is_moved = || mails.count("dead") == 1 && mails.count("failed") == 0;
+    eventually("a dead letter", Deadline::seconds(60), || {
+        is_moved().then_some(())
+    });
+    mails.says("queue purge mails", 1, "--yes");
+    let plan = mails.ok("queue delete mails --dry-run");
+    assert!(
+        plan.starts_with("2 unfinished jobs and 1 dead letter"),
+        "{plan}"
+    );
+    assert_eq!(mails.json("queue purge mails --yes")["removed"], 2);
+    mails.says("queue delete mails", 1, "--yes");
+    mails.ok("queue delete mails --keep-dead-letters");
+    assert_eq!(
+        mails.json("queue delete mails --if-exists")["deleted"],
+        false
+    );
+    assert_eq!(mails.peek("dlq.mails"), ["a ready 0"]);
+    mails.ok("queue create mails");
+    mails.ok("queue delete mails --yes");
+    assert_eq!(mails.json("queue list"), json!([]));
+}
+
+#[test]
+fn commands_of_topics_count_the_jobs_that_they_remove() {
+    let mails = Mails::create("");
+    mails.send(&["a", "b", "c", "d"]);
+    mails.ok("queue work mails -q -n 1 -- true");
+    mails.ok("topic trim mails --to 1");
+    for command in [
+        "delete mails",
+        "delete --regex mai.*",
+        "empty mails",
+        "trim mails --to end",
+    ] {
+        mails.says(
+            &format!("topic {command} --dry-run"),
+            0,
+            "include 3 unfinished jobs",
+        );
+    }
+    mails.says("topic trim mails --to 3", 0, "include 2 unfinished jobs");
+    mails.says("topic delete mails", 0, "include 1 unfinished job");
+}
