@@ -502,7 +502,15 @@ fn is_membership(entry: &Entry) -> bool {
 
 /// The descriptor of an entry that is already in the log; it contains only the kind.
 fn stored_descriptor(kind: EntryKind) -> Bytes {
-    const KINDS: [u8; 9] = [0, 1, 2, 3, 4, 5, 6, 7, 8];
+    /// Each number at its own position, so that a descriptor needs no allocation.
+    const KINDS: [u8; 256] = {
+        let (mut all, mut number) = ([0; 256], u8::MAX);
+        while number > 0 {
+            all[number as usize] = number;
+            number -= 1;
+        }
+        all
+    };
     let at = usize::from(kind.as_u8());
     Bytes::from_static(&KINDS).slice(at..=at)
 }

@@ -23,6 +23,9 @@ impl<E: LogEnv> Replica<E> {
 
     /// Checks that outcomes can be written. They do not wait behind uncommitted batches: the requests that wait for them bound them.
     pub fn may_propose_outcomes(&self) -> Result<(), ProposeError> {
+        if !self.consensus.is_steady() {
+            return Err(ProposeError::HandingOver);
+        }
         match self.may_append(0) {
             Ok(()) | Err(ProposeError::Full { .. }) => self.must_know_derived_state(),
             Err(error) => Err(error),
