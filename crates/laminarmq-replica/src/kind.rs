@@ -43,8 +43,10 @@ pub(crate) enum Effect {
 pub(crate) enum Compaction {
     Keeps,
     RemovesRecords,
-    /// It becomes a filler once a durable checkpoint follows it.
+    /// It becomes a filler once a durable checkpoint follows it, and a batch in its segment.
     RemovesBeforeCheckpoint,
+    /// The same without such a batch, for entries that can fill whole segments.
+    RemovesAllBeforeCheckpoint,
     HasRemoved,
 }
 
@@ -73,14 +75,15 @@ impl Compaction {
 
 impl EntryKind {
     pub(crate) const fn treatment(self) -> Treatment {
-        use Compaction::{HasRemoved, Keeps, RemovesBeforeCheckpoint, RemovesRecords};
+        use Compaction::{
+            HasRemoved, Keeps, RemovesAllBeforeCheckpoint, RemovesBeforeCheckpoint, RemovesRecords,
+        };
         use Discard::{Allowed, IfOnlyMember};
         use Effect::{Nothing, OnAppend, OnCommit};
         let (effect, compaction, discard) = match self {
             Self::Data => (OnAppend, RemovesRecords, Allowed),
-            Self::Producers | Self::Begin | Self::Outcomes => {
-                (OnAppend, RemovesBeforeCheckpoint, Allowed)
-            }
+            Self::Producers | Self::Begin => (OnAppend, RemovesBeforeCheckpoint, Allowed),
+            Self::Outcomes => (OnAppend, RemovesAllBeforeCheckpoint, Allowed),
             Self::Membership | Self::Command => (OnCommit, Keeps, IfOnlyMember),
             Self::Trim => (OnCommit, Keeps, Allowed),
             Self::Noop => (Nothing, Keeps, Allowed),
@@ -126,7 +129,9 @@ impl EntryKind {
     /// leader that had not removed it.
     pub(crate) const fn may_precede_gap(self) -> bool {
         match self.treatment().compaction {
-            Compaction::HasRemoved | Compaction::RemovesBeforeCheckpoint => true,
+            Compaction::HasRemoved
+            | Compaction::RemovesBeforeCheckpoint
+            | Compaction::RemovesAllBeforeCheckpoint => true,
             Compaction::Keeps | Compaction::RemovesRecords => false,
         }
     }

@@ -19,7 +19,7 @@ pub enum EmptyBatches {
     /// They become fillers, and neighbours take the space of one.
     Merge {
         /// See [`Replica::durable_checkpoint`](crate::Replica::durable_checkpoint). Batches of idempotent producers after it
-        /// keep their headers; checkpoints and begins before it become fillers, too.
+        /// keep their headers; checkpoints, begins and outcomes before it become fillers, too.
         checkpoint: LogIndex,
     },
 }
@@ -52,8 +52,11 @@ impl Removable {
                 ranges.push(start..entry.index);
             }
             Compaction::HasRemoved => {}
-            Compaction::RemovesBeforeCheckpoint if entry.index < checkpoint => {}
-            Compaction::RemovesBeforeCheckpoint | Compaction::Keeps => start = entry.index + 1,
+            Compaction::RemovesBeforeCheckpoint | Compaction::RemovesAllBeforeCheckpoint
+                if entry.index < checkpoint => {}
+            Compaction::RemovesBeforeCheckpoint
+            | Compaction::RemovesAllBeforeCheckpoint
+            | Compaction::Keeps => start = entry.index + 1,
         })?;
         Ok(Self {
             ranges,
@@ -74,6 +77,8 @@ impl Removable {
             .get(at)
             .is_some_and(|range| range.contains(&record.index));
         let rolls = record.flags & FLAG_ROLL != 0 && record.index == self.base;
-        precedes_batch && !is_needed && !rolls
+        let needs_batch =
+            Compaction::of_stored(record.kind) != Compaction::RemovesAllBeforeCheckpoint;
+        (precedes_batch || !needs_batch) && !is_needed && !rolls
     }
 }

@@ -410,10 +410,14 @@ impl Pass {
             }
             Compaction::RemovesRecords => {}
             Compaction::HasRemoved => return FILLER,
-            Compaction::RemovesBeforeCheckpoint if removable.contains(record) => {
+            Compaction::RemovesBeforeCheckpoint | Compaction::RemovesAllBeforeCheckpoint
+                if removable.contains(record) =>
+            {
                 return FILLER;
             }
-            Compaction::RemovesBeforeCheckpoint | Compaction::Keeps => return Rewrite::Keep,
+            Compaction::RemovesBeforeCheckpoint
+            | Compaction::RemovesAllBeforeCheckpoint
+            | Compaction::Keeps => return Rewrite::Keep,
         }
         let mut removed_here = 0;
         let changed = self.compact(record, is_complete, &mut removed_here);

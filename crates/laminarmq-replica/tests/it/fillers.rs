@@ -8,6 +8,7 @@ use laminarmq_kafka::batch::{
 use laminarmq_replica::compaction::{
     Backlog, CompactionPolicy, EmptyBatches, Pass, PassRules, merge_small,
 };
+use laminarmq_replica::outcomes::{Change, Update};
 use laminarmq_replica::{
     LogIndex, Offset, PeerBody, Piece, Proposed, ReplicaConfig, ReplicaId, Token, TrimTo,
 };
@@ -164,6 +165,45 @@ fn space_does_not_depend_on_the_number_of_rolls_and_a_follower_catches_up() {
     }
     for id in [leader, away] {
         assert_eq!(offsets(group.node(id), 300), [1796, 1797, 1798, 1799]);
+    }
+}
+
+#[test]
+fn outcomes_leave_a_segment_without_batches_and_the_ledger_stays() {
+    let (mut group, [leader, _, away]) = trio();
+    produce(&mut group, leader, 0, 0..3, false);
+    group.node(leader).replica.roll_next();
+    for number in 0..300 {
+        let update = Update {
+            group: "workers".into(),
+            change: Change::Start(Offset(number % 3)),
+        };
+        group
+            .node(leader)
+            .replica
+            .propose_outcomes(&update)
+            .unwrap();
+    }
+    group.settle_without(|_, to, _| to.get() == away);
+    produce(&mut group, leader, away, 3..4, true);
+    assert!(group.node(leader).replica.prepare_close());
+    group.settle_without(|_, to, _| to.get() == away);
+    compact(group.node(leader));
+    let replica = &mut group.node(leader).replica;
+    let bytes: u64 = replica.log().segments().map(|it| it.store_bytes).sum();
+    assert!(bytes < 3000, "{bytes}");
+    replica.report_unreachable(ReplicaId(away));
+    for _ in 0..5 {
+        group.node(leader).replica.tick();
+        group.settle_without(|_, _, _| false);
+    }
+    for id in [leader, away] {
+        assert_eq!(offsets(group.node(id), 1), [1, 2, 3]);
+        group.node(id).restart(false);
+        assert_eq!(
+            group.node(id).replica.ledgers()["workers"].cursor,
+            Offset(2)
+        );
     }
 }
 
