@@ -42,6 +42,9 @@ pub(super) const READ_AHEAD_BYTES_MAX: u64 = 16 << 20;
 /// The shard itself scans cached batches up to this size in bytes: another thread would take longer to wake up.
 pub(super) const INLINE_SCAN_BYTES_MAX: u64 = 128 << 10;
 
+/// Ticks for which a planned transfer of the leadership waits for the outcomes of locked jobs.
+pub(crate) const HANDOVER_TICKS: u32 = 10;
+
 /// Time between attempts to read a part of the log that was unreadable.
 pub(super) const READ_RETRY: Duration = Duration::from_secs(1);
 

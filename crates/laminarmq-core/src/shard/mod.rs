@@ -35,6 +35,8 @@ mod min_insync_tests;
 #[cfg(test)]
 mod producer_tests;
 #[cfg(test)]
+mod queue_tests;
+#[cfg(test)]
 mod rest_tests;
 #[cfg(test)]
 mod room_tests;

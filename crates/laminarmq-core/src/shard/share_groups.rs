@@ -1,7 +1,10 @@
 //! The dispatchers of one partition, and the requests that wait for their reads and commits. All of them end with the leadership.
 
 use super::{Output, QueueOutput, ShardError, ShardTypeConfig};
-use crate::queues::limits::{DEFERRED_MAX, DEFERRED_READS_MAX, GROUP_NAME_BYTES_MAX, GROUPS_MAX};
+use crate::ids::NodeId;
+use crate::queues::limits::{
+    DEFERRED_MAX, DEFERRED_READS_MAX, GROUP_NAME_BYTES_MAX, GROUPS_MAX, HANDOVER_TICKS,
+};
 use crate::queues::{
     Answer, Charge, Dispatcher, QueueBudget, QueueLimits, QueueRequest, QueueTime, ReadDone,
     Request, Room, Served, Usage,
@@ -50,6 +53,8 @@ pub(super) struct ShareGroups<O: ShardTypeConfig> {
     committing: Vec<(LogIndex, O::QueueReply, Answer<O::Env>)>,
     /// The [`QueueOutput::ClockAt`] that is not answered yet.
     clock_at: Option<Duration>,
+    /// The node that is to lead once no job is locked, and the ticks for which that may wait.
+    handover: Option<(NodeId, u32)>,
 }
 
 struct Group<O: ShardTypeConfig> {
@@ -72,6 +77,7 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
             groups: Vec::new(),
             committing: Vec::new(),
             clock_at: None,
+            handover: None,
         }
     }
 
@@ -84,11 +90,42 @@ impl<O: ShardTypeConfig> ShareGroups<O> {
     }
 
     pub(super) fn refuse_all(&mut self, error: &ShardError, out: &mut Outbox<'_, O>) {
+        self.handover = None;
         for (_, reply, _) in std::mem::take(&mut self.committing) {
             out.reply(reply, Err(ShardError::Unconfirmed));
         }
         for group in std::mem::take(&mut self.groups) {
             group.end(error, out);
+        }
+    }
+
+    /// Returns whether a transfer must wait for workers. Meanwhile they get no further jobs.
+    pub(super) fn delays_handover(&mut self, to: NodeId) -> bool {
+        if self.is_busy() {
+            self.set_handover(Some((
+                to,
+                self.handover.map_or(HANDOVER_TICKS, |(_, ticks)| ticks),
+            )));
+        }
+        self.handover.is_some()
+    }
+
+    /// Returns the node of a delayed transfer that is due.
+    pub(super) fn tick(&mut self) -> Option<NodeId> {
+        let (to, ticks) = self.handover?;
+        let waits = ticks > 1 && self.is_busy();
+        self.set_handover(waits.then(|| (to, ticks - 1)));
+        (!waits).then_some(to)
+    }
+
+    fn is_busy(&self) -> bool {
+        !self.committing.is_empty() || self.groups.iter().any(|it| it.dispatcher.has_locks())
+    }
+
+    fn set_handover(&mut self, handover: Option<(NodeId, u32)>) {
+        self.handover = handover;
+        for group in &mut self.groups {
+            group.dispatcher.is_draining = handover.is_some();
         }
     }
 

@@ -525,6 +525,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             // The transfer is first, because each change of the members would delay it.
             partition.hand_over_if_full()
                 | partition.hand_over_if_slow()
+                | partition.hand_over_if_drained()
                 | partition.change_members(&mut token, out)
                 | partition.tick(unreachable, out)
                 | partition.tend_transactions(&mut token, out)

@@ -2,6 +2,7 @@
 
 use super::tests::{ONE, Test, config, produce};
 use super::*;
+use crate::queues::Answer;
 use crate::space::FixedSpace;
 use laminarmq::{Log, LogOptions, MemEnv, SyncTicket, poll_ready};
 use laminarmq_kafka::batch::BatchLimits;
@@ -35,6 +36,7 @@ pub(super) struct TestCluster {
     appended: Vec<(u32, Result<u64, ShardError>)>,
     /// Results of other requests.
     pub(super) answers: Vec<(u32, Result<u64, ShardError>)>,
+    pub(super) queue_answers: Vec<Result<Answer<MemEnv>, ShardError>>,
 }
 
 impl TestCluster {
@@ -54,6 +56,7 @@ impl TestCluster {
             unreachable: Vec::new(),
             appended: Vec::new(),
             answers: Vec::new(),
+            queue_answers: Vec::new(),
         };
         for node in NODES {
             let config = ReplicaConfig {
@@ -97,6 +100,10 @@ impl TestCluster {
     /// Disk space of a node.
     pub(super) fn space(&self, node: u64) -> &FixedSpace {
         &self.nodes[&node].space
+    }
+
+    pub(super) fn replica(&self, node: u64) -> &Replica<MemEnv> {
+        self.nodes[&node].shard.replica(ONE).unwrap()
     }
 
     pub(super) fn status(&self, node: u64) -> PartitionStatus {
@@ -174,6 +181,7 @@ impl TestCluster {
         let node = self.nodes.get_mut(&id).unwrap();
         let mut out = Vec::new();
         node.shard.step(inputs, &mut out);
+        let mut reads = Vec::new();
         for output in out {
             match output {
                 Output::Send(envelope) => self.links.push_back(envelope),
@@ -199,10 +207,20 @@ impl TestCluster {
                     };
                     self.answers.push((reply, result.map(found)));
                 }
+                Output::Queue(group, output) => match *output {
+                    QueueOutput::Reply(_, answer) => self.queue_answers.push(answer),
+                    QueueOutput::Read(job) => {
+                        reads.push(Input::Queue(group, Box::new(QueueInput::Read(job.run()))))
+                    }
+                    QueueOutput::ClockAt(_) | QueueOutput::Failed(_) => {}
+                },
                 Output::Misbehaved { what, .. } => panic!("{what}"),
                 Output::Failed { reason } => panic!("{reason}"),
                 _ => {}
             }
+        }
+        if !reads.is_empty() {
+            self.step(id, reads);
         }
     }
 

@@ -32,7 +32,7 @@ pub(super) fn config(group: GroupId) -> ReplicaConfig {
     ReplicaConfig::new(group, ReplicaId(1), Membership::of_voters([ReplicaId(1)]))
 }
 
-pub(super) fn open(config: ReplicaConfig, disk: &MemEnv) -> Replica<MemEnv> {
+fn open(config: ReplicaConfig, disk: &MemEnv) -> Replica<MemEnv> {
     let options = LogOptions {
         initial_index: 1,
         auto_roll: false,

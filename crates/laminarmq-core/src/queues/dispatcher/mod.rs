@@ -47,6 +47,8 @@ pub(crate) struct Dispatcher {
     updated: LogIndex,
     intake: Intake,
     waiters: Waiters,
+    /// No jobs are delivered, because the leadership is about to end.
+    pub(crate) is_draining: bool,
     has_new_failures: bool,
     /// Where the next list of failed jobs begins.
     next_failed: Offset,
@@ -86,6 +88,7 @@ impl Dispatcher {
             updated: ledger.updated,
             intake: Intake::default(),
             waiters: Waiters::default(),
+            is_draining: false,
             has_new_failures: false,
             next_failed: Offset(0),
             served_at: now.steady,
@@ -105,6 +108,13 @@ impl Dispatcher {
 
     pub(crate) fn usage(&self) -> Usage {
         Usage::of_dispatcher(self.jobs.all().len(), self.timetables.all().len())
+    }
+
+    /// Whether workers hold jobs that the next leader would deliver again.
+    pub(crate) fn has_locks(&self) -> bool {
+        self.jobs
+            .held()
+            .any(|offset| self.jobs.all()[&offset].recorded != Recorded::Lease)
     }
 
     pub(crate) fn set_policy(&mut self, policy: Policy) {
@@ -273,6 +283,9 @@ impl Dispatcher {
 
     /// The number of jobs that workers can take now.
     fn available(&self) -> usize {
+        if self.is_draining {
+            return 0;
+        }
         let may_hold = self.policy.held_max.saturating_sub(self.jobs.held().len());
         self.jobs.deliverable().len().min(may_hold)
     }

@@ -21,15 +21,33 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// See [`Input::TransferLeader`](crate::shard::Input::TransferLeader). The partition rejects writes during a transfer, so none
     /// is started that would take long or be undone.
     pub(in crate::shard) fn transfer_leadership(&mut self, to: NodeId) {
+        if let Some(successor) = self.ready_voter_on(to)
+            && !self
+                .share_groups
+                .as_mut()
+                .is_some_and(|it| it.delays_handover(to))
+        {
+            self.replica.transfer_leadership(successor);
+        }
+    }
+
+    /// Starts a transfer that has waited for the workers of share groups. Returns whether that wait has ended.
+    pub(in crate::shard) fn hand_over_if_drained(&mut self) -> bool {
+        let due = self.share_groups.as_mut().and_then(|it| it.tick());
+        if let Some(successor) = due.and_then(|to| self.ready_voter_on(to)) {
+            self.replica.transfer_leadership(successor);
+        }
+        due.is_some()
+    }
+
+    fn ready_voter_on(&self, to: NodeId) -> Option<ReplicaId> {
         if self.replica.members().is_joint() || self.space.full_nodes().contains(&to) {
-            return;
+            return None;
         }
         let is_ready = |id: &ReplicaId| {
             NodeId::of(*id) == Some(to) && self.in_sync.contains(*id) && self.is_fit(*id)
         };
-        if let Some(successor) = self.replica.members().voters.iter().copied().find(is_ready) {
-            self.replica.transfer_leadership(successor);
-        }
+        self.replica.members().voters.iter().copied().find(is_ready)
     }
 
     /// Returns the active voter with the longest matching log among those that `may` accepts, a fit one if possible. `None` if
