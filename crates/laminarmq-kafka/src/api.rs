@@ -388,4 +388,11 @@ apis! {
     ConsumerGroupDescribe: ConsumerGroupDescribeRequest => ConsumerGroupDescribeResponse, 0..=1, flexible from 0, listed from 0;
     ListConfigResources: ListConfigResourcesRequest => ListConfigResourcesResponse, 0..=1, flexible from 0, listed from 0;
     DescribeTopicPartitions: DescribeTopicPartitionsRequest => DescribeTopicPartitionsResponse, 0..=0, flexible from 0, listed from 0;
+    ShareGroupHeartbeat: ShareGroupHeartbeatRequest => ShareGroupHeartbeatResponse, 1..=1, flexible from 0, listed from 1;
+    ShareGroupDescribe: ShareGroupDescribeRequest => ShareGroupDescribeResponse, 1..=1, flexible from 0, listed from 1;
+    ShareFetch: ShareFetchRequest => ShareFetchResponse, 1..=2, flexible from 0, listed from 1;
+    ShareAcknowledge: ShareAcknowledgeRequest => ShareAcknowledgeResponse, 1..=2, flexible from 0, listed from 1;
+    DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest => DescribeShareGroupOffsetsResponse, 0..=1, flexible from 0, listed from 0;
+    AlterShareGroupOffsets: AlterShareGroupOffsetsRequest => AlterShareGroupOffsetsResponse, 0..=0, flexible from 0, listed from 0;
+    DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest => DeleteShareGroupOffsetsResponse, 0..=0, flexible from 0, listed from 0;
 }

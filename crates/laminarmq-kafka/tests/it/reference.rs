@@ -411,6 +411,65 @@ fn newer_versions_of_the_offset_apis_have_ids_in_place_of_names() {
 }
 
 #[test]
+fn newer_versions_of_the_share_apis_insert_their_fields() {
+    use laminarmq_kafka::Message;
+    use laminarmq_kafka::messages::{self, describe_share_group_offsets as offsets};
+
+    /// `following` is the number of bytes after the new fields.
+    fn assert_inserts<M: Message + Clone>(
+        old: &M,
+        change: fn(&mut M),
+        added: &[u8],
+        following: usize,
+    ) {
+        let (mut new, last) = (old.clone(), M::VERSIONS.max);
+        change(&mut new);
+        let [before, after] = [(old, last - 1), (&new, last)].map(|(message, version)| {
+            let mut w = Writer::new();
+            message.encode(&mut w, version).expect("it has the version");
+            joined(w)
+        });
+        let (head, tail) = before.split_at(before.len() - following);
+        assert_eq!(after, [head, added, tail].concat(), "{}", M::NAME);
+    }
+
+    let fetch = messages::ShareFetchRequest::default();
+    assert_inserts(&fetch, |it| it.share_acquire_mode = 7, &[7, 0], 3);
+    assert_inserts(&fetch, |it| it.is_renew_ack = true, &[0, 1], 3);
+    assert_inserts(&messages::ShareFetchResponse::default(), |_| (), &[], 0);
+    let request = messages::ShareAcknowledgeRequest::default();
+    assert_inserts(&request, |_| (), &[0], 2);
+    assert_inserts(&request, |it| it.is_renew_ack = true, &[1], 2);
+    let response = messages::ShareAcknowledgeResponse::default();
+    assert_inserts(
+        &response,
+        |it| it.acquisition_lock_timeout_ms = 7,
+        &7i32.to_be_bytes(),
+        3,
+    );
+
+    let partitions = vec![offsets::DescribeShareGroupOffsetsResponsePartition::default()];
+    let topics = vec![offsets::DescribeShareGroupOffsetsResponseTopic {
+        partitions,
+        ..Default::default()
+    }];
+    let groups = vec![offsets::DescribeShareGroupOffsetsResponseGroup {
+        topics,
+        ..Default::default()
+    }];
+    let response = messages::DescribeShareGroupOffsetsResponse {
+        groups,
+        ..Default::default()
+    };
+    assert_inserts(
+        &response,
+        |it| it.groups[0].topics[0].partitions[0].lag = 7,
+        &7i64.to_be_bytes(),
+        10,
+    );
+}
+
+#[test]
 fn error_codes_are_the_same() {
     for code in (i16::MIN..=i16::MAX).map(ErrorCode) {
         let theirs = ResponseError::try_from_code(code.0)

@@ -11,6 +11,7 @@ pub(crate) const FIELDS: &[&str] = &[
     "AddPartitionsToTxnRequest.transactions",
     "AddPartitionsToTxnResponse.error_code",
     "AddPartitionsToTxnResponse.results_by_transaction",
+    "FetchPartition.partition_max_bytes",
     "InitProducerIdRequest.enable_2_pc",
     "InitProducerIdRequest.keep_prepared_txn",
     "InitProducerIdResponse.ongoing_txn_producer_epoch",
@@ -18,13 +19,18 @@ pub(crate) const FIELDS: &[&str] = &[
 ];
 
 /// Fields of this codec from versions that the other implementation does not have.
-pub(crate) const OWN_FIELDS: [&str; 6] = [
+pub(crate) const OWN_FIELDS: [&str; 11] = [
     "OffsetCommitRequestTopic.topic_id",
     "OffsetCommitResponseTopic.topic_id",
     "OffsetFetchRequestTopics.topic_id",
     "OffsetFetchResponseTopics.topic_id",
     "WritableTxnMarker.transaction_version",
     "DescribeLogDirsResult.is_cordoned",
+    "ShareFetchRequest.share_acquire_mode",
+    "ShareFetchRequest.is_renew_ack",
+    "ShareAcknowledgeRequest.is_renew_ack",
+    "ShareAcknowledgeResponse.acquisition_lock_timeout_ms",
+    "DescribeShareGroupOffsetsResponsePartition.lag",
 ];
 
 /// Tagged fields that no version has: an empty one, and one whose number and size take two bytes.
@@ -65,6 +71,8 @@ pub(crate) fn request(request: RequestKind, version: i16) -> Bytes {
         SaslAuthenticate AlterClientQuotas AlterUserScramCredentials
         AddPartitionsToTxn AddOffsetsToTxn EndTxn WriteTxnMarkers TxnOffsetCommit
         ConsumerGroupHeartbeat ConsumerGroupDescribe
+        ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge
+        DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets
     )
 }
 
@@ -85,5 +93,7 @@ pub(crate) fn response(response: ResponseKind, version: i16) -> Bytes {
         SaslAuthenticate AlterClientQuotas AlterUserScramCredentials
         AddPartitionsToTxn AddOffsetsToTxn EndTxn WriteTxnMarkers TxnOffsetCommit
         ConsumerGroupHeartbeat ConsumerGroupDescribe
+        ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge
+        DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets
     )
 }

@@ -63,15 +63,25 @@ pub(crate) const PROMISED: &[(ApiKey, i16, i16)] = &[
     (TxnOffsetCommit, 0, 5),
     (ConsumerGroupHeartbeat, 0, 1),
     (ConsumerGroupDescribe, 0, 1),
+    (ShareGroupHeartbeat, 1, 1),
+    (ShareGroupDescribe, 1, 1),
+    (ShareFetch, 1, 1),
+    (ShareAcknowledge, 1, 1),
+    (DescribeShareGroupOffsets, 0, 0),
+    (AlterShareGroupOffsets, 0, 0),
+    (DeleteShareGroupOffsets, 0, 0),
 ];
 
 /// APIs with one more version, which the other implementation does not have. The tests `newer_versions_*` check it.
-pub(crate) const NEWER: [ApiKey; 5] = [
+pub(crate) const NEWER: [ApiKey; 8] = [
     ListOffsets,
     OffsetCommit,
     OffsetFetch,
     WriteTxnMarkers,
     DescribeLogDirs,
+    ShareFetch,
+    ShareAcknowledge,
+    DescribeShareGroupOffsets,
 ];
 
 /// The last version that both implementations have.
