@@ -19,7 +19,7 @@ pub(crate) fn memory(len: usize) -> u64 {
 }
 
 /// APIs that follow the others, so that these keep their numbers in the inputs of the corpus.
-const LATER: [ApiKey; 28] = [
+const LATER: [ApiKey; 35] = [
     ApiKey::SaslHandshake,
     ApiKey::DescribeAcls,
     ApiKey::CreateAcls,
@@ -48,6 +48,13 @@ const LATER: [ApiKey; 28] = [
     ApiKey::EndTxn,
     ApiKey::WriteTxnMarkers,
     ApiKey::TxnOffsetCommit,
+    ApiKey::ShareGroupHeartbeat,
+    ApiKey::ShareGroupDescribe,
+    ApiKey::ShareFetch,
+    ApiKey::ShareAcknowledge,
+    ApiKey::DescribeShareGroupOffsets,
+    ApiKey::AlterShareGroupOffsets,
+    ApiKey::DeleteShareGroupOffsets,
 ];
 
 /// Every API of the codec.

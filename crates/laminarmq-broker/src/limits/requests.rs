@@ -121,6 +121,31 @@ pub(crate) const EMPTY_RUNS_MAX: usize = 16;
 /// Approximate memory for a partition of a fetch session, in bytes, without the name of its topic.
 pub(crate) const SESSION_PARTITION_BYTES: usize = 448;
 
+/// Fetch sessions leave one in this many bytes of the memory for sessions to share consumers, which cannot work without one.
+pub(crate) const SHARE_SESSIONS_RESERVE: u32 = 4;
+
+/// Approximate memory for a share session without partitions, in bytes.
+pub(crate) const SHARE_SESSION_BYTES: u32 = 1 << 10;
+
+/// The same for each of its partitions.
+pub(crate) const SHARE_PARTITION_BYTES: u32 = 128;
+
+/// Maximum number of partitions in a request of a share consumer.
+pub(crate) const SHARE_PARTITIONS_MAX: usize = 1 << 15;
+
+/// Maximum number of ranges of offsets with one outcome in such a request.
+pub(crate) const SHARE_OUTCOMES_MAX: usize = 1 << 17;
+const _: () = assert!(laminarmq_core::queues::limits::HELD_MAX < SHARE_OUTCOMES_MAX);
+
+/// Maximum number of partitions that a share fetch asks for jobs at the same time.
+pub(crate) const SHARE_ROUND_PARTITIONS_MAX: usize = 16;
+
+/// Minimum size in bytes of a batch that is trimmed to its acquired records.
+pub(crate) const SHARE_TRIM_BYTES_MIN: usize = 1 << 10;
+
+/// The same for a compressed batch, whose trimming takes a blocking thread.
+pub(crate) const SHARE_TRIM_COMPRESSED_BYTES_MIN: usize = 32 << 10;
+
 /// Maximum time that a response waits for the election of a leader, so that it can name it. Clients that get no name wait as long
 /// before they ask for metadata.
 pub(crate) const LEADER_HINT_WAIT_MAX: Duration = Duration::from_millis(100);

@@ -271,6 +271,13 @@ fn default_request(api: i16) -> laminarmq_kafka::AnyRequest {
         69 => ConsumerGroupDescribeRequest::default().into(),
         74 => ListConfigResourcesRequest::default().into(),
         75 => DescribeTopicPartitionsRequest::default().into(),
+        76 => ShareGroupHeartbeatRequest::default().into(),
+        77 => ShareGroupDescribeRequest::default().into(),
+        78 => ShareFetchRequest::default().into(),
+        79 => ShareAcknowledgeRequest::default().into(),
+        90 => DescribeShareGroupOffsetsRequest::default().into(),
+        91 => AlterShareGroupOffsetsRequest::default().into(),
+        92 => DeleteShareGroupOffsetsRequest::default().into(),
         other => panic!("api {other} is served: give it a request here"),
     }
 }

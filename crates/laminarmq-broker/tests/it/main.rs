@@ -27,6 +27,7 @@ mod retention;
 mod scrub;
 mod security;
 mod settings;
+mod share_consumers;
 mod topic_ids;
 mod topics;
 mod transactions;

@@ -3,6 +3,17 @@
 use crate::schema::schema;
 use crate::{ErrorCode, Uuid};
 
+/// Type of an acknowledgement: the offset has no record.
+pub const GAP: i8 = 0;
+/// Type of an acknowledgement: the record is finished.
+pub const ACCEPT: i8 = 1;
+/// Type of an acknowledgement: the record is to be delivered again.
+pub const RELEASE: i8 = 2;
+/// Type of an acknowledgement: the record cannot be processed.
+pub const REJECT: i8 = 3;
+/// Type of an acknowledgement: the lock starts again.
+pub const RENEW: i8 = 4;
+
 schema! {
     /// Acknowledges records.
     ShareAcknowledgeRequest {

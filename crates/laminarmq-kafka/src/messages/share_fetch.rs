@@ -4,6 +4,11 @@ pub use super::share_acknowledge::{AcknowledgementBatch, LeaderIdAndEpoch, NodeE
 use crate::schema::schema;
 use crate::{ErrorCode, Records, Uuid};
 
+/// Acquire mode: the rest of the last batch may exceed `max_records`.
+pub const BATCH_OPTIMIZED: i8 = 0;
+/// Acquire mode: `max_records` is exact.
+pub const RECORD_LIMIT: i8 = 1;
+
 schema! {
     /// Acknowledges records, requests further ones, and waits for them if necessary.
     ShareFetchRequest {
@@ -23,7 +28,7 @@ schema! {
         max_records: i32, in 1..;
         /// Number of records that the client prefers to acknowledge together.
         batch_size: i32, in 1..;
-        /// 0 = the rest of the last batch may exceed `max_records`, 1 = nothing may.
+        /// [`BATCH_OPTIMIZED`] or [`RECORD_LIMIT`].
         share_acquire_mode: i8, ignorable 2..;
         /// Whether some acknowledgements renew their locks. Such a request acquires nothing.
         is_renew_ack: bool, in 2..;

@@ -253,7 +253,14 @@ fn said(request: &AnyRequest, context: &str) {
         | Any::DescribeProducers(_)
         | Any::DescribeTransactions(_)
         | Any::ListTransactions(_)
-        | Any::DescribeTopicPartitions(_) => None,
+        | Any::DescribeTopicPartitions(_)
+        | Any::ShareGroupHeartbeat(_)
+        | Any::ShareGroupDescribe(_)
+        | Any::ShareFetch(_)
+        | Any::ShareAcknowledge(_)
+        | Any::DescribeShareGroupOffsets(_)
+        | Any::AlterShareGroupOffsets(_)
+        | Any::DeleteShareGroupOffsets(_) => None,
         other => panic!("{context}: no expected content for {other:?}"),
     };
     match group_of {

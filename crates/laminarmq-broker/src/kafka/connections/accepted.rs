@@ -5,6 +5,7 @@ use super::frame::FrameError;
 use super::login::LoginEnd;
 use super::login::pending::{self, Established};
 use crate::config::SecurityProtocol;
+use crate::kafka::handlers::ShareSessions;
 use crate::limits::security::logins::LOGIN_WAIT_MAX;
 use crate::net::{Activity, Counted, Place, Seat, Waiting};
 use crate::services::NodeContext;
@@ -42,6 +43,7 @@ pub(super) struct Accepted {
     pub(super) peer: SocketAddr,
     pub(super) context: Arc<NodeContext>,
     pub(super) log: Arc<LogLimit>,
+    pub(super) share_sessions: Arc<ShareSessions>,
     pub(super) _counted: Counted,
 }
 
@@ -62,8 +64,9 @@ impl Accepted {
             return;
         };
         let (context, activity) = (Arc::clone(&self.context), Arc::clone(&place.activity));
+        let shares = self.share_sessions.connect();
         tokio::select! {
-            served = connection::serve(established, context, activity) => self.closed(served, false),
+            served = connection::serve(established, context, activity, shares) => self.closed(served, false),
             () = place.activity.must_leave() => {
                 metrics.closed("no_room");
                 tracing::debug!(%peer, "closed an idle connection to accept another client");

@@ -15,7 +15,7 @@ use crate::base::env::pause;
 use crate::base::supervisor::propagate;
 use crate::cluster::control;
 use crate::kafka::handlers::{
-    self, Answer, HeaderCheck, Peer, Started, forwarding, produce_single,
+    self, Answer, HeaderCheck, Peer, ShareConnection, Started, forwarding, produce_single,
 };
 use crate::limits::security::logins::DELETED_USER_DRAIN;
 use crate::net::{Activity, Opening};
@@ -75,6 +75,7 @@ pub(super) async fn serve(
     Established { stream, proof }: Established,
     context: Arc<NodeContext>,
     activity: Arc<Activity>,
+    shares: Arc<ShareConnection>,
 ) -> Result<(), CloseReason> {
     let (remote, local) = (stream.socket().peer_addr()?, stream.socket().local_addr()?);
     let time = context.env.monotonic();
@@ -98,6 +99,7 @@ pub(super) async fn serve(
         request_pending: is_pending,
         meter: Arc::default(),
         fetch_session: Arc::default(),
+        shares: Some(shares),
         leader_patience: Arc::default(),
         activity,
     };

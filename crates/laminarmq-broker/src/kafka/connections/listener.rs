@@ -1,6 +1,7 @@
 //! Accepts client connections, up to the connection limit.
 
 use super::accepted::{self, Accepted, log_limited};
+use crate::kafka::handlers::ShareSessions;
 use crate::net::{PerAddress, Sockets};
 use crate::services::NodeContext;
 use crate::services::security::logins::LogLimit;
@@ -26,6 +27,14 @@ impl Listener {
 
     /// Accepts connections until the broker stops, then waits up to `drain` for the open ones to finish.
     pub(crate) async fn run(self, drain: Duration) {
+        let (node, share_sessions) = (Arc::clone(&self.context), Arc::default());
+        tokio::select! {
+            () = self.accept(&share_sessions, drain) => {}
+            never = share_sessions.close_abandoned(&node) => match never {},
+        }
+    }
+
+    async fn accept(self, share_sessions: &Arc<ShareSessions>, drain: Duration) {
         let mut connections = JoinSet::new();
         let mut stopping = self.context.stopping.clone();
         let mut blockings = self.context.router.blockings();
@@ -72,6 +81,7 @@ impl Listener {
                 peer,
                 context: Arc::clone(&self.context),
                 log: Arc::clone(&log),
+                share_sessions: Arc::clone(share_sessions),
                 _counted: counted,
             };
             connections.spawn(accepted.serve(stream, entry));

@@ -12,10 +12,27 @@ use laminarmq_kafka::messages::ApiVersionsRequest;
 use laminarmq_kafka::messages::api_versions::{FinalizedFeatureKey, SupportedFeatureKey};
 use laminarmq_kafka::{ApiKey, EncodeError, RequestHeader};
 
-/// Kafka's features with their levels: the transaction protocol of KIP-890, and the consumer protocol of KIP-848.
-const KAFKA_FEATURES: [(Feature, &str, i16); 2] = [
-    (Feature::Transactions, "transaction.version", 2),
-    (Feature::ConsumerProtocol, "group.version", 1),
+/// Kafka's features with their levels: the transaction protocol of KIP-890, the consumer protocol of KIP-848, and the share groups of
+/// KIP-932. Clients look for the APIs of a group protocol, so these are advertised only with their feature.
+const KAFKA_FEATURES: [(Feature, &str, i16, &[ApiKey]); 3] = [
+    (Feature::Transactions, "transaction.version", 2, &[]),
+    (Feature::ConsumerProtocol, "group.version", 1, CONSUMER_APIS),
+    (Feature::Queues, "share.version", 2, SHARE_APIS),
+];
+
+const CONSUMER_APIS: &[ApiKey] = &[
+    ApiKey::ConsumerGroupHeartbeat,
+    ApiKey::ConsumerGroupDescribe,
+];
+
+const SHARE_APIS: &[ApiKey] = &[
+    ApiKey::ShareGroupHeartbeat,
+    ApiKey::ShareGroupDescribe,
+    ApiKey::ShareFetch,
+    ApiKey::ShareAcknowledge,
+    ApiKey::DescribeShareGroupOffsets,
+    ApiKey::AlterShareGroupOffsets,
+    ApiKey::DeleteShareGroupOffsets,
 ];
 
 /// The response has a version of its own, so it is encoded here.
@@ -56,7 +73,7 @@ pub(crate) fn answer(
         min_version_level: number(FeatureLevel::FIRST),
         max_version_level: number(finalized),
     }];
-    for (feature, name, level) in KAFKA_FEATURES {
+    for (feature, name, level, apis) in KAFKA_FEATURES {
         if finalized.has(feature) {
             response.supported_features.push(SupportedFeatureKey {
                 name: name.to_owned(),
@@ -68,18 +85,11 @@ pub(crate) fn answer(
                 min_version_level: level,
                 max_version_level: level,
             });
+        } else {
+            response
+                .api_keys
+                .retain(|it| apis.iter().all(|api| api.number() != it.api_key));
         }
-    }
-    if !finalized.has(Feature::ConsumerProtocol) {
-        // Clients that can choose a group protocol look for these APIs.
-        let of_consumers = [
-            ApiKey::ConsumerGroupHeartbeat,
-            ApiKey::ConsumerGroupDescribe,
-        ]
-        .map(ApiKey::number);
-        response
-            .api_keys
-            .retain(|it| !of_consumers.contains(&it.api_key));
     }
     // Levels are never lowered, so the level is also its epoch.
     response.finalized_features_epoch = finalized.0.into();

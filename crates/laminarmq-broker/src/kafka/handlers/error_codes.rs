@@ -1,6 +1,7 @@
 //! Maps errors to Kafka error codes, with one match per operation. No other module does this. The code
 //! determines whether a client retries ([`ErrorCode::retriable`]).
 
+use super::shares::{PartitionError, RequestError};
 use crate::services::ChangeError;
 use crate::services::configs::ConfigChangeError;
 use crate::services::groups::OffsetError;
@@ -73,6 +74,42 @@ pub(super) fn produce_code(error: &ProduceError) -> ErrorCode {
         // The code for fetches is unknown to producers.
         ProduceError::Refused(ShardError::NotAvailable) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         ProduceError::Refused(error) => shard_error_code(error),
+    }
+}
+
+pub(super) fn share_request_code(error: &RequestError) -> ErrorCode {
+    match error {
+        RequestError::Disabled => ErrorCode::UNSUPPORTED_VERSION,
+        RequestError::Denied(it) => denied(it),
+        RequestError::GroupId | RequestError::Invalid(_) | RequestError::TooLarge => {
+            ErrorCode::INVALID_REQUEST
+        }
+        RequestError::NoSession => ErrorCode::SHARE_SESSION_NOT_FOUND,
+        RequestError::Epoch => ErrorCode::INVALID_SHARE_SESSION_EPOCH,
+        RequestError::SessionsFull => ErrorCode::SHARE_SESSION_LIMIT_REACHED,
+    }
+}
+
+pub(super) fn acknowledge_code(error: &PartitionError) -> ErrorCode {
+    match error {
+        PartitionError::UnknownTopic => ErrorCode::UNKNOWN_TOPIC_ID,
+        PartitionError::Denied(it) => denied(it),
+        PartitionError::Invalid(_) => ErrorCode::INVALID_REQUEST,
+        PartitionError::RenewalDisabled | PartitionError::Stale(_) => {
+            ErrorCode::INVALID_RECORD_STATE
+        }
+        PartitionError::Shard(error) => shard_error_code(error),
+    }
+}
+
+/// The Java client throws an exception for the codes of writes, although they are retriable.
+pub(super) fn acquire_code(error: &PartitionError) -> ErrorCode {
+    match acknowledge_code(error) {
+        ErrorCode::REQUEST_TIMED_OUT => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
+            ErrorCode::REPLICA_NOT_AVAILABLE
+        }
+        code => code,
     }
 }
 

@@ -1,4 +1,5 @@
-//! Names the leader of a partition in the errors of Produce and Fetch (KIP-951), so that clients go there without asking for metadata.
+//! Names the leader of a partition in the errors of Produce, Fetch and the requests of share consumers (KIP-951), so that clients go there
+//! without asking for metadata.
 //!
 //! A leader that hands over rejects requests a moment before its successor is elected, so a response waits briefly for that.
 
@@ -6,7 +7,10 @@ use super::Peer;
 use crate::services::metadata::{Broker, brokers};
 use crate::services::redirection::{Misdirected, redirections};
 use crate::services::{RequestContext, TopicRef};
-use laminarmq_kafka::messages::{FetchResponse, ProduceResponse, fetch, produce};
+use laminarmq_kafka::messages::{
+    FetchResponse, ProduceResponse, ShareAcknowledgeResponse, ShareFetchResponse, fetch, produce,
+    share_acknowledge,
+};
 use laminarmq_kafka::{ErrorCode, Uuid};
 
 /// First version of Produce with leader hints.
@@ -125,4 +129,64 @@ pub(super) async fn add_to_fetch(
         rack: it.rack,
     };
     response.node_endpoints = brokers.into_iter().map(endpoint).collect();
+}
+
+pub(super) async fn add_to_share_fetch(
+    context: RequestContext<'_>,
+    peer: &Peer,
+    response: &mut ShareFetchResponse,
+) {
+    let mut wanted = Vec::new();
+    for topic in &mut response.responses {
+        for it in &mut topic.partitions {
+            let mut codes = [it.error_code, it.acknowledge_error_code].into_iter();
+            if let Some(code) = codes.find(|code| needs_hint(*code)) {
+                let partition = misdirected("", topic.topic_id, it.partition_index, code);
+                wanted.push((partition, &mut it.current_leader));
+            }
+        }
+    }
+    response.node_endpoints = fill_for_share_consumer(context, peer, wanted).await;
+}
+
+pub(super) async fn add_to_share_acknowledge(
+    context: RequestContext<'_>,
+    peer: &Peer,
+    response: &mut ShareAcknowledgeResponse,
+) {
+    let mut wanted = Vec::new();
+    for topic in &mut response.responses {
+        for it in topic
+            .partitions
+            .iter_mut()
+            .filter(|it| needs_hint(it.error_code))
+        {
+            let partition = misdirected("", topic.topic_id, it.partition_index, it.error_code);
+            wanted.push((partition, &mut it.current_leader));
+        }
+    }
+    response.node_endpoints = fill_for_share_consumer(context, peer, wanted).await;
+}
+
+/// Returns the addresses of the leaders.
+async fn fill_for_share_consumer(
+    context: RequestContext<'_>,
+    peer: &Peer,
+    wanted: Vec<(Misdirected, &mut share_acknowledge::LeaderIdAndEpoch)>,
+) -> Vec<share_acknowledge::NodeEndpoint> {
+    if wanted.is_empty() {
+        return Vec::new();
+    }
+    let (partitions, hints): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
+    let (leaders, brokers) = find(context, peer, &partitions).await;
+    for (hint, leader) in hints.into_iter().zip(leaders) {
+        (hint.leader_id, hint.leader_epoch) = leader;
+    }
+    let endpoint = |it: Broker| share_acknowledge::NodeEndpoint {
+        node_id: it.id,
+        host: it.address.host,
+        port: it.address.port.into(),
+        rack: it.rack,
+    };
+    brokers.into_iter().map(endpoint).collect()
 }

@@ -28,6 +28,7 @@ pub(crate) mod relay;
 mod replicas;
 mod response;
 mod security;
+mod shares;
 mod table;
 mod timeouts;
 mod transactions;
@@ -41,6 +42,7 @@ use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
 pub(crate) use peer::Peer;
 pub(crate) use response::{Answer, Frame};
 use response::{Response, encode, unwritable};
+pub(crate) use shares::{ShareConnection, ShareSessions};
 use std::pin::Pin;
 use table::Turn;
 use timeouts::{change_wait_of, wait_of};
@@ -80,7 +82,15 @@ pub(crate) enum Started {
 impl Started {
     /// Whether this is a fetch that may wait for new records.
     pub(crate) fn waits_for_records(&self) -> bool {
-        matches!(self, Self::Deferred(_, AnyRequest::Fetch(request), _) if !request.topics.is_empty() || request.session_epoch > 0)
+        match self {
+            Self::Deferred(_, AnyRequest::Fetch(request), _) => {
+                !request.topics.is_empty() || request.session_epoch > 0
+            }
+            Self::Deferred(_, AnyRequest::ShareFetch(request), _) => {
+                shares::fetch::may_wait(request)
+            }
+            _ => false,
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! What handlers know about a connection.
 
 use super::fetch::SessionSlot;
+use super::shares::ShareConnection;
 use crate::net::Activity;
 use crate::services::Caller;
 use crate::services::redirection::Patience;
@@ -20,6 +21,8 @@ pub(crate) struct Peer {
     pub(crate) activity: Arc<Activity>,
     pub(crate) meter: Arc<Meter>,
     pub(crate) fetch_session: Arc<SessionSlot>,
+    /// `None` for a client without a connection.
+    pub(crate) shares: Option<Arc<ShareConnection>>,
     pub(crate) leader_patience: Arc<Patience>,
 }
 
@@ -35,6 +38,7 @@ impl Peer {
                 activity: Arc::default(),
                 meter: Arc::default(),
                 fetch_session: Arc::default(),
+                shares: None,
                 leader_patience: Arc::default(),
             },
             open,

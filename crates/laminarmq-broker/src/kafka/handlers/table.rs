@@ -10,7 +10,8 @@ use super::admin::{
 };
 use super::groups::{
     consumer_group_describe, consumer_group_heartbeat, delete_groups, describe_groups, heartbeat,
-    join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch, sync_group,
+    join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch,
+    share_group_describe, share_group_heartbeat, share_group_offsets, sync_group,
     txn_offset_commit,
 };
 use super::replicas::{
@@ -20,7 +21,7 @@ use super::response::{Respond, Response};
 use super::security::{self, acls, client_quotas, delegation_tokens, scram_credentials};
 use super::{
     Peer, api_versions, create_topics, delete_topics, fetch, find_coordinator, init_producer_id,
-    list_offsets, metadata, produce, transactions,
+    list_offsets, metadata, produce, shares, transactions,
 };
 use crate::services::RequestContext;
 use futures_util::future::BoxFuture;
@@ -114,6 +115,15 @@ requests! {
     DescribeGroups(it), Response => describe_groups::handle(context, it, version).await;
     ListGroups(it), Response => list_groups::handle(context, &it).await;
     DeleteGroups(it), Response => delete_groups::handle(context, it).await;
+
+    // Share groups
+    ShareGroupHeartbeat(it), Response => share_group_heartbeat::handle(context, it).await;
+    ShareGroupDescribe(it), Response => share_group_describe::handle(context, it).await;
+    ShareFetch(it), Response => shares::fetch::handle(context, peer, it).await;
+    ShareAcknowledge(it), Response => shares::acknowledge::handle(context, peer, it).await;
+    DescribeShareGroupOffsets(it), Response => share_group_offsets::describe(context, it).await;
+    AlterShareGroupOffsets(it), Response => share_group_offsets::alter(context, it).await;
+    DeleteShareGroupOffsets(it), Response => share_group_offsets::delete(context, it).await;
 
     // Transactions
     AddPartitionsToTxn(it), Response => transactions::add_partitions(context, it, version).await;

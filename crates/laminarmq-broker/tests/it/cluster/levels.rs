@@ -6,9 +6,9 @@ use crate::common::{Client, config, in_time, start, stop};
 use laminarmq::{Append, Log, poll_ready};
 use laminarmq_broker::Broker;
 use laminarmq_core::features::FeatureLevel;
-use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::update_features::FeatureUpdateKey;
-use laminarmq_kafka::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+use laminarmq_kafka::messages::{ApiVersionsRequest, ShareFetchRequest, UpdateFeaturesRequest};
+use laminarmq_kafka::{ApiKey, ErrorCode};
 use laminarmq_replica::EntryKind;
 
 const LEVEL: &str = "laminarmq.level";
@@ -128,4 +128,33 @@ async fn a_directory_with_a_newer_level_is_refused_with_both_levels() {
         error.contains("level 99") && error.contains(&format!("up to {HIGHEST}")),
         "{error}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn share_groups_are_advertised_only_with_their_level() {
+    let dir = tempfile::tempdir().unwrap();
+    laminarmq_testkit::unpack_data_v1("broker", dir.path());
+    let broker = start(dir.path()).await;
+    let mut client = Client::connect(broker.kafka_addr()).await;
+    for is_finalized in [false, true] {
+        let versions = client.ask(3, &ApiVersionsRequest::default()).await;
+        let has_api = versions
+            .api_keys
+            .iter()
+            .any(|it| it.api_key == ApiKey::ShareFetch.number());
+        let has_feature = versions
+            .finalized_features
+            .iter()
+            .any(|it| it.name == "share.version");
+        let code = client
+            .ask(2, &ShareFetchRequest::default())
+            .await
+            .error_code;
+        assert_eq!(
+            [has_api, has_feature, code != ErrorCode::UNSUPPORTED_VERSION],
+            [is_finalized; 3]
+        );
+        assert_eq!(update(&mut client, HIGHEST).await, ErrorCode::NONE);
+    }
+    stop(broker).await;
 }

@@ -3,6 +3,7 @@
 mod control;
 mod records;
 mod requests;
+mod share_consumers;
 mod table;
 mod topic_ids;
 mod visibility;

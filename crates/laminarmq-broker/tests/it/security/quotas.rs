@@ -2,6 +2,7 @@
 //! says so, which makes throttle times exact.
 
 use crate::common::*;
+use crate::share_consumers::worker::{Worker, jobs};
 use laminarmq_broker::{Broker, Clock, Entropy, Env, FlushMode, Running};
 use laminarmq_kafka::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 use laminarmq_kafka::messages::describe_client_quotas::ComponentData;
@@ -337,4 +338,20 @@ async fn request_time_throttles_anonymous_clients_except_for_heartbeats() {
     assert_eq!(heartbeat.throttle_time_ms, 0);
     assert_eq!(alter(client, quota(None), false).await, [NONE]);
     assert_eq!(client.ask(9, &metadata).await.throttle_time_ms, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn share_consumer_acquires_nothing_beyond_its_quota() {
+    let mut limited = Limited::start(CONSUME, 1000.0).await;
+    for _ in 0..3 {
+        limited.free.ask(9, &write_of(10_000, &[0], -1)).await;
+    }
+    for (id, expected) in [("a", 1), ("b", 0)] {
+        let mut worker = Worker::new(limited.connect().await, "t", id).await;
+        let request = worker.fetch_request(10, &[]);
+        let response = ask(&mut worker.client, 2, &request).await;
+        assert_eq!(jobs(&response).len(), expected);
+        assert!((9000..10_100).contains(&response.throttle_time_ms));
+    }
+    stop(limited.broker).await;
 }

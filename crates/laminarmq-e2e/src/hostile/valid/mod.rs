@@ -5,6 +5,7 @@ mod groups;
 mod records;
 mod replicas;
 mod security;
+mod shares;
 mod transactions;
 
 use bytes::Bytes;
@@ -55,6 +56,13 @@ pub fn valid_requests(api: ApiKey, version: i16, topic: &str) -> Vec<Bytes> {
         ApiKey::ConsumerGroupHeartbeat => groups::consumer_group_heartbeat(version, topic),
         ApiKey::ConsumerGroupDescribe => groups::consumer_group_describe(),
         ApiKey::OffsetDelete => groups::offset_delete(topic),
+        ApiKey::ShareGroupHeartbeat => shares::heartbeat(topic),
+        ApiKey::ShareGroupDescribe => shares::describe(),
+        ApiKey::ShareFetch => shares::fetch(version),
+        ApiKey::ShareAcknowledge => shares::acknowledge(version),
+        ApiKey::DescribeShareGroupOffsets => shares::describe_offsets(topic),
+        ApiKey::AlterShareGroupOffsets => shares::alter_offsets(),
+        ApiKey::DeleteShareGroupOffsets => shares::delete_offsets(topic),
         ApiKey::SaslHandshake => security::sasl_handshake(),
         ApiKey::SaslAuthenticate => security::sasl_authenticate(),
         ApiKey::DescribeAcls => security::describe_acls(topic),

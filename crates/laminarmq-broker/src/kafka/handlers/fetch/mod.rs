@@ -177,7 +177,7 @@ fn permit<'a>(
 }
 
 /// Completes when a fetch should stop waiting.
-async fn interrupted(context: RequestContext<'_>, peer: &Peer) {
+pub(super) async fn interrupted(context: RequestContext<'_>, peer: &Peer) {
     let (mut stopping, mut gone) = (context.node.stopping.clone(), peer.gone.clone());
     let mut request_pending = peer.request_pending.clone();
     tokio::select! {

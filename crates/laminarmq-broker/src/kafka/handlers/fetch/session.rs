@@ -4,6 +4,7 @@
 //! share a part of the memory; without space, a client gets the session id 0 and keeps sending full requests.
 
 use super::wanted::WantedPartitions;
+use crate::limits::SHARE_SESSIONS_RESERVE;
 use crate::services::{NodeContext, TopicRef};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::fetch::{FetchRequest, FetchTopic};
@@ -134,6 +135,15 @@ impl Session {
 }
 
 fn reserve(node: &NodeContext, bytes: usize) -> Option<OwnedSemaphorePermit> {
+    let for_share_sessions = (node.memory.session_bytes / SHARE_SESSIONS_RESERVE) as usize;
+    if bytes
+        > node
+            .session_bytes
+            .available_permits()
+            .saturating_sub(for_share_sessions)
+    {
+        return None;
+    }
     Arc::clone(&node.session_bytes)
         .try_acquire_many_owned(u32::try_from(bytes).ok()?)
         .ok()

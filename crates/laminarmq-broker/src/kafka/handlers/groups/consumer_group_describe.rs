@@ -66,14 +66,7 @@ async fn describe(
     let assignments = members
         .iter()
         .flat_map(|it| [&it.assignment, &it.target_assignment]);
-    if assignments.flat_map(|it| &it.topic_partitions).any(|it| {
-        context
-            .permit_in(&image, op::Describe, Topic(&it.topic_name))
-            .is_err()
-    }) {
-        let message = "the user lacks the right Describe on a topic of the group; see `laminarmq acl explain`";
-        return Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, message.to_owned()));
-    }
+    authorize_topics(context, &image, assignments)?;
     Ok(DescribedGroup {
         group_state: group.state.as_str().to_owned(),
         group_epoch: group.epoch,
@@ -82,6 +75,22 @@ async fn describe(
         members,
         ..DescribedGroup::default()
     })
+}
+
+pub(super) fn authorize_topics<'a>(
+    context: RequestContext<'_>,
+    image: &Image,
+    assignments: impl Iterator<Item = &'a Assignment>,
+) -> Result<(), (ErrorCode, String)> {
+    if assignments.flat_map(|it| &it.topic_partitions).any(|it| {
+        context
+            .permit_in(image, op::Describe, Topic(&it.topic_name))
+            .is_err()
+    }) {
+        let message = "the user lacks the right Describe on a topic of the group; see `laminarmq acl explain`";
+        return Err((ErrorCode::TOPIC_AUTHORIZATION_FAILED, message.to_owned()));
+    }
+    Ok(())
 }
 
 fn member(image: &Image, member: ConsumerMemberDescription) -> Member {
@@ -101,7 +110,7 @@ fn member(image: &Image, member: ConsumerMemberDescription) -> Member {
 }
 
 /// Deleted topics are left out.
-fn assignment(image: &Image, partitions: &Partitions) -> Assignment {
+pub(super) fn assignment(image: &Image, partitions: &Partitions) -> Assignment {
     let topic = |(topic_id, partitions)| {
         let topic_name = image.topic_by_id(topic_id)?.topic.name.clone();
         Some(TopicPartitions {

@@ -5,7 +5,7 @@ use crate::kafka::handlers::error_codes::denial;
 use crate::services::RequestContext;
 use crate::services::groups::{self, HeartbeatError};
 use crate::services::security::access::{Group, op};
-use laminarmq_core::groups::{Assignor, ConsumerHeartbeat, Membership, OffsetKey};
+use laminarmq_core::groups::{Assignor, ConsumerHeartbeat, Membership, OffsetKey, Partitions};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::consumer_group_heartbeat::{Assignment, TopicPartitions};
 use laminarmq_kafka::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
@@ -52,11 +52,7 @@ async fn heartbeat(
         client_host: client_host(context),
         rack: request.rack_id,
         rebalance_timeout_ms: u32::try_from(request.rebalance_timeout_ms).ok(),
-        topics: request.subscribed_topic_names.map(|mut topics| {
-            topics.sort_unstable();
-            topics.dedup();
-            topics
-        }),
+        topics: request.subscribed_topic_names.map(sorted),
         pattern: request.subscribed_topic_regex,
         resolved: None,
         assignor: request
@@ -69,25 +65,43 @@ async fn heartbeat(
     };
     groups::heartbeat(context, permit, beat)
         .await
-        .map_err(|error| match error {
-            HeartbeatError::Denied(error) => denial(&error),
-            HeartbeatError::Group(error) => (group_code(&error), error.to_string()),
-        })
+        .map_err(heartbeat_error)
+}
+
+pub(super) fn heartbeat_error(error: HeartbeatError) -> (ErrorCode, String) {
+    match error {
+        HeartbeatError::Denied(error) => denial(&error),
+        HeartbeatError::Group(error) => (group_code(&error), error.to_string()),
+    }
+}
+
+/// Each topic once, by name.
+pub(super) fn sorted(mut topics: Vec<String>) -> Vec<String> {
+    topics.sort_unstable();
+    topics.dedup();
+    topics
 }
 
 fn response(membership: Membership) -> ConsumerGroupHeartbeatResponse {
+    ConsumerGroupHeartbeatResponse {
+        heartbeat_interval_ms: interval_ms(&membership),
+        assignment: membership.assignment.as_ref().map(assignment),
+        member_id: Some(membership.member_id),
+        member_epoch: membership.epoch,
+        ..ConsumerGroupHeartbeatResponse::default()
+    }
+}
+
+pub(super) fn interval_ms(membership: &Membership) -> i32 {
+    i32::try_from(membership.heartbeat_interval.as_millis()).unwrap_or(i32::MAX)
+}
+
+pub(super) fn assignment(partitions: &Partitions) -> Assignment {
     let topic = |(topic_id, partitions)| TopicPartitions {
         topic_id,
         partitions,
     };
-    ConsumerGroupHeartbeatResponse {
-        member_id: Some(membership.member_id),
-        member_epoch: membership.epoch,
-        heartbeat_interval_ms: i32::try_from(membership.heartbeat_interval.as_millis())
-            .unwrap_or(i32::MAX),
-        assignment: membership.assignment.map(|it| Assignment {
-            topic_partitions: by_topic(&it).into_iter().map(topic).collect(),
-        }),
-        ..ConsumerGroupHeartbeatResponse::default()
+    Assignment {
+        topic_partitions: by_topic(partitions).into_iter().map(topic).collect(),
     }
 }

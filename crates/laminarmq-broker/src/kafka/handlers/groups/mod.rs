@@ -11,6 +11,9 @@ pub(super) mod list_groups;
 pub(super) mod offset_commit;
 pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
+pub(super) mod share_group_describe;
+pub(super) mod share_group_heartbeat;
+pub(super) mod share_group_offsets;
 pub(super) mod sync_group;
 pub(super) mod txn_offset_commit;
 

@@ -252,7 +252,7 @@ impl Meter {
         }
         let keys: &[QuotaKey] = match api {
             ApiKey::Produce => &[QuotaKey::Request, QuotaKey::Produce],
-            ApiKey::Fetch => &[QuotaKey::Request, QuotaKey::Consume],
+            ApiKey::Fetch | ApiKey::ShareFetch => &[QuotaKey::Request, QuotaKey::Consume],
             _ => &[QuotaKey::Request],
         };
         // An earlier response must not report the wait of a request behind it.

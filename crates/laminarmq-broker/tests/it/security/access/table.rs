@@ -3,6 +3,7 @@
 use super::{Right, commit_request, metadata_request, new};
 use crate::common::{batch, create_request, fetch_request, offsets_request, produce_request};
 use crate::consumer_groups::joining;
+use crate::share_consumers::membership as shares;
 use bytes::Bytes;
 use laminarmq_core::metadata::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
@@ -144,6 +145,17 @@ table! {
     ConsumerGroupHeartbeat: ConsumerGroupHeartbeatRequest { member_epoch: 1, ..joining(name, &[name], None) } => [(Read, Group), (Describe, Topic)];
     ConsumerGroupDescribe: new!(ConsumerGroupDescribeRequest { group_ids: [name.to_owned()] }) => [(Describe, Group)];
     DeleteGroups: new!(DeleteGroupsRequest { groups_names: [name.to_owned()] }) => [(Delete, Group)];
+
+    // The module `share_consumers` has the rights for the topics.
+    ShareGroupHeartbeat: shares::heartbeat(name, 1) => [(Read, Group), (Describe, Topic)];
+    ShareGroupDescribe: new!(ShareGroupDescribeRequest { group_ids: [name.to_owned()] }) => [(Describe, Group)];
+    ShareFetch: new!(ShareFetchRequest { group_id: name.to_owned(), member_id: "a".to_owned() }) => [(Read, Group)];
+    ShareAcknowledge: new!(ShareAcknowledgeRequest { group_id: name.to_owned(), member_id: "a".to_owned() }) => [(Read, Group)];
+    DescribeShareGroupOffsets: new!(DescribeShareGroupOffsetsRequest {
+        groups: [new!(describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup { group_id: name })],
+    }) => [(Describe, Group)];
+    AlterShareGroupOffsets: new!(AlterShareGroupOffsetsRequest { group_id: name }) => [(Read, Group)];
+    DeleteShareGroupOffsets: new!(DeleteShareGroupOffsetsRequest { group_id: name }) => [(Delete, Group)];
 
     AddPartitionsToTxn: new!(AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: name,
