@@ -37,13 +37,13 @@ ADAPTERS = {
 # Checks for which a client library has no function, or one with other semantics.
 CANNOT = {
     "confluent-kafka": set(),
-    "kafka-python": {"settings", "delete_records", "admin_of_groups", "cooperative", "static_member"},
+    "kafka-python": {"settings", "delete_records", "admin_of_groups", "cooperative", "static_member", "share_group"},
     "aiokafka": {"settings", "delete_records", "admin_of_groups", "cooperative", "add_partitions", "delete_topic",
-                 "bounds"},
-    "kafkajs": {"zstd", "at_time", "cooperative", "static_member"},
-    "kafka-go": {"idempotent", "cooperative", "static_member", "delete_records"},
+                 "bounds", "share_group"},
+    "kafkajs": {"zstd", "at_time", "cooperative", "static_member", "share_group"},
+    "kafka-go": {"idempotent", "cooperative", "static_member", "delete_records", "share_group"},
     "franz-go": set(),
-    "sarama": {"cooperative"},
+    "sarama": {"cooperative", "share_group"},
 }
 # kafka-go can request this isolation level, but still returns aborted records and transaction markers.
 WITHOUT_READ_COMMITTED = {"kafka-go"}
@@ -273,6 +273,21 @@ def admin_of_groups(bench):
     want(bench.group not in client.call("groups"), "a deleted group is still listed")
 
 
+def share_group(bench: Bench) -> None:
+    """A share consumer works off a queue. It releases offsets that end with 0 once, and rejects those that end with 1."""
+    admin = AdminClient({"bootstrap.servers": bench.broker})
+    queue = NewTopic(bench.topic, PARTITIONS, 1, config={"queue.enable": "true"})
+    admin.create_topics([queue])[bench.topic].result(RESPONSE_SECONDS)
+    client, sent = bench.adapter(), records(2 * COUNT)
+    # The second worker gets none of the jobs that the first one has finished.
+    for first, codec in ((0, "none"), (COUNT, "lz4")):
+        client.call("produce", topic=bench.topic, records=sent[first:first + COUNT], codec=codec)
+        got = sorted(client.call("work", topic=bench.topic, group=bench.topic, count=COUNT))
+        expected = sorted([i % PARTITIONS, i // PARTITIONS, delivery, sent[i]["value"]] for i in range(first, first + COUNT)
+                          for delivery in ((1,) if i // PARTITIONS % 10 else (1, 2)))
+        want(got == expected, f"{len(got)} of {len(expected)} deliveries; unexpected: {[d for d in got if d not in expected][:3]}")
+
+
 def at_time(bench):
     client = bench.adapter()
     client.call("create_topic", topic=bench.topic, partitions=PARTITIONS)
@@ -454,7 +469,7 @@ CHECKS = {
     "idempotent": idempotent, "group": group, "cooperative": cooperative, "static_member": static_member,
     "admin_of_groups": admin_of_groups, "at_time": at_time, "settings": settings,
     "delete_records": delete_records, "add_partitions": add_partitions, "delete_topic": delete_topic,
-    "compacted": compacted, "compacted_aborts": compacted_aborts,
+    "compacted": compacted, "compacted_aborts": compacted_aborts, "share_group": share_group,
 }
 
 

@@ -2,8 +2,8 @@
 import sys
 import time
 
-from confluent_kafka import (Consumer, ConsumerGroupTopicPartitions, KafkaError, KafkaException, Producer,
-                             TopicPartition)
+from confluent_kafka import (AcknowledgeType, Consumer, ConsumerGroupTopicPartitions, KafkaError, KafkaException,
+                             Producer, ShareConsumer, TopicPartition)
 from confluent_kafka.admin import (AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions,
                                    NewTopic, ResourceType)
 import rpc
@@ -98,6 +98,26 @@ class Adapter:
 
     def leave(self):
         self.member.close()
+
+    def work(self, topic: str, group: str, count: int) -> list[tuple[int, int, int, str]]:
+        """See share_group in check.py."""
+        deliveries, deadline = [], time.monotonic() + 2 * WAIT
+        with ShareConsumer({**self.config, "group.id": group, "share.acknowledgement.mode": "explicit"}) as worker:
+            worker.subscribe([topic])
+            while count > 0 and time.monotonic() < deadline:
+                for job in worker.poll(0.2):
+                    if job.error():
+                        raise RuntimeError(str(job.error()))
+                    deliveries.append((job.partition(), job.offset(), job.delivery_count(), rpc.text(job.value())))
+                    outcome = AcknowledgeType.REJECT if job.offset() % 10 == 1 else AcknowledgeType.ACCEPT
+                    if job.offset() % 10 == 0 and job.delivery_count() == 1:
+                        outcome = AcknowledgeType.RELEASE
+                    else:
+                        count -= 1
+                    worker.acknowledge(job, outcome)
+                if errors := [error for error in worker.commit_sync(WAIT).values() if error]:
+                    raise RuntimeError(str(errors))
+        return deliveries
 
     def committed(self, group, topic, partitions):
         wanted = [TopicPartition(topic, p) for p in range(partitions)]

@@ -25,7 +25,7 @@ VARYING = re.compile(
 # The scenario `calls` compares all configs.
 CONFIGS = {"retention.ms", "log.retention.ms"}
 # The calls that have a row of their own in docs/clients.md.
-ROWS = {"kadm, share groups": "Share", "kadm, configs of a broker": "DescribeBrokerConfigs"}
+ROWS = {"kadm, share coordinators": "FindShareCoordinators", "kadm, configs of a broker": "DescribeBrokerConfigs"}
 
 Call = tuple[str, tuple[object, ...]]
 

@@ -5,6 +5,7 @@ import java.util.concurrent.ExecutionException;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.StringDeserializer;
@@ -50,6 +51,12 @@ record Clients(String address) {
         Map<String, Object> settings = settings(Map.of("max.block.ms", "4000", "delivery.timeout.ms", "5000"));
         settings.putAll(more);
         return new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
+    }
+
+    KafkaShareConsumer<String, String> shareConsumer(String group, Map<String, String> more) {
+        Map<String, Object> settings = settings(more);
+        settings.put("group.id", group);
+        return new KafkaShareConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
     }
 
     KafkaConsumer<String, String> consumer(Map<String, String> more) {

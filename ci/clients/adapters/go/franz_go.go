@@ -18,7 +18,7 @@ type franzClient struct {
 
 func franzGo(broker string, received *inbox) calls {
 	c := &franzClient{broker: broker, received: received}
-	all := calls{"produce": c.produce, "read": c.read, "subscribe": c.subscribe, "commit": c.commit, "leave": c.leave}
+	all := calls{"produce": c.produce, "read": c.read, "subscribe": c.subscribe, "commit": c.commit, "leave": c.leave, "work": c.work}
 	admin := kadm.NewClient(c.connect())
 	maps.Copy(all, franzTopics(admin))
 	maps.Copy(all, franzGroups(admin))
@@ -116,6 +116,36 @@ func (c *franzClient) commit(args) any {
 func (c *franzClient) leave(args) any {
 	c.member.Close()
 	return nil
+}
+
+// See share_group in check.py.
+func (c *franzClient) work(a args) any {
+	acknowledged := func(_ *kgo.Client, results kgo.ShareAckResults) { check(results.Error()) }
+	worker := c.connect(kgo.ConsumeTopics(a.Topic), kgo.ShareGroup(a.Group), kgo.ShareAckCallback(acknowledged),
+		kgo.ShareMaxRecords(20), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(200*time.Millisecond))
+	defer worker.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 2*wait)
+	defer cancel()
+	var deliveries [][]any
+	for left := a.Count; left > 0; {
+		fetches := worker.PollFetches(ctx)
+		check(fetches.Err())
+		fetches.EachRecord(func(job *kgo.Record) {
+			deliveries = append(deliveries, []any{job.Partition, job.Offset, job.DeliveryCount(), string(job.Value)})
+			switch {
+			case job.Offset%10 == 0 && job.DeliveryCount() == 1:
+				job.Ack(kgo.AckRelease)
+				return
+			case job.Offset%10 == 1:
+				job.Ack(kgo.AckReject)
+			default:
+				job.Ack(kgo.AckAccept)
+			}
+			left--
+		})
+	}
+	check(worker.FlushAcks(ctx))
+	return deliveries
 }
 
 func franzTopics(admin *kadm.Client) calls {
