@@ -13,7 +13,7 @@ use laminarmq_core::groups::OffsetKey;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::queues::{Acknowledgement, Atomicity, Outcome, Request, Run};
 use laminarmq_core::shard::ShardError;
-use laminarmq_replica::{FetchPlan, Offset};
+use laminarmq_replica::{FetchPlan, Offset, Sendable};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -75,6 +75,12 @@ impl JobReader<'_> {
                 Ok(mut selection) => {
                     self.report(key, std::mem::take(&mut selection.gaps), Outcome::Gap)
                         .await;
+                    let batches = selection.batches.iter().cloned().map(Sendable::Memory);
+                    self.context
+                        .node
+                        .metrics
+                        .data
+                        .fetched(&Vec::from_iter(batches));
                     delivery.selections.push((key, selection));
                 }
                 Err(error) => {
