@@ -5,7 +5,6 @@ use super::acquire::{Acquired, bytes_of};
 use super::error::PartitionError;
 use super::member::Member;
 use super::selection::{self, Selection};
-use crate::base::supervisor::blocking;
 use crate::services::RequestContext;
 use crate::services::partitions::PartitionService;
 use laminarmq::FileEnv;
@@ -114,13 +113,9 @@ impl JobReader<'_> {
             .read_jobs(reads)
             .await?;
         let selection = if selection::is_slow(&batches, runs) {
-            let permit = Arc::clone(&self.context.node.batch_jobs)
-                .acquire_owned()
-                .await;
             let runs = runs.to_vec();
-            // The job owns the permit, because it continues if the connection is closed.
-            let job = blocking(move || (selection::select(batches, &runs), permit));
-            job.await.ok_or(ShardError::Closing)?.0
+            let job = move || selection::select(batches, &runs);
+            self.context.node.run_batch_job(job).await?
         } else {
             selection::select(batches, runs)
         };
