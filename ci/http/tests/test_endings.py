@@ -85,6 +85,8 @@ class Ending:
         self.admin.call("POST", "acls", self.rule)
         self.names = {it: self.create(f"{self.prefix}.{it}") for it in ("in", "out")}
         self.names["id"] = Registry(self.admin).register(self.names["out"] + "-value", "long")
+        self.names["workers"] = f"{self.prefix}.workers"
+        self.admin.call("POST", "acls", self.rule | {"resource_type": "group", "name": self.names["workers"]})
         self.write(b"early")
         pairs = [(nodes[0], way) for row in ways.KAFKA.values() for way in row]
         pairs += [(node, way) for row in (ways.HTTP | ways.REGISTRY).values() for way in row for node in nodes]
@@ -135,7 +137,8 @@ class Ending:
 class AclRemoved(Ending):
     def end(self):
         for acl in self.admin.get("acls")["acls"]:
-            self.admin.call("DELETE", "acls", **acl)
+            if acl["resource_type"] == "topic":
+                self.admin.call("DELETE", "acls", **acl)
         self.on_all_nodes("acls")
 
     def expected_status(self, _client):

@@ -38,6 +38,20 @@ def fetch_in_session(client):
     return fetch(client, (wire.NEW_SESSION, 1, 2))
 
 
+def share_fetch(client):
+    connection = wire.Connection(client.node, client.login)
+    group, topic_id = client.name("{workers}"), connection.topic_id(client.name("{out}"))
+    connection.send_share_fetch(group, topic_id, wire.NEW_SESSION)
+    assert b"early" in connection.share_fetched(topic_id)[1]
+    connection.send_share_fetch(group, topic_id, 1)
+    yield
+    assert b"late" not in connection.share_fetched(topic_id)[1]
+    connection.send_share_fetch(group, topic_id, 2)
+    code, rest = connection.share_fetched(topic_id)
+    assert b"late" not in rest
+    yield STATUS_OF_CODE[code]
+
+
 def produce(client):
     connection = wire.Connection(client.node, client.login)
     connection.send_fetch(client.name("{out}"), 0)
@@ -110,12 +124,12 @@ def request(method, path, content=None):
 
 
 # These are in progress when the right ends. The others log in again afterwards.
-LASTING = {fetch, fetch_in_session, produce, long_poll, stream, slow_append}
+LASTING = {fetch, fetch_in_session, share_fetch, produce, long_poll, stream, slow_append}
 
-KAFKA = {wire.FETCH: [fetch, fetch_in_session], wire.PRODUCE: [produce]}
+KAFKA = {wire.FETCH: [fetch, fetch_in_session], wire.SHARE_FETCH: [share_fetch], wire.PRODUCE: [produce]}
 # The requests that carry no records. They pass the same check of the login.
 # The tests of the broker in `security::access` have their rights.
-KAFKA_OTHERS = {2, 3, *range(8, 52), 55, 57, 60, 61, 65, 66, 68, 69, 74, 75}
+KAFKA_OTHERS = {2, 3, *range(8, 52), 55, 57, 60, 61, 65, 66, 68, 69, 74, 75, 76, 77, 79, 90, 91, 92}
 
 # By the ids in /openapi.json.
 HTTP = {

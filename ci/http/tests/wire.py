@@ -4,12 +4,18 @@ import socket
 import ssl
 import struct
 
-PRODUCE, FETCH, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 0, 1, 17, 18, 36
+PRODUCE, FETCH, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE, SHARE_FETCH = 0, 1, 3, 17, 18, 36, 78
+# In flexible versions: no tagged fields, and the lengths of lists.
+NO_TAGS, NONE, ONE = b"\0", b"\1", b"\2"
 NO_SESSION, NEW_SESSION = -1, 0
 
 
 def string(text):
     return struct.pack(">h", len(text)) + text.encode()
+
+
+def compact(text):
+    return bytes([len(text) + 1]) + text.encode()
 
 
 def sized(data):
@@ -69,3 +75,17 @@ class Connection:
             return error, b""
         partition = response[10 + len(first_partition(topic)) :]
         return struct.unpack_from(">h", partition)[0], partition[struct.calcsize(">hqqqii") :]
+
+    def topic_id(self, topic):
+        self.send(METADATA, 12, NO_TAGS + ONE + bytes(16) + compact(topic) + NO_TAGS + bytes(2) + NO_TAGS)
+        return self.receive().partition(compact(topic))[2][:16]
+
+    def send_share_fetch(self, group, topic_id, epoch):
+        head = compact(group) + compact("member") + struct.pack(">6i", epoch, 30_000, 1, 1 << 20, 10, 10)
+        topics = ONE + topic_id + ONE + bytes(4) + NONE + NO_TAGS + NO_TAGS
+        self.send(SHARE_FETCH, 1, NO_TAGS + head + topics + NONE + NO_TAGS)
+
+    def share_fetched(self, topic_id):
+        """Returns the error code of the partition, and the rest of the response."""
+        partition = self.receive().partition(topic_id + ONE + bytes(4))[2]
+        return struct.unpack_from(">h", partition)[0], partition

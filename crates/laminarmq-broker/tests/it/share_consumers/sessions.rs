@@ -82,7 +82,8 @@ async fn an_acknowledgement_on_any_connection_ends_a_wait() {
     worker.start_waiting().await;
     let request = worker.acknowledge_request(&[(1, 1, &[ACCEPT])]);
     // Its epoch is wrong until the fetch has begun.
-    let acknowledging = async { while errors(&fixture.client.ask(2, &request).await) != [] {} };
+    let acknowledging =
+        async { while !errors(&fixture.client.ask(2, &request).await).is_empty() {} };
     in_time("the acknowledgement", acknowledging).await;
     assert_eq!(jobs(&worker.response().await), []);
     stop(fixture.broker).await;

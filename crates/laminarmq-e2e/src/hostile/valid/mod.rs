@@ -56,13 +56,6 @@ pub fn valid_requests(api: ApiKey, version: i16, topic: &str) -> Vec<Bytes> {
         ApiKey::ConsumerGroupHeartbeat => groups::consumer_group_heartbeat(version, topic),
         ApiKey::ConsumerGroupDescribe => groups::consumer_group_describe(),
         ApiKey::OffsetDelete => groups::offset_delete(topic),
-        ApiKey::ShareGroupHeartbeat => shares::heartbeat(topic),
-        ApiKey::ShareGroupDescribe => shares::describe(),
-        ApiKey::ShareFetch => shares::fetch(version),
-        ApiKey::ShareAcknowledge => shares::acknowledge(version),
-        ApiKey::DescribeShareGroupOffsets => shares::describe_offsets(topic),
-        ApiKey::AlterShareGroupOffsets => shares::alter_offsets(),
-        ApiKey::DeleteShareGroupOffsets => shares::delete_offsets(topic),
         ApiKey::SaslHandshake => security::sasl_handshake(),
         ApiKey::SaslAuthenticate => security::sasl_authenticate(),
         ApiKey::DescribeAcls => security::describe_acls(topic),
@@ -93,7 +86,7 @@ pub fn valid_requests(api: ApiKey, version: i16, topic: &str) -> Vec<Bytes> {
         ApiKey::ListTransactions => replicas::list_transactions(version),
         ApiKey::ListConfigResources => replicas::list_config_resources(version),
         ApiKey::DescribeTopicPartitions => replicas::describe_topic_partitions(topic),
-        other => panic!("no valid requests are defined for {}", other.name()),
+        other => shares::requests(other, version, topic),
     };
     requests
         .iter()

@@ -10,12 +10,25 @@ use laminarmq_kafka::messages::{
     ShareGroupHeartbeatRequest, alter_share_group_offsets as alter,
     delete_share_group_offsets as delete, describe_share_group_offsets as offsets,
 };
-use laminarmq_kafka::{AnyRequest, Uuid};
+use laminarmq_kafka::{AnyRequest, ApiKey, Uuid};
 
 const GROUP: &str = "hostile-share";
 const TOPIC_ID: Uuid = Uuid([1; 16]);
 
-pub(super) fn heartbeat(topic: &str) -> Vec<AnyRequest> {
+pub(super) fn requests(api: ApiKey, version: i16, topic: &str) -> Vec<AnyRequest> {
+    match api {
+        ApiKey::ShareGroupHeartbeat => heartbeat(topic),
+        ApiKey::ShareGroupDescribe => describe(),
+        ApiKey::ShareFetch => fetch(version),
+        ApiKey::ShareAcknowledge => acknowledge(version),
+        ApiKey::DescribeShareGroupOffsets => describe_offsets(topic),
+        ApiKey::AlterShareGroupOffsets => alter_offsets(),
+        ApiKey::DeleteShareGroupOffsets => delete_offsets(topic),
+        other => panic!("no valid requests are defined for {}", other.name()),
+    }
+}
+
+fn heartbeat(topic: &str) -> Vec<AnyRequest> {
     let plain = ShareGroupHeartbeatRequest {
         group_id: GROUP.to_owned(),
         member_id: ABSENT.to_owned(),
@@ -30,7 +43,7 @@ pub(super) fn heartbeat(topic: &str) -> Vec<AnyRequest> {
     vec![plain.into(), full.into()]
 }
 
-pub(super) fn describe() -> Vec<AnyRequest> {
+fn describe() -> Vec<AnyRequest> {
     let request = ShareGroupDescribeRequest {
         group_ids: vec![GROUP.to_owned()],
         include_authorized_operations: true,
@@ -46,7 +59,7 @@ fn acknowledgements() -> Vec<AcknowledgementBatch> {
     }]
 }
 
-pub(super) fn fetch(version: i16) -> Vec<AnyRequest> {
+fn fetch(version: i16) -> Vec<AnyRequest> {
     let request = |share_session_epoch, acknowledgement_batches| ShareFetchRequest {
         group_id: Some(GROUP.to_owned()),
         member_id: Some(ABSENT.to_owned()),
@@ -74,7 +87,7 @@ pub(super) fn fetch(version: i16) -> Vec<AnyRequest> {
     ]
 }
 
-pub(super) fn acknowledge(version: i16) -> Vec<AnyRequest> {
+fn acknowledge(version: i16) -> Vec<AnyRequest> {
     let request = ShareAcknowledgeRequest {
         group_id: Some(GROUP.to_owned()),
         member_id: Some(ABSENT.to_owned()),
@@ -91,7 +104,7 @@ pub(super) fn acknowledge(version: i16) -> Vec<AnyRequest> {
     vec![request.into()]
 }
 
-pub(super) fn describe_offsets(topic: &str) -> Vec<AnyRequest> {
+fn describe_offsets(topic: &str) -> Vec<AnyRequest> {
     let request = |topics| offsets::DescribeShareGroupOffsetsRequest {
         groups: vec![offsets::DescribeShareGroupOffsetsRequestGroup {
             group_id: GROUP.to_owned(),
@@ -105,7 +118,7 @@ pub(super) fn describe_offsets(topic: &str) -> Vec<AnyRequest> {
     vec![request(None).into(), request(Some(vec![topic])).into()]
 }
 
-pub(super) fn alter_offsets() -> Vec<AnyRequest> {
+fn alter_offsets() -> Vec<AnyRequest> {
     let partition = alter::AlterShareGroupOffsetsRequestPartition {
         partition_index: 0,
         start_offset: 1,
@@ -120,7 +133,7 @@ pub(super) fn alter_offsets() -> Vec<AnyRequest> {
     vec![request.into()]
 }
 
-pub(super) fn delete_offsets(topic: &str) -> Vec<AnyRequest> {
+fn delete_offsets(topic: &str) -> Vec<AnyRequest> {
     let request = delete::DeleteShareGroupOffsetsRequest {
         group_id: GROUP.to_owned(),
         topics: vec![delete::DeleteShareGroupOffsetsRequestTopic {

@@ -76,7 +76,7 @@ impl Selection {
             Some(last)
                 if last.offsets.end == run.offsets.start && last.deliveries == run.deliveries =>
             {
-                last.offsets.end = run.offsets.end
+                last.offsets.end = run.offsets.end;
             }
             _ => self.runs.push(run),
         }

@@ -56,7 +56,7 @@ async fn offsets_need_a_right_for_their_topic() {
     let mut world = World::start().await;
     world.admin.create("jobs", 1, &[]).await;
     let altering =
-        async { while errors(&world.admin.ask(0, &alter_offset("jobs", 0)).await) != [] {} };
+        async { while !errors(&world.admin.ask(0, &alter_offset("jobs", 0)).await).is_empty() {} };
     crate::common::in_time("the group", altering).await;
     world
         .set_acls(vec![super::allow((All, Group), "jobs")])
