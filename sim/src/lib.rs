@@ -8,7 +8,7 @@
 //! network     loss, duplication, delay and reordering of messages, partitions
 //! node        a disk, and a replica while the node is running
 //! cluster     runs the replicas of one group
-//! nodes       runs whole nodes: metadata, partitions, consumer groups, and their clients
+//! nodes       runs whole nodes: metadata, partitions, consumer groups, queues, and their clients
 //! invariants  checks during a run and at its end
 //! faults      selects and injects the faults
 //! script      fixed sequences of faults
@@ -58,6 +58,8 @@
 //!   at each node different ones; the newest record of a key never is, a deleted key never returns, and offsets do not change.
 //! - Whole nodes: committed offsets of groups never go back, a generation is used once, nothing expires because a wall clock
 //!   jumps, and at the end all nodes have the same metadata and exactly the partitions that it assigns to them.
+//! - Queues: each job is accepted or among the dead letters; none comes before its time, during a lease, after an acknowledged
+//!   accept, or out of the order of its key. Replicas with equal logs have equal ledgers.
 //! - Membership: no voter is deleted; all moves and removals end, and each group then has exactly the assigned members.
 //! - At the latest leader deleted records do not reappear, and no records are deleted without a request.
 //! - There is one leader per term. Logs with an equal entry are equal up to that entry. Committed entries

@@ -118,6 +118,40 @@ counts! {
     offset_commits: "offset commits",
     /// Committed offsets that were compared with the acknowledged ones.
     offset_checks: "committed offsets checked",
+    /// Acknowledged records of queues, without those of transactions.
+    jobs: "jobs acknowledged",
+    /// Jobs that reached a worker.
+    deliveries: "deliveries of jobs",
+    /// Of those, not for the first time.
+    redeliveries: "repeated deliveries",
+    /// Of those, with a due time.
+    delayed_deliveries: "deliveries of delayed jobs",
+    /// Of those, in a queue with an order per key.
+    ordered_deliveries: "deliveries of ordered jobs",
+    /// Of those, written in a transaction.
+    transactional_deliveries: "deliveries of transactional jobs",
+    /// Acknowledged accepts.
+    accepts: "jobs accepted",
+    /// Outcomes of jobs that their worker no longer held.
+    stale_outcomes: "stale outcomes",
+    /// Outcomes that a later leader took than the one that had delivered the job.
+    inherited_leases: "leases that outlasted their leader",
+    /// Acknowledged dead letters.
+    dead_letters: "dead letters",
+    /// Workers that ended while they held jobs.
+    vanished_workers: "workers that vanished",
+    /// Waits for jobs that a partition ended.
+    woken_workers: "workers woken",
+    /// Reports of a partition that takes up no further records.
+    queue_stalls: "reports of stalled queues",
+    /// Batches that a queue rejected for its size.
+    full_queues: "batches rejected by a full queue",
+    /// Times that the log start of a queue advanced.
+    queue_trims: "trims of queues",
+    /// Pairs of replicas with equal logs whose ledgers were compared.
+    compared_ledgers: "ledgers compared",
+    /// Of those, with delayed jobs in timetables.
+    timetables: "ledgers with timetables",
     /// Killed processes.
     kills: "killed processes",
     /// Times that the other nodes took a node for down, because its connections were reset.
@@ -268,6 +302,7 @@ impl Counts {
             Scenario::Corruption | Scenario::Disks => self.missing_with_damage(scenario),
             Scenario::Transactions => self.missing_with_transactions(),
             Scenario::Groups => self.missing_with_groups(),
+            Scenario::Queues => self.missing_with_queues(),
             Scenario::Restores => absent(&[
                 (self.node_restores, "restores of one node"),
                 (self.cluster_restores, "restores of three nodes"),
@@ -341,6 +376,34 @@ impl Counts {
             (self.removed_partitions, "deleted topics"),
         ];
         absent(&all)
+    }
+
+    fn missing_with_queues(&self) -> Vec<&'static str> {
+        absent(&[
+            (self.redeliveries, "repeated deliveries"),
+            (self.delayed_deliveries, "deliveries of delayed jobs"),
+            (self.ordered_deliveries, "deliveries of ordered jobs"),
+            (
+                self.transactional_deliveries,
+                "deliveries of transactional jobs",
+            ),
+            (self.accepts, "jobs accepted"),
+            (self.stale_outcomes, "stale outcomes"),
+            (self.inherited_leases, "leases that outlasted their leader"),
+            (self.dead_letters, "dead letters"),
+            (self.vanished_workers, "workers that vanished"),
+            (self.woken_workers, "workers woken"),
+            (self.queue_stalls, "reports of stalled queues"),
+            (self.full_queues, "batches rejected by a full queue"),
+            (self.queue_trims, "trims of queues"),
+            (self.timetables, "ledgers with timetables"),
+            (self.power_cuts, "power losses"),
+            (self.partitions, "partitions"),
+            (self.moved_replicas, "moves"),
+            (self.copies, "copies of lost entries"),
+            (self.full_disks, "full disks"),
+            (self.clock_jumps, "clock jumps"),
+        ])
     }
 
     /// As [`Self::missing`], for [`Scenario::Nodes`].

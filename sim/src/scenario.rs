@@ -41,6 +41,9 @@ pub enum Scenario {
     /// Whole nodes with a group whose members use the consumer protocol, and in two of three seeds also the classic one. The faults are
     /// those of [`Self::Transactions`].
     Groups,
+    /// Whole nodes with work queues, a plain share group, and their producers and workers. The faults are those of
+    /// [`Self::Transactions`].
+    Queues,
     /// One or three whole nodes with transactional producers, which are restored from logs of different ages or from a snapshot.
     Restores,
     /// A short run of [`Self::Journal`], repeated with a power loss at every sync of the first node.
@@ -67,6 +70,7 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::JournalSyncs, "journal-syncs"),
     (Scenario::Transactions, "transactions"),
     (Scenario::Groups, "groups"),
+    (Scenario::Queues, "queues"),
     (Scenario::Restores, "restores"),
     (Scenario::Pair, "pair"),
     (Scenario::ClockJumps, "clock-jumps"),
@@ -371,7 +375,7 @@ fn run_scenario(options: &Options) -> Ended {
             },
             options,
         ),
-        Scenario::Transactions => crate::nodes::run(
+        Scenario::Transactions | Scenario::Queues => crate::nodes::run(
             &Plan {
                 faults_millis: 30_000,
                 corrupts: options.seed % 4 == 3,

@@ -180,13 +180,23 @@ fn groups_have_single_owners_keep_their_offsets_and_become_stable() {
 }
 
 #[test]
+fn queues_keep_their_jobs_and_deliver_them_in_time_and_in_order() {
+    assert_passes(plain(Scenario::Queues), 16);
+}
+
+#[test]
 fn ten_nodes_stay_balanced_with_few_moves() {
     assert_eq!(scale(&plain(Scenario::Nodes), 10).err(), None);
 }
 
 #[test]
 fn equal_seeds_give_equal_runs() {
-    for scenario in [Scenario::Single, Scenario::Trio, Scenario::Nodes] {
+    for scenario in [
+        Scenario::Single,
+        Scenario::Trio,
+        Scenario::Nodes,
+        Scenario::Queues,
+    ] {
         let options = plain(scenario);
         let traced = Options {
             keep_all: true,

@@ -53,6 +53,7 @@ impl World {
                 .or_default()
                 .leads(number(id), status.epoch.get())?;
         }
+        self.check_log_start(group, status.start_offset.get())?;
         let Some(partition) =
             (0..self.topics.partitions.len()).find(|it| self.group_of(TOPIC, *it) == Some(group))
         else {
@@ -316,6 +317,9 @@ impl World {
         if let Some(reason) = self.open_transaction().or_else(|| self.unstable_group()) {
             return Some(reason);
         }
+        if let Some(reason) = self.unfinished_job() {
+            return Some(reason);
+        }
         self.replicated_groups(self.ids[0])
             .into_iter()
             .find_map(|(group, nodes)| {
@@ -330,6 +334,7 @@ impl World {
     pub(super) fn finish(&mut self) -> Result<(), Broken> {
         self.check_transactions()?;
         self.check_reader()?;
+        self.check_queues()?;
         let stale_ticks = u64::from(2 * ELECTION_TICKS + NODE_TIMEOUT_TICKS + 1);
         let stale_micros =
             stale_ticks * TICK_MICROS_MAX + self.network.network_faults.longest_delay();

@@ -13,6 +13,7 @@ use laminarmq_core::metadata::{
     OpenReplicas, Outcome, Reassignment, StoredReplica, Topic, TopicPartition, local_changes,
     tuning,
 };
+use laminarmq_core::queues::QueueBudget;
 use laminarmq_core::shard::{AssignedPartition, CacheLimits, Input, Readiness, Shard};
 use laminarmq_core::topics::{DynamicConfigs, TopicDefaults, TopicSettings};
 use laminarmq_core::transactions;
@@ -94,7 +95,10 @@ impl World {
             states.get(METADATA_GROUP).cloned(),
         )?;
         let engine = Engine {
-            shard: Shard::new().with_cache_limits(CACHES),
+            shard: Shard::new()
+                .with_cache_limits(CACHES)
+                .with_queue_limits(self.queues.limits)
+                .with_queue_budget(QueueBudget::new(self.queues.memory_max)),
             metadata: MetadataMachine::new(
                 replica.start_index(),
                 CHECKPOINT_BYTES,
@@ -380,11 +384,14 @@ impl World {
         let now = self.now(id, Canary::TrustedClock);
         let engine = self.running(id);
         for topic in engine.metadata.state().topics() {
-            let retention = settings_of(topic).retention_in_effect();
+            let settings = settings_of(topic);
             let inputs = topic.partitions.iter().map(|it| Input::Retain {
-                queue: None,
                 group: it.group,
-                retention,
+                retention: settings.retention_in_effect(),
+                queue: settings
+                    .queue
+                    .is_declared
+                    .then(|| topic.name.as_str().into()),
                 now_ms: now.expiry_ms,
                 latest_ms: now.wall_ms,
                 steady: now.mono,

@@ -11,7 +11,7 @@ use laminarmq_core::host::{self, LogEvent, ProposalToken};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::limits::HEARTBEAT_TICKS;
 use laminarmq_core::metadata::{Command, MetadataMachine, OpenReplicas};
-use laminarmq_core::shard::{Input, Output, Shard, ShardError, ShardTypeConfig};
+use laminarmq_core::shard::{Input, Output, QueueInput, Shard, ShardError, ShardTypeConfig};
 use laminarmq_core::wall_clock::Reading;
 use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
@@ -20,6 +20,7 @@ use super::consumers::ConsumerCall;
 use super::forwarding::Body;
 use super::groups::GroupCall;
 use super::producer_ids::ProducerIds;
+use super::queues::{QueueAppend, QueueCall};
 use super::topics::Call;
 use super::transactions::Caller;
 use super::world::{Event, Local, World, number};
@@ -44,12 +45,13 @@ impl ShardTypeConfig for Simulated {
     type CommandReply = Requester;
     type TrimReply = Option<Call>;
     type ChangeReply = ();
-    type QueueReply = ();
+    type QueueReply = QueueCall;
 }
 
 /// Who waits for the result of an append.
 pub(super) enum AppendCall {
     Plain(Call),
+    Queue(QueueAppend),
     Transaction(Caller),
 }
 
@@ -162,7 +164,9 @@ impl World {
                     None => self.tick(id),
                 }
             }
-            Local::Persist(_) | Local::Job(..) | Local::Checkpoint(_) if self.is_hung(id) => {
+            Local::Persist(_) | Local::Job(..) | Local::Checkpoint(_) | Local::QueueRead(..)
+                if self.is_hung(id) =>
+            {
                 self.node(id).hang.has_job = true;
                 self.clock
                     .in_micros(200_000, Event::Local(id, self.nodes[&id].lifetime, local));
@@ -179,6 +183,15 @@ impl World {
                 Ok(())
             }
             Local::Checkpoint(checkpoint) => self.run_checkpoint(id, checkpoint),
+            Local::QueueRead(group, job) => {
+                self.pass_to_queues(id, group, QueueInput::Read(job.run()));
+                Ok(())
+            }
+            Local::QueueClock(group) => {
+                let now = self.time_for_queues(id, group);
+                self.pass_to_queues(id, group, QueueInput::Clock(now));
+                Ok(())
+            }
             Local::Remove(job) => {
                 self.counts.removals += 1;
                 job.run()
@@ -337,6 +350,11 @@ impl World {
                 reply: Some(AppendCall::Transaction(caller)),
                 result,
             } => self.on_appended(id, caller, result),
+            Output::Appended {
+                reply: Some(AppendCall::Queue(call)),
+                result,
+            } => self.on_queue_appended(call, &result)?,
+            Output::Queue(group, output) => self.on_queue_output(id, group, *output)?,
             Output::Inquire(group, inquiry) => self.inquire(id, group, *inquiry),
             Output::Appended {
                 reply: Some(AppendCall::Plain(reply)),

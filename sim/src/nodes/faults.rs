@@ -8,7 +8,7 @@ use laminarmq_core::time::millis;
 use laminarmq_replica::DirectoryOrigin;
 
 use super::directory::Directory;
-use super::world::{Changes, DAY_MS, Event, World, number};
+use super::world::{Changes, DAY_MS, Event, START_MS, World, number};
 use crate::disk::Disk;
 
 impl World {
@@ -77,6 +77,7 @@ impl World {
                     .flat_map(|it| it.directory.disks())
                     .for_each(|disk| disk.fill(None));
                 self.note("partitions heal, and disks have space");
+                self.correct_clocks();
             }
         }
     }
@@ -116,15 +117,25 @@ impl World {
     /// Both durations are in milliseconds.
     fn shift_clock(&mut self, id: NodeId, jump: i64, suspended: i64) {
         self.counts.clock_jumps += 1;
+        if suspended > 0 {
+            self.consumers.end_sessions();
+            self.suspend_queues(id, suspended);
+        }
         let offset = &mut self.node(id).offset;
         offset.wall_ms = (offset.wall_ms + jump + suspended).max(0);
         offset.steady_ms += suspended;
-        if suspended > 0 {
-            self.consumers.end_sessions();
-        }
         self.note(format_args!(
             "{id}'s clock jumps by {jump} ms, after {suspended} ms"
         ));
+    }
+
+    /// Due times follow the wall clock, so queues need it to be right again. In other scenarios it stays wrong.
+    fn correct_clocks(&mut self) {
+        if !self.queues.is_empty() {
+            self.nodes
+                .values_mut()
+                .for_each(|it| it.offset.wall_ms = START_MS);
+        }
     }
 
     fn change_directory(&mut self, id: NodeId) {
@@ -198,6 +209,7 @@ impl World {
 
     pub(super) fn end_faults(&mut self) {
         self.network.heal();
+        self.correct_clocks();
         let faults = &mut self.network.network_faults;
         (faults.loss, faults.repeat, faults.late) = (0, 0, 0);
         for id in self.ids.clone() {

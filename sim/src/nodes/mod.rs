@@ -18,6 +18,7 @@ mod membership;
 mod operator;
 mod producer_ids;
 mod promises;
+mod queues;
 mod restores;
 mod startup;
 mod topics;

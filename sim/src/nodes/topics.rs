@@ -1,5 +1,7 @@
 //! Clients of topics: an administrator, idempotent producers, and consumers.
 
+use std::collections::BTreeMap;
+
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::{Command, CreatePolicy, NewTopic, plan_create};
@@ -126,6 +128,23 @@ impl World {
         }
     }
 
+    fn configs_of(&self, topic: &str, segment_bytes: u64) -> BTreeMap<String, String> {
+        // The timestamps of records are close to 0, so they expire a day after the start.
+        let retention = if topic == TOPIC {
+            START_MS + DAY_MS
+        } else {
+            -1
+        };
+        let mut configs = BTreeMap::from([
+            ("segment.bytes".to_owned(), segment_bytes.to_string()),
+            ("retention.ms".to_owned(), retention.to_string()),
+        ]);
+        for (name, value) in self.queues.configs_of(topic) {
+            configs.insert(name.to_owned(), value.to_owned());
+        }
+        configs
+    }
+
     fn next_command(&mut self, id: NodeId) -> Option<Command> {
         let (new_id, choice) = (Uuid(self.random_bytes()()), self.random.below(8));
         let other = Some(self.random.pick(&["a", "b"]))
@@ -138,7 +157,7 @@ impl World {
         }
         let needed = [TOPIC, GROUPS_TOPIC, TRANSACTIONS_TOPIC, OUTPUTS];
         let count = if self.transactions.len() > 0 { 4 } else { 2 };
-        let mut needed = needed.into_iter().take(count);
+        let mut needed = needed.into_iter().take(count).chain(self.queues.topics());
         let missing = needed.find(|name| state.topic(name).is_none());
         let name = missing.or(other)?;
         let mut policy = CreatePolicy {
@@ -162,15 +181,9 @@ impl World {
         if self.changes == Changes::Pair {
             policy.nodes = vec![state.registry().sole_voter()?];
         }
-        // The timestamps of records are close to 0, so they expire a day after the start.
-        let retention = if name == TOPIC { START_MS + DAY_MS } else { -1 };
-        let settings = [
-            ("segment.bytes", 2_000 + choice.cast_signed()),
-            ("retention.ms", retention),
-        ];
-        let settings = settings.map(|(name, value)| (name.to_owned(), value.to_string()));
+        let settings = self.configs_of(name, 2_000 + choice).into_iter();
         let Some(topic) = state.topic(name) else {
-            let settings = settings.map(|(name, value)| (name, Some(value))).into();
+            let settings = settings.map(|(name, value)| (name, Some(value))).collect();
             let requested = NewTopic {
                 name: name.to_owned(),
                 settings,
@@ -193,7 +206,7 @@ impl World {
             },
             _ => Command::AlterTopic {
                 topic_id,
-                settings: settings.into(),
+                settings: settings.collect(),
             },
         })
     }

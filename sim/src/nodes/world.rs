@@ -7,6 +7,7 @@ use laminarmq::PrefixRemoval;
 use laminarmq_core::cluster::{AddressBook, Bootstrap, DirectoryIds};
 use laminarmq_core::envelope::Envelope;
 use laminarmq_core::ids::NodeId;
+use laminarmq_core::queues::ReadJob;
 use laminarmq_core::shard::Input;
 use laminarmq_core::wall_clock::{Reading, WallClock};
 use laminarmq_replica::journal::Checkpoint;
@@ -18,6 +19,7 @@ use super::disks::{Hang, LastHang};
 use super::engine::Engine;
 use super::forwarding::Forwarded;
 use super::groups::GroupClients;
+use super::queues::{QueueClients, QueueEvent};
 use super::restores::Restores;
 use super::topics::TopicClients;
 use super::transactions::{Late, TransactionClients};
@@ -64,6 +66,7 @@ pub(super) enum Event {
     /// A delayed request of a transactional producer arrives.
     Late(Late),
     ConsumeCommitted,
+    Queue(QueueEvent),
     Restore,
     Fault,
     CheckSettled,
@@ -75,6 +78,8 @@ pub(super) enum Local {
     Job(GroupId, DiskJob<Disk>),
     Remove(PrefixRemoval),
     Checkpoint(Checkpoint<Disk>),
+    QueueRead(GroupId, ReadJob<Disk>),
+    QueueClock(GroupId),
 }
 
 /// How the nodes and the assignments may change.
@@ -141,6 +146,7 @@ pub(super) struct World {
     pub(super) consumers: Consumers,
     /// Without producers, unless the scenario has transactions.
     pub(super) transactions: TransactionClients,
+    pub(super) queues: QueueClients,
     /// Set in the scenario of restores.
     pub(super) restores: Option<Restores>,
     pub(super) fault_every_millis: u64,
@@ -189,8 +195,13 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
             (Changes::Redundant, 4),
         ]),
         Scenario::Journal | Scenario::JournalSyncs => (Changes::Any, 3),
-        Scenario::Transactions | Scenario::Groups if plan.seed % 4 == 1 => (Changes::Any, 3),
-        Scenario::Transactions | Scenario::Groups if plan.seed % 4 == 2 => (Changes::Redundant, 3),
+        Scenario::Queues if plan.seed % 8 == 1 => (Changes::Any, 1),
+        Scenario::Transactions | Scenario::Groups | Scenario::Queues if plan.seed % 4 == 1 => {
+            (Changes::Any, 3)
+        }
+        Scenario::Transactions | Scenario::Groups | Scenario::Queues if plan.seed % 4 == 2 => {
+            (Changes::Redundant, 3)
+        }
         _ => (Changes::None, random.pick(&[3, 3, 3, 5])),
     };
     let mut world = World::new(plan, changes, founders, random);
@@ -212,6 +223,9 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     }
     if options.scenario == Scenario::Restores {
         world.prepare_restores();
+    }
+    if options.scenario == Scenario::Queues {
+        world.prepare_queues();
     }
     let first = world.nodes[&world.ids[0]].directory.root.clone();
     first.plan_cut(plan.cut_at);
@@ -261,6 +275,7 @@ impl World {
             groups: GroupClients::default(),
             consumers: Consumers::default(),
             transactions: TransactionClients::default(),
+            queues: QueueClients::default(),
             restores: None,
             fault_every_millis: random.pick(if changes == Changes::None {
                 &[400, 900, 1_800]
@@ -302,6 +317,7 @@ impl World {
             Event::Transact(instance) => self.transact(instance)?,
             Event::Late(request) => self.deliver_request(request)?,
             Event::ConsumeCommitted => self.consume_committed()?,
+            Event::Queue(event) => self.on_queue_event(&event)?,
             Event::Fault => self.inject(),
             Event::CheckSettled => {
                 self.end_faults();
@@ -337,6 +353,7 @@ impl World {
             .chain((0..self.consumers.len()).map(Event::Consumer))
             .chain((0..self.transactions.len()).map(Event::Transact))
             .chain((self.transactions.len() > 0).then_some(Event::ConsumeCommitted))
+            .chain(self.queues.first_events())
             .chain([Event::Administer, Event::Consume, Event::Fault])
             .chain(
                 matches!(self.changes, Changes::Any | Changes::Redundant).then_some(Event::Operate),

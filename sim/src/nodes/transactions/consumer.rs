@@ -107,6 +107,7 @@ impl World {
             checker::fetched(&mut self.transactions.attempts, &response.records)
                 .map_err(|it| format!("node {id}: {it}"))?;
             if partition > 0 && !self.is_calm() && self.random.per_mille(20) {
+                self.queues.trim_requested(OUTPUTS, partition, offset);
                 let to = TrimTo::Offset(Offset(offset));
                 self.running(id).inputs.push(Input::Trim {
                     group,

@@ -18,7 +18,7 @@ use laminarmq_kafka::batch::{
     BatchBuilder, BatchLimits, Compression, NewRecord, ProducerStamp, validate_transactional,
 };
 
-use super::checker::{self, Attempt, Identities};
+use super::checker::{self, Attempt, Fetched, Identities};
 use super::{Caller, OUTPUT_PARTITIONS, OUTPUTS};
 use crate::checkers::Broken;
 use crate::clock::Time;
@@ -114,6 +114,28 @@ impl TransactionClients {
 
     pub(in crate::nodes) fn are_done(&self) -> bool {
         self.instances.iter().take(SURVIVORS).all(|it| it.is_done)
+    }
+
+    /// The values of the transactions that are known to be committed, with their partitions and offsets.
+    pub(in crate::nodes) fn committed_records(
+        &self,
+    ) -> impl Iterator<Item = (&String, &(usize, u64))> {
+        let committed = self.attempts.iter().filter(|it| it.is_committed());
+        committed.flat_map(|it| &it.records)
+    }
+
+    /// A worker has got this record as a job.
+    pub(in crate::nodes) fn read_as_committed(
+        &mut self,
+        offset: u64,
+        value: &str,
+    ) -> Result<(), Broken> {
+        let record = Fetched {
+            offset,
+            value: value.to_owned(),
+            is_aborted: false,
+        };
+        checker::fetched(&mut self.attempts, &[record])
     }
 
     pub(in crate::nodes) fn backup_begins(&mut self) {

@@ -1,0 +1,297 @@
+//! What the broker does around the queues of a shard: it passes requests with the time, runs reads and timers, and describes each
+//! group once a second.
+
+use std::time::Duration;
+
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::queues::{
+    Answer, Jobs, Policy, Progress, QueueRequest, QueueTime, Request, Run,
+};
+use laminarmq_core::shard::{Ack, Append, Appended, Input, QueueInput, QueueOutput, ShardError};
+use laminarmq_core::time::millis;
+use laminarmq_kafka::batch::{CheckedBatch, Record};
+use laminarmq_replica::GroupId;
+
+use super::QueueEvent;
+use super::checker::{Content, Exchange};
+use super::mover::Letter;
+use super::records::{decode, numbers, true_wall_ms};
+use super::skews::READING_MILLIS;
+use super::workers::WorkerCall;
+use crate::checkers::Broken;
+use crate::clock::Time;
+use crate::disk::Disk;
+use crate::nodes::engine::{AppendCall, Simulated};
+use crate::nodes::world::{Event, Local, START_MS, World};
+
+/// The receiver of a request about a share partition.
+#[derive(Clone, Copy)]
+pub(super) struct Target {
+    pub(super) share: usize,
+    pub(super) node: NodeId,
+    pub(super) group: GroupId,
+    term: u32,
+}
+
+/// A request to a share partition.
+pub(in crate::nodes) struct QueueCall {
+    target: Target,
+    asked: Time,
+    caller: Caller,
+}
+
+pub(super) enum Caller {
+    Worker(WorkerCall),
+    Mover,
+    Describer,
+    Nobody,
+}
+
+/// An append to a queue.
+pub(in crate::nodes) struct QueueAppend(Sender);
+
+pub(super) enum Sender {
+    Producer { producer: usize, jobs: Vec<Content> },
+    Mover(Letter),
+}
+
+impl World {
+    pub(super) fn connect_to_share(&mut self, share: usize) -> Option<Target> {
+        let of = &self.queues.shares[share];
+        let (node, group, (.., term)) = self.connect(of.topic, of.partition)?;
+        Some(Target {
+            share,
+            node,
+            group,
+            term,
+        })
+    }
+
+    /// The share partitions that a node claims to lead.
+    fn shares_led_by(&self, node: NodeId) -> Vec<Target> {
+        let target = |share: usize| {
+            let of = &self.queues.shares[share];
+            let group = self.state_of(node)?.topic(of.topic)?.partitions[of.partition].group;
+            let leader = self.replica(node, group).filter(|it| it.is_leader())?;
+            Some(Target {
+                share,
+                node,
+                group,
+                term: leader.leader_epoch().get(),
+            })
+        };
+        (0..self.queues.shares.len()).filter_map(target).collect()
+    }
+
+    pub(super) fn ask_share(&mut self, target: Target, request: Request, caller: Caller) {
+        let share = &self.queues.shares[target.share];
+        self.ask_as(share.group, share.policy, target, request, caller);
+    }
+
+    pub(super) fn ask_as(
+        &mut self,
+        group: &str,
+        policy: Policy,
+        target: Target,
+        request: Request,
+        caller: Caller,
+    ) {
+        let request = QueueRequest {
+            group: group.into(),
+            policy,
+            now: self.time_for_queues(target.node, target.group),
+            request,
+        };
+        let call = QueueCall {
+            target,
+            asked: self.clock.now(),
+            caller,
+        };
+        self.pass_to_queues(
+            target.node,
+            target.group,
+            QueueInput::Request(request, call),
+        );
+    }
+
+    pub(in crate::nodes) fn pass_to_queues(
+        &mut self,
+        id: NodeId,
+        group: GroupId,
+        input: QueueInput<Simulated>,
+    ) {
+        self.running(id)
+            .inputs
+            .push(Input::Queue(group, Box::new(input)));
+    }
+
+    pub(super) fn clocks_of(&self, id: NodeId) -> QueueTime {
+        let (offset, elapsed) = (self.nodes[&id].offset, self.clock.now().millis());
+        QueueTime {
+            steady: Duration::from_millis(offset.steady_ms.unsigned_abs() + elapsed),
+            wall_ms: offset.wall_ms + elapsed.cast_signed(),
+        }
+    }
+
+    /// Reads the clocks of a node for one of its partitions, and tells the checkers how wrong they are.
+    pub(in crate::nodes) fn time_for_queues(&mut self, id: NodeId, group: GroupId) -> QueueTime {
+        let (time, now) = (self.clocks_of(id), self.clock.now());
+        for led in self.shares_led_by(id).iter().filter(|it| it.group == group) {
+            let skews = &mut self.queues.shares[led.share].checker.skews;
+            skews.record(time.wall_ms - true_wall_ms(now), now);
+        }
+        time
+    }
+
+    /// The waits of a suspended leader end as if its clock were ahead by that time.
+    pub(in crate::nodes) fn suspend_queues(&mut self, id: NodeId, millis: i64) {
+        let ahead_ms = (self.nodes[&id].offset.wall_ms - START_MS).max(0) + millis;
+        for led in self.shares_led_by(id) {
+            let skews = &mut self.queues.shares[led.share].checker.skews;
+            skews.record(ahead_ms, self.clock.now());
+        }
+    }
+
+    pub(in crate::nodes) fn on_queue_output(
+        &mut self,
+        id: NodeId,
+        group: GroupId,
+        output: QueueOutput<Simulated>,
+    ) -> Result<(), Broken> {
+        let lifetime = self.nodes[&id].lifetime;
+        match output {
+            QueueOutput::Reply(call, result) => self.on_share_response(call, result)?,
+            QueueOutput::Read(job) => {
+                let millis = if self.random.per_mille(50) { 1_000 } else { 8 };
+                self.within(
+                    millis,
+                    Event::Local(id, lifetime, Local::QueueRead(group, job)),
+                );
+            }
+            QueueOutput::ClockAt(steady) => {
+                let wait = steady.saturating_sub(self.clocks_of(id).steady);
+                let at = self.clock.now().after_millis(millis(wait) + 1);
+                self.clock
+                    .at(at, Event::Local(id, lifetime, Local::QueueClock(group)));
+            }
+            QueueOutput::Failed(name) => {
+                for led in self.shares_led_by(id) {
+                    if led.group == group && *self.queues.shares[led.share].group == *name {
+                        self.list_failed_jobs(led);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn on_share_response(
+        &mut self,
+        call: QueueCall,
+        result: Result<Answer<Disk>, ShardError>,
+    ) -> Result<(), Broken> {
+        let target = call.target;
+        let exchange = Exchange {
+            asked: call.asked,
+            answered: self.clock.now(),
+            term: target.term,
+        };
+        if let Err(error) = &result {
+            self.note(format_args!(
+                "{} refuses a request for jobs of g{}: {error}",
+                target.node, target.group
+            ));
+        }
+        match (call.caller, result.ok()) {
+            (Caller::Worker(call), answer) => {
+                self.on_worker_response(target, &call, exchange, answer)?
+            }
+            (Caller::Mover, Some(Answer::Jobs(jobs))) => self.send_letters(target, jobs)?,
+            (Caller::Describer, Some(Answer::Progress(Some(progress)))) => {
+                self.on_progress(target, &progress)
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn describe_shares(&mut self) {
+        self.clock
+            .in_micros(READING_MILLIS * 1000, Event::Queue(QueueEvent::Describe));
+        for id in self.ids.clone() {
+            for led in self.shares_led_by(id) {
+                self.ask_share(led, Request::Describe, Caller::Describer);
+            }
+        }
+    }
+
+    fn on_progress(&mut self, target: Target, progress: &Progress) {
+        self.counts.queue_stalls += u64::from(progress.stall.is_some());
+        let share = &mut self.queues.shares[target.share];
+        share.progress = Some(*progress);
+        let group = share.group;
+        self.note(format_args!(
+            "{} has for {group} on g{} {progress:?}",
+            target.node, target.group
+        ));
+        if progress.failed > 0 {
+            self.list_failed_jobs(target);
+        }
+    }
+
+    /// Reads the record of each job; none if the log is corrupt. No topic is compacted, so none may be missing.
+    pub(super) fn read_jobs(
+        &self,
+        from: Target,
+        jobs: Jobs<Disk>,
+    ) -> Result<Vec<(Run, Record)>, Broken> {
+        let name = || self.queues.shares[from.share].name();
+        let mut batches = Vec::new();
+        for plan in jobs.reads {
+            let read = plan.read().map_err(|error| format!("{}: {error}", name()));
+            match self.unless_suspect(from.node, from.group, read)? {
+                Some(more) => batches.extend(more),
+                None => return Ok(Vec::new()),
+            }
+        }
+        let (mut records, mut found) = (decode(batches.concat().into())?, Vec::new());
+        for run in &jobs.runs {
+            for offset in numbers(&run.offsets) {
+                let missing = || format!("{}: job {offset} comes without a record", name());
+                found.push((run.clone(), records.remove(&offset).ok_or_else(missing)?));
+            }
+        }
+        Ok(found)
+    }
+
+    pub(super) fn append_to_queue(&mut self, topic: &str, batch: CheckedBatch, sender: Sender) {
+        if let Some((id, group, _)) = self.connect(topic, 0) {
+            self.running(id).inputs.push(Input::Append(Append {
+                group,
+                batch,
+                ack: Ack::Quorum { min_in_sync: 1 },
+                roll_before_ms: None,
+                reply: Some(AppendCall::Queue(QueueAppend(sender))),
+            }));
+        }
+    }
+
+    pub(in crate::nodes) fn on_queue_appended(
+        &mut self,
+        QueueAppend(sender): QueueAppend,
+        result: &Result<Appended, ShardError>,
+    ) -> Result<(), Broken> {
+        let offset = match result {
+            Ok(appended) => appended.base_offset.get(),
+            Err(error) => {
+                self.counts.full_queues += u64::from(matches!(error, ShardError::QueueFull { .. }));
+                self.note(format_args!("a queue rejects a batch: {error}"));
+                return Ok(());
+            }
+        };
+        match sender {
+            Sender::Producer { producer, jobs } => self.on_jobs_stored(producer, offset, &jobs),
+            Sender::Mover(letter) => self.on_letter_stored(letter, offset),
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! An operator who purges queues, transfers their leaderships, and starts, resets and deletes a further group on their partitions.
+
+use laminarmq_core::queues::{Policy, Position, Request};
+use laminarmq_core::shard::Input;
+use laminarmq_replica::Offset;
+
+use super::QueueEvent;
+use super::host::{Caller, Target};
+use crate::nodes::world::{Event, World};
+
+impl World {
+    pub(super) fn operate_queues(&mut self) {
+        if self.is_calm() {
+            return;
+        }
+        self.within(1_000, Event::Queue(QueueEvent::Operate));
+        let shares = Vec::from_iter(0..self.queues.shares.len());
+        let share = self.random.pick(&shares);
+        match self.connect_to_share(share) {
+            // Rarely, because the promise no longer covers those jobs.
+            Some(target) if self.random.per_mille(15) => self.purge(target),
+            Some(target) if self.random.per_mille(500) => self.transfer_share(target),
+            Some(target) => self.change_other_group(target),
+            None => {}
+        }
+    }
+
+    fn purge(&mut self, target: Target) {
+        let replica = self.replica(target.node, target.group);
+        let end = replica.expect("it was chosen for that").high_watermark();
+        self.queues.shares[target.share]
+            .checker
+            .allow_removal(end.get());
+        self.ask_share(target, Request::Reset(Position::End), Caller::Nobody);
+    }
+
+    fn transfer_share(&mut self, target: Target) {
+        self.counts.transfers += 1;
+        let (group, to) = (target.group, self.random.pick(&self.ids));
+        self.running(target.node)
+            .inputs
+            .push(Input::TransferLeader { group, to });
+    }
+
+    /// It has no workers. Its entries are among those of the checked groups, which must not notice.
+    fn change_other_group(&mut self, target: Target) {
+        let offset = Offset(self.random.below(300));
+        let position = self
+            .random
+            .pick(&[Position::Oldest, Position::End, Position::At(offset)]);
+        let request = match self.random.below(3) {
+            0 => Request::Start(position),
+            1 => Request::Reset(position),
+            _ => Request::Delete,
+        };
+        self.ask_as("other", Policy::PLAIN, target, request, Caller::Nobody);
+    }
+}

@@ -1,0 +1,167 @@
+//! The topics, groups, policies and limits of a run, which its seed chooses.
+
+use std::time::Duration;
+
+use laminarmq_core::queues::{Backoff, Kind, OnFailure, Order, Policy, QueueLimits};
+
+use super::checker::Checker;
+use super::producers::Producer;
+use super::workers::Worker;
+use super::{QueueClients, SharePartition};
+use crate::clock::Time;
+use crate::nodes::transactions::{OUTPUT_PARTITIONS, OUTPUTS, TransactionClients};
+use crate::nodes::world::World;
+use crate::random::Random;
+
+/// The queue with delays. It also has the plain group.
+pub(super) const DELAYED: &str = "delayed";
+/// The queue with an order per key.
+pub(super) const ORDERED: &str = "ordered";
+const DELAYED_LETTERS: &str = "dlq.delayed";
+const ORDERED_LETTERS: &str = "dlq.ordered";
+const OUTPUT_LETTERS: &str = "dlq.outputs";
+
+const WORKERS_PER_SHARE: usize = 3;
+
+/// Most jobs outlast the first two. With the last, ledgers are rebuilt from long logs.
+const RETENTIONS: [&[(&str, &str)]; 3] = [
+    &[("retention.ms", "1000")],
+    &[("retention.ms", "-1"), ("retention.bytes", "12000")],
+    &[("retention.ms", "-1")],
+];
+
+impl World {
+    /// In a third of the seeds, transactional producers write to one more queue.
+    pub(in crate::nodes) fn prepare_queues(&mut self) {
+        let random = &mut self.random;
+        let undelayed = Policy {
+            has_delays: false,
+            ..Policy::QUEUE
+        };
+        let ordered = Policy {
+            order: Order::PerKey,
+            ..undelayed
+        };
+        let mut shares = vec![
+            queue(DELAYED, vary(Policy::QUEUE, random), Some(DELAYED_LETTERS)),
+            queue(ORDERED, vary(ordered, random), Some(ORDERED_LETTERS)),
+            plain_group(random),
+            dead_letter_queue(DELAYED_LETTERS, random),
+            dead_letter_queue(ORDERED_LETTERS, random),
+        ];
+        if random.per_mille(333) {
+            self.transactions = TransactionClients::new();
+            let policy = vary(random.pick(&[Policy::QUEUE, undelayed]), random);
+            shares.extend((0..OUTPUT_PARTITIONS).map(|partition| SharePartition {
+                partition,
+                ..queue(OUTPUTS, policy, Some(OUTPUT_LETTERS))
+            }));
+            shares.push(dead_letter_queue(OUTPUT_LETTERS, random));
+        }
+        let workers = 0..shares.len() * WORKERS_PER_SHARE;
+        self.queues = QueueClients {
+            workers: workers
+                .map(|it| Worker::new(it / WORKERS_PER_SHARE))
+                .collect(),
+            shares,
+            producers: [DELAYED, DELAYED, ORDERED].map(Producer::new).into(),
+            sessions: 0,
+            retention: random.pick(&RETENTIONS),
+            limits: limits(random),
+            memory_max: random.pick(&[24 << 10, u64::MAX, u64::MAX]),
+        };
+    }
+}
+
+impl QueueClients {
+    pub(in crate::nodes) fn topics(&self) -> impl Iterator<Item = &'static str> {
+        self.shares.iter().map(|it| it.topic)
+    }
+
+    /// The configs that make a topic the queue that it is in this run; none for other topics.
+    pub(in crate::nodes) fn configs_of(&self, topic: &str) -> Vec<(&'static str, &'static str)> {
+        let mut queues = self
+            .shares
+            .iter()
+            .filter(|it| it.policy.kind == Kind::Queue);
+        let Some(queue) = queues.find(|it| it.topic == topic) else {
+            return Vec::new();
+        };
+        let mut configs = vec![("queue.enable", "true")];
+        if queue.policy.order == Order::PerKey {
+            configs.push(("queue.order", "key"));
+        }
+        configs.extend(self.retention);
+        configs
+    }
+}
+
+fn queue(topic: &'static str, policy: Policy, destination: Option<&'static str>) -> SharePartition {
+    SharePartition {
+        topic,
+        partition: 0,
+        group: topic,
+        policy,
+        destination,
+        checker: match policy.order {
+            Order::None => Checker::default(),
+            Order::PerKey => Checker::ordered_per_key(),
+        },
+        log_start: 0,
+        progress: None,
+        mover_busy_until: Time::default(),
+    }
+}
+
+fn dead_letter_queue(topic: &'static str, random: &mut Random) -> SharePartition {
+    let policy = Policy {
+        on_failure: OnFailure::Retry,
+        ..vary(Policy::QUEUE, random)
+    };
+    queue(topic, policy, None)
+}
+
+fn plain_group(random: &mut Random) -> SharePartition {
+    let mut policy = Policy {
+        has_delays: true,
+        ..vary(Policy::PLAIN, random)
+    };
+    let destination = random.pick(&[None, Some(DELAYED_LETTERS)]);
+    match destination {
+        Some(_) => policy.on_failure = OnFailure::DeadLetter,
+        // No client can tell a job that was dropped after unanswered deliveries from one that was lost.
+        None => policy.deliveries_max = 10_000,
+    }
+    SharePartition {
+        group: "plain",
+        ..queue(DELAYED, policy, destination)
+    }
+}
+
+fn vary(policy: Policy, random: &mut Random) -> Policy {
+    Policy {
+        deliveries_max: random.pick(&[1, 3, 5]),
+        backoff: Backoff {
+            first: Duration::from_millis(random.pick(&[0, 50, 500])),
+            max: Duration::from_secs(2),
+        },
+        lock_duration: Duration::from_secs(random.pick(&[1, 3])),
+        held_max: random.pick(&[3, 20, policy.held_max]),
+        ..policy
+    }
+}
+
+/// Mostly so small that a few hundred jobs reach them.
+fn limits(random: &mut Random) -> QueueLimits {
+    if random.per_mille(200) {
+        return QueueLimits::DEFAULT;
+    }
+    let jobs_max = random.pick(&[12, 24, 96]);
+    QueueLimits {
+        jobs_max,
+        jobs_guaranteed: 4,
+        ready_max: jobs_max / 6,
+        timetable_jobs: jobs_max / 6,
+        timetables_max: random.pick(&[4, QueueLimits::DEFAULT.timetables_max]),
+    }
+}
