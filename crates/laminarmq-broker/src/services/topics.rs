@@ -2,7 +2,7 @@
 
 use super::change::{Changed, within};
 use super::security::access::{self, Cluster, Denied, Permit, op};
-use super::{ChangeError, RequestContext};
+use super::{ChangeError, RequestContext, configs};
 use crate::limits::TOPICS_PER_CHANGE_MAX;
 use laminarmq_core::metadata::{
     CreateError, DeleteError, GrowError, Growth, NewTopic, Topic, TopicImage, TopicRef,
@@ -20,9 +20,22 @@ pub(crate) async fn create(
     wait: Duration,
 ) -> Changed<Arc<TopicImage>, CreateError> {
     ChangeError::check_count(topics.len(), "topics")?;
-    let topics = topics.into_iter().map(|it| it.into_resource().0).collect();
-    let creating = context.node.controller.create_topics(topics, validate_only);
-    Ok(within(wait, "the topics are still being created", creating).await??)
+    let (mut allowed, mut verdicts) = (Vec::new(), Vec::new());
+    for access::Topic(topic) in topics.into_iter().map(Permit::into_resource) {
+        verdicts.push(configs::check_new_topic(context, &topic).map(|()| allowed.push(topic)));
+    }
+    let creating = context
+        .node
+        .controller
+        .create_topics(allowed, validate_only);
+    let mut created = within(wait, "the topics are still being created", creating)
+        .await??
+        .into_iter();
+    let results = verdicts.into_iter().map(|verdict| match verdict {
+        Ok(()) => created.next().expect("one per allowed topic"),
+        Err(denial) => Err(CreateError::Denied(denial.to_string())),
+    });
+    Ok(results.collect())
 }
 
 /// A topic that may be deleted.

@@ -3,7 +3,7 @@
 
 use super::shares::{PartitionError, RequestError};
 use crate::services::ChangeError;
-use crate::services::configs::ConfigChangeError;
+use crate::services::configs::{ConfigChangeError, DeadLetterDenial};
 use crate::services::groups::OffsetError;
 use crate::services::partitions::{ProduceError, TrimError};
 use crate::services::security::administration::AdminError;
@@ -302,6 +302,12 @@ pub(super) fn change_error(error: &ChangeError) -> (ErrorCode, String) {
 pub(super) fn config_error(error: &ConfigChangeError) -> (ErrorCode, String) {
     match error {
         ConfigChangeError::Change(error) => change_error(error),
+        ConfigChangeError::DeadLetters(error @ DeadLetterDenial::NoCoordinator) => {
+            (ErrorCode::REQUEST_TIMED_OUT, error.to_string())
+        }
+        ConfigChangeError::DeadLetters(error) => {
+            (ErrorCode::TOPIC_AUTHORIZATION_FAILED, error.to_string())
+        }
         ConfigChangeError::Alter(error) => (alter_code(error), error.to_string()),
     }
 }

@@ -1,6 +1,9 @@
 //! Describes and changes the configs of topics, brokers, loggers and groups.
 
+mod dead_letters;
 mod node_settings;
+
+pub(crate) use dead_letters::{DeadLetterDenial, check_new_topic};
 
 use super::change::within;
 use super::security::access::{Cluster, Denied, Group, Permit, Topic, op};
@@ -51,6 +54,7 @@ impl ConfigResource {
 pub(crate) enum ConfigChangeError {
     Change(ChangeError),
     Alter(AlterError),
+    DeadLetters(DeadLetterDenial),
 }
 
 type Altered = Result<(), ConfigChangeError>;
@@ -103,6 +107,17 @@ pub(crate) async fn alter(
     }
     let (mut results, mut topics) = (Vec::new(), Vec::new());
     for (ConfigPermit(resource, _), change) in changes {
+        let allowed = match &resource {
+            ConfigResource::Topic(topic) => dead_letters::check_topic(context, topic, &change),
+            ConfigResource::Other(Resource::Group(group)) => {
+                dead_letters::check_group(context, group, &change).await
+            }
+            ConfigResource::Other(Resource::Broker(_) | Resource::Loggers(_)) => Ok(()),
+        };
+        if let Err(denial) = allowed {
+            results.push(Some(Err(ConfigChangeError::DeadLetters(denial))));
+            continue;
+        }
         results.push(match resource {
             ConfigResource::Topic(topic) => {
                 topics.push(Alteration { topic, change });
