@@ -112,3 +112,45 @@ groups:
         annotations:
           summary: "Events are missing in the audit log of {{ $labels.instance }}"
           action: "Check the disk of the audit log, and look in it for a client that is denied again and again."
+      - alert: LaminarmqQueueStalled
+        expr: max by (group, topic, reason) (laminarmq_queue_stalled) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} takes up no further jobs of {{ $labels.topic }} ({{ $labels.reason }})"
+          action: "Check why its workers do not finish their jobs, and the log of the broker."
+      - alert: LaminarmqDeadLettersBlocked
+        expr: max by (group, topic) (laminarmq_queue_dead_letters_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} cannot store the dead letters of {{ $labels.topic }}"
+          action: "The jobs are kept. `laminarmq cluster health` says what is wrong with their destination."
+      - alert: LaminarmqJobsWithoutWorkers
+        expr: max by (group, topic) (laminarmq_queue_unserved_seconds{topic!~"dlq[.].*"}) > 900
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} has taken none of the ready jobs in a partition of {{ $labels.topic }} for {{ $value | humanizeDuration }}"
+          action: "Start more workers, or delete the group if it is no longer used."
+      - alert: LaminarmqJobsFailed
+        expr: sum by (group, topic) (increase(laminarmq_queue_dead_letters_total[15m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} has moved jobs of {{ $labels.topic }} to the dead letters"
+          action: "Find out why they have failed; then `laminarmq queue redrive` returns those of a queue."
+      - alert: LaminarmqJobsDropped
+        expr: sum by (group, topic) (increase(laminarmq_queue_dropped_total[15m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} has lost unfinished records of {{ $labels.topic }}"
+          action: "Give the group a topic for dead letters, and the topic a longer retention, or use a declared queue."
+      - alert: LaminarmqOldJobKeepsDiskSpace
+        expr: laminarmq_queue_oldest_job_age_seconds{kind="queue"} > 86400 and on (instance) (laminarmq_disk_free_bytes / laminarmq_disk_total_bytes < 0.2)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A job of {{ $labels.topic }} that is {{ $value | humanizeDuration }} old keeps all later records, and the disk of {{ $labels.instance }} is filling up"
+          action: "`laminarmq queue peek` shows the oldest jobs. Let workers finish them, or add disk space."

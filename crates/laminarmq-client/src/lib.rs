@@ -79,7 +79,7 @@ pub use error::{ClientError, Right, SecurityError};
 pub use features::FeatureLevels;
 pub use group::{
     AnnotatedOffsets, Committer, Coordinator, DescribedGroup, DescribedMember, Heartbeats,
-    ListedGroup, Member, TopicOffsets,
+    ListedGroup, Member, SHARE, ShareOffsets, TopicOffsets,
 };
 pub use laminarmq_kafka::partitioner::by_key as partition_of_key;
 pub use listing::Coverage;

@@ -6,6 +6,7 @@
 //! response  u32 length, JSON: {"Ok": ...} or {"Err": ...}
 //! ```
 
+use crate::health::QueueTrouble;
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
 use crate::{authorities, explain, queues, shares, tokens, usage};
 use bytes::Bytes;
@@ -136,6 +137,8 @@ pub struct DiskReport {
     pub full_shares: Vec<Share>,
     #[serde(default)]
     pub hidden: Hidden,
+    #[serde(default)]
+    pub queues: Vec<QueueTrouble>,
 }
 
 /// A share of the memory for state that clients leave behind.

@@ -10,7 +10,7 @@ use crate::disk::space::SpaceNumbers;
 use crate::engine::flusher::Flusher;
 use crate::limits::GROUP_METRICS_WAIT_MAX;
 use crate::metrics::exposition::{Exposition, Kind, Labels};
-use crate::metrics::{Reporter, groups, partitions, peers};
+use crate::metrics::{Reporter, groups, partitions, peers, queues};
 use crate::services::metadata;
 use crate::services::monitoring::Behind;
 use crate::services::{self, NodeContext, RequestContext};
@@ -68,6 +68,11 @@ impl Serving {
             cluster.leaders.offline.own_count(),
         );
         groups::write(groups, out);
+        queues::write(
+            &self.context.queue_reports.latest(),
+            self.context.env.now_ms(),
+            out,
+        );
     }
 
     fn partitions(&self, out: &mut Exposition) {

@@ -15,18 +15,19 @@ pub(crate) fn write(groups: Option<&[GroupLag]>, out: &mut Exposition) {
     let mut count = out.family(
         "laminarmq_groups",
         Kind::Gauge,
-        "Consumer groups that this node coordinates.",
+        "Consumer groups and share groups that this node coordinates.",
     );
     if let Some(groups) = groups {
         count.sample(&Labels::NONE, groups.len());
     }
     let groups = groups.unwrap_or_default();
+    write_share_members(groups, out);
     let mut members = out.family(
         "kafka_consumergroup_members",
         Kind::Gauge,
         "Members of the group.",
     );
-    for group in groups {
+    for group in groups.iter().filter(|it| !it.is_share_group) {
         let labels = Labels::of(&[("consumergroup", &group.group)]);
         members.sample(&labels, group.members);
     }
@@ -69,6 +70,17 @@ pub(crate) fn write(groups: Option<&[GroupLag]>, out: &mut Exposition) {
     for topic in &consumed {
         let sum: u64 = topic.rows.iter().filter_map(|row| row.2).sum();
         family.sample(&topic.labels, sum);
+    }
+}
+
+fn write_share_members(groups: &[GroupLag], out: &mut Exposition) {
+    let mut members = out.family(
+        "laminarmq_share_group_members",
+        Kind::Gauge,
+        "Kafka clients in the share group.",
+    );
+    for group in groups.iter().filter(|it| it.is_share_group) {
+        members.sample(&Labels::of(&[("group", &group.group)]), group.members);
     }
 }
 

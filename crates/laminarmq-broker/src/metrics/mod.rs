@@ -18,6 +18,7 @@ mod memory;
 pub(crate) mod partitions;
 pub(crate) mod peers;
 mod process;
+pub(crate) mod queues;
 mod register;
 mod reporter;
 mod requests;

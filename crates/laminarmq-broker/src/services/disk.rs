@@ -1,5 +1,6 @@
 //! Describes a slow disk and corrupt segments, and discards lost records.
 
+use super::monitoring::queue_troubles::queue_troubles;
 use super::security::access::{Cluster, Permit, Topic, op};
 use super::{NodeContext, RequestContext, health};
 use crate::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
@@ -68,6 +69,7 @@ pub(crate) async fn report(
         corrupt,
         full_shares,
         hidden,
+        queues: queue_troubles(context),
     }
 }
 

@@ -8,6 +8,7 @@ use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::json;
 
+use super::progress::Progress;
 use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
 use crate::pattern::{self, Patterns};
@@ -149,14 +150,20 @@ async fn forget(
     out: &mut Out,
 ) -> Result<(), Failure> {
     let coordinator = Coordinator::of(client, name);
-    let committed = coordinator.committed(None).await?;
-    let Some(offsets) = committed.get(topic) else {
+    let protocol_type = match coordinator.describe().await {
+        Err(ClientError::NoSuchGroup(_)) => String::new(),
+        described => described?.protocol_type,
+    };
+    let progress = Progress::fetch(&coordinator, &protocol_type).await?;
+    let Some(offsets) = progress.offsets().get(topic) else {
         let what = format_args!("group `{name}` has no offsets in topic `{topic}`");
         return Err(Failure::failed(what).hint(super::describe_hint(name)));
     };
     let partitions: Vec<i32> = offsets.keys().copied().collect();
-    if !args.confirm.dry_run {
-        coordinator.forget_offsets(topic, &partitions).await?;
+    match progress {
+        _ if args.confirm.dry_run => {}
+        Progress::Consumers(_) => coordinator.forget_offsets(topic, &partitions).await?,
+        Progress::Share(_) => coordinator.forget_share_offsets(topic).await?,
     }
     if args.json.json {
         return out.json(&json!({

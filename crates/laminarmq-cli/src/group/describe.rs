@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use laminarmq_client::{
-    Client, ClientError, Coordinator, DescribedGroup, DescribedMember, Node, TopicOffsets,
-};
+use laminarmq_client::{Client, ClientError, Coordinator, DescribedGroup, DescribedMember, Node};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
@@ -14,6 +12,7 @@ use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
 use super::lag::{self, Change, Logs, Row};
+use super::progress::Progress;
 use crate::gaps::Gaps;
 use crate::watch::{self, Previous, Sample, WatchArgs};
 use crate::{BrokerArgs, JsonArgs, names, rate};
@@ -26,6 +25,7 @@ Examples:
   laminarmq group describe billing --watch     is it catching up?
 
 LAG is the number of records after the committed offset; without one, all records of the partition.
+In a share group, COMMITTED is the oldest unfinished job, and LAG the number of unfinished ones.
 With --watch, WRITTEN, CONSUMED and LAG-CHANGE are records per second since the previous update.
 CONSUMED follows the commits: for a steady rate, choose an --interval that spans several of them.";
 
@@ -99,9 +99,16 @@ impl Groups {
                 Err(error) => errors.push(error),
             }
         }
+        for (topic, missing) in found
+            .iter()
+            .filter_map(|it| it.progress.share())
+            .flat_map(|it| &it.missing)
+        {
+            gaps.partitions(topic, missing.clone());
+        }
         let topics = found
             .iter()
-            .flat_map(|it| lag::topics_of(&it.committed, &it.described.members));
+            .flat_map(|it| lag::topics_of(&it.progress, &it.described.members));
         Ok(Self {
             logs: Logs::fetch(client, topics.collect()).await?,
             found,
@@ -187,15 +194,16 @@ impl Sample for Groups {
 struct Group {
     coordinator: Node,
     described: DescribedGroup,
-    committed: TopicOffsets,
+    progress: Progress,
 }
 
 impl Group {
     async fn fetch(coordinator: Coordinator) -> Result<Self, ClientError> {
+        let (node, described) = (coordinator.node().await?, coordinator.describe().await?);
         Ok(Self {
-            coordinator: coordinator.node().await?,
-            described: coordinator.describe().await?,
-            committed: coordinator.committed(None).await?,
+            coordinator: node,
+            progress: Progress::fetch(&coordinator, &described.protocol_type).await?,
+            described,
         })
     }
 
@@ -203,7 +211,7 @@ impl Group {
         View {
             group: &self.described,
             coordinator: &self.coordinator,
-            rows: logs.rows(&self.committed, &self.described.members),
+            rows: logs.rows(&self.progress, &self.described.members),
             changes: None,
         }
     }

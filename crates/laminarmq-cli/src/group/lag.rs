@@ -1,15 +1,17 @@
 //! The lag of groups: the records that they have not read.
 //!
 //! The topics of a group are those in which it has a committed offset, or a member has a partition. All partitions of
-//! these topics count; one without a committed offset counts with all its records.
+//! these topics count; one without a committed offset counts with all its records. A share group finishes records in any order, so its
+//! lag comes from the broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use laminarmq_client::{Client, ClientError, DescribedMember, Topic, TopicOffsets, clock};
+use laminarmq_client::{Client, ClientError, DescribedMember, Topic, clock};
 use laminarmq_kafka::Uuid;
 use tokio::task::JoinSet;
 
+use super::progress::Progress;
 use crate::gaps::Gaps;
 use crate::offset_position::Bounds;
 use crate::rate;
@@ -37,11 +39,15 @@ where
 
 /// The topics of a group.
 pub(super) fn topics_of<'a>(
-    committed: &'a TopicOffsets,
+    progress: &'a Progress,
     members: &'a [DescribedMember],
 ) -> impl Iterator<Item = &'a String> {
     let assigned = members.iter().flat_map(|member| member.assignment.keys());
-    committed.keys().chain(assigned)
+    let missing = progress
+        .share()
+        .into_iter()
+        .flat_map(|it| it.missing.keys());
+    progress.offsets().keys().chain(assigned).chain(missing)
 }
 
 /// The existing topics of some groups, and the bounds of the partitions whose leaders respond.
@@ -86,7 +92,8 @@ impl Logs {
     }
 
     /// The partitions of a group's topics, in order. Of a deleted topic, only those with an offset or a member remain.
-    pub(super) fn rows(&self, committed: &TopicOffsets, members: &[DescribedMember]) -> Vec<Row> {
+    pub(super) fn rows(&self, progress: &Progress, members: &[DescribedMember]) -> Vec<Row> {
+        let (committed, share) = (progress.offsets(), progress.share());
         let mut readers = BTreeMap::new();
         for member in members {
             for (topic, partitions) in &member.assignment {
@@ -94,13 +101,19 @@ impl Logs {
             }
         }
         let mut places: BTreeSet<(&String, i32)> = readers.keys().copied().collect();
-        for name in topics_of(committed, members).collect::<BTreeSet<_>>() {
+        for name in topics_of(progress, members).collect::<BTreeSet<_>>() {
             let existing = self.topics.get(name).into_iter().flat_map(Topic::numbers);
             let with_offset = committed.get(name).into_iter().flat_map(BTreeMap::keys);
             places.extend(existing.chain(with_offset.copied()).map(|it| (name, it)));
         }
         let row = |(topic, partition): (&String, i32)| {
-            let bounds = self.bounds.get(&(topic.clone(), partition));
+            let is_missing = share
+                .and_then(|it| it.missing.get(topic)?.get(&partition))
+                .is_some();
+            let bounds = self
+                .bounds
+                .get(&(topic.clone(), partition))
+                .filter(|_| !is_missing);
             Row {
                 topic: topic.clone(),
                 topic_id: self.topics.get(topic).map(|topic| topic.id),
@@ -110,7 +123,11 @@ impl Logs {
                     .and_then(|it| it.get(&partition))
                     .copied(),
                 bounds: bounds.map(|&(start, end)| Bounds { start, end }),
-                member: readers.get(&(topic, partition)).map(|id| (*id).clone()),
+                unfinished: share.and_then(|it| it.unfinished.get(topic)?.get(&partition).copied()),
+                member: readers
+                    .get(&(topic, partition))
+                    .filter(|_| share.is_none())
+                    .map(|id| (*id).clone()),
             }
         };
         places.into_iter().map(row).collect()
@@ -127,7 +144,9 @@ pub(super) struct Row {
     pub(super) committed: Option<i64>,
     /// `None`: the topic or the leader is missing.
     bounds: Option<Bounds>,
-    /// Id of the member that reads the partition.
+    /// The lag of a share group.
+    unfinished: Option<i64>,
+    /// Id of the member that reads the partition. In a share group, no member has it alone.
     pub(super) member: Option<String>,
 }
 
@@ -143,7 +162,7 @@ impl Row {
     }
 
     pub(super) fn lag(&self) -> Option<i64> {
-        Some(self.end()? - self.position()?)
+        self.unfinished.or(Some(self.end()? - self.position()?))
     }
 
     /// Whether the partition exists, and its leader did not respond.
@@ -157,7 +176,9 @@ impl Row {
         if self.topic_id != before.topic_id || written < 0 {
             return None;
         }
+        let lag = self.lag()? - before.lag()?;
         let consumed = match self.committed {
+            _ if self.unfinished.is_some() => written - lag,
             Some(committed) if self.committed != before.committed => {
                 committed.min(self.end()?) - before.position()?
             }
@@ -166,7 +187,7 @@ impl Row {
         Some(Change {
             written,
             consumed: consumed.max(0),
-            lag: self.lag()? - before.lag()?,
+            lag,
         })
     }
 }
@@ -204,6 +225,7 @@ mod tests {
             partition: 0,
             committed,
             bounds: Some(Bounds { start, end }),
+            unfinished: None,
             member: None,
         }
     }
@@ -218,6 +240,16 @@ mod tests {
         for (committed, lag) in [(Some(15), 5), (None, 10), (Some(3), 10), (Some(25), 0)] {
             assert_eq!(row(10, committed, 20).lag(), Some(lag), "{committed:?}");
         }
+    }
+
+    #[test]
+    fn a_share_group_makes_progress_behind_a_slow_job() {
+        let with = |end, unfinished| Row {
+            unfinished: Some(unfinished),
+            ..row(0, Some(0), end)
+        };
+        assert_eq!(with(50, 8).lag(), Some(8));
+        assert_eq!(change(&with(50, 8), &with(70, 1)), Some([20, 27, -7]));
     }
 
     #[test]
@@ -270,7 +302,7 @@ mod tests {
             host: String::new(),
             assignment: BTreeMap::from([(String::from("t"), vec![1])]),
         };
-        let rows = logs.rows(&TopicOffsets::new(), &[member]);
+        let rows = logs.rows(&Progress::Consumers(BTreeMap::new()), &[member]);
         let rows = rows
             .iter()
             .map(|it| (it.partition, it.lag(), it.member.as_deref()));

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::lag::{self, Logs, Row};
+use super::progress::Progress;
 use crate::gaps::Gaps;
 use crate::{BrokerArgs, JsonArgs};
 
@@ -20,7 +21,8 @@ Examples:
   laminarmq group list --state empty
   laminarmq group list --json | jq -r '.[].group'
 
-LAG is the number of unread records, also in partitions without a committed offset.";
+LAG is the number of unread records, also in partitions without a committed offset.
+In a share group, it is the number of unfinished jobs.";
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
@@ -95,13 +97,16 @@ async fn lags(
     let patience = client.options().query_timeout;
     let ask = |group: &ListedGroup| {
         let coordinator = Coordinator::of(client, &group.name);
-        let has_members = group.has_members();
+        let (has_members, protocol_type) = (group.has_members(), group.protocol_type.clone());
         timeout(patience, async move {
             let members = match has_members {
                 Some(false) => Vec::new(),
                 _ => coordinator.describe().await.ok()?.members,
             };
-            Some((coordinator.committed(None).await.ok()?, members))
+            Some((
+                Progress::fetch(&coordinator, &protocol_type).await.ok()?,
+                members,
+            ))
         })
     };
     let responses = groups.iter().zip(lag::ask_each(groups, ask).await);
@@ -110,10 +115,10 @@ async fn lags(
         .collect();
     let topics = known
         .iter()
-        .flat_map(|(_, (committed, members))| lag::topics_of(committed, members));
+        .flat_map(|(_, (progress, members))| lag::topics_of(progress, members));
     let logs = Logs::fetch(client, topics.collect()).await?;
-    let lags = known.iter().filter_map(|(group, (committed, members))| {
-        let rows = logs.rows(committed, members);
+    let lags = known.iter().filter_map(|(group, (progress, members))| {
+        let rows = logs.rows(progress, members);
         let lag = rows.iter().filter_map(Row::lag).sum();
         (!rows.iter().any(Row::is_unavailable)).then(|| (group.name.clone(), lag))
     });

@@ -1,10 +1,11 @@
-//! `laminarmq group`: consumer groups, their members and committed offsets.
+//! `laminarmq group`: consumer groups and share groups, their members and offsets.
 
 mod copy;
 mod delete;
 mod describe;
 mod lag;
 mod list;
+mod progress;
 mod seek;
 mod to_group;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use laminarmq_client::{Client, ClientError, Committer, Coordinator, Missing, TopicOffsets};
+use laminarmq_client::{Client, ClientError, Committer, Coordinator, Missing, SHARE, TopicOffsets};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
@@ -109,12 +109,21 @@ pub(super) async fn run(args: &SeekArgs) -> Result<(), Failure> {
 }
 
 /// Fails before any output if the coordinator would reject a commit.
-pub(super) async fn check_without_members(coordinator: &Coordinator) -> Result<(), ClientError> {
+pub(super) async fn check_without_members(coordinator: &Coordinator) -> Result<(), Failure> {
     match coordinator.describe().await {
-        Ok(group) if !group.members.is_empty() => Err(ClientError::GroupInUse(group.name)),
+        Ok(group) if group.protocol_type == SHARE => {
+            let what = format_args!(
+                "`{}` is a queue or a share group, and has no committed offsets",
+                group.name
+            );
+            Err(Failure::failed(what).hint(
+                "use `laminarmq queue purge`, or Kafka's `kafka-share-groups.sh --reset-offsets`",
+            ))
+        }
+        Ok(group) if !group.members.is_empty() => Err(ClientError::GroupInUse(group.name).into()),
         // A group is created by its first committed offset.
         Ok(_) | Err(ClientError::NoSuchGroup(_)) => Ok(()),
-        Err(error) => Err(error),
+        Err(error) => Err(error.into()),
     }
 }
 

@@ -17,6 +17,9 @@ use crate::{Client, ClientError, Coverage, Node};
 /// The protocol type of consumer groups.
 pub(super) const CONSUMER: &str = "consumer";
 
+/// The protocol type of share groups.
+pub const SHARE: &str = "share";
+
 /// The state of a group, as returned by its coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupState {
@@ -39,7 +42,7 @@ pub enum GroupState {
 }
 
 impl GroupState {
-    fn of(word: &str) -> Self {
+    pub(super) fn of(word: &str) -> Self {
         match word {
             "Empty" => Self::Empty,
             "PreparingRebalance" => Self::PreparingRebalance,
@@ -114,7 +117,7 @@ pub struct DescribedMember {
     pub instance: Option<String>,
     pub client: String,
     pub host: String,
-    /// The assigned partitions; empty if this is not a consumer group.
+    /// The assigned partitions; empty if this is neither a consumer group nor a share group.
     pub assignment: TopicPartitions,
 }
 
@@ -162,6 +165,13 @@ impl Client {
 impl Coordinator {
     /// Fetches the group and its members.
     pub async fn describe(&self) -> Result<DescribedGroup, ClientError> {
+        match self.describe_classic().await {
+            Err(ClientError::NoSuchGroup(_)) => self.describe_share_group().await,
+            described => described,
+        }
+    }
+
+    async fn describe_classic(&self) -> Result<DescribedGroup, ClientError> {
         let request = |_| DescribeGroupsRequest {
             groups: vec![self.group().to_owned()],
             ..DescribeGroupsRequest::default()

@@ -92,10 +92,14 @@ impl Coordinator {
 
     fn name_right(&self, api: ApiKey, error: ClientError) -> ClientError {
         let operation = match api {
-            ApiKey::DeleteGroups | ApiKey::OffsetDelete => "delete",
-            ApiKey::DescribeGroups | ApiKey::OffsetFetch | ApiKey::DescribeTransactions => {
-                "describe"
+            ApiKey::DeleteGroups | ApiKey::OffsetDelete | ApiKey::DeleteShareGroupOffsets => {
+                "delete"
             }
+            ApiKey::DescribeGroups
+            | ApiKey::OffsetFetch
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::DescribeShareGroupOffsets
+            | ApiKey::DescribeTransactions => "describe",
             _ => "read",
         };
         let right = match error.code() {

@@ -16,12 +16,14 @@ mod heartbeat;
 mod member;
 mod offsets;
 mod protocol;
+mod shares;
 
-pub use admin::{DescribedGroup, DescribedMember, ListedGroup};
+pub use admin::{DescribedGroup, DescribedMember, ListedGroup, SHARE};
 pub use coordinator::Coordinator;
 pub use heartbeat::Heartbeats;
 pub use member::Member;
 pub use offsets::{AnnotatedOffsets, Committer, TopicOffsets};
+pub use shares::ShareOffsets;
 
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,7 @@
 
 use super::addresses::{SharedAddress, find_shared};
 use super::observation::{Observation, is_overdue};
+use super::queues::{QueueCause, QueueTrouble};
 use crate::messages::{
     BlockedNode, CorruptReplica, DiskReport, Hidden, Share, SlowDisk, is_internal,
 };
@@ -33,6 +34,7 @@ pub struct Findings {
     pub full_shares: Vec<(i32, Share)>,
     /// Transactional ids.
     pub overdue: Vec<String>,
+    pub queues: Vec<QueueTrouble>,
     pub hidden: Hidden,
 }
 
@@ -100,7 +102,12 @@ impl Findings {
             corrupt,
             full_shares,
             hidden,
+            queues,
         } = report;
+        let has_full_disk = !self.full_disks.is_empty();
+        let matters =
+            |it: &&QueueTrouble| has_full_disk || !matches!(it.cause, QueueCause::OldestJob { .. });
+        self.queues.extend(queues.iter().filter(matters).cloned());
         self.slow_disks
             .extend(slow.iter().map(|it| (*node, it.clone())));
         self.corrupt
@@ -138,6 +145,8 @@ impl Findings {
             && !(self.full_disks.is_empty() && self.full_shares.is_empty())
         {
             "make room on the nodes that are named; each problem is listed with its next step"
+        } else if self.nodes.is_empty() && !self.queues.is_empty() {
+            "check the queues that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() {
             "all nodes respond: give them time to catch up with `laminarmq cluster health --wait 1m`, and check their logs"
         } else {
@@ -184,6 +193,34 @@ mod tests {
             ..Observation::default()
         };
         assert_eq!(Findings::of(&seen).leaders, ["t/0"]);
+    }
+
+    #[test]
+    fn the_oldest_job_of_a_queue_is_named_only_while_a_disk_is_full() {
+        let trouble = QueueTrouble {
+            subject: "queue mails/0".to_owned(),
+            cause: QueueCause::OldestJob {
+                offset: 17,
+                log_bytes: 5 << 20,
+            },
+        };
+        let report = DiskReport {
+            node: 1,
+            queues: vec![trouble],
+            ..DiskReport::default()
+        };
+        let mut seen = Observation {
+            controller: Some(1),
+            reports: [(1, Ok(report))].into(),
+            ..Observation::default()
+        };
+        assert!(Findings::of(&seen).is_healthy());
+        seen.full_disks.push(2);
+        let summary = Findings::of(&seen).problems().remove(1).summary;
+        assert!(
+            summary.contains("mails/0 has 5 MiB") && summary.contains("offset 17"),
+            "{summary}"
+        );
     }
 
     #[test]

@@ -7,8 +7,10 @@ mod addresses;
 mod findings;
 mod observation;
 mod problems;
+mod queues;
 
 pub use addresses::SharedAddress;
 pub use findings::Findings;
 pub use observation::{LONG_TRANSACTION, Observation, PartitionView, TransactionView, is_overdue};
 pub use problems::{Kind, Problem, corrupt_step, slow_step};
+pub use queues::{QueueCause, QueueTrouble};

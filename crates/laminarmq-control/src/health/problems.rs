@@ -23,6 +23,7 @@ pub enum Kind {
     SlowDisk,
     UnknownDisk,
     UnderReplicated,
+    Queue,
     LaggingVoter,
     SharedAddress,
     BlockedNode,
@@ -80,6 +81,10 @@ impl Findings {
         self.describe_nodes(&mut all);
         self.describe_resources(&mut all);
         self.describe_partitions(&mut all);
+        for trouble in &self.queues {
+            let (summary, step) = trouble.texts();
+            all.add(Kind::Queue, summary, step);
+        }
         all.0.sort_by_key(|it| it.kind);
         all.0
     }

@@ -9,11 +9,16 @@ use super::problem::Problem;
 use crate::cluster::control::Request;
 use crate::cluster::control::usage::{GroupUsage, LagHistory, UsageRequest};
 use crate::limits::api::LISTED_MAX;
+use axum::http::StatusCode;
 use laminarmq_core::features::Feature;
-use laminarmq_core::groups::assigned_partitions;
+use laminarmq_core::groups::{SHARE_PROTOCOL, assigned_partitions};
 use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_kafka::messages::describe_groups::DescribedGroup;
-use laminarmq_kafka::messages::{DeleteGroupsRequest, DescribeGroupsRequest};
+use laminarmq_kafka::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+use laminarmq_kafka::messages::{
+    DeleteGroupsRequest, DescribeGroupsRequest, DescribeShareGroupOffsetsRequest,
+    ShareGroupDescribeRequest,
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -33,7 +38,7 @@ struct GroupSummary {
     name: String,
     state: String,
     members: usize,
-    /// In the partitions with a committed offset. Null if it is unknown.
+    /// In the partitions with a committed offset. Null if it is unknown, and for share groups.
     lag: Option<u64>,
 }
 
@@ -121,6 +126,8 @@ pub(super) fn leaderless_partitions(call: &Call, topic: &str) -> Vec<i32> {
 pub(super) struct Group {
     name: String,
     state: String,
+    /// Such as `consumer` or `share`. Empty if the group only stores offsets.
+    protocol_type: String,
     /// The assignor.
     protocol: String,
     coordinator: i32,
@@ -141,10 +148,12 @@ struct Member {
 struct GroupPartition {
     topic: String,
     partition: i32,
+    /// Null in a share group.
     member: Option<String>,
+    /// In a share group, the oldest unfinished job.
     committed: Option<i64>,
     end_offset: Option<i64>,
-    /// Null without a committed offset, as in the metrics.
+    /// Null without a committed offset, as in the metrics. In a share group, the number of unfinished jobs.
     lag: Option<i64>,
 }
 
@@ -153,6 +162,17 @@ pub(super) async fn describe(
     OfGroup { group: name }: OfGroup,
     (): (),
 ) -> Result<Json<Group>, Problem> {
+    let has_share_groups = call.node().image().level().has(Feature::Queues);
+    let group = match consumer_group(&call, name.clone()).await {
+        Err(problem) if has_share_groups && problem.status() == StatusCode::NOT_FOUND => {
+            share_group(&call, name).await
+        }
+        described => described,
+    };
+    group.map(Json)
+}
+
+async fn consumer_group(call: &Call, name: String) -> Result<Group, Problem> {
     let request = DescribeGroupsRequest {
         groups: vec![name.clone()],
         ..Default::default()
@@ -166,21 +186,91 @@ pub(super) async fn describe(
             }
         })
         .await?;
-    let partitions = partitions_of(&call, &group, &call.committed(&name).await?).await;
+    let partitions = partitions_of(call, &group, &call.committed(&name).await?).await;
     let members = group.members.into_iter().map(|member| Member {
         id: member.member_id,
         instance: member.group_instance_id,
         client_id: member.client_id,
         host: member.client_host.trim_start_matches('/').to_owned(),
     });
-    Ok(Json(Group {
+    Ok(Group {
         name,
         state: group.group_state,
+        protocol_type: group.protocol_type,
         protocol: group.protocol_data,
         coordinator,
         members: members.collect(),
         partitions,
-    }))
+    })
+}
+
+async fn share_group(call: &Call, name: String) -> Result<Group, Problem> {
+    let request = ShareGroupDescribeRequest {
+        group_ids: vec![name.clone()],
+        ..Default::default()
+    };
+    let describing = call.at_coordinator(&name, |node| {
+        let asking = call.ask_node(node, 1, &request);
+        async move {
+            let mut group = only(asking.await?.groups)?;
+            Problem::check(group.error_code, group.error_message.take()).map(|()| (node, group))
+        }
+    });
+    let (coordinator, group) = describing.await?;
+    let partitions = share_partitions(call, &name).await?;
+    let members = group.members.into_iter().map(|member| Member {
+        id: member.member_id,
+        instance: None,
+        client_id: member.client_id,
+        host: member.client_host.trim_start_matches('/').to_owned(),
+    });
+    Ok(Group {
+        name,
+        state: group.group_state,
+        protocol_type: SHARE_PROTOCOL.to_owned(),
+        protocol: group.assignor_name,
+        coordinator,
+        members: members.collect(),
+        partitions,
+    })
+}
+
+async fn share_partitions(call: &Call, group: &str) -> Result<Vec<GroupPartition>, Problem> {
+    let request = DescribeShareGroupOffsetsRequest {
+        groups: vec![DescribeShareGroupOffsetsRequestGroup {
+            group_id: group.to_owned(),
+            topics: None,
+        }],
+    };
+    let describing = call.at_coordinator(group, |node| {
+        let asking = call.ask_node(node, 1, &request);
+        async {
+            let group = only(asking.await?.groups)?;
+            Problem::check(group.error_code, group.error_message).map(|()| group.topics)
+        }
+    });
+    let mut rows = Vec::new();
+    for described in describing.await? {
+        let Ok(topic) = call.topic(&described.topic_name) else {
+            continue;
+        };
+        let numbers = described.partitions.iter().map(|it| it.partition_index);
+        let numbers = Vec::from_iter(numbers.filter(|it| topic.topic.partition(*it).is_some()));
+        let bounds = call.known_bounds(&topic, &numbers).await;
+        rows.extend(described.partitions.iter().map(|partition| {
+            let known =
+                |value: i64| (partition.error_code.is_none() && value >= 0).then_some(value);
+            GroupPartition {
+                topic: described.topic_name.clone(),
+                partition: partition.partition_index,
+                member: None,
+                committed: known(partition.start_offset),
+                end_offset: bounds.get(&partition.partition_index).map(|it| it.end),
+                lag: known(partition.lag),
+            }
+        }));
+    }
+    Ok(rows)
 }
 
 /// Leaves out the topics that are deleted, or that the caller may not describe.

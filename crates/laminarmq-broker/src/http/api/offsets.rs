@@ -7,6 +7,7 @@ use super::operation::Json;
 use super::parameters::OfGroup;
 use super::positions::{GivenPosition, OffsetChange, mistakes, offsets_of};
 use super::problem::Problem;
+use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::offset_commit::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -94,7 +95,12 @@ impl Call {
                     .topics
                     .iter()
                     .flat_map(|topic| &topic.partitions)
-                    .try_for_each(|result| Problem::check(result.error_code, None))
+                    .try_for_each(|result| match result.error_code {
+                        ErrorCode::GROUP_ID_NOT_FOUND => Err(Problem::invalid(
+                            "queues and share groups have no committed offsets",
+                        )),
+                        code => Problem::check(code, None),
+                    })
             }
         })
         .await

@@ -16,6 +16,9 @@ use tokio::time::timeout;
 
 /// The sum over the partitions with a committed offset. `None` if an end offset is unknown.
 pub(super) fn total_lag(group: &GroupLag) -> Option<u64> {
+    if group.is_share_group {
+        return None;
+    }
     let committed = group
         .topics
         .values()

@@ -4,6 +4,7 @@ mod catch_up;
 mod end_offsets;
 mod history;
 mod in_sync;
+pub(super) mod queue_troubles;
 mod state;
 pub(crate) mod usage;
 

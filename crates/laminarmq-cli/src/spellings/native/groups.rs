@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use clap::{Args, FromArgMatches as _};
-use laminarmq_client::{Committer, Coordinator, Missing, TopicOffsets};
+use laminarmq_client::{Committer, Coordinator, Missing, SHARE, TopicOffsets};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 
@@ -26,7 +26,7 @@ pub(super) struct ListArgs {
 pub(super) async fn list(args: &ListArgs) -> Result<(), Failure> {
     let listed = args.brokers.connect().await?.groups().await?;
     let mut out = Out::stdout();
-    for group in &listed.groups {
+    for group in listed.groups.iter().filter(|it| it.protocol_type != SHARE) {
         out.line(&group.name)?;
     }
     out.flush()?;
