@@ -49,6 +49,24 @@ def full_disk(directory):
 
 
 @contextlib.contextmanager
+def blocked_dead_letter(directory):
+    with cluster(directory) as [node]:
+        node.create("dlq.mails")
+        node.append(node.create("mails", configs={"queue.enable": "true"}), [{"value": "bad"}])
+        [job] = eventually("the job", lambda: node.call("POST", "queues/mails/receive", lease=600)["jobs"])
+        node.call("POST", f"queues/mails/leases/{job['receipt']}/reject")
+        yield node
+
+
+@contextlib.contextmanager
+def full_queue(directory):
+    with small_disk(directory) as disk, cluster(disk) as [node]:
+        node.append(node.create("mails", configs={"queue.enable": "true"}), [{"value": "old"}])
+        fill(disk)
+        yield node
+
+
+@contextlib.contextmanager
 def many_transactional_ids(directory):
     with cluster(directory, flags=SMALL) as [node]:
         node.create("t")
@@ -181,6 +199,8 @@ def long(*values):
     "state, expected",
     [
         (full_disk, {"full_disk": "node 1"}),
+        long(full_queue, {"queue": "unfinished job at offset 0"}),
+        (blocked_dead_letter, {"queue": "Queue mails/0 cannot store its dead letters"}),
         (many_transactional_ids, {"full_share": "--transactional-id-expiry"}),
         long(many_offsets, {"full_share": "--offsets-retention"}),
         long(many_schemas, {"full_share": "schemas"}),

@@ -269,7 +269,7 @@ fn refusal(code: ErrorCode, message: Option<&str>) -> String {
         ErrorCode::REBALANCE_IN_PROGRESS => "the group is rebalancing",
         ErrorCode::INVALID_GROUP_ID => "invalid group name",
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL => {
-            "its members support neither of the assignors range and roundrobin"
+            "the name belongs to a queue or a share group, or its members support neither of the assignors range and roundrobin"
         }
         ErrorCode::GROUP_MAX_SIZE_REACHED => "it has reached the maximum number of members",
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => "members of the group subscribe to it",

@@ -125,7 +125,7 @@ async fn a_queue_keeps_its_jobs_and_outcomes_without_its_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_beyond_the_limit_of_its_topic_is_told_so() {
+async fn a_group_beyond_the_limit_of_its_topic_is_rejected() {
     let mut fixture = fixture().await;
     let client = &mut fixture.client;
     client.create(JOBS, 1, &[]).await;

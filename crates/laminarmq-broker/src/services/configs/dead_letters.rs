@@ -1,4 +1,4 @@
-//! The rights for configs that make the broker write dead letters. It writes them as itself, so whoever directs them must be
+//! The rights for configs that make the broker write dead letters. It writes them as itself, so a user who directs them must be
 //! allowed to copy these records.
 
 use crate::services::security::access::{Denied, Group, Topic, op};

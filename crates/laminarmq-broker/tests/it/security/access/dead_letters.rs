@@ -1,4 +1,4 @@
-//! Whoever directs dead letters needs the rights to copy their records.
+//! A user who directs dead letters needs the rights to copy their records.
 
 use super::*;
 use crate::share_consumers::membership::alter_offset;
