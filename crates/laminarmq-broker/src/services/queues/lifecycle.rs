@@ -7,7 +7,9 @@ use super::describe::{progress, total};
 use super::queue::{Queue, check_level, destination, find};
 use crate::limits::BATCH_BYTES_MAX;
 use crate::limits::api::LEADER_WAIT_MAX;
-use crate::services::configs::{self, ConfigChangeError, ConfigPermit, ConfigResource};
+use crate::services::configs::{
+    self, ConfigChangeError, ConfigPermit, ConfigResource, DeadLetterDenial,
+};
 use crate::services::security::access::{Permit, Topic, op};
 use crate::services::shares::concurrently;
 use crate::services::topics::{self, Deletion};
@@ -190,6 +192,7 @@ async fn create_topic(
                 Err(QueueError::NotAQueue) => QueueError::NotAQueue,
                 _ => QueueError::Exists,
             },
+            CreateError::Denied(reason) => QueueError::Denied(reason),
             CreateError::Refused(error) => ChangeError::from(error).into(),
             other => QueueError::Invalid(other.to_string()),
         })
@@ -247,6 +250,10 @@ async fn alter_group(
         .unwrap_or(Ok(()))
         .map_err(|error| match error {
             ConfigChangeError::Change(error) => error.into(),
+            ConfigChangeError::DeadLetters(error @ DeadLetterDenial::NoCoordinator) => {
+                QueueError::Unavailable(error.to_string())
+            }
+            ConfigChangeError::DeadLetters(error) => QueueError::Denied(error.to_string()),
             ConfigChangeError::Alter(AlterError::Refused(error)) => ChangeError::from(error).into(),
             ConfigChangeError::Alter(error) => QueueError::Invalid(error.to_string()),
         })

@@ -1,10 +1,10 @@
 //! How the configs of work queues depend on each other, on the other configs of their topic, and on its name.
 
 use super::queue::{QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
-use super::share::DEAD_LETTER_PREFIX;
 use super::{SettingError, TopicSettings};
 use crate::limits::{QUEUE_SEGMENT_BYTES_DEFAULT, TOPIC_NAME_BYTES_MAX};
 use crate::queues::Order;
+use crate::queues::dead_letter::TOPIC_PREFIX;
 use std::collections::BTreeMap;
 
 impl TopicSettings {
@@ -50,10 +50,10 @@ impl TopicSettings {
 
     /// Checks that a queue with this name can have its default destination for dead letters.
     pub fn check_queue_name(&self, name: &str) -> Result<(), SettingError> {
-        let bytes_max = TOPIC_NAME_BYTES_MAX - DEAD_LETTER_PREFIX.len();
+        let bytes_max = TOPIC_NAME_BYTES_MAX - TOPIC_PREFIX.len();
         if self.queue.sends_dead_letters() && name.len() > bytes_max {
             let want = format!(
-                "\"false\" for a name of more than {bytes_max} bytes, because {DEAD_LETTER_PREFIX}NAME would be too long"
+                "\"false\" for a name of more than {bytes_max} bytes, because {TOPIC_PREFIX}NAME would be too long"
             );
             return Err(invalid(QUEUE_ENABLE, "true", want));
         }

@@ -5,7 +5,7 @@
 use super::offset_reset::OffsetReset;
 use super::queue::QueueSettings;
 use super::values::{boolean_value, number};
-use crate::queues::dead_letter::Content;
+use crate::queues::dead_letter::{Content, TOPIC_PREFIX};
 use crate::queues::limits::{DELIVERIES_MAX, HELD_MAX, LEASE_MAX, RETRY_DELAY_MAX};
 use crate::queues::{Backoff, Kind, OnFailure, Policy};
 use crate::time::millis;
@@ -24,9 +24,6 @@ pub const OFFSET_RESET: &str = "share.auto.offset.reset";
 pub const RENEWAL: &str = "share.renew.acknowledge.enable";
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 pub const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
-
-/// The start of the name of every topic to which dead letters are sent.
-pub const DEAD_LETTER_PREFIX: &str = "dlq.";
 
 /// The configs of a share group that are the same for all of its topics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +53,7 @@ pub struct ShareConfigs<'a> {
 
 /// The destination of a queue that names none.
 pub fn default_dead_letter_topic(queue: &str) -> String {
-    format!("{DEAD_LETTER_PREFIX}{queue}")
+    format!("{TOPIC_PREFIX}{queue}")
 }
 
 impl ShareConfigs<'_> {
@@ -204,10 +201,8 @@ pub(super) fn check_new(name: &str, value: &str) -> Result<(), String> {
 }
 
 pub(super) fn check_destination(name: &str) -> Result<(), String> {
-    if name.is_empty() || (name.starts_with(DEAD_LETTER_PREFIX) && check_name(name).is_ok()) {
+    if name.is_empty() || (name.starts_with(TOPIC_PREFIX) && check_name(name).is_ok()) {
         return Ok(());
     }
-    Err(format!(
-        "a topic name that starts with {DEAD_LETTER_PREFIX:?}"
-    ))
+    Err(format!("a topic name that starts with {TOPIC_PREFIX:?}"))
 }
