@@ -16,6 +16,7 @@ mod membership;
 mod monitoring;
 pub(crate) mod older_copies;
 mod preferred_leaders;
+mod share_groups;
 
 use crate::common::{self, Client, batch, config, in_time, stop};
 use laminarmq_broker::{Broker, BrokerConfig, ClusterConfig, HostPort, Member, NodeId, Running};

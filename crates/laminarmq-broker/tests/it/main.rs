@@ -28,6 +28,7 @@ mod scrub;
 mod security;
 mod settings;
 mod share_consumers;
+mod share_groups;
 mod topic_ids;
 mod topics;
 mod transactions;

@@ -23,7 +23,10 @@ async fn a_group_is_deleted_only_when_all_partitions_have_forgotten_it() {
     let mut client = trio.client(trio.coordinator(other, JOBS).await).await;
     // The topic is started, so it is assigned although one partition has no leader.
     visit(&mut client, 3).await;
-    assert_eq!(errors(&client.ask(2, &deletion()).await), [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS]);
+    assert_eq!(
+        errors(&client.ask(2, &deletion()).await),
+        [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS]
+    );
 
     trio.start_nodes(&[first]).await;
     let mut client = trio.client(trio.coordinator(other, JOBS).await).await;

@@ -1,6 +1,7 @@
 //! Each request needs the right that Kafka asks for.
 
 mod control;
+mod dead_letters;
 mod records;
 mod requests;
 mod share_consumers;
