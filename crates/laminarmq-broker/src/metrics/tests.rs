@@ -55,6 +55,7 @@ fn image_and_router() -> (Image, Router) {
 
 fn status(start: u64, end: u64, leads: bool) -> PartitionStatus {
     PartitionStatus {
+        has_share_groups: false,
         readable_end: Offset(0),
         high_watermark: leads.then_some(Offset(end)),
         epoch: Term(1),
