@@ -197,10 +197,10 @@ async fn a_connection_for_frames_outlives_its_session() {
     let broker = start(None, &[SHA_512]).await;
     broker.guard(|it| it.lifetime = Some(Duration::from_secs(6)));
     let options = options(None, Some(login(SECRET, None)));
-    let mut connection = FrameConnection::open(&broker.address(), &options)
+    let mut connection = crate::FrameConnection::open(&broker.address(), &options)
         .await
         .unwrap();
-    let frame = laminarmq_kafka::encode_request(4, 0, None, &MetadataRequest::default()).unwrap();
+    let frame = encode_request(4, 0, None, &MetadataRequest::default()).unwrap();
     while broker.guard(|it| it.logins.len()) < 2 {
         let exchanged = connection
             .exchange(frame.concat().into(), options.request_timeout)
