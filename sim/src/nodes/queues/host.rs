@@ -204,11 +204,11 @@ impl World {
         }
         match (call.caller, result.ok()) {
             (Caller::Worker(call), answer) => {
-                self.on_worker_response(target, &call, exchange, answer)?
+                self.on_worker_response(target, &call, exchange, answer)?;
             }
             (Caller::Mover, Some(Answer::Jobs(jobs))) => self.send_letters(target, jobs)?,
             (Caller::Describer, Some(Answer::Progress(Some(progress)))) => {
-                self.on_progress(target, &progress)
+                self.on_progress(target, &progress);
             }
             _ => {}
         }

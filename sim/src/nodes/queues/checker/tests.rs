@@ -113,7 +113,7 @@ fn only_its_worker_shortens_a_lease() {
 }
 
 #[test]
-fn jobs_with_one_key_neither_overtake_nor_come_late() {
+fn jobs_with_one_key_come_in_the_order_of_their_offsets() {
     let mut checker = Checker::ordered_per_key();
     checker.delivered(1, &job(), lock(0)).unwrap();
     assert_broken(checker.delivered(2, &job(), lock(10)), "is unfinished");
