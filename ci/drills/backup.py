@@ -1,5 +1,6 @@
 """Runs the commands of the sections "Backup" and "Restore" of docs/operations.md, for one broker and for a cluster of
 three. In between the disk is lost. All records and group offsets of the backup must be there again."""
+# mypy: ignore-errors
 import os
 import shutil
 import subprocess

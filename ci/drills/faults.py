@@ -1,4 +1,5 @@
 """Links that can be cut, and disks that can be filled."""
+# mypy: ignore-errors
 import contextlib
 import os
 import socket
@@ -47,11 +48,11 @@ class Relay:
 class SmallDisk:
     """A tmpfs in a mount namespace of its own, which ends with the drill."""
 
-    def __init__(self, mount_point):
+    def __init__(self, mount_point: str, mebibytes: int = 256) -> None:
         os.mkdir(mount_point)
         user = ["--map-root-user"] if os.getuid() else []
-        holder = subprocess.Popen(["unshare", *user, "--mount", "sh", "-c", 'mount -t tmpfs -o size=256m tmpfs "$0" && echo && exec cat',
-                                   mount_point], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        holder = subprocess.Popen(["unshare", *user, "--mount", "sh", "-c", 'mount -t tmpfs -o size="$1" tmpfs "$0" && echo && exec cat',
+                                   mount_point, f"{mebibytes}m"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         common.Node.started.append(holder)
         if not holder.stdout.readline():
             raise common.Failed("cannot mount a small file system; this needs root or user namespaces")

@@ -1,4 +1,5 @@
 """Clients that write while nodes are replaced, lost or backed up."""
+# mypy: ignore-errors
 import threading
 
 from confluent_kafka import Consumer

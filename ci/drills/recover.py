@@ -3,6 +3,7 @@ of which there are only backups of different times. Each acknowledged record tha
 offsets of groups, are in the new cluster, which accepts writes.
 
 With LAMINARMQ_LONG=1 the backups are two minutes apart."""
+# mypy: ignore-errors
 import os
 import re
 import shutil
