@@ -47,6 +47,9 @@ class System(Servers):
     def supports(_load):
         return True
 
+    def start(self) -> None:
+        raise NotImplementedError
+
     def switch(self, load: Load) -> None:
         """Removes the data of the previous load. The processes stay, so that they stay warm."""
         self.load = load

@@ -95,6 +95,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario transactions --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario restores --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario groups --seed {first_seed} --seeds {seeds // 4} --require-all
+{run} --scenario queues --seed {first_seed} --seeds {seeds} --require-all
 {run} --scale {nodes}
 """
 
@@ -141,6 +142,8 @@ LONG = [
     waits("exactly-once", "ci/ecosystem/run exactly-once", "tools", "ecosystem", weight=2),
     waits("exactly-once-single", "ci/ecosystem/run exactly-once --nodes 1 --kills 2", "tools", "exactly-once", weight=2),
     waits("restore", "ci/drills/run restore", "tools", weight=2),
+    waits("queue-kills", "ci/drills/run queue-kills --jobs 100000 --kills 30", "tools", weight=2),
+    waits("queue-kills-single", "ci/drills/run queue-kills --jobs 10000 --kills 12 --nodes 1", "tools"),
     waits("group-stress", GROUP_STRESS, "tools", "ecosystem", weight=2),
     waits("security-long", "ci/security/run flood rotation adoption settings kafka applications", "tools", "ecosystem", weight=2),
     waits("test-long", LONG_TESTS, "tools", "test-programs"),
@@ -152,7 +155,9 @@ LONG = [
         "bench-scripts",
         "bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
         " defaults-java-consume-r1; bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
-        " bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1",
+        " bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1;"
+        " bench/queues --trial --systems laminarmq --rounds 1 --seconds 0.5 '16-*';"
+        " $(ci/clients/run --python) bench/delays --jobs 20000 --seconds 2",
         "tools",
     ),
     waits(

@@ -1,0 +1,175 @@
+"""The systems that bench/queues measures, each as one node. The program in bench/jobs is the client of all."""
+# mypy: allow-untyped-calls
+
+import json
+import os
+import socket
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+import systems
+from loads import Load
+from processes import ROOT, Failed, eventually, free_address, run
+from rounds import Figures
+from systems import JAVA, NATS_MODULES, PEERS, System, need
+
+GENERATOR = f"{PEERS}/jobs"
+# The settings of the servers: one node, which syncs if it does so by default.
+DEFAULTS = Load("queues", sync=True, defaults=True)
+# Accepted jobs stay in a log. This deletes them, so that a warm-up cannot fill the disk.
+RETENTION = ["-c", "retention.ms=20s", "-c", "segment.bytes=64MiB"]
+
+
+@dataclass(frozen=True)
+class Workers:
+    count: int
+    # The most jobs that a worker holds.
+    batch: int
+
+    @property
+    def name(self) -> str:
+        return f"{self.count}-{'single' if self.batch == 1 else 'batches'}"
+
+
+def build_generator() -> None:
+    need("go", "golang")
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", GENERATOR, "."], cwd=f"{ROOT}/bench/jobs", check=True)
+
+
+def await_port(address: str) -> None:
+    def connect() -> None:
+        host, port = address.split(":")
+        with socket.socket() as probe:
+            if probe.connect_ex((host, int(port))):
+                raise Failed(f"no server has started on {address}")
+
+    eventually(connect)
+
+
+class QueueSystem(System):
+    protocol: str
+    # What the producer and a worker wait for.
+    guarantee: str
+    generator: subprocess.Popen[str] | None = None
+
+    def __exit__(self, *_: object) -> None:
+        self.stop_workers()
+        self.kill()
+
+    def create_queue(self, name: str) -> None:
+        """Unless the generator does that."""
+
+    def start_workers(self, workers: Workers) -> None:
+        """They stay connected for all rounds of their load."""
+        self.stop_workers()
+        self.reset_memory_peak()
+        self.create_queue(workers.name)
+        flags = [f"-protocol={self.protocol}", f"-address={self.address}", f"-queue={workers.name}"]
+        flags += [f"-workers={workers.count}", f"-batch={workers.batch}"]
+        self.generator = subprocess.Popen([GENERATOR, *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def stop_workers(self) -> None:
+        if self.generator:
+            self.generator.kill()
+            self.generator.communicate()
+            self.generator = None
+
+    def work(self, seconds: float) -> Figures:
+        assert self.generator and self.generator.stdout
+        before = self.cpu_seconds()
+        print(seconds, file=self.generator.stdin, flush=True)
+        if not (line := self.generator.stdout.readline()):
+            raise Failed(f"the clients of {type(self).__name__} failed")
+        report = json.loads(line)
+        return {**report, **self.figures(report["jobs"], report["seconds"], self.cpu_seconds() - before)}
+
+
+class Laminarmq(QueueSystem, systems.Laminarmq):
+    protocol, guarantee = "kafka", "jobs, deliveries and outcomes synced"
+
+    def create_queue(self, name: str) -> None:
+        self.command("queue", "create", name, "-p", 1, *RETENTION)
+
+
+class Kafka(QueueSystem, systems.Kafka):
+    protocol, guarantee = "kafka", "jobs and outcomes in the page cache"
+    # With the defaults, share groups need three brokers, and have at most 200 members.
+    more_settings = {
+        "offsets.topic.replication.factor": 1,
+        "share.coordinator.state.topic.replication.factor": 1,
+        "share.coordinator.state.topic.min.isr": 1,
+        "group.share.max.size": 1000,
+    }
+
+    def create_queue(self, name: str) -> None:
+        # Its retention also deletes unfinished jobs, so it goes by a size that those never reach.
+        retention = ["-c", "retention.bytes=256MiB", "-c", "segment.bytes=64MiB"]
+        eventually(lambda: self.command("topic", "create", name, "-p", 1, "-r", 1, *retention))
+        tool = [*JAVA, "-XX:TieredStopAtLevel=1", "kafka.admin.ConfigCommand", "--bootstrap-server", self.address]
+        run(*tool, "--alter", "--group", name, "--add-config", "share.auto.offset.reset=earliest")
+
+
+class Nats(QueueSystem):
+    protocol, guarantee = "nats", "jobs in the page cache"
+    is_peer, sync_setting = True, ""
+
+    @staticmethod
+    def install() -> None:
+        if not os.path.exists(f"{PEERS}/nats-server"):
+            subprocess.run(["go", "install", NATS_MODULES["nats-server"]], env={**os.environ, "GOBIN": PEERS}, check=True)
+
+    def start(self) -> None:
+        self.address = address = free_address()
+        Path(self.directory, "nats.conf").write_text(f'listen: "{address}"\njetstream {{store_dir: "data"{self.sync_setting}}}\n')
+        self.spawn(f"{PEERS}/nats-server", "-c", "nats.conf")
+        await_port(address)
+
+
+class SyncedNats(Nats):
+    guarantee, sync_setting = "jobs synced", ", sync_interval: always"
+
+
+class RabbitMq(QueueSystem):
+    protocol, guarantee = "amqp", "jobs synced; outcomes have no response"
+    is_peer = True
+
+    @staticmethod
+    def install() -> None:
+        for program in ("rabbitmq-server", "epmd"):
+            need(program, "RabbitMQ 4 (conda-forge has rabbitmq-server)")
+
+    def start(self) -> None:
+        self.address = address = free_address()
+        names, distribution = free_address(), free_address()
+        home = Path(self.directory)
+        (home / "rabbitmq.conf").write_text(f"listeners.tcp.1 = {address}\ndistribution.listener.interface = 127.0.0.1\n")
+        (home / "plugins").write_text("[].\n")
+        variables = {
+            "HOME": home,
+            "ERL_EPMD_ADDRESS": "127.0.0.1",
+            "ERL_EPMD_PORT": names.split(":")[1],
+            "ERL_FLAGS": "-kernel inet_dist_use_interface {127,0,0,1}",
+            "RABBITMQ_DIST_PORT": distribution.split(":")[1],
+            "RABBITMQ_NODENAME": "bench@localhost",
+            "RABBITMQ_CONFIG_FILE": home / "rabbitmq.conf",
+            "RABBITMQ_ENABLED_PLUGINS_FILE": home / "plugins",
+            "RABBITMQ_MNESIA_BASE": home / "data",
+            "RABBITMQ_LOG_BASE": home / "logs",
+            # The script then replaces itself with the server, whose time and memory are to be measured.
+            "RUNNING_UNDER_SYSTEMD": "true",
+        }
+        env = ["env", *(f"{name}={value}" for name, value in variables.items())]
+        self.spawn(*env, "epmd")
+        await_port(names)
+        self.spawn(*env, "rabbitmq-server")
+        await_port(address)
+
+
+SYSTEMS: dict[str, type[QueueSystem]] = {
+    "laminarmq": Laminarmq,
+    "kafka": Kafka,
+    "rabbitmq": RabbitMq,
+    "nats": Nats,
+    "nats-sync": SyncedNats,
+}
