@@ -26,7 +26,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/release/laminarmq"))
 # The commands of this page need the topic `orders`.
 OPERATIONS_PAGE = "docs/operations.md"
-PAGES = ["README.md", "docs/cli.md", "docs/schemas.md", OPERATIONS_PAGE]
+PAGES = ["README.md", "docs/cli.md", "docs/schemas.md", "docs/queues.md", OPERATIONS_PAGE]
 # The commands of this page run against five nodes with the topic `orders`.
 CLUSTER_PAGE = "docs/cluster.md"
 # Seconds after which a command that follows new records is stopped.

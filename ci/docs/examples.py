@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Lints, builds and runs the producers and consumers of examples/clients, each pair against a new broker.
+"""Lints, builds and runs the producers, consumers and workers of examples/clients, each language against a new broker.
 
     ci/docs/examples.py [LANGUAGE...]
 
@@ -37,6 +37,7 @@ ESLINT = ["eslint@9.39.5", "@eslint/js@9.39.5"]
 LIMIT_SECONDS = 120
 # What the consumers print for a topic with three partitions, sorted. All producers hash keys as the Java client does.
 RECORDS = ["0/0 order-2 created", "1/0 order-1 created", "1/1 order-1 paid"]
+MAILS = ["mail to ada@example.com", "mail to grace@example.com"]
 # The JVM exits with 130 after Ctrl-C, also if its shutdown hooks succeed.
 STATUS_AFTER_CTRL_C = (0, 130)
 
@@ -51,6 +52,7 @@ class Failed(Exception):
 class Programs:
     producer: Command
     consumer: Command
+    worker: Command | None = None
 
 
 def output_of(*command: str | Path, cwd: Path = ROOT, env: Mapping[str, str] | None = None, timeout: int | None = None) -> str:
@@ -86,7 +88,7 @@ def expect_installed(clients: Path, packages: set[str]) -> None:
 def build_python(clients: Path, _directory: Path) -> Programs:
     source, python = EXAMPLES / "python", clients / "venv/bin/python"
     expect_installed(clients, set((source / "requirements.txt").read_text().split()))
-    return Programs([python, source / "producer.py"], [python, source / "consumer.py"])
+    return Programs([python, source / "producer.py"], [python, source / "consumer.py"], [python, source / "worker.py"])
 
 
 def build_java(_clients: Path, directory: Path) -> Programs:
@@ -101,7 +103,7 @@ def build_java(_clients: Path, directory: Path) -> Programs:
     quick = "-XX:TieredStopAtLevel=1"
     output_of("javac", f"-J{quick}", "-Xlint:all", "-Werror", "-cp", class_path, "-d", directory, *source.glob("src/**/*.java"))
     java: Command = ["java", quick, "-cp", class_path]
-    return Programs([*java, "OrderProducer"], [*java, "OrderConsumer"])
+    return Programs([*java, "OrderProducer"], [*java, "OrderConsumer"], [*java, "MailWorker"])
 
 
 def build_go(clients: Path, directory: Path) -> Programs:
@@ -114,7 +116,7 @@ def build_go(clients: Path, directory: Path) -> Programs:
     expect("files that gofmt would change", output_of(gofmt, "-l", source), "")
     output_of("go", "vet", "./...", cwd=source, env=env)
     output_of("go", "build", "-buildvcs=false", "-o", directory, "./...", cwd=source, env=env)
-    return Programs([directory / "producer"], [directory / "consumer"])
+    return Programs([directory / "producer"], [directory / "consumer"], [directory / "worker"])
 
 
 def lint_javascript(source: Path) -> None:
@@ -135,7 +137,7 @@ def build_javascript(clients: Path, directory: Path) -> Programs:
     expect_installed(clients, {f"{name}@{version}" for name, version in dependencies.items()})
     shutil.copytree(source, directory, dirs_exist_ok=True, ignore=shutil.ignore_patterns("node_modules"))
     (directory / "node_modules").symlink_to(clients / "npm/node_modules")
-    return Programs(["node", directory / "producer.js"], ["node", directory / "consumer.js"])
+    return Programs(["node", directory / "producer.js"], ["node", directory / "consumer.js"], ["node", directory / "worker.js"])
 
 
 def build_rust(_clients: Path, _directory: Path) -> Programs:
@@ -183,12 +185,12 @@ def running(command: Command, env: Mapping[str, str]) -> Iterator[tuple[subproce
 def broker(directory: Path) -> Iterator[Mapping[str, str]]:
     """Yields the environment for the clients of a new broker."""
     env = {name: value for name, value in os.environ.items() if not name.startswith("LAMINARMQ_")}
-    flags = ["--listen=127.0.0.1:0", "--http=off", "--group-initial-rebalance-delay=0s", f"--data-dir={directory}"]
-    with running([BINARY, "serve", *flags], env) as (_, lines):
-        address = next((line.split("=")[1].split()[0] for line in lines if line.startswith("ready kafka=")), None)
-        if address is None:
+    flags = ["--listen=127.0.0.1:0", "--http=127.0.0.1:0", "--group-initial-rebalance-delay=0s", f"--data-dir={directory}"]
+    with running([BINARY, "serve", "--log-format=json", *flags], env) as (_, lines):
+        ready = next((json.loads(line)["ready"] for line in lines), None)
+        if ready is None:
             raise Failed("the broker did not start")
-        yield {**env, "LAMINARMQ_BROKERS": address}
+        yield {**env, "LAMINARMQ_BROKERS": ready["kafka"], "LAMINARMQ_URL": f"http://{ready['http']}"}
 
 
 def check_producer(producer: Command, env: Mapping[str, str]) -> None:
@@ -214,6 +216,21 @@ def check_consumer(consumer: Command, env: Mapping[str, str]) -> None:
     expect("records that the consumer has not committed", unread, "")
 
 
+def check_worker(worker: Command, env: Mapping[str, str]) -> None:
+    output_of(BINARY, "queue", "create", "mails", env=env)
+    for job in ("ada@example.com", "no address", "grace@example.com"):
+        output_of(BINARY, "queue", "send", "mails", "--value", job, env=env)
+    with running(worker, env) as (process, lines):
+        printed = [line for _, line in zip(MAILS, lines, strict=False)]
+        process.send_signal(signal.SIGINT)
+        expect("output of the worker", sorted([*printed, *lines]), MAILS)
+        if process.wait() not in STATUS_AFTER_CTRL_C:
+            raise Failed(f"the worker exited with {process.returncode} after Ctrl-C")
+    for queue, wanted in (("mails", ""), ("dlq.mails", "no address")):
+        left = output_of(BINARY, "queue", "work", queue, "--until-empty", "--", "cat", env=env, timeout=LIMIT_SECONDS)
+        expect(f"jobs that the worker has left in {queue}", left, wanted)
+
+
 def check(language: str, clients: Path) -> bool:
     started = time.monotonic()
     with tempfile.TemporaryDirectory() as build, tempfile.TemporaryDirectory() as data:
@@ -222,6 +239,8 @@ def check(language: str, clients: Path) -> bool:
             with broker(Path(data)) as env:
                 check_producer(programs.producer, env)
                 check_consumer(programs.consumer, env)
+                if programs.worker:
+                    check_worker(programs.worker, env)
         except (Failed, OSError, subprocess.TimeoutExpired) as failure:
             print(f"FAILED {language}: {failure}", file=sys.stderr, flush=True)
             return False
