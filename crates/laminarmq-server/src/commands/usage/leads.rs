@@ -261,7 +261,10 @@ mod tests {
                         .any(|argument| argument.get_long() == Some(name))
                         || spellings::flags_of(name_at(0), name_at(1)).any(|flag| flag == word)
                 };
-                if word.strip_prefix("--").is_some_and(|name| !has_flag(name)) {
+                if word
+                    .strip_prefix("--")
+                    .is_some_and(|name| !name.is_empty() && !has_flag(name))
+                {
                     unknown.push(word);
                 } else if word == "laminarmq" {
                     path.clear();
