@@ -2,14 +2,24 @@
 
 import json
 import socket
+import tarfile
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import eventually, kafka_settings, values
+from brokers import ROOT, Node, cluster, eventually, kafka_settings, values
 from confluent_kafka import Producer
 from queues import Queue
 
 STALE = (409, "stale_receipt")
 INVALID = (422, "invalid_request")
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    """Its own, since these tests leave unhealthy queues behind."""
+    with cluster(tmp_path_factory.mktemp("queues")) as nodes:
+        yield nodes[0]
 
 
 def test_a_job_has_one_worker_until_it_is_accepted(node):
@@ -43,7 +53,7 @@ def test_delays_and_leases_decide_which_job_is_next(node):
     assert sorted(values(queue.take(2))) == ["shortened", "soon"]
     queue.reaches(held=3, delayed=2)
 
-    assert queue.post("purge") == {"removed": 5}
+    assert queue.post("purge", {}) == {"removed": 5}
     queue.reaches()
     queue.send("after")
     assert values(queue.receive(limit=10)) == ["after"]
@@ -98,6 +108,27 @@ def test_a_redrive_leaves_the_letters_that_arrive_after_its_start(node):
     assert [(job["value"], job["state"], job["deliveries"]) for job in queue.dead_letters.peek()] == [("after", "ready", 0)]
 
 
+@pytest.mark.long
+def test_a_redrive_ends_while_its_jobs_fail_again(node):
+    queue = Queue.create([node], "hopeless")
+    for _ in range(2):
+        queue.dead_letters.send(*["job"] * 10_000)
+    has_ended = threading.Event()
+
+    def reject_all():
+        while not has_ended.is_set():
+            queue.finish_all(queue.receive(limit=500, wait=1), "reject")
+
+    with ThreadPoolExecutor() as pool:
+        worker = pool.submit(reject_all)
+        try:
+            assert queue.redrive() == (20_000, 0)
+            queue.reaches(dead=20_000)
+        finally:
+            has_ended.set()
+        worker.result()
+
+
 def test_a_full_queue_rejects_jobs_and_a_redrive_keeps_its_letters(node):
     queue = Queue.create([node], "full", max_bytes=10_000)
     eventually("a full queue", lambda: node.send("POST", f"/v1/{queue.path}/jobs", b"x" * 4000).status != 200)
@@ -108,7 +139,16 @@ def test_a_full_queue_rejects_jobs_and_a_redrive_keeps_its_letters(node):
 
 def test_a_compressed_batch_is_split_without_counting_deliveries(node):
     queue = Queue.create([node], "compressed")
-    producer = Producer(kafka_settings(node) | {"compression.type": "zstd", "linger.ms": 1000, "batch.size": 9_000_000, "message.max.bytes": 9_000_000, "transactional.id": "jobs"})
+    producer = Producer(
+        kafka_settings(node)
+        | {
+            "compression.type": "zstd",
+            "linger.ms": 1000,
+            "batch.size": 9_000_000,
+            "message.max.bytes": 9_000_000,
+            "transactional.id": "jobs",
+        }
+    )
     producer.init_transactions()
     sent = [letter * 300_000 for letter in "abcde"]
     for batch, end in [(["aborted"], producer.abort_transaction), (sent, producer.commit_transaction)]:
@@ -147,6 +187,7 @@ def test_errors_name_their_cause(node):
     assert queue.failure("jobs", b"x", due=1_800_000_000) == (422, "invalid_record")
     assert {queue.failure("jobs", b"x", delay=delay)[0] for delay in ("-1", "nan", "1h")} == {400}
     assert queue.failure("receive", lease=0) == queue.failure("receive", lease=43_201) == INVALID
+    assert queue.failure("purge", {"dry_run": True}) == queue.failure("receive", {"wait": 1}) == (400, "malformed_request")
     assert queue.failure("redrive", cursor="7.1.1") == queue.dead_letters.failure("redrive") == INVALID
 
     queue.send("job")
@@ -166,7 +207,13 @@ def test_creation_and_deletion_leave_nothing_behind(node):
 
     node.create("read-by-group")
     node.call("POST", "groups/cycle-group/reset", {"topic": "read-by-group", "to": "start"})
-    for flaw in ({"lease": 0}, {"name": "cycle" * 49 + "s"}, {"name": "cycle-group"}, {"configs": {"cleanup.policy": "compact"}}):
+    for flaw in (
+        {"backoff": 1e9},
+        {"name": "dlq.cycle", "max_deliveries": 1},
+        {"name": "cycle" * 49 + "s"},
+        {"name": "cycle-group"},
+        {"configs": {"cleanup.policy": "compact"}},
+    ):
         assert node.failure("POST", "queues", {"name": "cycle"} | flaw) == INVALID
     assert names("topics") == []
 
@@ -193,3 +240,17 @@ def test_failed_jobs_wait_for_a_missing_destination(node):
     assert "dlq.homeless does not exist" in queue.describe()["problems"][-1]
     Queue.create([node], "dlq.homeless")
     queue.reaches(dead=1, problems=[])
+
+
+def test_queues_begin_with_the_end_of_an_upgrade(tmp_path):
+    node = Node(tmp_path / "node", ["--http-api", "true"])
+    with tarfile.open(ROOT / "tests/fixtures/data-v1.tar.gz") as archive:
+        archive.extractall(tmp_path)
+    (tmp_path / "data-v1/broker").rename(node.directory / "data")
+    try:
+        node.start().ready()
+        assert node.failure("POST", "queues", {"name": "early"}) == node.failure("GET", "queues") == (409, "queues_disabled")
+        node.run("cluster", "finalize-upgrade", "--yes")
+        Queue.create([node], "early").reaches(dead=0)
+    finally:
+        node.kill()

@@ -70,6 +70,21 @@ impl<T: DeserializeOwned + JsonSchema + Send + 'static> Input for Json<T> {
     }
 }
 
+/// For a POST whose parameters are all in its URL. Those that a client sends in the body by mistake must not be ignored.
+pub(super) struct NoBody;
+
+impl Input for NoBody {
+    async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
+        let body = body::receive(call, request.into_body(), JSON_BYTES_MAX).await?;
+        match body.text().trim_ascii() {
+            b"" | b"{}" | b"null" => Ok(Self),
+            _ => Err(Problem::malformed(
+                "this request takes no body; send its parameters in the URL",
+            )),
+        }
+    }
+}
+
 /// The input of an operation of which many run at a time. It takes what memory it needs from the budgets.
 pub(super) struct Budgeted<I>(pub(super) I);
 

@@ -2,13 +2,12 @@
 
 use laminarmq_core::time::millis;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::time::Duration;
 
 /// It may have a fraction.
-#[derive(Clone, Copy, Default, Deserialize)]
-#[serde(try_from = "f64")]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Seconds(pub(super) Duration);
 
 impl Seconds {
@@ -21,17 +20,17 @@ impl Seconds {
     }
 }
 
-impl TryFrom<f64> for Seconds {
-    type Error = &'static str;
-
+impl<'de> Deserialize<'de> for Seconds {
     /// One that is too long saturates, so that its operation can name the limit.
-    fn try_from(seconds: f64) -> Result<Self, Self::Error> {
-        if !seconds.is_finite() || seconds < 0.0 {
-            return Err("expected a number of seconds, at least 0");
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        match f64::deserialize(deserializer) {
+            Ok(seconds) if seconds.is_finite() && seconds >= 0.0 => Ok(Self(
+                Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX),
+            )),
+            _ => Err(serde::de::Error::custom(
+                "expected a number of seconds, such as 30 or 0.5",
+            )),
         }
-        Ok(Self(
-            Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX),
-        ))
     }
 }
 

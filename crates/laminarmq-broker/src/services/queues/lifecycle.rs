@@ -4,7 +4,7 @@
 //! All rights and values are checked before the first change.
 
 use super::describe::{progress, total};
-use super::queue::{Queue, check_level, destination, find};
+use super::queue::{Queue, check_level, checked_lease, destination, find};
 use crate::limits::BATCH_BYTES_MAX;
 use crate::limits::api::LEADER_WAIT_MAX;
 use crate::services::configs::{
@@ -54,10 +54,17 @@ pub(crate) async fn create(
     let topic = context.permit(op::Create, Topic(new_topic(name, new)))?;
     let image = context.node.image();
     check_level(&image)?;
+    new.lease_ms.map(checked_lease).transpose()?;
     let planned = create_topic(context, topic.clone(), Pass::Validate).await?;
+    if holds_dead_letters(&planned) && new.deliveries_max.is_some() {
+        let reason = "a queue of dead letters has no delivery limit; leave that option out";
+        return Err(QueueError::Invalid(reason.to_owned()));
+    }
     let letters = plan_dead_letters(context, &image, &planned, new)?;
     if has_consumer_group(context.node, name).await == Some(true) {
-        return Err(QueueError::Invalid("a consumer group has this name, which the share group of the queue needs; use another name, or delete that group".to_owned()));
+        let reason = "a consumer group has this name, which the share group of the queue needs; \
+                      use another name, or delete that group";
+        return Err(QueueError::Invalid(reason.to_owned()));
     }
     let edits = group_edits(&image, name, new);
     alter_group(

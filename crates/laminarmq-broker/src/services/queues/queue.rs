@@ -87,14 +87,19 @@ impl<'a, O: Op> Queue<'a, O> {
 
     /// Validates the duration of a lease, or returns the default.
     pub(super) fn lease(&self, lease_ms: Option<u64>) -> Result<Duration, QueueError> {
-        let lease = lease_ms.map_or(self.policy.lock_duration, Duration::from_millis);
-        if (LEASE_MIN..=LEASE_MAX).contains(&lease) {
-            return Ok(lease);
-        }
-        Err(QueueError::Invalid(format!(
-            "a lease lasts from {LEASE_MIN:?} to {LEASE_MAX:?}, not {lease:?}"
-        )))
+        lease_ms.map_or(Ok(self.policy.lock_duration), checked_lease)
     }
+}
+
+pub(super) fn checked_lease(lease_ms: u64) -> Result<Duration, QueueError> {
+    let lease = Duration::from_millis(lease_ms);
+    if (LEASE_MIN..=LEASE_MAX).contains(&lease) {
+        return Ok(lease);
+    }
+    let [min, max, given] = [LEASE_MIN, LEASE_MAX, lease].map(|time| time.as_secs_f64());
+    Err(QueueError::Invalid(format!(
+        "a lease lasts from {min} to {max} seconds, not {given}"
+    )))
 }
 
 pub(super) fn check_level(image: &Image) -> Result<(), QueueError> {

@@ -3,7 +3,7 @@
 use super::description::JobOrder;
 use crate::http::api::call::Call;
 use crate::http::api::configs::Configs;
-use crate::http::api::operation::{Created, Json, NoParameters};
+use crate::http::api::operation::{Created, Json, NoBody, NoParameters};
 use crate::http::api::parameters::OfQueue;
 use crate::http::api::problem::Problem;
 use crate::http::api::seconds::Seconds;
@@ -101,7 +101,7 @@ pub(in crate::http::api) struct Purged {
 pub(in crate::http::api) async fn purge(
     call: Call,
     OfQueue { queue }: OfQueue,
-    (): (),
+    _: NoBody,
 ) -> Result<Json<Purged>, Problem> {
     let removed = queues::purge(call.checked_context()?, &queue).await?;
     Ok(Json(Purged { removed }))
@@ -129,7 +129,7 @@ pub(in crate::http::api) struct RedriveStep {
 pub(in crate::http::api) async fn redrive(
     call: Call,
     Redrive { queue, cursor }: Redrive,
-    (): (),
+    _: NoBody,
 ) -> Result<Json<RedriveStep>, Problem> {
     let step = queues::redrive(call.checked_context()?, &queue, cursor.as_deref()).await?;
     Ok(Json(RedriveStep {
