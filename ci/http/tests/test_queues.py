@@ -250,7 +250,7 @@ def test_queues_begin_with_the_end_of_an_upgrade(tmp_path):
     try:
         node.start().ready()
         assert node.failure("POST", "queues", {"name": "early"}) == node.failure("GET", "queues") == (409, "queues_disabled")
-        node.run("cluster", "finalize-upgrade", "--yes")
+        node.run("cluster", "finalize-upgrade")
         Queue.create([node], "early").reaches(dead=0)
     finally:
         node.kill()

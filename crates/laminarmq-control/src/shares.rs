@@ -32,8 +32,6 @@ pub enum PartitionAction {
     /// Returns [`ShareAnswer::Done`].
     Change(Change),
     Describe,
-    /// Lists the share groups of the partition, and ignores that of the request.
-    Groups,
     Acknowledge(Vec<Acknowledgement>),
     Peek {
         jobs_max: usize,
@@ -73,7 +71,6 @@ pub enum ShareAnswer {
     Acknowledged(Vec<Result<(), Stale>>),
     /// `None`: the partition does not know the group.
     Progress(Option<PartitionProgress>),
-    Groups(Vec<String>),
 }
 
 /// An acknowledgement that has had no effect.

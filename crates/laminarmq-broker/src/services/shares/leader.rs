@@ -43,7 +43,6 @@ async fn serve_partition(
     let pending = match action {
         PartitionAction::Change(change) => group.send(partition, change_request(change)).await,
         PartitionAction::Describe => group.send(partition, Request::Describe).await,
-        PartitionAction::Groups => group.service.share_groups(&group.permit, partition).await,
         PartitionAction::Peek { jobs_max } => {
             group
                 .send(
@@ -73,9 +72,7 @@ async fn serve_partition(
         Answer::Progress(Some(progress)) => ShareAnswer::Progress(Some(
             describe(group, partition, &progress).ok_or(LeaderError::NoLeader)?,
         )),
-        Answer::Groups(names) => {
-            ShareAnswer::Groups(names.iter().map(ToString::to_string).collect())
-        }
+        Answer::Groups(_) => unreachable!("each request is about one group"),
     })
 }
 

@@ -18,7 +18,7 @@ pub(super) struct LocalGroup<'a> {
     pub(super) topic: &'a TopicImage,
     pub(super) name: Arc<str>,
     pub(super) service: PartitionService<'a>,
-    pub(super) permit: Permit<op::Read, Topic<&'a TopicImage>>,
+    permit: Permit<op::Read, Topic<&'a TopicImage>>,
 }
 
 impl<'a> LocalGroup<'a> {

@@ -46,13 +46,6 @@ impl SharePartition<'_> {
         }
     }
 
-    pub(crate) async fn groups(self) -> Result<Vec<String>, LeaderError> {
-        match self.ask("", PartitionAction::Groups).await? {
-            ShareAnswer::Groups(groups) => Ok(groups),
-            _ => Err(LeaderError::Unconfirmed),
-        }
-    }
-
     pub(crate) async fn peek(self, group: &str, jobs_max: usize) -> Result<Vec<Job>, LeaderError> {
         match self.ask(group, PartitionAction::Peek { jobs_max }).await? {
             ShareAnswer::Jobs(jobs) => Ok(jobs),
