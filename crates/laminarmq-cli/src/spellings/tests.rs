@@ -502,7 +502,7 @@ fn commands_of_queues() {
     check(&[
         ("create queue mails", "queue create mails"),
         ("list queues", "queue list"),
-        ("create queue -p 3", "topic create queue -p 3"),
+        ("create queue --json", "topic create queue --json"),
         (work, work),
     ]);
 }
