@@ -25,7 +25,7 @@ VARYING = re.compile(
 # The scenario `calls` compares all configs.
 CONFIGS = {"retention.ms", "log.retention.ms"}
 # The calls that have a row of their own in docs/clients.md.
-ROWS = {"kadm, share coordinators": "FindShareCoordinators", "kadm, configs of a broker": "DescribeBrokerConfigs"}
+ROWS = {"kadm, configs of a broker": "DescribeBrokerConfigs"}
 
 Call = tuple[str, tuple[object, ...]]
 
@@ -55,6 +55,9 @@ def lines(path: str, value: object) -> Iterator[str]:
     match value:
         case {"Key": name, "Source": _} | {"name": name, "source": _} if name not in CONFIGS:
             return
+        case dict() if path.endswith(".ActiveProducers"):
+            # The keys are producer ids.
+            yield from lines(path, list(value.values()))
         case dict() if value:
             for key, item in sorted(value.items()):
                 if not VARYING.fullmatch(key):

@@ -126,12 +126,11 @@ public final class ShareCalls {
         configure(EARLIEST, "share.record.lock.duration.ms=15000");
         send("slow");
         try (var slow = subscribe(EXPLICIT); var other = subscribe(EXPLICIT)) {
-            note("renewal", work(slow, 1, record -> AcknowledgeType.RENEW));
-            var renewed = poll(slow);
-            note("after the renewal", deliveries(renewed));
-            note("after the lock has expired", deliveries(poll(other)));
-            renewed.forEach(slow::acknowledge);
+            var held = poll(slow);
+            note("after the lock has expired", work(other, 1, record -> AcknowledgeType.RENEW));
+            held.forEach(slow::acknowledge);
             note("late acknowledgement", slow.commitSync());
+            note("after a renewal", accept(other, 1));
         }
     }
 
