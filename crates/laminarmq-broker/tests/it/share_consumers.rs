@@ -198,6 +198,12 @@ async fn jobs_that_do_not_fit_into_a_response_keep_their_delivery_count() {
         partitions: 3,
         ..connect(&fixture, "a").await
     };
+    let nothing = ShareFetchRequest {
+        max_bytes: 0,
+        max_wait_ms: 0,
+        ..worker.fetch_request(10, &[])
+    };
+    assert_eq!(jobs(&worker.client.ask(2, &nothing).await), []);
     for _ in 0..3 {
         let request = ShareFetchRequest {
             max_bytes: 1,

@@ -213,6 +213,14 @@ async fn deliver(
             () = claim.contended() => {}
         }
     };
+    let give_up = async {
+        let _ = timeout(wait_of(request.max_wait_ms, FETCH_WAIT_MAX), interruption()).await;
+    };
+    if request.max_bytes <= 0 {
+        // As in Kafka, this limit has no exception for the first batch.
+        give_up.await;
+        return Delivery::default();
+    }
     let bytes_max = match peer.meter.admit_fetch(context, interruption()).await {
         FetchBytes::Any => request.max_bytes,
         FetchBytes::AtMost(bytes) => request.max_bytes.min(bytes),
@@ -221,7 +229,6 @@ async fn deliver(
     let amount = Amount {
         records_max: usize::try_from(request.max_records).unwrap_or(0),
         bytes_max: bytes_max
-            .max(1)
             .unsigned_abs()
             .min(context.node.memory.fetch_bytes)
             .into(),
@@ -229,9 +236,6 @@ async fn deliver(
     let mode = match request.share_acquire_mode {
         wire::RECORD_LIMIT => AcquireMode::RecordLimit,
         _ => AcquireMode::BatchOptimized,
-    };
-    let give_up = async {
-        let _ = timeout(wait_of(request.max_wait_ms, FETCH_WAIT_MAX), interruption()).await;
     };
     let acquired = acquire(context, member, session, Demand { amount, mode }, give_up).await;
     let delivery = reader.read(acquired, amount.bytes_max).await;
