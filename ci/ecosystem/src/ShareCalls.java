@@ -115,9 +115,9 @@ public final class ShareCalls {
         try (var exact = subscribe(EXPLICIT, "max.poll.records=2", "share.acquire.mode=record_limit");
              var whole = subscribe(EXPLICIT, "max.poll.records=2")) {
             note("record_limit", deliveries(poll(exact)));
-            note("the rest", accept(whole, 4));
             exact.close();
-            note("after a member has closed", accept(whole, 2));
+            // The first member may have fetched further records in advance, so their delivery counts vary.
+            note("after a member has closed", accept(whole, 6).stream().sorted().limit(2).toList());
         }
     }
 
