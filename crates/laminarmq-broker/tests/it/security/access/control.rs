@@ -248,6 +248,11 @@ async fn each_control_request_needs_a_login_and_its_right() {
             );
         }
         world.allow_only(&rights).await;
+        if let Request::Queue(QueueRequest::On(name, QueueAction::Create(_))) = &request {
+            assert!(denial(&mut world.shop, &request).await.is_some());
+            let to_dead_letters = allow((Write, Topic), &format!("dlq.{name}"));
+            world.add_acls(vec![to_dead_letters]).await;
+        }
         assert_eq!(denial(&mut world.shop, &request).await, None, "{request:?}");
     }
     world.node.stop().await;
