@@ -67,6 +67,16 @@ def full_queue(directory):
 
 
 @contextlib.contextmanager
+def long_backlog(directory):
+    with small_disk(directory) as disk, cluster(disk) as [node]:
+        node.call("POST", "queues", {"name": "mails"})
+        # The outcomes of these jobs need more than the whole disk.
+        for _ in range(8):
+            node.send("POST", "/v1/queues/mails/jobs", b"job\n" * 10_000, format="lines")
+        yield node
+
+
+@contextlib.contextmanager
 def many_transactional_ids(directory):
     with cluster(directory, flags=SMALL) as [node]:
         node.create("t")
@@ -200,6 +210,7 @@ def long(*values):
     [
         (full_disk, {"full_disk": "node 1"}),
         long(full_queue, {"queue": "unfinished job at offset 0"}),
+        (long_backlog, {"queue": "reject new jobs"}),
         (blocked_dead_letter, {"queue": "Queue mails/0 cannot store its dead letters"}),
         (many_transactional_ids, {"full_share": "--transactional-id-expiry"}),
         long(many_offsets, {"full_share": "--offsets-retention"}),

@@ -254,3 +254,24 @@ def test_queues_begin_with_the_end_of_an_upgrade(tmp_path):
         Queue.create([node], "early").reaches(dead=0)
     finally:
         node.kill()
+
+
+def test_jobs_behind_an_open_transaction_are_counted_and_purged(node):
+    queue = Queue.create([node], "unstable")
+    producer = Producer(kafka_settings(node) | {"transactional.id": "unstable"})
+    producer.init_transactions()
+    producer.begin_transaction()
+    producer.produce(queue.name, "inside")
+    producer.flush()
+    queue.send("behind")
+    assert (queue.describe()["delayed"], queue.post("purge")) == (2, {"removed": 2})
+    producer.commit_transaction()
+    queue.send("later")
+    assert values(queue.take(1)) == ["later"]
+
+
+def test_delayed_jobs_keep_their_time_when_no_further_ones_are_allowed(node):
+    queue = Queue.create([node], "punctual")
+    queue.send("job", delay=3600)
+    node.call("PATCH", "topics/punctual/configs", {"queue.delay.max.ms": 0})
+    assert queue.receive() == []

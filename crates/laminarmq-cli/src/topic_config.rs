@@ -177,6 +177,15 @@ impl TopicConfig {
             }
             created => created?,
         };
+        if topic
+            .configs
+            .iter()
+            .any(|(name, value)| name == "queue.enable" && value == "true")
+        {
+            output::warn(format_args!(
+                "`{name}` is a queue in which all copied records are new jobs, also the finished ones; the configs of its group and its queue of dead letters are not copied"
+            ));
+        }
         if !omitted.is_empty() {
             let pairs = omitted
                 .iter()

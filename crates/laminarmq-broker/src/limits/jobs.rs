@@ -41,3 +41,6 @@ pub(crate) const LEASE_FILL_MAX: Duration = Duration::from_millis(100);
 pub(crate) const REDRIVE_STEP: Duration = Duration::from_secs(2);
 /// How long a letter that a redrive cannot move stays out of its way.
 pub(crate) const REDRIVE_SKIP_DELAY: Duration = Duration::from_secs(30);
+
+/// The description of a queue names a transaction that has been open for so many milliseconds.
+pub(crate) const SLOW_TRANSACTION_MS: i64 = 5000;

@@ -26,7 +26,9 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_core::access::{Enforcement, Principal};
 use laminarmq_core::metadata::Image;
+use laminarmq_core::queues::QueueBudget;
 use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_core::space::{DiskSpace, Level};
 use laminarmq_replica::{GroupId, ReplicaDescription};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -76,6 +78,7 @@ pub(crate) struct NodeContext {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) monitoring: Arc<Monitoring>,
     pub(crate) queue_reports: QueueReports,
+    pub(crate) queue_budget: Arc<QueueBudget>,
     pub(crate) space: Arc<Space>,
     pub(crate) disk_budget: Arc<DiskBudget>,
     pub(crate) schemas: Schemas,
@@ -90,6 +93,12 @@ impl NodeContext {
             // The partition is being deleted.
             true => ShardError::NoPartition,
         }
+    }
+
+    /// Whether queues reject jobs although the disk is not full, because its free space is needed to finish those that they have.
+    pub(crate) fn is_disk_kept_for_jobs(&self) -> bool {
+        self.space.level() == Level::Open
+            && self.queue_budget.needs_all_of(self.space.spare_bytes())
     }
 
     /// Describes the local replica of a group.

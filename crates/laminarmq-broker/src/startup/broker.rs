@@ -331,6 +331,7 @@ impl Start {
             metrics: Arc::clone(&self.metrics),
             monitoring: Arc::default(),
             queue_reports: Default::default(),
+            queue_budget: engine.queue_budget(),
             job_watchers: JobWatchers::new(),
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
             api_address: self

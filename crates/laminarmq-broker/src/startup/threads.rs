@@ -139,6 +139,10 @@ impl Engine {
         Ok((engine, started))
     }
 
+    pub(crate) fn queue_budget(&self) -> Arc<QueueBudget> {
+        Arc::clone(&self.storage.queue_budget)
+    }
+
     pub(crate) fn router(&self) -> Arc<Router> {
         Arc::clone(&self.storage.router)
     }
@@ -223,6 +227,7 @@ impl SharedFiles {
 #[derive(Debug)]
 struct Storage {
     router: Arc<Router>,
+    queue_budget: Arc<QueueBudget>,
     shards: Vec<ShardThread>,
     flush: FlushThreads,
     flusher: Flusher,
@@ -308,6 +313,7 @@ impl Storage {
             errands_to_run: Some(errands_to_run),
             jobs,
             job_threads,
+            queue_budget,
         };
         Ok((storage, Events::new(applied), events))
     }

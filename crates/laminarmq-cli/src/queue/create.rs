@@ -44,7 +44,7 @@ pub(crate) struct CreateArgs {
     /// Longest delay that a job may have [default: 7d; none with --order key]
     #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
     max_delay: Option<Duration>,
-    /// Size of a partition from which it rejects new jobs [default: the broker's retention by size]
+    /// Size of a partition from which it rejects new jobs [default: no limit]
     #[arg(long, value_name = "SIZE", value_parser = quantity::parse_bytes)]
     max_bytes: Option<u64>,
     /// Number of partitions [default: the broker's]

@@ -101,11 +101,12 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         }
         result => queue.explain(result).await?,
     };
-    let (dead_letters, dead) =
-        match args.keep_dead_letters || described.policy.dead_letter_topic.is_none() {
-            true => (DeadLetters::Keep, Some(0)),
-            false => (DeadLetters::Delete, described.dead),
-        };
+    let (dead_letters, dead) = match args.keep_dead_letters
+        || described.policy.dead_letter_topic != Some(format!("dlq.{name}"))
+    {
+        true => (DeadLetters::Keep, Some(0)),
+        false => (DeadLetters::Delete, described.dead),
+    };
     let unfinished = described.counts.map(Counts::unfinished);
     let jobs = format!(
         "{} and {}",

@@ -3,8 +3,8 @@
 use clap::Args;
 use laminarmq_client::{Client, Setting, SettingChange};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::Out;
 use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Out};
 use serde_json::{Value, json};
 
 use super::describe::value_text;
@@ -91,6 +91,9 @@ pub(super) async fn run(args: &AlterArgs) -> Result<(), Failure> {
             before: find(&before, change),
             after: find(&after, change),
         });
+        for effect in rows.clone().filter_map(|row| row.effect_on_jobs()) {
+            output::warn(format_args!("topic `{topic}`: {effect}"));
+        }
         if args.json.json {
             let settings: Vec<_> = rows.map(|row| row.json(args.dry_run)).collect();
             out.json(&json!({
@@ -164,6 +167,23 @@ impl Row<'_> {
         match self.change {
             SettingChange::Set { value, .. } => Some(value),
             SettingChange::Unset { .. } => None,
+        }
+    }
+
+    /// What a change of a queue means for the jobs that it has.
+    fn effect_on_jobs(&self) -> Option<&'static str> {
+        let becomes = |value: &str| {
+            self.wanted()
+                .is_some_and(|it| it.trim().eq_ignore_ascii_case(value))
+        };
+        match (self.change.name(), self.before?.value.as_deref()?) {
+            ("queue.enable", "true") if !becomes("true") => Some(
+                "without queue.enable, retention also deletes unfinished jobs, and failed ones are dropped",
+            ),
+            ("queue.order", "none") if becomes("key") => Some(
+                "jobs that are unfinished now may be delivered out of order, and without their delays",
+            ),
+            _ => None,
         }
     }
 

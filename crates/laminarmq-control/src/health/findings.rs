@@ -104,7 +104,8 @@ impl Findings {
             hidden,
             queues,
         } = report;
-        let has_full_disk = !self.full_disks.is_empty();
+        let has_full_disk =
+            !self.full_disks.is_empty() || queues.iter().any(|it| it.cause == QueueCause::NoRoom);
         let matters =
             |it: &&QueueTrouble| has_full_disk || !matches!(it.cause, QueueCause::OldestJob { .. });
         self.queues.extend(queues.iter().filter(matters).cloned());

@@ -25,6 +25,8 @@ pub enum QueueCause {
         offset: u64,
         log_bytes: u64,
     },
+    /// The subject is a node, whose free disk space is kept for outcomes and dead letters.
+    NoRoom,
     /// One of a later version.
     #[serde(other)]
     Other,
@@ -51,6 +53,12 @@ impl QueueTrouble {
                     log_bytes.div_ceil(1 << 20)
                 ),
                 "let workers finish the oldest jobs, which `laminarmq queue peek` shows, or remove all with `laminarmq queue purge`",
+            ),
+            QueueCause::NoRoom => (
+                format!(
+                    "the queues of {subject} reject new jobs, because the rest of its disk is needed to finish those that they have"
+                ),
+                "run workers, or make the disk larger",
             ),
             QueueCause::Other => (
                 format!("{subject} has a problem"),

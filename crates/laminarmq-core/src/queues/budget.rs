@@ -27,6 +27,11 @@ impl QueueBudget {
             headroom: AtomicU64::new(0),
         })
     }
+
+    /// Whether the producers of queues must stop, if the disk has space for so many more bytes.
+    pub fn needs_all_of(&self, spare_bytes: u64) -> bool {
+        spare_bytes < self.headroom.load(Relaxed)
+    }
 }
 
 /// What groups of a partition keep in memory.
@@ -98,8 +103,8 @@ impl Charge {
         replace_part(&self.budget.headroom, &mut self.headroom, bytes);
     }
 
-    pub(crate) fn headroom_of_node(&self) -> u64 {
-        self.budget.headroom.load(Relaxed)
+    pub(crate) fn budget(&self) -> &QueueBudget {
+        &self.budget
     }
 
     /// The room of a group, if the other groups of this partition use so much. It gets half of the free memory at most, so that

@@ -200,6 +200,7 @@ pub struct Progress {
     /// Includes all offsets that the leader has not read yet, which may be markers, aborted or delayed.
     pub ready: u64,
     pub held: u64,
+    /// In a queue, it includes all offsets from the first open transaction on.
     pub delayed: u64,
     /// Those whose dead letters are not stored yet.
     pub failed: u64,

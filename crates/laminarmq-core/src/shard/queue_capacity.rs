@@ -81,7 +81,7 @@ impl QueueCapacity {
                 max,
             });
         }
-        if !self.has_dead_letters() && space.spare_bytes() < self.charge.headroom_of_node() {
+        if !self.has_dead_letters() && self.charge.budget().needs_all_of(space.spare_bytes()) {
             return Err(ShardError::NoRoomForJobs);
         }
         Ok(())
@@ -137,7 +137,8 @@ impl QueueCapacity {
     ) -> Option<TrimTo> {
         let is_short = space.level() != Level::Open
             || space.has_full_nodes()
-            || space.spare_bytes() < 2 * self.charge.headroom_of_node().max(DEAD_LETTER_BYTES_MAX);
+            || space.spare_bytes() < 2 * DEAD_LETTER_BYTES_MAX
+            || self.charge.budget().needs_all_of(space.spare_bytes() / 2);
         let (_, expired) = replica
             .start_after(if is_short {
                 TrimTo::HighWatermark

@@ -128,7 +128,7 @@ impl Queue {
             .collect();
         let mut offsets = Vec::new();
         let missing = each_job(&batches, &jobs.runs, |_, record| {
-            offsets.push(record.offset.unsigned_abs())
+            offsets.push(record.offset.unsigned_abs());
         });
         assert_eq!(missing.unwrap(), []);
         offsets
@@ -262,16 +262,23 @@ fn letter_that_cannot_be_stored_blocks_no_other() {
 
 #[test]
 fn job_that_crashes_its_workers_does_not_exhaust_its_batch() {
-    let mut queue = Queue::with(Policy::PLAIN, 3);
-    while let taken @ [_, ..] = &queue.take(Hold::Lock, 9)[..] {
-        queue.ask(if taken.contains(&1) {
-            Request::Disconnect(Holder(1))
-        } else {
-            acknowledge(taken, Outcome::Accept)
-        });
+    let strict = Policy {
+        deliveries_max: 2,
+        backoff: Policy::PLAIN.backoff,
+        ..Policy::QUEUE
+    };
+    for policy in [Policy::PLAIN, strict] {
+        let mut queue = Queue::with(policy, 3);
+        while let taken @ [_, ..] = &queue.take(Hold::Lock, 9)[..] {
+            queue.ask(if taken.contains(&1) {
+                Request::Disconnect(Holder(1))
+            } else {
+                acknowledge(taken, Outcome::Accept)
+            });
+        }
+        let Progress { totals, failed, .. } = queue.progress();
+        assert_eq!((totals.accepted, totals.dropped + failed), (2, 1));
     }
-    let totals = queue.progress().totals;
-    assert_eq!((totals.accepted, totals.dropped), (2, 1));
 }
 
 #[test]

@@ -210,7 +210,7 @@ impl TestCluster {
                 Output::Queue(group, output) => match *output {
                     QueueOutput::Reply(_, answer) => self.queue_answers.push(answer),
                     QueueOutput::Read(job) => {
-                        reads.push(Input::Queue(group, Box::new(QueueInput::Read(job.run()))))
+                        reads.push(Input::Queue(group, Box::new(QueueInput::Read(job.run()))));
                     }
                     QueueOutput::ClockAt(_) | QueueOutput::Failed(_) => {}
                 },

@@ -34,11 +34,16 @@ pub(crate) fn queue_troubles(caller: RequestContext<'_>) -> Vec<QueueTrouble> {
         .take(NAMED_MAX)
         .chain(dead_letters.take(NAMED_MAX))
         .chain(oldest.take(NAMED_MAX));
+    let no_room = caller.node.is_disk_kept_for_jobs().then(|| QueueTrouble {
+        subject: format!("node {}", caller.node.node_id),
+        cause: QueueCause::NoRoom,
+    });
     named
         .map(|(report, cause)| QueueTrouble {
             subject: subject(caller, report),
             cause,
         })
+        .chain(no_room)
         .collect()
 }
 

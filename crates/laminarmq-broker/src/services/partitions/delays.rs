@@ -1,31 +1,14 @@
 //! Rejects batches whose records have invalid due times.
 
-use super::ProduceError;
+use super::error::{InvalidDelays, ProduceError};
 use crate::base::routing::Handover;
 use crate::limits::RECORD_ERRORS_MAX;
 use crate::services::NodeContext;
 use bytes::Bytes;
 use laminarmq_core::queues::delay::{self, InvalidDelay};
 use laminarmq_core::topics::TopicSettings;
-use laminarmq_kafka::batch::{BatchHeader, BatchLimits, Compression, records};
-use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
+use laminarmq_kafka::batch::{BatchError, BatchHeader, BatchLimits, Compression, records};
 use std::time::Duration;
-
-/// The records for which a batch was rejected, by their indexes. It has at least one.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}", .0[0].1)]
-pub(crate) struct InvalidDelays(Vec<(i32, InvalidDelay)>);
-
-impl InvalidDelays {
-    /// The records in the format of the response.
-    pub(crate) fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
-        let record = |(index, why): &(i32, InvalidDelay)| BatchIndexAndErrorMessage {
-            batch_index: *index,
-            batch_index_error_message: Some(why.to_string()),
-        };
-        self.0.iter().map(record).collect()
-    }
-}
 
 /// A queue without delays rejects a delayed job, which it would deliver early. Other topics ignore the header.
 #[inline]
@@ -42,14 +25,19 @@ pub(super) async fn check(
     earlier: Option<&mut Handover>,
 ) -> Result<(), ProduceError> {
     let (now_ms, max) = (node.time.for_queues().wall_ms, settings.queue.delay_max());
-    if BatchHeader::parse(&batch)?.attributes.codec() == Ok(Compression::None) {
-        return scan(&batch, &limits, now_ms, max);
+    let invalid = if BatchHeader::parse(&batch)?.attributes.codec() == Ok(Compression::None) {
+        scan(&batch, &limits, now_ms, max)?
+    } else {
+        if let Some(earlier) = earlier {
+            earlier.send(&node.router).await;
+        }
+        node.run_batch_job(move || scan(&batch, &limits, now_ms, max))
+            .await??
+    };
+    match invalid.is_empty() {
+        true => Ok(()),
+        false => Err(InvalidDelays(invalid).into()),
     }
-    if let Some(earlier) = earlier {
-        earlier.send(&node.router).await;
-    }
-    node.run_batch_job(move || scan(&batch, &limits, now_ms, max))
-        .await?
 }
 
 fn scan(
@@ -57,7 +45,7 @@ fn scan(
     limits: &BatchLimits,
     now_ms: i64,
     max: Option<Duration>,
-) -> Result<(), ProduceError> {
+) -> Result<Vec<(i32, InvalidDelay)>, BatchError> {
     let mut invalid = Vec::new();
     for (index, record) in (0..).zip(records(batch, limits)?) {
         invalid.extend(
@@ -69,8 +57,5 @@ fn scan(
             break;
         }
     }
-    match invalid.is_empty() {
-        true => Ok(()),
-        false => Err(InvalidDelays(invalid).into()),
-    }
+    Ok(invalid)
 }

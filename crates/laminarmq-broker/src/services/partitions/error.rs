@@ -1,12 +1,13 @@
 //! Errors of produce requests and trims.
 
-use super::delays::InvalidDelays;
 use super::keys::MissingKeys;
 use super::schema_ids::InvalidSchemaIds;
 use super::timestamps::InvalidTimestamps;
 use crate::services::schemas;
+use laminarmq_core::queues::delay::InvalidDelay;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::batch::BatchError;
+use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
 
 /// Why a batch was rejected.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +46,22 @@ pub(crate) enum ProduceError {
     TimedOut,
     #[error(transparent)]
     Refused(#[from] ShardError),
+}
+
+/// The records with invalid due times, by their indexes. It has at least one.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .0[0].1)]
+pub(crate) struct InvalidDelays(pub(super) Vec<(i32, InvalidDelay)>);
+
+impl InvalidDelays {
+    /// The records in the format of the response.
+    pub(crate) fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
+        let record = |(index, why): &(i32, InvalidDelay)| BatchIndexAndErrorMessage {
+            batch_index: *index,
+            batch_index_error_message: Some(why.to_string()),
+        };
+        self.0.iter().map(record).collect()
+    }
 }
 
 /// Why a trim was rejected.

@@ -166,6 +166,9 @@ fn problems_of(reports: &Reports) -> Vec<String> {
 fn flaw_of_destination(context: RequestContext<'_>, name: &str) -> Option<String> {
     context.may(op::Describe, Topic(name))?;
     match context.node.image().topic(name) {
+        Some(topic) if !topic.settings.queue.is_declared => Some(format!(
+            "failed jobs stay in the queue, because {name} lacks the config queue.enable=true"
+        )),
         Some(topic) if topic.settings.queue.takes_dead_letters => None,
         Some(_) => Some(format!(
             "failed jobs stay in the queue, because {name} lacks the config errors.deadletterqueue.group.enable=true"

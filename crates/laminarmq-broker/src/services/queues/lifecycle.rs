@@ -6,7 +6,7 @@
 use super::describe::{progress, total};
 use super::queue::{Queue, check_level, checked_lease, destination, find};
 use crate::limits::BATCH_BYTES_MAX;
-use crate::limits::api::LEADER_WAIT_MAX;
+use crate::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
 use crate::services::configs::{
     self, ConfigChangeError, ConfigPermit, ConfigResource, DeadLetterDenial,
 };
@@ -31,8 +31,6 @@ use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long finished jobs stay in the topic.
-const RETENTION_MS: u64 = 60 * 60 * 1000;
 /// Small, because one unfinished job keeps its whole segment.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
@@ -111,7 +109,6 @@ async fn has_consumer_group(node: &NodeContext, name: &str) -> Option<bool> {
 fn new_topic(name: &str, new: &NewQueue) -> NewTopic {
     let mut configs = BTreeMap::from([
         ("flush", "sync".to_owned()),
-        ("retention.ms", RETENTION_MS.to_string()),
         // A default of the node is meant to delete old records, and would reject new jobs here.
         ("retention.bytes", "-1".to_owned()),
         ("segment.bytes", SEGMENT_BYTES.to_string()),
@@ -266,16 +263,26 @@ async fn alter_group(
         })
 }
 
-/// Returns the number of jobs that were unfinished just before. It starts only if all partitions respond.
+/// Returns the number of jobs that were unfinished just before. It starts only if all partitions respond soon, and
+/// ends at the offsets that they name. So an attempt that is repeated after its client has left removes no later job.
 pub(crate) async fn purge(context: RequestContext<'_>, name: &str) -> Result<u64, QueueError> {
     let queue = &Queue::open(context, op::Read, name)?;
     context.permit(op::DeleteRecords, Topic(name))?;
-    let deadline = context.node.env.monotonic() + LEADER_WAIT_MAX;
-    let counts = total(&progress(queue, deadline).await)?;
-    let requests = Vec::from_iter(queue.partitions().into_iter().map(|partition| async move {
+    let clock = &context.node.env;
+    let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
+    let counts = total(&reports)
+        .map_err(|error| QueueError::Unavailable(format!("no job was removed: {error}")))?;
+    let deadline = clock.monotonic() + LEADER_WAIT_MAX;
+    let ends = (0..).zip(
+        reports
+            .into_iter()
+            .flatten()
+            .map(|report| report.end_offset),
+    );
+    let requests = Vec::from_iter(ends.map(|(partition, end)| async move {
         let result = queue
             .partition(partition, deadline)
-            .change(name, Change::Reset(Position::End))
+            .change(name, Change::Reset(Position::At(end)))
             .await;
         result.map_err(|error| {
             QueueError::Unconfirmed(format!(

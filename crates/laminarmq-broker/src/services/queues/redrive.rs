@@ -161,11 +161,28 @@ impl Redrive<'_> {
         let acknowledged = acknowledge(&self.source, &Vec::from_iter(outcomes)).await?;
         sent?;
         rest.letters = if letters.is_empty() {
+            self.count_unavailable(rest).await?;
             0
         } else {
             rest.letters.saturating_sub(self.handled() - handled_before)
         };
         acknowledged.into_iter().collect()
+    }
+
+    /// Letters from before the redrive that cannot be leased now must not go unmentioned.
+    async fn count_unavailable(&mut self, rest: &Rest) -> Result<(), QueueError> {
+        let partition = self.source.partition(rest.partition, self.deadline);
+        let progress = partition.describe(self.source.name()).await?;
+        let left = progress
+            .filter(|it| it.start_offset < rest.end_offset)
+            .map_or(0, |it| it.counts.unfinished().min(rest.letters));
+        if left > 0 {
+            self.step.skipped += left;
+            self.step.skip_reason = Some(
+                "a worker holds it, or it waits for a retry; repeat the redrive later".to_owned(),
+            );
+        }
+        Ok(())
     }
 
     /// Sets the outcomes of those that it has moved or skipped, also if it fails afterwards.

@@ -3,7 +3,7 @@
 use super::local::{LocalGroup, leader_error, log_offset};
 use super::reading::{Extracted, Omission, read};
 use super::waiting::wait;
-use crate::limits::jobs::{JOBS_BYTES_MAX, JOBS_MAX, LEASE_FILL_MAX};
+use crate::limits::jobs::{JOBS_BYTES_MAX, JOBS_MAX, LEASE_FILL_MAX, SLOW_TRANSACTION_MS};
 use crate::services::NodeContext;
 use laminarmq_control::queues::{Counts, Job, Outcome, PartitionProgress};
 use laminarmq_control::shares::{
@@ -147,6 +147,20 @@ fn describe(
             .stall
             .map(|stall| format!("no further jobs are taken up, because {stall}")),
     );
+    let status = route.watch.status();
+    let open_ms = status.oldest_transaction.map_or(0, |open| {
+        group
+            .node
+            .env
+            .now_ms()
+            .saturating_sub(open.transaction.started_ms)
+    });
+    if progress.delayed > 0 && open_ms >= SLOW_TRANSACTION_MS {
+        problems.push(
+            "an open transaction delays all later jobs; see `laminarmq transaction list`"
+                .to_owned(),
+        );
+    }
     if progress.failed > 0 {
         let reports = group.node.queue_reports.latest();
         let report = reports
@@ -157,7 +171,7 @@ fn describe(
     }
     Some(PartitionProgress {
         start_offset: progress.start_offset.0.cast_signed(),
-        end_offset: route.watch.status().high_watermark?.0.cast_signed(),
+        end_offset: status.high_watermark?.0.cast_signed(),
         leader_epoch: progress.leader_epoch,
         counts: Counts {
             ready: progress.ready,

@@ -16,9 +16,16 @@ use tokio::time::timeout;
 /// Runs until the broker stops.
 pub(crate) async fn check(node: Arc<NodeContext>) {
     let mut images = node.image.clone();
+    let mut was_rejecting = false;
     loop {
         let image = Arc::clone(&images.borrow_and_update());
         check_all(&node, image).await;
+        let is_rejecting = node.is_disk_kept_for_jobs();
+        if !std::mem::replace(&mut was_rejecting, is_rejecting) && is_rejecting {
+            tracing::warn!(
+                "queues reject new jobs, because the rest of the disk is needed to finish those that they have; run workers, or make the disk larger"
+            );
+        }
         // The limits of a new queue apply at once.
         if let Ok(Err(_closed)) = timeout(CHECK_INTERVAL, images.changed()).await {
             return std::future::pending().await;

@@ -15,7 +15,7 @@ use futures_util::stream::FuturesUnordered;
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::queues::dead_letter::Source;
-use laminarmq_core::queues::{Answer, Jobs, Listing, Request};
+use laminarmq_core::queues::{Answer, Jobs, Kind, Listing, Request};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::DeadLetterRoute;
 use laminarmq_kafka::messages::ProduceRequest;
@@ -28,14 +28,20 @@ const PRODUCE_VERSION: i16 = 9;
 
 #[derive(Debug, thiserror::Error)]
 enum MoveError {
-    #[error(
-        "the topic {0} does not exist; create it with errors.deadletterqueue.group.enable=true"
-    )]
+    #[error("the topic {0} does not exist; create it with `laminarmq queue create {0}`")]
     NoTopic(String),
     #[error(
         "the topic {0} does not take dead letters; set its config errors.deadletterqueue.group.enable=true"
     )]
     NotEnabled(String),
+    #[error(
+        "the topic {0} is not a queue, so its retention would delete them; set its config queue.enable=true"
+    )]
+    NoQueue(String),
+    #[error(
+        "a letter of {1} bytes does not fit into the topic {0}; raise its config max.message.bytes"
+    )]
+    TooLarge(String, usize),
     #[error("the topic {0} has not stored them: {1}")]
     NotStored(String, String),
     #[error(transparent)]
@@ -94,16 +100,30 @@ async fn attempt(node: &NodeContext, source: SharedPartition) -> SharedPartition
     source
 }
 
+fn destination<'a>(
+    from: LocalPartition<'a>,
+    group: &str,
+    name: &str,
+) -> Result<&'a TopicImage, MoveError> {
+    let must_keep = from.image.share_policy(from.topic, group).kind == Kind::Queue;
+    match from.image.topic(name) {
+        None => Err(MoveError::NoTopic(name.to_owned())),
+        Some(to) if !to.settings.queue.takes_dead_letters => {
+            Err(MoveError::NotEnabled(name.to_owned()))
+        }
+        Some(to) if must_keep && !to.settings.queue.is_declared => {
+            Err(MoveError::NoQueue(name.to_owned()))
+        }
+        Some(to) => Ok(to),
+    }
+}
+
 async fn move_some(
     from: LocalPartition<'_>,
     group: &Arc<str>,
     route: DeadLetterRoute,
 ) -> Result<(), MoveError> {
-    let to = match from.image.topic(&route.topic) {
-        Some(to) if to.settings.queue.takes_dead_letters => to,
-        Some(_) => return Err(MoveError::NotEnabled(route.topic)),
-        None => return Err(MoveError::NoTopic(route.topic)),
-    };
+    let to = destination(from, group, &route.topic)?;
     let Jobs { runs, reads } = match from
         .ask(group, Request::List(Listing::Failed, DEAD_LETTERS_PER_MOVE))
         .await?
@@ -133,21 +153,22 @@ async fn move_some(
     });
     let mut result = Ok(());
     for letters in building.await?.map_err(ShardError::Unreadable)? {
-        let is_too_large = letters.batch.len() > batch_bytes_max;
-        match append(from, to, letters.batch).await {
-            Ok(()) => {
-                from.ask(group, Request::Archive(letters.jobs)).await?;
-                // There may be more.
-                from.node
-                    .router
-                    .queue_signals
-                    .report_failures((from.id, Arc::clone(group)));
-            }
-            Err(why) if is_too_large => {
-                result = Err(MoveError::NotStored(route.topic.clone(), why));
-            }
-            Err(why) => return Err(MoveError::NotStored(route.topic, why)),
+        if letters.batch.len() > batch_bytes_max {
+            result = Err(MoveError::TooLarge(
+                route.topic.clone(),
+                letters.batch.len(),
+            ));
+            continue;
         }
+        append(from, to, letters.batch)
+            .await
+            .map_err(|why| MoveError::NotStored(route.topic.clone(), why))?;
+        from.ask(group, Request::Archive(letters.jobs)).await?;
+        // There may be more.
+        from.node
+            .router
+            .queue_signals
+            .report_failures((from.id, Arc::clone(group)));
     }
     result
 }

@@ -80,10 +80,16 @@ impl Dispatcher {
     /// The jobs that one worker may take together. A job that has failed repeatedly gets its last delivery alone, so that one
     /// which crashes its workers does not take others with it.
     fn candidates(&self) -> impl Iterator<Item = Offset> {
-        let goes_alone = |offset: &Offset| {
+        // As in Kafka, one failure does not count as repeated for a plain group.
+        let least = if self.policy.kind == Kind::Queue {
+            1
+        } else {
+            2
+        };
+        let goes_alone = move |offset: &Offset| {
             self.policy.on_failure != OnFailure::Retry
                 && self.job(*offset).deliveries
-                    >= self.policy.deliveries_max.saturating_sub(1).max(2)
+                    >= self.policy.deliveries_max.saturating_sub(1).max(least)
         };
         let mut available = self
             .jobs

@@ -1,6 +1,7 @@
 //! Describes how far a group has got.
 
 use super::Dispatcher;
+use crate::queues::policy::Kind;
 use crate::queues::request::Progress;
 use laminarmq::LogEnv;
 use laminarmq_replica::{Offset, Replica};
@@ -23,6 +24,14 @@ impl Dispatcher {
         let (held, failed) = (jobs.held().len(), jobs.failed().len());
         let waiting = jobs.delayed().len() + jobs.retry_count();
         let unread = end.get().saturating_sub(self.cursor.get());
+        // A queue is not empty while an open transaction holds jobs back. Kafka's lag leaves them out.
+        let unstable = match self.policy.kind {
+            Kind::Queue => replica
+                .high_watermark()
+                .get()
+                .saturating_sub(end.max(self.cursor).get()),
+            Kind::Plain => 0,
+        };
         let overdue = self.timetables.due_count(self.now.wall_ms);
         let has_nothing_to_deliver = jobs.deliverable().is_empty();
         if has_nothing_to_deliver && (unread == 0 || self.intake.stall.is_some()) {
@@ -33,9 +42,9 @@ impl Dispatcher {
             leader_epoch: replica.leader_epoch().leader_epoch(),
             ready: (jobs.all().len() - held - failed - waiting) as u64 + unread + overdue,
             held: held as u64,
-            delayed: waiting as u64 + self.timetables.job_count() - overdue,
+            delayed: waiting as u64 + self.timetables.job_count() - overdue + unstable,
             failed: failed as u64,
-            oldest_timestamp_ms: (start_offset < end)
+            oldest_timestamp_ms: (start_offset < replica.high_watermark())
                 .then(|| replica.timestamp_at(start_offset))
                 .flatten(),
             unserved: self.now.steady.saturating_sub(self.served_at),

@@ -67,7 +67,8 @@ impl ShareConfigs<'_> {
         };
         Policy {
             isolation: self.isolation().unwrap_or(default.isolation),
-            has_delays: self.topic.delay_max().is_some(),
+            // A queue that takes no further delayed jobs still has those from before.
+            has_delays: self.topic.delay_max().is_some() || self.topic.default_delay_max_ms() > 0,
             deliveries_max: self
                 .clamped(DELIVERY_LIMIT)
                 .unwrap_or(default.deliveries_max),
