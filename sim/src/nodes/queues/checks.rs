@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use laminarmq::poll_ready;
-use laminarmq_core::queues::Kind;
-use laminarmq_replica::{GroupId, LogIndex, Replica};
+use laminarmq_core::queues::{Kind, Progress};
+use laminarmq_replica::{GroupId, LogIndex, Offset, Replica};
 
 use super::SharePartition;
 use super::checker::Content;
@@ -98,8 +98,14 @@ impl World {
             .queues
             .shares
             .iter()
-            .find_map(SharePartition::unfinished_job);
+            .find_map(|it| it.unfinished_job(self.log_end_of(it)));
         unfinished.or_else(|| is_sending.then(|| "a queue takes no jobs".to_owned()))
+    }
+
+    fn log_end_of(&self, share: &SharePartition) -> Offset {
+        let group = self.group_of(share.topic, share.partition);
+        let replicas = self.ids.iter().filter_map(|id| self.replica(*id, group?));
+        replicas.map(Replica::end_offset).max().unwrap_or_default()
     }
 
     pub(in crate::nodes) fn check_queues(&mut self) -> Result<(), Broken> {
@@ -120,10 +126,12 @@ fn identify_log(replica: &Replica<Disk>) -> Option<(LogIndex, u64, u64)> {
 }
 
 impl SharePartition {
-    fn unfinished_job(&self) -> Option<String> {
+    fn unfinished_job(&self, log_end: Offset) -> Option<String> {
+        // A report from before the last append or commit says nothing about its jobs.
+        let is_final = |it: Progress| it.unfinished() == 0 && it.start_offset == log_end;
         let reason = match self.checker.check_finished(u64::MAX) {
             Err(failure) => failure,
-            Ok(()) if self.progress.is_some_and(|it| it.unfinished() == 0) => return None,
+            Ok(()) if self.progress.is_some_and(is_final) => return None,
             Ok(()) => "its workers know no unfinished job".to_owned(),
         };
         Some(format!(
