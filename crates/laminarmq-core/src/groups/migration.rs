@@ -8,7 +8,8 @@ use super::group::{Group, Phase};
 use super::record::{GroupRecord, MemberRecord};
 use super::request::GroupError;
 use super::subscription::{
-    CONSUMER, Subscription, decode_assignment, decode_subscription, encode_assignment,
+    CONSUMER, Subscription, assigned_partitions, decode_assignment, decode_subscription,
+    encode_assignment,
 };
 use crate::limits::GROUP_NAME_BYTES_MAX;
 use std::sync::Arc;
@@ -59,6 +60,9 @@ pub(super) fn upgrade<R>(
     let (mut group, epoch) = (ConsumerGroup::after(classic.generation), classic.generation);
     let mut owned_before = Vec::new();
     for member in classic.record(0).members {
+        if !knows_all_of(&member.assignment, catalog) {
+            return Err(GroupError::Loading);
+        }
         let id = Arc::from(member.id.as_str());
         let target = decode_assignment(&member.assignment, catalog)
             .filter(|it| it.is_disjoint(group.held()));
@@ -99,6 +103,18 @@ pub(super) fn upgrade<R>(
         );
     }
     Ok(group)
+}
+
+/// If the metadata of this node lags, an unknown partition would later count as free. If its topic was deleted, the members rebalance.
+fn knows_all_of(assignment: &[u8], catalog: &dyn Catalog) -> bool {
+    assigned_partitions(assignment)
+        .into_iter()
+        .all(|(topic, numbers)| {
+            let shape = catalog.shape(topic);
+            numbers
+                .into_iter()
+                .all(|number| shape.is_some_and(|it| it.has(number)))
+        })
 }
 
 /// The classic record of a stable group that has only classic members.

@@ -124,3 +124,11 @@ fn a_classic_member_that_was_removed_cannot_join_with_its_old_id() {
     let reply = bench.join("g", again(&refused.member_id));
     assert_eq!(bench.join_error(reply), GroupError::UnknownMember);
 }
+
+#[test]
+fn a_group_stays_classic_while_this_node_does_not_know_its_partitions() {
+    let mut bench = Bench::with_topic();
+    bench.classic_alone(assignment(&[0, 9]));
+    assert_eq!(bench.heartbeat(joining("a")), Err(GroupError::Loading));
+    assert_eq!(bench.consumers(), Err(GroupError::Classic));
+}
