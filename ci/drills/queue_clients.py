@@ -52,6 +52,7 @@ class Queue:
         self.journal, self.log = Path(directory, "workers.journal"), Path(directory, "workers.log")
         self.journal.touch()
         self.sent: dict[int, bytes] = {}
+        common.eventually("the feature level of queues", lambda: common.succeeds(self.brokers, "queue", "list"))
         retries = ["--max-deliveries", str(checker.DELIVERIES_MAX), "--backoff", "10ms", "--lease", "2s"]
         common.run(self.brokers, "queue", "create", NAME, "-r", str(len(nodes)), *retries, *flags)
 

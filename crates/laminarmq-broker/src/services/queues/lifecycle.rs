@@ -50,6 +50,7 @@ pub(crate) async fn create(
     new: &NewQueue,
 ) -> Result<(), QueueError> {
     let topic = context.permit(op::Create, Topic(new_topic(name, new)))?;
+    await_level(context.node).await;
     let image = context.node.image();
     check_level(&image)?;
     new.lease_ms.map(checked_lease).transpose()?;
@@ -79,6 +80,13 @@ pub(crate) async fn create(
     }
     alter_group(context, permit_edits(context, name, edits)?, Pass::Apply).await?;
     create_topic(context, topic, Pass::Apply).await.map(drop)
+}
+
+/// A new cluster finalizes its level just after it has begun to serve clients.
+async fn await_level(node: &NodeContext) {
+    let mut images = node.image.clone();
+    let finalized = images.wait_for(|image| check_level(image).is_ok());
+    let _ = tokio::time::timeout(NODE_WAIT_MAX, finalized).await;
 }
 
 /// `None`: no coordinator responds. That must not prevent a queue, since only its workers with Kafka clients need one.
