@@ -3,6 +3,7 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from brokers import cluster, eventually, values
 from queues import Queue
 
@@ -100,3 +101,16 @@ def test_a_worker_needs_read_on_topic_and_group_also_while_it_waits(tmp_path):
         queue.send("hidden")
         assert [poll.getresponse().status for poll in polls] == [403] * 3
         queue.reaches(ready=1)
+
+
+@pytest.mark.long
+def test_a_purge_that_cannot_reach_a_partition_removes_nothing(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        queue = Queue.create(nodes, "spread", partitions=3, replication_factor=1)
+        leader = queue.leaders()[0]
+        queue = queue.at(nodes[leader % 3])
+        queue.node.append(f"{queue.path}/jobs", [{"partition": number, "value": "job"} for number in range(3)])
+        nodes[leader - 1].kill()
+        assert "no job was removed" in str(queue.node.send("POST", f"/v1/{queue.path}/purge").data)
+        nodes[leader - 1].start().ready()
+        queue.reaches(ready=3)
