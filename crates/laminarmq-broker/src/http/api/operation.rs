@@ -71,9 +71,9 @@ impl<T: DeserializeOwned + JsonSchema + Send + 'static> Input for Json<T> {
 }
 
 /// For a POST whose parameters are all in its URL. Those that a client sends in the body by mistake must not be ignored.
-pub(super) struct NoBody;
+pub(super) struct EmptyBody;
 
-impl Input for NoBody {
+impl Input for EmptyBody {
     async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
         let body = body::receive(call, request.into_body(), JSON_BYTES_MAX).await?;
         match body.text().trim_ascii() {

@@ -88,11 +88,10 @@ async fn attempt(node: &NodeContext, source: SharedPartition) -> SharedPartition
             .set_dead_letter_error(&source, error.clone()),
         error,
     ) {
-        let (topic, partition, group) = (partition.topic_name(), partition.number, &**group);
         tracing::warn!(
-            topic,
-            partition,
-            group,
+            topic = partition.topic_name(),
+            partition = partition.number,
+            group = &**group,
             error,
             "cannot store dead letters; their jobs are kept, retrying"
         );
@@ -132,16 +131,12 @@ async fn move_some(
         _ => return Ok(()),
     };
     let stored = from.service().read_jobs(reads).await?;
-    let (topic, partition, name, content) = (
-        from.topic_name().to_owned(),
-        from.number,
-        Arc::clone(group),
-        route.content,
-    );
-    let (batch_bytes_max, now_ms) = (
-        to.settings.max_message_bytes as usize,
-        from.node.time.for_queues().wall_ms,
-    );
+    let topic = from.topic_name().to_owned();
+    let partition = from.number;
+    let name = Arc::clone(group);
+    let content = route.content;
+    let batch_bytes_max = to.settings.max_message_bytes as usize;
+    let now_ms = from.node.time.for_queues().wall_ms;
     let building = from.node.run_batch_job(move || {
         let source = Source {
             topic: &topic,

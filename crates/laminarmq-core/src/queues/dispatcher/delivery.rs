@@ -162,7 +162,9 @@ fn select<E: LogEnv>(
     replica: &Replica<E>,
 ) -> Result<Selection<E>, FetchError> {
     let mut offsets: Vec<_> = candidates.take(amount.records_max).collect();
-    let (mut reads, mut end, mut bytes_left) = (Vec::new(), Offset(0), amount.bytes_max);
+    let mut reads = Vec::new();
+    let mut end = Offset(0);
+    let mut bytes_left = amount.bytes_max;
     for run in offsets.chunk_by(|offset, next| offset.next() == *next) {
         let uncovered = run[0].max(end)..run[run.len() - 1].next();
         if uncovered.is_empty() {

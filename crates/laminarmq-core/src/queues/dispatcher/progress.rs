@@ -16,11 +16,9 @@ impl Dispatcher {
     }
 
     pub(super) fn progress<E: LogEnv>(&mut self, replica: &Replica<E>) -> Progress {
-        let (jobs, end, start_offset) = (
-            &self.jobs,
-            replica.visible_end(self.policy.isolation),
-            self.start_offset(),
-        );
+        let jobs = &self.jobs;
+        let end = replica.visible_end(self.policy.isolation);
+        let start_offset = self.start_offset();
         let (held, failed) = (jobs.held().len(), jobs.failed().len());
         let waiting = jobs.delayed().len() + jobs.retry_count();
         let unread = end.get().saturating_sub(self.cursor.get());

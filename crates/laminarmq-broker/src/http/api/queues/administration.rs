@@ -3,7 +3,7 @@
 use super::description::JobOrder;
 use crate::http::api::call::Call;
 use crate::http::api::configs::Configs;
-use crate::http::api::operation::{Created, Json, NoBody, NoParameters};
+use crate::http::api::operation::{Created, EmptyBody, Json, NoParameters};
 use crate::http::api::parameters::OfQueue;
 use crate::http::api::problem::Problem;
 use crate::http::api::seconds::Seconds;
@@ -20,7 +20,7 @@ pub(in crate::http::api) struct NewQueue {
     name: String,
     partitions: Option<NonZeroU16>,
     replication_factor: Option<NonZeroU16>,
-    /// After so many, a job moves to the dead letters; by default 5.
+    /// The number of deliveries after which a job moves to the dead letters; by default 5.
     max_deliveries: Option<NonZeroU32>,
     /// The wait before the second delivery, by default 1. It doubles with each further one.
     backoff: Option<Seconds>,
@@ -101,7 +101,7 @@ pub(in crate::http::api) struct Purged {
 pub(in crate::http::api) async fn purge(
     call: Call,
     OfQueue { queue }: OfQueue,
-    _: NoBody,
+    _: EmptyBody,
 ) -> Result<Json<Purged>, Problem> {
     let removed = queues::purge(call.checked_context()?, &queue).await?;
     Ok(Json(Purged { removed }))
@@ -129,7 +129,7 @@ pub(in crate::http::api) struct RedriveStep {
 pub(in crate::http::api) async fn redrive(
     call: Call,
     Redrive { queue, cursor }: Redrive,
-    _: NoBody,
+    _: EmptyBody,
 ) -> Result<Json<RedriveStep>, Problem> {
     let step = queues::redrive(call.checked_context()?, &queue, cursor.as_deref()).await?;
     Ok(Json(RedriveStep {

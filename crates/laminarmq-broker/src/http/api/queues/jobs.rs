@@ -2,7 +2,7 @@
 
 use crate::base::env::pause;
 use crate::http::api::call::Call;
-use crate::http::api::operation::{Budgeted, JSON, NoBody, encode, json_response};
+use crate::http::api::operation::{Budgeted, EmptyBody, JSON, encode, json_response};
 use crate::http::api::problem::Problem;
 use crate::http::api::read::{Form, Read, RecordView};
 use crate::http::api::seconds::Seconds;
@@ -72,7 +72,7 @@ impl Form for ReceivedJobs<'static> {
 pub(in crate::http::api) async fn receive(
     call: Call,
     receiving: Receiving,
-    _: Budgeted<NoBody>,
+    _: Budgeted<EmptyBody>,
 ) -> Result<Read<ReceivedJobs<'static>>, Problem> {
     let clock = &call.node().env;
     let deadline = clock.monotonic() + receiving.wait.unwrap_or_default().0.min(POLL_WAIT_MAX);

@@ -1,7 +1,7 @@
 //! Accepts, releases and rejects jobs, and extends their leases. A success means that the outcome is committed.
 
 use crate::http::api::call::Call;
-use crate::http::api::operation::{Budgeted, Json, NoBody};
+use crate::http::api::operation::{Budgeted, EmptyBody, Json};
 use crate::http::api::parameters::OfQueue;
 use crate::http::api::problem::Problem;
 use crate::http::api::seconds::Seconds;
@@ -21,7 +21,7 @@ pub(in crate::http::api) struct OfLease {
 pub(in crate::http::api) async fn accept(
     call: Call,
     OfLease { queue, receipt }: OfLease,
-    _: Budgeted<NoBody>,
+    _: Budgeted<EmptyBody>,
 ) -> Result<(), Problem> {
     acknowledge_one(&call, &queue, receipt, Outcome::Accept).await
 }
@@ -29,7 +29,7 @@ pub(in crate::http::api) async fn accept(
 pub(in crate::http::api) async fn reject(
     call: Call,
     OfLease { queue, receipt }: OfLease,
-    _: Budgeted<NoBody>,
+    _: Budgeted<EmptyBody>,
 ) -> Result<(), Problem> {
     acknowledge_one(&call, &queue, receipt, Outcome::Reject).await
 }
@@ -46,7 +46,7 @@ pub(in crate::http::api) struct Release {
 pub(in crate::http::api) async fn release(
     call: Call,
     release: Release,
-    _: Budgeted<NoBody>,
+    _: Budgeted<EmptyBody>,
 ) -> Result<(), Problem> {
     let delay_ms = release.delay.map(Seconds::millis);
     acknowledge_one(
@@ -70,7 +70,7 @@ pub(in crate::http::api) struct Extension {
 pub(in crate::http::api) async fn extend(
     call: Call,
     extension: Extension,
-    _: Budgeted<NoBody>,
+    _: Budgeted<EmptyBody>,
 ) -> Result<(), Problem> {
     let lease_ms = extension.lease.map(Seconds::millis);
     acknowledge_one(

@@ -91,11 +91,9 @@ async fn fetch(
     peer: &Peer,
     mut request: ShareFetchRequest,
 ) -> Result<Fetched, RequestError> {
-    let (node, image, epoch) = (
-        context.node,
-        context.node.image(),
-        request.share_session_epoch,
-    );
+    let node = context.node;
+    let image = node.image();
+    let epoch = request.share_session_epoch;
     let member = &Member::authorize(
         context,
         &image,
