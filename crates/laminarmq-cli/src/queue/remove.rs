@@ -3,7 +3,9 @@
 use std::slice;
 
 use clap::Args;
-use laminarmq_control::queues::{Counts, DeadLetters, QueueAction, QueueDescription, QueueError};
+use laminarmq_control::queues::{
+    Counts, DEAD_LETTER_PREFIX, DeadLetters, QueueAction, QueueDescription, QueueError,
+};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::{Out, human};
@@ -102,7 +104,7 @@ pub(super) async fn delete(args: &DeleteArgs) -> Result<(), Failure> {
         result => queue.explain(result).await?,
     };
     let (dead_letters, dead) = match args.keep_dead_letters
-        || described.policy.dead_letter_topic != Some(format!("dlq.{name}"))
+        || described.policy.dead_letter_topic != Some(format!("{DEAD_LETTER_PREFIX}{name}"))
     {
         true => (DeadLetters::Keep, Some(0)),
         false => (DeadLetters::Delete, described.dead),

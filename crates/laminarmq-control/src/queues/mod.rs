@@ -12,6 +12,7 @@ pub use description::{Counts, PartitionProgress, QueueDescription, QueuePage, Qu
 pub use error::QueueError;
 pub use jobs::{Job, JobState, LeasedJob, Outcome, Peeked, Received};
 use laminarmq_core::features::Feature;
+pub use laminarmq_core::queues::dead_letter::TOPIC_PREFIX as DEAD_LETTER_PREFIX;
 pub use laminarmq_core::queues::delay::DUE_HEADER;
 pub use laminarmq_core::queues::limits::LEASE_MAX;
 pub use requests::{DeadLetters, NewQueue, Order, QueueAction, QueueRequest, RedriveStep};

@@ -8,7 +8,6 @@ use laminarmq_core::groups::record_times;
 use laminarmq_core::shard::{Input, Lookup, ShardError};
 use laminarmq_kafka::batch::BatchLimits;
 use laminarmq_replica::{FoundOffset, Isolation, OffsetAnswer, OffsetQuery};
-use tokio::task::spawn_blocking;
 
 /// Accepts every batch that was valid under the limits at the time of its append.
 const LIMITS: BatchLimits = BatchLimits {
@@ -48,15 +47,14 @@ impl PartitionService<'_> {
             OffsetAnswer::NotFound => return Ok(None),
             OffsetAnswer::Search(search) => search,
         };
-        let permit = self.context.batch_jobs.acquire().await;
-        let _permit = permit.expect("the semaphore is never closed");
         let stable = search.last_stable_offset();
-        let searching = spawn_blocking(|| match search.is_of_commands() {
-            true => search.run_on_commands(record_times),
-            false => search.run(&LIMITS),
-        });
-        let interrupted = |_| ShardError::Unreadable("reading was interrupted".to_owned());
-        let found = searching.await.map_err(interrupted)??;
+        let searching = self
+            .context
+            .run_batch_job(|| match search.is_of_commands() {
+                true => search.run_on_commands(record_times),
+                false => search.run(&LIMITS),
+            });
+        let found = searching.await??;
         Ok(found.filter(|it| isolation == Isolation::ReadUncommitted || it.offset < stable))
     }
 }

@@ -2,7 +2,6 @@
 
 use super::decoding::Decoder;
 use super::record::{Found, size};
-use crate::base::supervisor::blocking;
 use crate::http::api::call::Call;
 use crate::http::api::gateway::{ByPartition, LeaderQuery, all, only};
 use crate::http::api::isolation::Isolation;
@@ -215,13 +214,8 @@ impl Source {
             // A search in JSON may read each record several times.
             false if wanted.filter.fields.is_empty() => Some(decode(data, end, &wanted, None)),
             _ => {
-                // The thread holds the permit, because it goes on if the client disconnects.
-                let job = Arc::clone(&call.node().batch_jobs).acquire_owned().await;
-                blocking(move || {
-                    let _job = job;
-                    decode(data, end, &wanted, None)
-                })
-                .await
+                let job = move || decode(data, end, &wanted, None);
+                call.node().run_batch_job(job).await.ok()
             }
         };
         let decoded = decoded.ok_or_else(|| Problem::unavailable("the node is stopping"))?;
