@@ -277,6 +277,16 @@ impl Payload {
         self.len() == 0
     }
 
+    /// All bytes in one buffer, which is a copy unless they were in one already.
+    #[must_use]
+    pub fn joined(self) -> Bytes {
+        if self.head.is_empty() {
+            self.body
+        } else {
+            self.pieces().concat().into()
+        }
+    }
+
     /// The buffers in order.
     #[must_use]
     pub fn pieces(&self) -> [&[u8]; 2] {

@@ -186,7 +186,11 @@ impl Scan {
             end: self.from,
             bytes_per_job: 1,
         };
-        for batch in plan.read_whole()?.into_iter().flat_map(batches) {
+        for batch in plan
+            .read_whole()?
+            .into_iter()
+            .flat_map(|it| batches(it.joined()))
+        {
             let batch = batch?;
             scanned.end = Offset(batch.header().next_offset().unsigned_abs());
             if filter.admits(&batch)? {

@@ -125,6 +125,7 @@ impl Queue {
             .reads
             .into_iter()
             .flat_map(|it| it.read_whole().unwrap())
+            .map(laminarmq_replica::Payload::joined)
             .collect();
         let mut offsets = Vec::new();
         let missing = each_job(&batches, &jobs.runs, |_, record| {

@@ -44,7 +44,7 @@ pub fn visit_keys(
     mut visit: impl FnMut(RecordKey<'_>),
 ) -> Result<(), BatchError> {
     let header = frame(batch)?;
-    let data = records_of(batch, &header, limits)?;
+    let data = records_of(&batch[HEAD_BYTES..], &header, limits)?;
     each_record(&data, &header, |_, key| visit(key))
 }
 
@@ -57,10 +57,27 @@ pub fn retain_records(
     batch: &[u8],
     limits: &BatchLimits,
     delete_horizon_ms: Option<i64>,
-    mut retain: impl FnMut(RecordKey<'_>) -> bool,
+    retain: impl FnMut(RecordKey<'_>) -> bool,
 ) -> Result<Option<Bytes>, BatchError> {
     let header = frame(batch)?;
-    let data = records_of(batch, &header, limits)?;
+    retain_records_in(
+        header,
+        &batch[HEAD_BYTES..],
+        limits,
+        delete_horizon_ms,
+        retain,
+    )
+}
+
+/// As [`retain_records`], for a batch that is given as its header and the bytes after that.
+pub fn retain_records_in(
+    header: BatchHeader,
+    body: &[u8],
+    limits: &BatchLimits,
+    delete_horizon_ms: Option<i64>,
+    mut retain: impl FnMut(RecordKey<'_>) -> bool,
+) -> Result<Option<Bytes>, BatchError> {
+    let data = records_of(body, &header, limits)?;
     // Consecutive retained records, as ranges of bytes.
     let mut retained: Vec<Range<usize>> = Vec::new();
     let (mut records, mut tombstones) = (0, 0);
@@ -112,7 +129,7 @@ pub fn remove_delete_horizon(
     if !header.attributes.has_delete_horizon() {
         return Ok(None);
     }
-    let data = records_of(batch, &header, limits)?;
+    let data = records_of(&batch[HEAD_BYTES..], &header, limits)?;
     let (base_ms, all) = (header.max_timestamp.max(0), 0..data.len());
     let Some(records) = rebase(&header, base_ms, &data, &[all]) else {
         return Ok(None);
@@ -121,13 +138,12 @@ pub fn remove_delete_horizon(
     encode(header, &records).map(Some)
 }
 
-/// The uncompressed records of a batch.
+/// Decompresses the bytes after the header of a batch.
 fn records_of<'a>(
-    batch: &'a [u8],
+    records: &'a [u8],
     header: &BatchHeader,
     limits: &BatchLimits,
 ) -> Result<Cow<'a, [u8]>, BatchError> {
-    let records = &batch[HEAD_BYTES..];
     match header.attributes.codec()? {
         Compression::None => Ok(records.into()),
         codec => Ok(decompress(codec, records, limits.decompressed_bytes_max)?.into()),

@@ -234,20 +234,20 @@ impl<E: LogEnv> FetchPlan<E> {
         Ok(out)
     }
 
-    /// Reads all batches on the current thread, each into one buffer.
-    pub fn read_whole(self) -> Result<Vec<Bytes>, ReadError> {
-        self.read().map(join_pieces)
+    /// Reads all batches on the current thread, each as one payload.
+    pub fn read_whole(self) -> Result<Vec<Payload>, ReadError> {
+        self.read().map(pair_pieces)
     }
 
     /// As [`Self::read_whole`], for threads that must not block. `None`: use that on another thread.
     #[must_use]
-    pub fn read_whole_cached(&self) -> Option<Vec<Bytes>> {
+    pub fn read_whole_cached(&self) -> Option<Vec<Payload>> {
         let in_memory = |part| match part {
             Sendable::Memory(bytes) => Some(bytes),
             Sendable::File(_) => None,
         };
         let pieces: Option<_> = self.read_cached()?.into_iter().map(in_memory).collect();
-        pieces.map(join_pieces)
+        pieces.map(pair_pieces)
     }
 
     /// Reads all batches into one list, on the current thread.
@@ -484,14 +484,16 @@ impl<E: LogEnv> Replica<E> {
     }
 }
 
-/// Joins each header from the tail cache with its body.
-fn join_pieces(pieces: Vec<Bytes>) -> Vec<Bytes> {
-    let mut batches: Vec<Bytes> = Vec::with_capacity(pieces.len());
-    let is_head = |last: &mut Bytes| BatchHeader::parse(last).is_ok_and(|it| it.size > last.len());
-    for piece in pieces {
-        let batch = match batches.pop_if(is_head) {
-            Some(head) => [head, piece].concat().into(),
-            None => piece,
+/// Pairs each header from the tail cache with its body.
+fn pair_pieces(pieces: Vec<Bytes>) -> Vec<Payload> {
+    let mut batches: Vec<Payload> = Vec::with_capacity(pieces.len());
+    let lacks_body = |last: &mut Payload| {
+        last.head.is_empty() && BatchHeader::parse(&last.body).is_ok_and(|it| it.size > last.len())
+    };
+    for body in pieces {
+        let batch = match batches.pop_if(lacks_body) {
+            Some(Payload { body: head, .. }) => Payload { head, body },
+            None => Payload::whole(body),
         };
         batches.push(batch);
     }

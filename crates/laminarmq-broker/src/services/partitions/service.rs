@@ -1,6 +1,6 @@
 //! Finds partitions for a principal, and sends requests to their shards.
 
-use crate::base::routing::{Route, ShardInput};
+use crate::base::routing::{Handover, Route, ShardInput};
 use crate::limits::READS_PER_INPUT;
 use crate::services::security::access::{Cluster, Permit, op};
 use crate::services::{Caller, NodeContext, Principal, RequestContext};
@@ -80,6 +80,20 @@ impl<'a> PartitionService<'a> {
             Ok(result)
         };
         Pending(sending.await)
+    }
+
+    /// As [`Self::send`], once the handover is sent.
+    pub(super) fn add<T>(
+        self,
+        group: Result<GroupId, ShardError>,
+        input: impl FnOnce(GroupId, oneshot::Sender<Result<T, ShardError>>) -> ShardInput,
+        handover: &mut Handover,
+    ) -> Pending<T> {
+        Pending(group.and_then(|group| {
+            let (reply, result) = oneshot::channel();
+            handover.add(self.shard_of(group)?, input(group, reply));
+            Ok(result)
+        }))
     }
 
     /// Deletes expired records. Returns the log start offset if it has moved.

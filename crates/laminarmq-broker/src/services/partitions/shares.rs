@@ -1,7 +1,7 @@
 //! Takes the requests of share groups to the partitions of this node, and reads their jobs.
 
 use super::{PartitionService, Pending};
-use crate::base::routing::Router;
+use crate::base::routing::{Handover, Router};
 use crate::base::supervisor::blocking;
 use crate::limits::CACHED_READ_BYTES_MAX;
 use crate::services::security::access::{Permit, Topic};
@@ -12,7 +12,7 @@ use laminarmq_core::features::Feature;
 use laminarmq_core::queues::{Answer, QueueRequest, Request};
 use laminarmq_core::shard::{Input, QueueInput, ShardError};
 use laminarmq_core::topics::is_internal;
-use laminarmq_replica::{FetchPlan, GroupId, Piece};
+use laminarmq_replica::{FetchPlan, GroupId, Payload, Piece};
 use std::sync::Arc;
 
 impl PartitionService<'_> {
@@ -23,6 +23,21 @@ impl PartitionService<'_> {
         partition: i32,
         name: &Arc<str>,
         request: Request,
+    ) -> Pending<Answer<FileEnv>> {
+        let mut handover = Handover::default();
+        let pending = self.add_share(permit, partition, name, request, &mut handover);
+        handover.send(&self.context.router).await;
+        pending
+    }
+
+    /// As [`Self::share`], once the handover is sent. Its requests to one partition share an entry.
+    pub(crate) fn add_share<O>(
+        self,
+        permit: &Permit<O, Topic<impl Named>>,
+        partition: i32,
+        name: &Arc<str>,
+        request: Request,
+        handover: &mut Handover,
     ) -> Pending<Answer<FileEnv>> {
         let topic = permit.name();
         let input = |group, reply| {
@@ -35,7 +50,7 @@ impl PartitionService<'_> {
             };
             Input::Queue(group, Box::new(QueueInput::Request(request, reply)))
         };
-        self.send(self.shared(topic, partition), input).await
+        self.add(self.shared(topic, partition), input, handover)
     }
 
     /// The answer is [`Answer::Groups`].
@@ -65,6 +80,15 @@ impl PartitionService<'_> {
         self,
         plans: Vec<FetchPlan<FileEnv>>,
     ) -> Result<Vec<Bytes>, ShardError> {
+        let batches = self.read_jobs_in_parts(plans).await?;
+        Ok(batches.into_iter().map(Payload::joined).collect())
+    }
+
+    /// As [`Self::read_jobs`], without copying cached batches.
+    pub(crate) async fn read_jobs_in_parts(
+        self,
+        plans: Vec<FetchPlan<FileEnv>>,
+    ) -> Result<Vec<Payload>, ShardError> {
         let is_in_file =
             |plan: &&FetchPlan<FileEnv>| matches!(plan.pieces.first(), Some(Piece::File(_)));
         if plans
@@ -87,7 +111,7 @@ impl PartitionService<'_> {
     }
 }
 
-fn read_now(plans: Vec<FetchPlan<FileEnv>>, router: &Router) -> Result<Vec<Bytes>, ShardError> {
+fn read_now(plans: Vec<FetchPlan<FileEnv>>, router: &Router) -> Result<Vec<Payload>, ShardError> {
     // Retries and delayed jobs are scattered, and the disk loads them in parallel.
     plans.iter().skip(1).for_each(FetchPlan::prefetch);
     let mut batches = Vec::new();

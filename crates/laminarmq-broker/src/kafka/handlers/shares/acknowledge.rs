@@ -4,6 +4,7 @@ use super::acknowledgements::{Named, Renewal};
 use super::error::RequestError;
 use super::member::{Member, by_topic};
 use super::session::{CLOSING_EPOCH, OPENING_EPOCH};
+use crate::base::routing::Handover;
 use crate::kafka::handlers::error_codes::{acknowledge_code, share_request_code};
 use crate::kafka::handlers::{Peer, leader_hints};
 use crate::services::RequestContext;
@@ -56,7 +57,9 @@ async fn acknowledge(
     let mut turn = claim.turn().await;
     turn.resume(epoch)?;
     let renewal = Renewal::of(&image, &member, request.is_renew_ack);
-    let acknowledging = named.acknowledge(context, &image, &member, renewal).await;
+    let mut handover = Handover::default();
+    let acknowledging = named.acknowledge(context, &image, &member, renewal, &mut handover);
+    handover.send(&context.node.router).await;
     if epoch == CLOSING_EPOCH {
         turn.close(context.node).await;
     }

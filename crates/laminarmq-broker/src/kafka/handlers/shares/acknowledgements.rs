@@ -3,6 +3,7 @@
 
 use super::error::{PartitionError, RequestError};
 use super::member::{Member, Sent};
+use crate::base::routing::Handover;
 use crate::limits::{SHARE_OUTCOMES_MAX, SHARE_PARTITIONS_MAX};
 use crate::services::RequestContext;
 use laminarmq_core::groups::OffsetKey;
@@ -62,13 +63,14 @@ impl Named {
         self.0.values().any(|batches| !batches.is_empty())
     }
 
-    /// Does not wait for the commits, so that what is sent next can share them.
-    pub(super) async fn acknowledge(
+    /// Adds them to the handover, so that further requests in it share their commits.
+    pub(super) fn acknowledge(
         &self,
         context: RequestContext<'_>,
         image: &Image,
         member: &Member,
         renewal: Renewal,
+        handover: &mut Handover,
     ) -> Acknowledging {
         let mut all = Vec::new();
         for (&key, batches) in &self.0 {
@@ -76,7 +78,7 @@ impl Named {
                 Ok(parsed) if parsed.is_empty() => continue,
                 Ok(parsed) => {
                     let request = Request::Acknowledge(parsed, Atomicity::AllOrNone);
-                    member.send(context, image, key, request).await
+                    member.ask(context, image, key, request, handover)
                 }
                 Err(error) => Err(error),
             };

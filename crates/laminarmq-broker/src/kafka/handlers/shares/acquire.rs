@@ -7,6 +7,7 @@ use super::error::PartitionError;
 use super::inbox::WaitEnd;
 use super::member::{Member, Sent};
 use super::session::{Session, Supply};
+use crate::base::routing::Handover;
 use crate::services::RequestContext;
 use crate::services::security::access::{Group, op};
 use futures_util::FutureExt;
@@ -70,11 +71,13 @@ pub(super) fn bytes_of(jobs: &Jobs<FileEnv>) -> u64 {
     jobs.reads.iter().map(|plan| plan.bytes).sum()
 }
 
+/// The first round takes the requests in the handover along. They are sent before any wait.
 pub(super) async fn acquire(
     context: RequestContext<'_>,
     member: &Member,
     session: &mut Session,
     demand: Demand,
+    handover: &mut Handover,
     give_up: impl Future<Output = ()>,
 ) -> Acquired {
     let mut acquired = Acquired::default();
@@ -98,6 +101,7 @@ pub(super) async fn acquire(
             {
                 break;
             }
+            handover.send(&context.node.router).await;
             match session.inbox.wait(&mut give_up).await {
                 WaitEnd::WokenBy(key) => session.continue_at(key),
                 WaitEnd::Changed => {}
@@ -115,8 +119,13 @@ pub(super) async fn acquire(
                 mode: part.mode,
                 waiter: Some(session.park(key)),
             });
-            asked.push((key, part, member.send(context, &image, key, request).await));
+            asked.push((
+                key,
+                part,
+                member.ask(context, &image, key, request, handover),
+            ));
         }
+        handover.send(&context.node.router).await;
         let mut is_outrun = false;
         for (key, part, sent) in asked {
             match jobs_of(sent).await {

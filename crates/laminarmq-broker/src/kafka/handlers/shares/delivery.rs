@@ -5,6 +5,7 @@ use super::acquire::{Acquired, bytes_of};
 use super::error::PartitionError;
 use super::member::Member;
 use super::selection::{self, Selection};
+use crate::base::routing::Handover;
 use crate::services::RequestContext;
 use crate::services::partitions::PartitionService;
 use laminarmq::FileEnv;
@@ -29,8 +30,8 @@ pub(super) struct Delivery {
 
 impl Delivery {
     pub(super) fn record_bytes(&self) -> u64 {
-        let batches = self.selections.iter().flat_map(|(_, it)| &it.batches);
-        batches.map(|it| it.len() as u64).sum()
+        let pieces = self.selections.iter().flat_map(|(_, it)| &it.pieces);
+        pieces.map(|it| it.len() as u64).sum()
     }
 }
 
@@ -74,12 +75,12 @@ impl JobReader<'_> {
                 Ok(mut selection) => {
                     self.report(key, std::mem::take(&mut selection.gaps), Outcome::Gap)
                         .await;
-                    let batches = selection.batches.iter().cloned().map(Sendable::Memory);
+                    let pieces = selection.pieces.iter().cloned().map(Sendable::Memory);
                     self.context
                         .node
                         .metrics
                         .data
-                        .fetched(&Vec::from_iter(batches));
+                        .fetched(&Vec::from_iter(pieces));
                     delivery.selections.push((key, selection));
                 }
                 Err(error) => {
@@ -110,7 +111,7 @@ impl JobReader<'_> {
         runs: &[Run],
     ) -> Result<Selection, ShardError> {
         let batches = PartitionService::new(self.context, image)
-            .read_jobs(reads)
+            .read_jobs_in_parts(reads)
             .await?;
         let selection = if selection::is_slow(&batches, runs) {
             let runs = runs.to_vec();
@@ -142,10 +143,12 @@ impl JobReader<'_> {
             offsets.into_iter().map(acknowledgement).collect(),
             Atomicity::Each,
         );
+        let context = RequestContext::internal(node);
+        let mut handover = Handover::default();
         drop(
             self.member
-                .send(RequestContext::internal(node), &node.image(), key, request)
-                .await,
+                .ask(context, &node.image(), key, request, &mut handover),
         );
+        handover.send(&node.router).await;
     }
 }

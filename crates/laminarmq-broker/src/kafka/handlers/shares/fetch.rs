@@ -1,6 +1,6 @@
 //! ShareFetch: acknowledges jobs, and acquires further ones.
 //!
-//! - Both are sent to the partitions before either is awaited, so that they share a commit.
+//! - Both reach a partition together, so that they share a commit.
 //! - The wait for jobs ends like that of a fetch, and with the first job: its lock would run while the fetch waited for `min_bytes`.
 //! - The response has the partitions that the request names, and those with jobs or errors.
 
@@ -11,6 +11,7 @@ use super::error::{PartitionError, RequestError};
 use super::member::{Member, by_topic};
 use super::session::{CLOSING_EPOCH, OPENING_EPOCH, Session};
 use super::sessions::Claim;
+use crate::base::routing::Handover;
 use crate::kafka::handlers::error_codes::{acknowledge_code, acquire_code, share_request_code};
 use crate::kafka::handlers::fetch::interrupted;
 use crate::kafka::handlers::response::{Answer, Frame, Respond, Response, encode};
@@ -18,6 +19,7 @@ use crate::kafka::handlers::{Peer, leader_hints, wait_of};
 use crate::limits::FETCH_WAIT_MAX;
 use crate::services::RequestContext;
 use crate::services::security::throttles::FetchBytes;
+use futures_util::FutureExt;
 use laminarmq_core::groups::OffsetKey;
 use laminarmq_core::queues::{AcquireMode, Amount, Run};
 use laminarmq_kafka::RequestHeader;
@@ -26,6 +28,7 @@ use laminarmq_kafka::messages::share_fetch::{
 };
 use laminarmq_kafka::messages::{ShareFetchRequest, ShareFetchResponse};
 use std::collections::BTreeMap;
+use std::pin::pin;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
@@ -116,9 +119,11 @@ async fn fetch(
     }
 
     let renewal = Renewal::of(&image, member, request.is_renew_ack);
-    let acknowledging = named.acknowledge(context, &image, member, renewal).await;
+    let mut handover = Handover::default();
+    let acknowledging = named.acknowledge(context, &image, member, renewal, &mut handover);
     let reader = JobReader { context, member };
-    let mut delivery = deliver(reader, peer, &request, &claim, session).await;
+    let mut delivery = deliver(reader, peer, &request, &claim, session, &mut handover).await;
+    handover.send(&node.router).await;
     if epoch == CLOSING_EPOCH {
         turn.close(node).await;
     }
@@ -193,13 +198,14 @@ fn update(
     Ok(())
 }
 
-/// Acquires and reads as much as the client's quota allows.
+/// Acquires and reads as much as the client's quota allows. It sends the handover before it waits.
 async fn deliver(
     reader: JobReader<'_>,
     peer: &Peer,
     request: &ShareFetchRequest,
     claim: &Claim<'_>,
     session: &mut Session,
+    handover: &mut Handover,
 ) -> Delivery {
     if !may_wait(request) {
         return Delivery::default();
@@ -215,11 +221,19 @@ async fn deliver(
         let _ = timeout(wait_of(request.max_wait_ms, FETCH_WAIT_MAX), interruption()).await;
     };
     if request.max_bytes <= 0 {
+        handover.send(&context.node.router).await;
         // As in Kafka, this limit has no exception for the first batch.
         give_up.await;
         return Delivery::default();
     }
-    let bytes_max = match peer.meter.admit_fetch(context, interruption()).await {
+    let mut admission = pin!(peer.meter.admit_fetch(context, interruption()));
+    let admitted = if let Some(admitted) = admission.as_mut().now_or_never() {
+        admitted
+    } else {
+        handover.send(&context.node.router).await;
+        admission.await
+    };
+    let bytes_max = match admitted {
         FetchBytes::Any => request.max_bytes,
         FetchBytes::AtMost(bytes) => request.max_bytes.min(bytes),
         FetchBytes::None => return Delivery::default(),
@@ -235,7 +249,8 @@ async fn deliver(
         wire::RECORD_LIMIT => AcquireMode::RecordLimit,
         _ => AcquireMode::BatchOptimized,
     };
-    let acquired = acquire(context, member, session, Demand { amount, mode }, give_up).await;
+    let demand = Demand { amount, mode };
+    let acquired = acquire(context, member, session, demand, handover, give_up).await;
     let delivery = reader.read(acquired, amount.bytes_max).await;
     peer.meter.fetched(context, || delivery.record_bytes());
     delivery
@@ -263,7 +278,7 @@ fn responses(
     }
     for (key, selection) in delivery.selections {
         let data = partitions.entry(key).or_insert_with_key(empty);
-        data.records = selection.batches.into();
+        data.records = selection.pieces.into();
         data.acquired_records = selection.runs.iter().map(acquired_records).collect();
     }
     let topic = |(topic_id, partitions)| ShareFetchableTopicResponse {

@@ -1,6 +1,7 @@
 //! The sender of a request, and its access to partitions.
 
 use super::error::{PartitionError, RequestError};
+use crate::base::routing::Handover;
 use crate::services::partitions::{PartitionService, Pending};
 use crate::services::security::access::{Group, Topic, op};
 use crate::services::{Principal, RequestContext};
@@ -53,22 +54,21 @@ impl Member {
         })
     }
 
-    /// Sends a request if the caller may read the topic. It takes effect even if its answer is not awaited.
-    pub(super) async fn send(
+    /// Adds a request to the handover if the caller may read the topic. It takes effect even if its answer is not awaited.
+    pub(super) fn ask(
         &self,
         context: RequestContext<'_>,
         image: &Image,
         to: OffsetKey,
         request: Request,
+        handover: &mut Handover,
     ) -> Sent {
         let topic = image
             .topic_by_id(to.topic)
             .ok_or(PartitionError::UnknownTopic)?;
         let permit = context.permit_in(image, op::Read, Topic(topic.topic.name.as_str()))?;
         let service = PartitionService::new(context, image);
-        Ok(service
-            .share(&permit, to.partition, &self.group, request)
-            .await)
+        Ok(service.add_share(&permit, to.partition, &self.group, request, handover))
     }
 
     pub(super) fn lock_duration(&self, image: &Image) -> Duration {

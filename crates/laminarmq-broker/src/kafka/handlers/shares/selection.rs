@@ -7,13 +7,14 @@ use crate::limits::{CACHED_READ_BYTES_MAX, SHARE_TRIM_BYTES_MIN, SHARE_TRIM_COMP
 use bytes::Bytes;
 use laminarmq_core::queues::Run;
 use laminarmq_core::queues::records::STORED;
-use laminarmq_kafka::batch::{BatchError, BatchHeader, Compression, retain_records};
-use laminarmq_replica::Offset;
+use laminarmq_kafka::batch::{BatchError, BatchHeader, Compression, HEAD_BYTES, retain_records_in};
+use laminarmq_replica::{Offset, Payload};
 use std::ops::Range;
 
 #[derive(Debug, Default)]
 pub(super) struct Selection {
-    pub(super) batches: Vec<Bytes>,
+    /// Together, they are whole batches.
+    pub(super) pieces: Vec<Bytes>,
     /// The acquired offsets that have a record.
     pub(super) runs: Vec<Run>,
     /// Those whose records compaction has removed.
@@ -21,8 +22,8 @@ pub(super) struct Selection {
 }
 
 /// Whether [`select`] takes too long for a thread that serves connections.
-pub(super) fn is_slow(batches: &[Bytes], runs: &[Run]) -> bool {
-    let headers = batches.iter().filter_map(|it| BatchHeader::parse(it).ok());
+pub(super) fn is_slow(batches: &[Payload], runs: &[Run]) -> bool {
+    let headers = batches.iter().filter_map(|it| header_of(it).ok());
     let mut bytes = 0;
     headers.filter(|it| needs_trim(it, runs)).any(|header| {
         bytes += header.size as u64;
@@ -31,10 +32,10 @@ pub(super) fn is_slow(batches: &[Bytes], runs: &[Run]) -> bool {
 }
 
 /// Both lists ascend.
-pub(super) fn select(batches: Vec<Bytes>, runs: &[Run]) -> Result<Selection, BatchError> {
+pub(super) fn select(batches: Vec<Payload>, runs: &[Run]) -> Result<Selection, BatchError> {
     let mut selection = Selection::default();
     for batch in batches {
-        let header = BatchHeader::parse(&batch)?;
+        let header = header_of(&batch)?;
         let mut has_jobs = false;
         let mut take = |offsets| {
             let mut is_acquired = false;
@@ -46,7 +47,8 @@ pub(super) fn select(batches: Vec<Bytes>, runs: &[Run]) -> Result<Selection, Bat
             is_acquired
         };
         let trimmed = if needs_trim(&header, runs) {
-            retain_records(&batch, &STORED, None, |it| {
+            let body = &batch.body[HEAD_BYTES - batch.head.len()..];
+            retain_records_in(header, body, &STORED, None, |it| {
                 take(range(it.offset, it.offset))
             })?
         } else {
@@ -54,7 +56,10 @@ pub(super) fn select(batches: Vec<Bytes>, runs: &[Run]) -> Result<Selection, Bat
             None
         };
         if has_jobs {
-            selection.batches.push(trimmed.unwrap_or(batch));
+            let Payload { head, body } = trimmed.map_or(batch, Payload::whole);
+            selection
+                .pieces
+                .extend([head, body].into_iter().filter(|it| !it.is_empty()));
         }
     }
     for run in runs {
@@ -81,6 +86,14 @@ impl Selection {
             _ => self.runs.push(run),
         }
     }
+}
+
+fn header_of(batch: &Payload) -> Result<BatchHeader, BatchError> {
+    BatchHeader::parse(if batch.head.is_empty() {
+        &batch.body
+    } else {
+        &batch.head
+    })
 }
 
 /// A compacted batch always does, because only its records tell which offsets it has.
@@ -125,7 +138,7 @@ fn within(runs: &[Run], Range { start, end }: Range<Offset>) -> impl Iterator<It
 mod tests {
     use super::*;
     use laminarmq_core::queues::JobState;
-    use laminarmq_kafka::batch::{BatchBuilder, NewRecord, records};
+    use laminarmq_kafka::batch::{BatchBuilder, NewRecord, records, retain_records};
 
     fn run(first: i64, last: i64, deliveries: u16) -> Run {
         Run {
@@ -137,20 +150,26 @@ mod tests {
 
     #[test]
     fn offsets_that_compaction_has_removed_are_gaps() {
-        for codec in [Compression::None, Compression::Lz4] {
+        for (codec, head_bytes) in [
+            (Compression::None, 0),
+            (Compression::None, HEAD_BYTES),
+            (Compression::Lz4, HEAD_BYTES),
+        ] {
             let mut builder = BatchBuilder::new(codec);
             (0..8).for_each(|_| builder.push(&NewRecord::default()).unwrap());
             let compacted = retain_records(&builder.build(), &STORED, None, |it| {
                 ![1, 4].contains(&it.offset)
             });
-            let batches = vec![compacted.unwrap().unwrap()];
+            let mut body = compacted.unwrap().unwrap();
+            let head = body.split_to(head_bytes);
+            let batches = vec![Payload { head, body }];
             let runs = [run(1, 2, 2), run(3, 9, 1)];
             assert_eq!(is_slow(&batches, &runs), codec != Compression::None);
 
             let selection = select(batches, &runs).unwrap();
             assert_eq!(selection.runs, [run(2, 2, 2), run(3, 3, 1), run(5, 7, 1)]);
             assert_eq!(selection.gaps, [range(1, 1), range(4, 4), range(8, 9)]);
-            let offsets = records(&selection.batches[0], &STORED)
+            let offsets = records(&selection.pieces[0], &STORED)
                 .unwrap()
                 .map(|it| it.unwrap().offset);
             assert_eq!(Vec::from_iter(offsets), [2, 3, 5, 6, 7]);

@@ -3,6 +3,7 @@
 use super::error::RequestError;
 use super::inbox::{Inbox, Parking};
 use super::member::Member;
+use crate::base::routing::Handover;
 use crate::limits::{SHARE_PARTITION_BYTES, SHARE_ROUND_PARTITIONS_MAX, SHARE_SESSION_BYTES};
 use crate::services::{NodeContext, RequestContext};
 use laminarmq_core::groups::OffsetKey;
@@ -161,14 +162,13 @@ impl Session {
     /// Ends the locks of the member. The broker asks for that, because the user may have lost its rights.
     pub(super) async fn close(self, node: &NodeContext, member: &Member) {
         let (context, image) = (RequestContext::internal(node), node.image());
+        let mut handover = Handover::default();
         for key in self.partitions.into_keys() {
+            let request = Request::Disconnect(member.holder);
             // After a failure, the locks expire or have ended with their leader.
-            drop(
-                member
-                    .send(context, &image, key, Request::Disconnect(member.holder))
-                    .await,
-            );
+            drop(member.ask(context, &image, key, request, &mut handover));
         }
+        handover.send(&node.router).await;
     }
 }
 
