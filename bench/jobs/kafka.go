@@ -45,8 +45,8 @@ func (k kafka) startWorker(accepted func([]byte)) {
 		for {
 			fetches := client.PollFetches(context.Background())
 			check(fetches.Err())
+			// The next fetch carries the acknowledgements, as in the Java consumer. The callback ends the program if one fails.
 			client.MarkAcks(kgo.AckAccept)
-			check(client.FlushAcks(context.Background()))
 			fetches.EachRecord(func(job *kgo.Record) { accepted(job.Value) })
 		}
 	}()

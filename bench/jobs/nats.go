@@ -62,13 +62,9 @@ func (j jetStream) startWorker(accepted func([]byte)) {
 }
 
 func acknowledge(jobs []*nats.Msg, accepted func([]byte)) {
-	last := len(jobs) - 1
-	for _, job := range jobs[:last] {
-		check(job.Ack())
-	}
-	// The server processes them in their order, so one response confirms all.
-	check(jobs[last].AckSync())
 	for _, job := range jobs {
+		// As with the other systems, the worker waits only for its next jobs.
+		check(job.Ack())
 		accepted(job.Data)
 	}
 }

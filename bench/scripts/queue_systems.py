@@ -51,6 +51,8 @@ class QueueSystem(System):
     protocol: str
     # What the producer and a worker wait for.
     guarantee: str
+    # Whether the server optimizes its code for the load while it runs.
+    adapts = False
     generator: subprocess.Popen[str] | None = None
 
     def __exit__(self, *_: object) -> None:
@@ -94,6 +96,7 @@ class Laminarmq(QueueSystem, systems.Laminarmq):
 
 class Kafka(QueueSystem, systems.Kafka):
     protocol, guarantee = "kafka", "jobs and outcomes in the page cache"
+    adapts = True
     # With the defaults, share groups need three brokers, and have at most 200 members.
     more_settings = {
         "offsets.topic.replication.factor": 1,
