@@ -57,7 +57,7 @@ def lines(path: str, value: object) -> Iterator[str]:
             return
         case dict() if path.endswith(".ActiveProducers"):
             # The keys are producer ids.
-            yield from lines(path, list(value.values()))
+            yield from lines(f"{path}.(id)", list(value.values()))
         case dict() if value:
             for key, item in sorted(value.items()):
                 if not VARYING.fullmatch(key):
