@@ -7,7 +7,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from brokers import ROOT, Node, cluster, eventually, kafka_settings, values
+from brokers import ROOT, Node, cluster, eventually, fill, kafka_settings, small_disk, values
 from confluent_kafka import Producer
 from queues import Queue
 
@@ -135,6 +135,20 @@ def test_a_full_queue_rejects_jobs_and_a_redrive_keeps_its_letters(node):
     queue.dead_letters.send("x" * 4000)
     assert queue.failure("jobs", b"x" * 4000) == queue.failure("redrive") == (507, "queue_full")
     queue.dead_letters.reaches(ready=1)
+
+
+def test_workers_continue_while_another_file_fills_the_disk(tmp_path):
+    with small_disk(tmp_path) as disk, cluster(disk) as nodes:
+        queues = [Queue.create(nodes, name, partitions=1) for name in "abc"]
+        for queue in queues:
+            queue.send(*["job"] * 40)
+        fill(disk)
+        eventually("a full disk", lambda: not nodes[0].get("cluster")["healthy"])
+        # Single outcomes make small syncs, after which a log preallocates blocks. Those must not take the reserve.
+        for queue in queues:
+            for _ in range(40):
+                queue.finish(*queue.take(1), "accept")
+            queue.reaches()
 
 
 def test_a_compressed_batch_is_split_without_counting_deliveries(node):

@@ -268,6 +268,14 @@ impl<E: LogEnv> Replica<E> {
         Ok(())
     }
 
+    /// See [`Log::set_write_ahead`].
+    pub fn set_write_ahead(&mut self, write_ahead: bool) {
+        self.consensus
+            .store_mut()
+            .log_mut()
+            .set_write_ahead(write_ahead);
+    }
+
     /// Advances the clock by one tick. The caller chooses the length of a tick, which must be equal
     /// on all replicas.
     ///

@@ -77,6 +77,12 @@ fn ahead_of(aim: u64, sync_bytes: u64) -> u64 {
 }
 
 impl<E: SegmentEnv> Log<E> {
+    /// Changes [`LogOptions::write_ahead`](crate::LogOptions::write_ahead), for example while the disk is nearly full. Blocks that are
+    /// preallocated already stay.
+    pub fn set_write_ahead(&mut self, write_ahead: bool) {
+        self.options.write_ahead = write_ahead;
+    }
+
     /// Whether an automatic sync is due by [`FlushPolicy`].
     pub(super) fn is_flush_due(&self) -> bool {
         self.flush_scheduler

@@ -15,6 +15,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<(), Fatal> {
+        self.spare_reserve();
         // First, so that outcomes share a write with the batches of this step.
         self.run_share_groups(out);
         loop {

@@ -43,6 +43,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         Ok(())
     }
 
+    /// Preallocated blocks would use up the reserve, which is for outcomes, offsets and deletions.
+    pub(super) fn spare_reserve(&mut self) {
+        self.replica
+            .set_write_ahead(self.space.level() == Level::Open);
+    }
+
     fn quorum_has_room(&self) -> bool {
         if !self.space.has_full_nodes() {
             return true;
