@@ -2,9 +2,10 @@
 //! waits for records would only notice it at the next one.
 
 use std::io;
+use std::os::fd::AsFd;
 use std::thread;
 
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use tokio::sync::watch;
 
@@ -22,7 +23,7 @@ impl ClosedPipe {
         // The thread blocks until the pipe is closed or the process exits. If it cannot be started, the
         // next write detects the closed pipe.
         let _ = watching.spawn(move || {
-            if wait_for_close() {
+            if wait_for_close(&io::stdout(), None) {
                 tell.send_replace(true);
             }
         });
@@ -37,13 +38,19 @@ impl ClosedPipe {
     }
 }
 
-/// Blocks until the other end of stdout is closed. Returns false if that cannot be detected.
-fn wait_for_close() -> bool {
-    let stdout = io::stdout();
+/// Whether the reader of stdout or stderr has closed it.
+#[must_use]
+pub fn is_output_closed() -> bool {
+    let at_once = Timespec::default();
+    wait_for_close(&io::stdout(), Some(&at_once)) || wait_for_close(&io::stderr(), Some(&at_once))
+}
+
+/// Blocks until the other end is closed. Returns false after the timeout, or if that cannot be detected.
+fn wait_for_close(output: &impl AsFd, timeout: Option<&Timespec>) -> bool {
     loop {
         // `poll` always reports errors and hang-ups, without any requested events.
-        let mut watched = [PollFd::new(&stdout, PollFlags::empty())];
-        match poll(&mut watched, None) {
+        let mut watched = [PollFd::new(output, PollFlags::empty())];
+        match poll(&mut watched, timeout) {
             Ok(_) => {
                 return watched[0]
                     .revents()

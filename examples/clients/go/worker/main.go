@@ -4,12 +4,14 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 	"os/signal"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -40,7 +42,10 @@ func main() {
 
 	for ctx.Err() == nil {
 		fetches := client.PollFetches(ctx)
-		if err := fetches.Err(); err != nil && ctx.Err() == nil {
+		if err := fetches.Err(); errors.Is(err, kerr.UnknownTopicID) {
+			// The client would keep asking for the old topic, also if the queue is created again.
+			log.Fatalf("the queue was deleted: %v", err)
+		} else if err != nil && ctx.Err() == nil {
 			log.Printf("cannot receive jobs: %v", err)
 		}
 		fetches.EachRecord(func(job *kgo.Record) { job.Ack(process(job)) })

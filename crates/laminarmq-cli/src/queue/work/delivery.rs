@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use laminarmq_client::clock;
 use laminarmq_control::queues::{Outcome, QueueAction, QueueError};
 use laminarmq_text::output;
+use laminarmq_text::output::closed_pipe::is_output_closed;
 
 use super::program::Process;
 use crate::queue::client::{Retries, millis};
@@ -19,6 +20,7 @@ use crate::queue::target::Queue;
 const EXIT_REJECT: i32 = 65;
 /// A lease is extended after a third of its time. That leaves a third for a node that hangs, and one for the next node.
 const LEASE_PARTS: u32 = 3;
+const STOP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Delivery {
     pub(super) queue: Arc<Queue>,
@@ -56,11 +58,26 @@ impl Delivery {
     /// Waits for the command, and finishes with the outcome that its exit code stands for.
     pub(super) async fn supervise(self, process: Process) -> Option<Outcome> {
         let status = tokio::select! {
-            status = process.wait() => status,
+            status = self.watch(process) => status,
             never = self.keep_lease() => match never {},
         };
         let outcome = self.outcome_of(status);
         self.finish(outcome).await
+    }
+
+    async fn watch(&self, mut process: Process) -> io::Result<ExitStatus> {
+        loop {
+            tokio::select! {
+                status = process.wait() => return status,
+                () = clock::pause(STOP_CHECK_INTERVAL) => {}
+            }
+            if process.was_stopped() {
+                output::warn(format_args!(
+                    "{}: the command is stopped and holds its job; a command cannot read from the terminal, as for a password",
+                    self.label
+                ));
+            }
+        }
     }
 
     /// Returns the outcome if the broker has confirmed it.
@@ -79,6 +96,8 @@ impl Delivery {
         let (outcome, verb) = match status.as_ref().map(ExitStatus::code) {
             Ok(Some(0)) => return Outcome::Accept,
             Ok(Some(EXIT_REJECT)) => (Outcome::Reject, "rejected it"),
+            // Each further command would fail too, whatever its job is.
+            _ if is_output_closed() => return Outcome::Undelivered,
             _ => (Outcome::Release { delay_ms: None }, "failed"),
         };
         let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());

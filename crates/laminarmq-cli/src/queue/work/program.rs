@@ -15,7 +15,7 @@ use clap::ValueEnum;
 use laminarmq_control::queues::Job;
 use laminarmq_text::failure::Failure;
 use rustix::fs::{Access, MemfdFlags, access, memfd_create};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use tokio::process::{Child, Command};
 
 use crate::queue::peek::{job_id, job_json};
@@ -102,7 +102,13 @@ impl Program {
 }
 
 impl Process {
-    pub(super) async fn wait(mut self) -> io::Result<ExitStatus> {
+    /// Whether a signal has stopped it since the last call.
+    pub(super) fn was_stopped(&self) -> bool {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
+        waitid(WaitId::Pid(self.id), options).is_ok_and(|status| status.is_some())
+    }
+
+    pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
         let status = self.child.wait().await;
         // In the same step of the runtime, since another process may get the id from now on.
         self.groups.lock().remove(&self.id);

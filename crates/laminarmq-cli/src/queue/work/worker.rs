@@ -172,7 +172,10 @@ impl<'a> Worker<'a> {
             .queue
             .call(QueueAction::Describe, RESPONSE_WAIT_MAX)
             .await?;
-        Ok(queue.counts.is_some_and(|counts| counts.unfinished() == 0))
+        let counts = queue
+            .counts
+            .ok_or_else(|| QueueError::Unavailable(queue.problems.join("; ")))?;
+        Ok(counts.unfinished() == 0)
     }
 
     fn collect_ended(&mut self) {
@@ -182,8 +185,12 @@ impl<'a> Worker<'a> {
     }
 
     fn count(&mut self, ended: Result<Option<Outcome>, JoinError>) {
-        self.tally
-            .count(ended.expect("a delivery neither panics nor is it aborted"));
+        let outcome = ended.expect("a delivery neither panics nor is it aborted");
+        if matches!(outcome, Some(Outcome::Undelivered)) && self.takes_jobs() {
+            let failure = Failure::failed("a command has failed after its output was closed");
+            self.end = Some(Err(failure.hint("the job stays in the queue")));
+        }
+        self.tally.count(outcome);
     }
 }
 

@@ -203,3 +203,20 @@ fn worker_of_a_deleted_queue_fails() {
         "{stderr}"
     );
 }
+
+#[test]
+fn closed_output_ends_the_worker_and_fails_no_job() {
+    let mails = Mails::create("--max-deliveries 1");
+    mails.send(&["a", "b", "c"]);
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    let script = "while echo; do sleep 0.05; done; exit 1";
+    let mut worker = mails
+        .worker("-e -q", script)
+        .stdout(writer)
+        .spawn()
+        .expect("started");
+    std::io::Read::read_exact(&mut &reader, &mut [0]).expect("the first command runs");
+    drop(reader);
+    assert_eq!(worker.wait().expect("ended").code(), Some(1));
+    assert_eq!(mails.peek("mails"), ["a ready 0", "b ready 0", "c ready 0"]);
+}

@@ -18,6 +18,8 @@ public final class MailWorker {
                 "bootstrap.servers", System.getenv().getOrDefault("LAMINARMQ_BROKERS", "localhost:9092"),
                 // The group of a queue has its name.
                 "group.id", "mails",
+                // Otherwise a worker that starts before its queue exists creates an ordinary topic.
+                "allow.auto.create.topics", false,
                 "share.acknowledgement.mode", "explicit",
                 // All jobs of a poll must end within the lease.
                 "max.poll.records", 10,
