@@ -46,3 +46,17 @@ def test_a_share_group_outlasts_a_crash_and_is_described_and_deleted(tmp_path):
         assert partitions() == []
         node.run("group", "delete", "workers")
         assert node.failure("GET", "groups/workers") == (404, "group_id_not_found")
+
+
+def test_a_queue_reports_workers_with_another_group(node):
+    def problems():
+        node.run("queue", "send", "misread", "--value", "job")
+        worker.poll(0.1)
+        return json.loads(node.run("queue", "describe", "misread", "--json").stdout)["problems"]
+
+    node.run("queue", "create", "misread", "-p", "1")
+    interval = "share.heartbeat.interval.ms=300"
+    node.run("kafka-configs", "--alter", "--entity-type", "groups", "--entity-name", "other", "--add-config", interval)
+    with ShareConsumer({**kafka_settings(node), "group.id": "other", "log_level": 0}) as worker:
+        worker.subscribe(["misread"])
+        eventually("the warning", lambda: any("group.id" in problem for problem in problems()))

@@ -88,7 +88,7 @@ const partitionTable = (queue) =>
 function jobTable(name, { jobs, unavailable_partitions: missing }) {
   /** @param {Job} job */
   const place = ({ partition, offset }) =>
-    link(path`#/topics/${name}/records/${partition}/${offset}`, `${partition}:${offset}`);
+    link(path`#/topics/${name}/records/${partition}/${offset}`, `${partition}-${offset}`);
   return [
     missing.length > 0 &&
       problem(`The jobs of these partitions are missing: ${missing.join(", ")}.`),

@@ -1,18 +1,14 @@
 //! `laminarmq queue create`.
 
-use std::time::Duration;
-
 use clap::Args;
 use laminarmq_control::queues::{NewQueue, Order, QueueAction, QueueError};
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::Out;
 use serde_json::json;
 
-use super::client::millis;
+use super::options::OptionArgs;
 use super::target::Target;
-use super::work::parse_lease;
 use crate::topic::typed_setting;
-use crate::values::quantity;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -26,27 +22,11 @@ A queue is a topic and a share group of the same name. One partition serves many
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
-    /// Deliveries of a job before it becomes a dead letter [default: 5]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    max_deliveries: Option<u32>,
-    /// Wait before the second delivery; it doubles with each further one [default: 1s]
-    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
-    backoff: Option<Duration>,
-    /// Wait at which the doubling ends [default: 15m]
-    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
-    max_backoff: Option<Duration>,
-    /// Time after which a job returns if its worker does not respond [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = parse_lease)]
-    lease: Option<Duration>,
+    #[command(flatten)]
+    options: OptionArgs,
     /// With `key`, a job waits until all earlier ones with its key are finished
     #[arg(long, value_name = "none|key", default_value = "none", value_parser = parse_order)]
     order: Order,
-    /// Longest delay that a job may have [default: 7d; none with --order key]
-    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
-    max_delay: Option<Duration>,
-    /// Size of a partition from which it rejects new jobs [default: no limit]
-    #[arg(long, value_name = "SIZE", value_parser = quantity::parse_bytes)]
-    max_bytes: Option<u64>,
     /// Number of partitions [default: the broker's]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
@@ -76,13 +56,8 @@ pub(super) async fn run(args: &CreateArgs) -> Result<(), Failure> {
     let new = NewQueue {
         partitions: args.partitions,
         replicas: args.replicas,
-        deliveries_max: args.max_deliveries,
-        backoff_ms: args.backoff.map(millis),
-        backoff_max_ms: args.max_backoff.map(millis),
-        lease_ms: args.lease.map(millis),
         order: args.order,
-        delay_max_ms: args.max_delay.map(millis),
-        bytes_max: args.max_bytes,
+        options: args.options.values(),
         configs: args.configs.iter().cloned().collect(),
     };
     let is_created = match queue.change(QueueAction::Create(new)).await {

@@ -29,8 +29,9 @@ Examples:
   laminarmq queue describe mails
   laminarmq queue describe mails --json | jq .unfinished
 
-Ready jobs wait for a worker, held ones have a worker, and delayed ones wait for their time or for
-a retry. Failed jobs are moving to the dead letters, and dead ones have arrived there.
+Ready jobs wait for a worker, or for an earlier job with their key. Held ones have a worker, and
+delayed ones wait for their time or for a retry. Failed jobs are moving to the dead letters, and
+dead ones have arrived there.
 Jobs far back in a long queue count as ready until the broker has read them.";
 
 #[derive(Debug, Args)]

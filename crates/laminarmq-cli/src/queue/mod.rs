@@ -1,10 +1,12 @@
 //! `laminarmq queue`: work queues and their jobs.
 
+mod alter;
 mod client;
 mod create;
 mod describe;
 mod limits;
 pub(super) mod losses;
+mod options;
 mod peek;
 mod redrive;
 mod remove;
@@ -26,6 +28,9 @@ pub(super) enum QueueCommand {
     /// Show a queue: its ready, held, delayed and dead jobs, and its configs
     #[command(after_help = describe::EXAMPLES, aliases = ["info", "show"])]
     Describe(target::Target),
+    /// Change the deliveries, the backoff, the lease or the limits of a queue
+    #[command(after_help = alter::EXAMPLES, aliases = ["update", "alter-config"])]
+    Alter(alter::AlterArgs),
     /// Send jobs: one per line of standard input or a file
     #[command(after_help = send::EXAMPLES)]
     Send(Box<send::SendArgs>),
@@ -52,6 +57,7 @@ impl QueueCommand {
             Self::Create(args) => args.target.json.json,
             Self::List(args) => args.json.json,
             Self::Describe(target) | Self::Redrive(target) => target.json.json,
+            Self::Alter(args) => args.target.json.json,
             Self::Send(args) => args.produce.json.json,
             Self::Work(args) => args.target.json.json,
             Self::Peek(args) => args.target.json.json,
@@ -66,6 +72,7 @@ pub(super) async fn run(command: QueueCommand) -> Result<(), Failure> {
         QueueCommand::Create(args) => create::run(&args).await,
         QueueCommand::List(args) => describe::list(&args).await,
         QueueCommand::Describe(target) => describe::run(&target).await,
+        QueueCommand::Alter(args) => alter::run(&args).await,
         QueueCommand::Send(args) => send::run(*args).await,
         QueueCommand::Work(args) => work::run(&args).await,
         QueueCommand::Peek(args) => peek::run(&args).await,

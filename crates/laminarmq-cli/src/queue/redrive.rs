@@ -1,8 +1,12 @@
 //! `laminarmq queue redrive`.
 
+use std::pin::pin;
+use std::time::Duration;
+
+use laminarmq_client::clock;
 use laminarmq_control::queues::{QueueAction, QueueError, RedriveStep};
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::{Out, human};
+use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
 
 use super::target::{Queue, Target};
@@ -14,6 +18,9 @@ Examples:
 
 Each becomes a new job at the end of the queue, with all of its deliveries. Jobs that fail again
 meanwhile stay among the dead letters. An interrupted redrive loses none, and may send some twice.";
+
+/// A step takes about two seconds unless the queue rejects jobs.
+const STALL_REPORTED_AFTER: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(target: &Target) -> Result<(), Failure> {
     let queue = target.connect().await?;
@@ -43,7 +50,7 @@ pub(super) async fn run(target: &Target) -> Result<(), Failure> {
 async fn move_all(queue: &Queue, total: &mut RedriveStep) -> Result<(), QueueError> {
     let mut cursor = None;
     loop {
-        let step: RedriveStep = queue.change(QueueAction::Redrive { cursor }).await?;
+        let step = move_some(queue, cursor).await?;
         total.moved = total.moved.saturating_add(step.moved);
         total.skipped = total.skipped.saturating_add(step.skipped);
         total.skip_reason = step.skip_reason.or(total.skip_reason.take());
@@ -52,4 +59,17 @@ async fn move_all(queue: &Queue, total: &mut RedriveStep) -> Result<(), QueueErr
             return Ok(());
         }
     }
+}
+
+async fn move_some(queue: &Queue, cursor: Option<String>) -> Result<RedriveStep, QueueError> {
+    let mut moving = pin!(queue.change(QueueAction::Redrive { cursor }));
+    tokio::select! {
+        step = &mut moving => return step,
+        () = clock::pause(STALL_REPORTED_AFTER) => {}
+    }
+    output::note(format_args!(
+        "waiting for queue `{}`; `laminarmq queue describe` shows its problems",
+        queue.name
+    ));
+    moving.await
 }

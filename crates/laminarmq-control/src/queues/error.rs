@@ -8,7 +8,7 @@ pub enum QueueError {
     #[error("there is no such queue; create it first")]
     Unknown,
     #[error(
-        "a topic has this name, and it is not a queue; use another name, or set its config queue.enable=true"
+        "a topic has this name, and it is not a queue; a Kafka client may have created it. Delete it, use another name, or set its config queue.enable=true"
     )]
     NotAQueue,
     #[error("the queue exists already")]

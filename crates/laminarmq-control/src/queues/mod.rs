@@ -14,8 +14,10 @@ pub use jobs::{Job, JobState, LeasedJob, Outcome, Peeked, Received};
 use laminarmq_core::features::Feature;
 pub use laminarmq_core::queues::dead_letter::TOPIC_PREFIX as DEAD_LETTER_PREFIX;
 pub use laminarmq_core::queues::delay::DUE_HEADER;
-pub use laminarmq_core::queues::limits::LEASE_MAX;
-pub use requests::{DeadLetters, NewQueue, Order, QueueAction, QueueRequest, RedriveStep};
+pub use laminarmq_core::queues::limits::{DELIVERIES_MAX, LEASE_MAX};
+pub use requests::{
+    DeadLetters, NewQueue, Order, QueueAction, QueueOptions, QueueRequest, RedriveStep,
+};
 
 /// The first feature level with queues.
 pub const LEVEL: i16 = Feature::Queues.level().0.cast_signed();

@@ -19,6 +19,8 @@ pub enum QueueRequest {
 pub enum QueueAction {
     /// Creates the queue, and that of its dead letters. It can be repeated after a failure. Returns nothing.
     Create(NewQueue),
+    /// Sets the options that are not `None`. Returns nothing.
+    Alter(QueueOptions),
     /// Returns a [`QueueDescription`](super::QueueDescription).
     Describe,
     /// Fails unless the queue exists. It needs no right on the group, and asks no leader. Returns
@@ -55,16 +57,23 @@ pub enum QueueAction {
 pub struct NewQueue {
     pub partitions: Option<i32>,
     pub replicas: Option<i16>,
+    pub order: Order,
+    #[serde(flatten)]
+    pub options: QueueOptions,
+    /// Further configs of the topic.
+    pub configs: BTreeMap<String, String>,
+}
+
+/// What can be changed while a queue has jobs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueOptions {
     pub deliveries_max: Option<u32>,
     pub backoff_ms: Option<u64>,
     pub backoff_max_ms: Option<u64>,
     pub lease_ms: Option<u64>,
-    pub order: Order,
     pub delay_max_ms: Option<u64>,
     /// The size of a partition from which it rejects new jobs.
     pub bytes_max: Option<u64>,
-    /// Further configs of the topic.
-    pub configs: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -204,6 +204,8 @@ pub struct Progress {
     pub delayed: u64,
     /// Those whose dead letters are not stored yet.
     pub failed: u64,
+    /// The size of the records from `start_offset` on.
+    pub kept_bytes: u64,
     /// The timestamp of the batch of the oldest unfinished job, in milliseconds since the Unix epoch.
     pub oldest_timestamp_ms: Option<i64>,
     /// For how long jobs have been ready without any delivery, as far as this leader knows.

@@ -114,7 +114,7 @@ pub enum ShardError {
     NoRoom,
     /// The unfinished jobs of a declared queue have reached its `retention.bytes`.
     #[error(
-        "the queue is full: the partition has {bytes} bytes from its oldest unfinished job on, and retention.bytes is {max}; finish jobs, or raise that limit"
+        "the queue is full: the partition has {bytes} bytes from its oldest unfinished job on, and retention.bytes is {max}; finish the oldest jobs, or raise that limit with `laminarmq queue alter --max-bytes`"
     )]
     QueueFull { bytes: u64, max: u64 },
     /// The free disk space is reserved for the outcomes and the dead letters of the jobs that are stored.

@@ -118,9 +118,7 @@ impl QueueCapacity {
                 .end_offset()
                 .get()
                 .saturating_sub(cursor.max(replica.start_offset()).get());
-        let start = replica.start_after(TrimTo::Offset(self.oldest_job(replica)));
-        let first = start.map_or(replica.start_index(), |(first, _)| first);
-        let bytes = replica.record_bytes_from(first) * u64::from(jobs > 0);
+        let bytes = replica.record_bytes_from(self.oldest_job(replica)) * u64::from(jobs > 0);
         Backlog {
             jobs,
             bytes: bytes + replica.proposed_bytes(),

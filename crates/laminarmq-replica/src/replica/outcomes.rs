@@ -8,7 +8,7 @@ use laminarmq::{LogEnv, ReadPlan, poll_ready};
 use crate::outcomes::{Ledger, Update};
 use crate::payload_queue::Waiting;
 use crate::replica::Replica;
-use crate::{EntryKind, FetchError, LogIndex, Offset, Payload, ProposeError};
+use crate::{EntryKind, FetchError, LogIndex, Offset, Payload, ProposeError, TrimTo};
 
 impl<E: LogEnv> Replica<E> {
     /// The ledgers of the share groups, as of the last entry of the log.
@@ -66,8 +66,10 @@ impl<E: LogEnv> Replica<E> {
         self.derived.outcomes.table.overhead.bytes_from(first)
     }
 
-    /// The size in bytes of the log from this entry on, without outcomes. It may be somewhat too low.
-    pub fn record_bytes_from(&self, first: LogIndex) -> u64 {
+    /// The size in bytes of the log from this committed offset on, without outcomes. It may be somewhat too low.
+    pub fn record_bytes_from(&self, offset: Offset) -> u64 {
+        let start = self.start_after(TrimTo::Offset(offset));
+        let first = start.map_or(self.start_index(), |(first, _)| first);
         let segments = self
             .log()
             .segments()

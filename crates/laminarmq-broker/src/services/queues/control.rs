@@ -1,7 +1,8 @@
 //! The control requests of the command line about queues.
 
 use super::{
-    Queue, acknowledge, create, delete, describe, find, list, peek, purge, receive, redrive, wait,
+    Queue, acknowledge, alter, create, delete, describe, find, list, peek, purge, receive, redrive,
+    wait,
 };
 use crate::cluster::control::ControlError;
 use crate::limits::jobs::JOB_WAIT_MAX;
@@ -21,6 +22,7 @@ pub(crate) fn name(request: &QueueRequest) -> &'static str {
     };
     match action {
         QueueAction::Create(_) => "CreateQueue",
+        QueueAction::Alter(_) => "AlterQueue",
         QueueAction::Describe => "DescribeQueue",
         QueueAction::Find => "FindQueue",
         QueueAction::Wait { .. } => "WaitForJobs",
@@ -59,6 +61,7 @@ async fn act(
     let throttled = |exceeded: Exceeded| QueueError::Unavailable(exceeded.to_string());
     Ok(match action {
         QueueAction::Create(new) => json!(create(context, name, &new).await?),
+        QueueAction::Alter(options) => json!(alter(context, name, &options).await?),
         QueueAction::Describe => json!(describe(context, name).await?),
         QueueAction::Find => {
             context.permit(op::Describe, Topic(name))?;

@@ -1,4 +1,4 @@
-//! Creates, purges and deletes queues.
+//! Creates, alters, purges and deletes queues.
 //!
 //! A queue exists as long as its topic does. So that is created last and deleted last, and both can be repeated after a failure.
 //! All rights and values are checked before the first change.
@@ -14,7 +14,7 @@ use crate::services::security::access::{Permit, Topic, op};
 use crate::services::shares::concurrently;
 use crate::services::topics::{self, Deletion};
 use crate::services::{Caller, ChangeError, NodeContext, RequestContext};
-use laminarmq_control::queues::{DeadLetters, NewQueue, Order, QueueError};
+use laminarmq_control::queues::{DeadLetters, NewQueue, Order, QueueError, QueueOptions};
 use laminarmq_control::shares::{Change, Position};
 use laminarmq_core::metadata::{
     AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
@@ -53,22 +53,18 @@ pub(crate) async fn create(
     await_level(context.node).await;
     let image = context.node.image();
     check_level(&image)?;
-    new.lease_ms.map(checked_lease).transpose()?;
     let planned = create_topic(context, topic.clone(), Pass::Validate).await?;
-    if holds_dead_letters(&planned) && new.deliveries_max.is_some() {
-        let reason = "a queue of dead letters has no delivery limit; leave that option out";
-        return Err(QueueError::Invalid(reason.to_owned()));
-    }
+    check_options(&planned, &new.options)?;
     let letters = plan_dead_letters(context, &image, &planned, new)?;
     if has_consumer_group(context.node, name).await == Some(true) {
         let reason = "a consumer group has this name, which the share group of the queue needs; \
                       use another name, or delete that group";
         return Err(QueueError::Invalid(reason.to_owned()));
     }
-    let edits = group_edits(&image, name, new);
-    alter_group(
+    let edits = group_edits(&image, name, &new.options);
+    alter_configs(
         context,
-        permit_edits(context, name, edits.clone())?,
+        permit_edits(context, group(name), edits.clone())?,
         Pass::Validate,
     )
     .await?;
@@ -78,8 +74,64 @@ pub(crate) async fn create(
             Err(error) => return Err(error),
         }
     }
-    alter_group(context, permit_edits(context, name, edits)?, Pass::Apply).await?;
+    alter_configs(
+        context,
+        permit_edits(context, group(name), edits)?,
+        Pass::Apply,
+    )
+    .await?;
     create_topic(context, topic, Pass::Apply).await.map(drop)
+}
+
+pub(crate) async fn alter(
+    context: RequestContext<'_>,
+    name: &str,
+    options: &QueueOptions,
+) -> Result<(), QueueError> {
+    context.permit(op::Describe, Topic(name))?;
+    let queue = find(&context.node.image(), name)?;
+    check_options(&queue, options)?;
+    let edits = |configs: &[(&str, Option<u64>)]| {
+        let given = configs.iter().filter(|(_, value)| value.is_some());
+        given.map(|&(name, value)| edit(name, value)).collect()
+    };
+    for pass in [Pass::Validate, Pass::Apply] {
+        let topic = ConfigResource::Topic(name.to_owned());
+        let of_topic = permit_edits(context, topic, edits(&topic_configs(options)))?;
+        let of_group = permit_edits(context, group(name), edits(&group_configs(options)))?;
+        alter_configs(context, of_topic, pass).await?;
+        alter_configs(context, of_group, pass).await?;
+    }
+    Ok(())
+}
+
+fn check_options(queue: &TopicImage, options: &QueueOptions) -> Result<(), QueueError> {
+    options.lease_ms.map(checked_lease).transpose()?;
+    if holds_dead_letters(queue) && options.deliveries_max.is_some() {
+        let reason = "a queue of dead letters has no delivery limit; leave that option out";
+        return Err(QueueError::Invalid(reason.to_owned()));
+    }
+    Ok(())
+}
+
+fn topic_configs(options: &QueueOptions) -> [(&'static str, Option<u64>); 2] {
+    [
+        (QUEUE_DELAY_MAX, options.delay_max_ms),
+        ("retention.bytes", options.bytes_max),
+    ]
+}
+
+fn group_configs(options: &QueueOptions) -> [(&'static str, Option<u64>); 4] {
+    [
+        (DELIVERY_LIMIT, options.deliveries_max.map(u64::from)),
+        (BACKOFF, options.backoff_ms),
+        (BACKOFF_MAX, options.backoff_max_ms),
+        (LOCK_DURATION, options.lease_ms),
+    ]
+}
+
+fn group(name: &str) -> ConfigResource {
+    ConfigResource::Other(Resource::Group(name.to_owned()))
 }
 
 /// A new cluster finalizes its level just after it has begun to serve clients.
@@ -131,14 +183,9 @@ fn new_topic(name: &str, new: &NewQueue) -> NewTopic {
     );
     configs.insert(QUEUE_ENABLE, true.to_string());
     configs.extend((new.order == Order::Key).then(|| (QUEUE_ORDER, "key".to_owned())));
-    configs.extend(
-        new.delay_max_ms
-            .map(|delay_ms| (QUEUE_DELAY_MAX, delay_ms.to_string())),
-    );
-    configs.extend(
-        new.bytes_max
-            .map(|bytes| ("retention.bytes", bytes.to_string())),
-    );
+    for (name, value) in topic_configs(&new.options) {
+        configs.extend(value.map(|value| (name, value.to_string())));
+    }
     NewTopic {
         name: name.to_owned(),
         partitions: new.partitions,
@@ -211,15 +258,9 @@ async fn create_topic(
 }
 
 /// An option that is left out is reset, because a failed attempt may have set it.
-fn group_edits(image: &Image, group: &str, new: &NewQueue) -> Vec<Edit> {
+fn group_edits(image: &Image, group: &str, options: &QueueOptions) -> Vec<Edit> {
     let stored = image.configs_of(&Resource::Group(group.to_owned()));
-    let options = [
-        (DELIVERY_LIMIT, new.deliveries_max.map(u64::from)),
-        (BACKOFF, new.backoff_ms),
-        (BACKOFF_MAX, new.backoff_max_ms),
-        (LOCK_DURATION, new.lease_ms),
-    ];
-    let changed = options
+    let changed = group_configs(options)
         .into_iter()
         .filter(|(name, value)| value.is_some() || stored.contains_key(*name));
     changed.map(|(name, value)| edit(name, value)).collect()
@@ -236,22 +277,18 @@ fn edit(name: &str, value: Option<u64>) -> Edit {
 /// `None`: there is nothing to change, which needs no right.
 fn permit_edits(
     context: RequestContext<'_>,
-    group: &str,
+    resource: ConfigResource,
     edits: Vec<Edit>,
 ) -> Result<Option<ConfigChange>, QueueError> {
     if edits.is_empty() {
         return Ok(None);
     }
     let names = Vec::from_iter(edits.iter().map(|edit| edit.name.as_str())).join(",");
-    let permit = ConfigResource::Other(Resource::Group(group.to_owned())).permit(
-        context,
-        op::AlterConfigs,
-        &names,
-    )?;
+    let permit = resource.permit(context, op::AlterConfigs, &names)?;
     Ok(Some((permit, SettingsChange::Edit(edits))))
 }
 
-async fn alter_group(
+async fn alter_configs(
     context: RequestContext<'_>,
     change: Option<ConfigChange>,
     pass: Pass,
@@ -327,7 +364,12 @@ pub(crate) async fn delete(
     }
     let stored = image.configs_of(&Resource::Group(name.to_owned()));
     let resets = stored.keys().map(|config| edit(config, None)).collect();
-    alter_group(context, permit_edits(context, name, resets)?, Pass::Apply).await?;
+    alter_configs(
+        context,
+        permit_edits(context, group(name), resets)?,
+        Pass::Apply,
+    )
+    .await?;
     for result in topics::delete(context, deletions, LEADER_WAIT_MAX).await? {
         // The other errors mean that it is gone already.
         if let Err(DeleteError::Refused(error)) = result {

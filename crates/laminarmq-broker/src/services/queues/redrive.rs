@@ -63,14 +63,21 @@ pub(crate) async fn redrive(
         deadline,
         step: RedriveStep::default(),
     };
+    let mut is_blocked = false;
     while let Some(rest) = rests.last_mut() {
         if rest.letters == 0 {
             rests.pop();
-        } else if redrive.is_out_of_time() {
+        } else if is_blocked || redrive.is_out_of_time() {
             redrive.step.next = Some(Vec::from_iter(rests.iter().map(Rest::encode)).join("_"));
             break;
         } else {
-            redrive.move_some(rest).await?;
+            match redrive.move_some(rest).await {
+                // The caller learns what has moved, and gets the error from its next step.
+                Err(QueueError::Full(_) | QueueError::Unavailable(_)) if redrive.handled() > 0 => {
+                    is_blocked = true;
+                }
+                result => result?,
+            }
         }
     }
     Ok(redrive.step)
@@ -158,14 +165,13 @@ impl Redrive<'_> {
         letters.retain(|letter| letter.job.record.offset < rest.end_offset);
         let handled_before = self.handled();
         let sent = self.send(&letters, &mut outcomes).await;
+        rest.letters = rest.letters.saturating_sub(self.handled() - handled_before);
         let acknowledged = acknowledge(&self.source, &Vec::from_iter(outcomes)).await?;
         sent?;
-        rest.letters = if letters.is_empty() {
+        if letters.is_empty() {
             self.count_unavailable(rest).await?;
-            0
-        } else {
-            rest.letters.saturating_sub(self.handled() - handled_before)
-        };
+            rest.letters = 0;
+        }
         acknowledged.into_iter().collect()
     }
 

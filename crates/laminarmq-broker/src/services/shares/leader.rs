@@ -1,9 +1,10 @@
 //! Serves a request in partitions that this node leads.
 
 use super::local::{LocalGroup, leader_error, log_offset};
+use super::problems::problems;
 use super::reading::{Extracted, Omission, read};
 use super::waiting::wait;
-use crate::limits::jobs::{JOBS_BYTES_MAX, JOBS_MAX, LEASE_FILL_MAX, SLOW_TRANSACTION_MS};
+use crate::limits::jobs::{JOBS_BYTES_MAX, JOBS_MAX, LEASE_FILL_MAX};
 use crate::services::NodeContext;
 use laminarmq_control::queues::{Counts, Job, Outcome, PartitionProgress};
 use laminarmq_control::shares::{
@@ -142,33 +143,7 @@ fn describe(
 ) -> Option<PartitionProgress> {
     let topic = &group.topic.topic;
     let route = group.node.router.route(topic.partition(partition)?.group)?;
-    let mut problems = Vec::from_iter(
-        progress
-            .stall
-            .map(|stall| format!("no further jobs are taken up, because {stall}")),
-    );
     let status = route.watch.status();
-    let open_ms = status.oldest_transaction.map_or(0, |open| {
-        group
-            .node
-            .env
-            .now_ms()
-            .saturating_sub(open.transaction.started_ms)
-    });
-    if progress.delayed > 0 && open_ms >= SLOW_TRANSACTION_MS {
-        problems.push(
-            "an open transaction delays all later jobs; see `laminarmq transaction list`"
-                .to_owned(),
-        );
-    }
-    if progress.failed > 0 {
-        let reports = group.node.queue_reports.latest();
-        let report = reports
-            .iter()
-            .find(|report| report.key() == (&topic.name, partition, &group.name));
-        let error = report.and_then(|report| report.dead_letter_error.as_ref());
-        problems.extend(error.map(|error| format!("dead letters cannot be stored: {error}")));
-    }
     Some(PartitionProgress {
         start_offset: progress.start_offset.0.cast_signed(),
         end_offset: status.high_watermark?.0.cast_signed(),
@@ -180,7 +155,7 @@ fn describe(
             failed: progress.failed,
         },
         oldest_timestamp_ms: progress.oldest_timestamp_ms,
-        problems,
+        problems: problems(group, partition, progress, &status),
     })
 }
 

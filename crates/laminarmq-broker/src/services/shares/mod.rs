@@ -2,6 +2,7 @@
 
 mod leader;
 mod local;
+mod problems;
 mod reading;
 mod routing;
 mod waiting;

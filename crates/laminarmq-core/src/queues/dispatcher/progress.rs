@@ -42,6 +42,7 @@ impl Dispatcher {
             held: held as u64,
             delayed: waiting as u64 + self.timetables.job_count() - overdue + unstable,
             failed: failed as u64,
+            kept_bytes: replica.record_bytes_from(start_offset.min(replica.high_watermark())),
             oldest_timestamp_ms: (start_offset < replica.high_watermark())
                 .then(|| replica.timestamp_at(start_offset))
                 .flatten(),

@@ -102,6 +102,8 @@ const LEADS: &[(&str, &[&str], &str)] = &[
     ("queue", &["consume", "receive", "get", "pop", "pull", "dequeue", "run", "worker", "ack"], WORK),
     ("queue", &["retry", "requeue", "replay", "dead", "dlq", "failed"],
         "`laminarmq queue peek dlq.NAME` shows the dead letters, `laminarmq queue redrive NAME` sends them to their queue again"),
+    ("queue create", &["--fifo", "--ordered"], "--order key delivers the jobs of each key one at a time, in their order"),
+    ("queue create", &["--retries", "--max-retries", "--max-receive-count", "--delivery-limit"], "--max-deliveries N limits the deliveries of a job, the first one included"),
     ("queue", &["count", "size", "stats", "length", "status"], "`laminarmq queue list` shows the numbers of jobs"),
     ("cluster", &["disk", "disks", "df", "du", "size", "usage"], DISKS),
     ("cluster", &["describe", "brokers", "show", "ls", "members"], "`laminarmq cluster info` shows the nodes"),

@@ -26,6 +26,30 @@ fn flags_of_create_are_in_effect() {
 }
 
 #[test]
+fn alter_changes_all_named_options_or_none() {
+    let mails = Mails::create("--max-deliveries 7 --max-delay 1h");
+    let mut expected = mails.json("queue describe mails");
+    mails.says("queue alter mails", 2, "nothing to change");
+    mails.says(
+        "queue alter mails --max-bytes 1GiB --backoff 30d",
+        1,
+        "backoff",
+    );
+    assert_eq!(mails.json("queue describe mails"), expected);
+    mails.ok("queue alter mails --lease 2m --max-bytes 1KiB");
+    expected["lease_ms"] = json!(120_000);
+    expected["max_bytes"] = json!(1024);
+    assert_eq!(mails.json("queue describe mails"), expected);
+
+    mails.send(&[&"x".repeat(2000)]);
+    mails.says(
+        "queue describe mails",
+        0,
+        "the unfinished job at offset 0 keeps",
+    );
+}
+
+#[test]
 fn wrong_names_and_delays_are_refused_and_create_nothing() {
     let mails = Mails::create("--max-delay 1h");
     mails.ok("queue create ordered --order key");
@@ -34,6 +58,7 @@ fn wrong_names_and_delays_are_refused_and_create_nothing() {
         "send mials --value x",
         "describe mials",
         "work mials -- cat",
+        "alter mials --lease 1m",
         "peek mials",
         "redrive mials",
         "purge mials",

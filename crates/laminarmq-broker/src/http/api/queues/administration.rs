@@ -48,28 +48,31 @@ pub(in crate::http::api) async fn create(
     _: NoParameters,
     Json(new): Json<NewQueue>,
 ) -> Result<Created<CreatedQueue>, Problem> {
-    let options = messages::NewQueue {
-        partitions: new.partitions.map(|count| count.get().into()),
-        replicas: new
-            .replication_factor
-            .map(|count| count.get().try_into().unwrap_or(i16::MAX)),
+    let options = messages::QueueOptions {
         deliveries_max: new.max_deliveries.map(NonZeroU32::get),
         backoff_ms: new.backoff.map(Seconds::millis),
         backoff_max_ms: new.max_backoff.map(Seconds::millis),
         lease_ms: new.lease.map(Seconds::millis),
+        delay_max_ms: new.max_delay.map(Seconds::millis),
+        bytes_max: new.max_bytes.map(NonZeroU64::get),
+    };
+    let queue = messages::NewQueue {
+        partitions: new.partitions.map(|count| count.get().into()),
+        replicas: new
+            .replication_factor
+            .map(|count| count.get().try_into().unwrap_or(i16::MAX)),
         order: match new.order {
             None | Some(JobOrder::None) => Order::None,
             Some(JobOrder::Key) => Order::Key,
         },
-        delay_max_ms: new.max_delay.map(Seconds::millis),
-        bytes_max: new.max_bytes.map(NonZeroU64::get),
+        options,
         configs: new
             .configs
             .texts()
             .filter_map(|(name, value)| Some((name, value?)))
             .collect(),
     };
-    queues::create(call.checked_context()?, &new.name, &options).await?;
+    queues::create(call.checked_context()?, &new.name, &queue).await?;
     Ok(Created(CreatedQueue { name: new.name }))
 }
 

@@ -1,0 +1,45 @@
+//! The flags that `queue create` and `queue alter` share.
+
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_control::queues::{DELIVERIES_MAX, QueueOptions};
+
+use super::client::millis;
+use super::work::parse_lease;
+use crate::values::quantity;
+
+#[derive(Debug, Args)]
+pub(super) struct OptionArgs {
+    /// Deliveries of a job before it becomes a dead letter [new queue: 5]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(DELIVERIES_MAX)))]
+    max_deliveries: Option<u32>,
+    /// Wait before the second delivery; it doubles with each further one [new queue: 1s]
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    backoff: Option<Duration>,
+    /// Wait at which the doubling ends [new queue: 15m]
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    max_backoff: Option<Duration>,
+    /// Time after which a job returns if its worker does not respond [new queue: 30s]
+    #[arg(long, alias = "visibility-timeout", value_name = "TIME", value_parser = parse_lease)]
+    lease: Option<Duration>,
+    /// Longest delay that a job may have [new queue: 7d; none with --order key]
+    #[arg(long, value_name = "TIME", value_parser = quantity::parse_duration)]
+    max_delay: Option<Duration>,
+    /// Size of a partition from which it rejects new jobs [new queue: no limit]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::parse_bytes)]
+    max_bytes: Option<u64>,
+}
+
+impl OptionArgs {
+    pub(super) fn values(&self) -> QueueOptions {
+        QueueOptions {
+            deliveries_max: self.max_deliveries,
+            backoff_ms: self.backoff.map(millis),
+            backoff_max_ms: self.max_backoff.map(millis),
+            lease_ms: self.lease.map(millis),
+            delay_max_ms: self.max_delay.map(millis),
+            bytes_max: self.max_bytes,
+        }
+    }
+}
