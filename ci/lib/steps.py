@@ -96,6 +96,7 @@ def simulator(first_seed: int, seeds: int, nodes: int) -> str:
 {run} --scenario restores --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scenario groups --seed {first_seed} --seeds {seeds // 4} --require-all
 {run} --scenario queues --seed {first_seed} --seeds {seeds} --require-all
+{run} --scenario backups --seed {first_seed} --seeds {seeds // 2} --require-all
 {run} --scale {nodes}
 """
 
@@ -157,6 +158,7 @@ LONG = [
         " defaults-java-consume-r1; bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
         " bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1;"
         " bench/queues --trial --systems laminarmq --rounds 1 --seconds 0.5 '16-*';"
+        " bench/backup load --rounds 1 --seconds 1; bench/backup restore --rounds 1 --mib 20;"
         " $(ci/clients/run --python) bench/delays --jobs 20000 --seconds 2",
         "tools",
     ),

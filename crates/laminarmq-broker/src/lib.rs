@@ -50,11 +50,11 @@ pub use cluster::BootstrapError;
 #[doc(hidden)]
 pub use cluster::control;
 pub use config::{AclMode, Certificates, JwksLogin, OAuthConfig, SecurityConfig, SecurityProtocol};
+pub use config::{BackupConfig, JoinConfig, ListenerConfig, PlacementConfig};
 pub use config::{
     BrokerConfig, BuildInfo, ClusterConfig, ConfigError, FlushMode, GroupConfig, HostPort,
     HttpApiConfig, Member,
 };
-pub use config::{JoinConfig, ListenerConfig, PlacementConfig};
 pub use disk::data_dir::DataDirError;
 #[doc(hidden)]
 pub use disk::data_dir::InspectedLog;

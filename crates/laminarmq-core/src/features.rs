@@ -78,6 +78,8 @@ pub enum Feature {
     MergedSegments,
     /// Share groups and queues: their entries in partitions, their configs, their group commands, and their requests between nodes.
     Queues,
+    /// Backups to a bucket, and restores from it: their metadata commands, their configs, and their requests between nodes.
+    Backups,
 }
 
 impl Feature {
@@ -110,6 +112,7 @@ impl Feature {
             Self::ConsoleQueries => FeatureLevel(15),
             Self::MergedSegments => FeatureLevel(16),
             Self::Queues => FeatureLevel(17),
+            Self::Backups => FeatureLevel(18),
         }
     }
 }
@@ -118,7 +121,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(17);
+    pub const SUPPORTED: Self = Self(18);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

@@ -287,3 +287,21 @@ pub const TRANSACTION_SWEEPS_MAX: u32 = 3;
 
 /// Debug builds check this many entries of each table of a coordinator after a step. More would make large tests quadratic.
 pub(crate) const ASSERTED_ENTRIES_MAX: usize = 16;
+
+/// Maximum number of attempts to create one restore point that the metadata remembers.
+pub const BACKUP_CLAIMS_MAX: usize = 64;
+
+/// Maximum duration in ticks of the pause for a restore point.
+pub const BACKUP_PAUSE_TICKS_MAX: u32 = 10;
+
+/// The pause ends early once a shard has delayed so many inputs.
+pub const BACKUP_PAUSE_INPUTS_MAX: usize = 16_384;
+
+/// Maximum number of trims of a log of commands that wait for a restore point. A further one replaces the last.
+pub const HELD_TRIMS_MAX: usize = 64;
+
+/// Maximum number of entries in one read for a backup. Those that compaction has removed have no bytes that would limit them.
+pub const EXPORT_ENTRIES_MAX: u64 = 8192;
+
+/// Maximum size in bytes of such a read, unless it has only one entry.
+pub const EXPORT_BYTES_MAX: u64 = 1 << 20;

@@ -24,7 +24,7 @@ pub const MEMBERS_MAX: usize = 576;
 const VERSION: u8 = 1;
 
 /// The members of a group at a log index.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Membership {
     /// Replicas that vote.
     pub voters: Vec<ReplicaId>,

@@ -290,6 +290,7 @@ impl World {
             | LocalChange::Nodes
             | LocalChange::Level
             | LocalChange::Security
+            | LocalChange::Backup
             | LocalChange::DynamicConfigs => {}
         }
         self.running(id).must_reassign = true;

@@ -41,6 +41,7 @@ pub(super) struct PeerInbox {
     pub(super) forwarded: Arc<ForwardedHandler>,
     pub(super) relayed: Arc<ForwardedHandler>,
     pub(super) transaction_requests: Arc<LeaderRequestHandler>,
+    pub(super) backup_requests: Arc<LeaderRequestHandler>,
     pub(super) restore_requests: Arc<LeaderRequestHandler>,
     pub(super) client_addresses: Arc<ClientAddresses>,
     pub(super) budget: ReceiveBudget,
@@ -210,6 +211,7 @@ impl Inbox for PeerInbox {
             Some(rpc @ (Rpc::AskCoordinator | Rpc::Mark)) => {
                 self.transaction_requests.respond(rpc, bytes)
             }
+            Some(rpc @ Rpc::Backup) => self.backup_requests.respond(rpc, bytes),
             Some(rpc @ Rpc::Reconcile) => self.restore_requests.respond(rpc, bytes),
             Some(Rpc::IgnoresCase) => {
                 let answer = ignores_case(self.directories.ignores_case);

@@ -110,6 +110,7 @@ pub(crate) struct Cluster {
     /// Serves the requests of the HTTP API of other nodes.
     pub(crate) relayed: Arc<ForwardedHandler>,
     pub(crate) transaction_requests: Arc<LeaderRequestHandler>,
+    pub(crate) backup_requests: Arc<LeaderRequestHandler>,
     pub(crate) restore_requests: Arc<LeaderRequestHandler>,
     /// The addresses of the nodes for Kafka clients, by listener.
     pub(crate) client_addresses: Arc<ClientAddresses>,

@@ -23,6 +23,7 @@
 //! Forward, Relay   see `forwarded`
 //! AskCoordinator, Mark   see `laminarmq_core::participant`
 //! Reconcile    u64 group, u32 count, count x { id topic, i32 partition, i64 end offset }    response  u8 0 once it is committed
+//! Backup       see `laminarmq_backup`
 //! ```
 //! All numbers are little-endian. A node returns an empty response to an unknown request, so a new request
 //! can be sent to nodes of any version.
@@ -90,6 +91,8 @@ pub(crate) enum Rpc {
     Relay = 21,
     /// Tells a coordinator that the sender was restored from a backup.
     Reconcile = 22,
+    /// Takes part in the backup.
+    Backup = 23,
 }
 
 impl Rpc {
@@ -117,6 +120,7 @@ impl Rpc {
             Self::Mark,
             Self::Relay,
             Self::Reconcile,
+            Self::Backup,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }

@@ -61,6 +61,9 @@ const _: () = assert!(MEMORY_FIXED_BYTES < MEMORY_MIN);
 /// Share of the connections that have not logged in, in percent, if a listener has TLS or SASL. It is taken first.
 const PENDING_LOGINS: u64 = 8;
 
+/// Share of the backup, in percent, if there is one. It is taken next.
+const BACKUP: u64 = 12;
+
 /// Share of the connections to other nodes, in percent, if there are any.
 const PEERS: u64 = 25;
 
@@ -93,6 +96,8 @@ pub(crate) struct Memory {
     pub(crate) pending_logins: usize,
     /// The stored and the parsed schemas.
     pub(crate) schema_bytes: usize,
+    /// The buffers of uploads, and the catalog.
+    pub(crate) backup_bytes: usize,
 }
 
 impl Memory {
@@ -118,6 +123,8 @@ impl Memory {
         let of_logins = u64::from(config.is_secured()) * all / 100 * PENDING_LOGINS;
         let pending_logins = count(of_logins, PENDING_LOGIN_MEMORY_BYTES).min(PENDING_LOGINS_MAX);
         let all = all - pending_logins as u64 * PENDING_LOGIN_MEMORY_BYTES;
+        let of_backup = u64::from(config.backup.location.is_some()) * all / 100 * BACKUP;
+        let all = all - of_backup;
         let of_connection =
             CONNECTION_MEMORY_BYTES + u64::from(config.has_tls()) * TLS_MEMORY_BYTES;
 
@@ -157,6 +164,7 @@ impl Memory {
             compaction_bytes: share(COMPACTION).min(COMPACTION_BYTES_MAX),
             producer_bytes: share(PRODUCERS),
             schema_bytes: count(share(SCHEMAS), 1),
+            backup_bytes: count(of_backup, 1),
             peer_queue_bytes: peer_queue.clamp(PEER_QUEUE_BYTES_MIN, PEER_QUEUE_BYTES),
             pending_logins,
         }

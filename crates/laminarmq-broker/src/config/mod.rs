@@ -1,6 +1,7 @@
 //! Broker configuration. These are plain data types: nothing here does any I/O.
 
 mod address;
+mod backup;
 mod groups;
 mod http_api;
 mod listeners;
@@ -9,6 +10,7 @@ mod memory;
 mod security;
 
 pub use address::{HostPort, Member};
+pub use backup::BackupConfig;
 pub use groups::GroupConfig;
 pub use http_api::HttpApiConfig;
 pub use listeners::ListenerConfig;
@@ -144,6 +146,8 @@ pub struct BrokerConfig {
     pub scrub_interval: Option<Duration>,
     /// Bytes per second that this verification reads at most.
     pub scrub_rate: u64,
+    /// The continuous backup.
+    pub backup: BackupConfig,
     /// TLS, logins and authorization.
     pub security: SecurityConfig,
     /// Resource limits.
@@ -185,6 +189,7 @@ impl Default for BrokerConfig {
             retention_check: limits::RETENTION_CHECK_DEFAULT,
             leader_rebalance_delay: Some(limits::LEADER_REBALANCE_DELAY_DEFAULT),
             finalize_upgrade_delay: Some(limits::FINALIZE_AFTER),
+            backup: BackupConfig::default(),
             scrub_interval: Some(limits::SCRUB_INTERVAL_DEFAULT),
             scrub_rate: limits::SCRUB_RATE_DEFAULT,
             security: SecurityConfig::default(),
@@ -219,6 +224,9 @@ pub enum ConfigError {
     /// The settings of TLS, logins and authorization contradict each other, or one of them would have no effect.
     #[error("invalid security settings: {0}")]
     Security(String),
+    /// The settings of the backup are invalid, or contradict others.
+    #[error("invalid backup settings: {0}")]
+    Backup(&'static str),
 }
 
 impl BrokerConfig {
@@ -259,6 +267,7 @@ impl BrokerConfig {
             .map_err(ConfigError::Cluster)?;
         self.check_listeners().map_err(ConfigError::Listeners)?;
         self.check_security().map_err(ConfigError::Security)?;
+        self.check_backup().map_err(ConfigError::Backup)?;
         let l = &self.limits;
         check(
             "default_partitions",

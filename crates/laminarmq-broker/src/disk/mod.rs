@@ -1,5 +1,6 @@
 //! The data directory, its free space, the budget of its background work, and its recovery.
 
+pub(crate) mod attachments;
 pub(crate) mod authority_files;
 pub(crate) mod budget;
 pub(crate) mod data_dir;

@@ -5,6 +5,7 @@
 
 pub(crate) mod api;
 mod background;
+pub(crate) mod backup;
 mod batches;
 mod cluster;
 mod disks;

@@ -1,5 +1,6 @@
 //! What a service knows about its node, and about the request that it serves.
 
+use super::backup_state::Backup;
 use super::job_watchers::JobWatchers;
 use super::monitoring::Monitoring;
 use super::schema_state::Schemas;
@@ -55,6 +56,7 @@ pub(crate) struct NodeContext {
     pub(crate) groups: GroupsHandle,
     pub(crate) producer_ids: Arc<ProducerIds>,
     pub(crate) restore: Arc<Restore>,
+    pub(crate) backup: Option<Arc<Backup>>,
     pub(crate) cluster: Cluster,
     pub(crate) listeners: Listeners,
     /// Where the HTTP API and the schema registry listen, if they are on.

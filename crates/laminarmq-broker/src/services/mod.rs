@@ -3,6 +3,7 @@
 //! A service takes the [`RequestContext`] of its caller and a [permit](security::access), decides, and returns errors of the
 //! domain. The handlers of a protocol ask for the permit, and translate.
 
+pub(crate) mod backup_state;
 mod change;
 pub(crate) mod configs;
 mod connections;

@@ -65,6 +65,11 @@ pub(crate) async fn delete(
     wait: Duration,
 ) -> Changed<Arc<Topic>, DeleteError> {
     ChangeError::check_count(topics.len(), "topics")?;
+    if let Some(backup) = &context.node.backup
+        && !topics.is_empty()
+    {
+        backup.precede_deletion().await;
+    }
     let topics = topics.into_iter().map(Deletion::into_topic).collect();
     let deleting = context.node.controller.delete_topics(topics);
     Ok(within(wait, "the topics are still being deleted", deleting).await??)

@@ -15,9 +15,10 @@ use crate::net::Sockets;
 use crate::services::transactions::delivery;
 use crate::services::{NodeContext, RequestContext, node_port, restore, schemas};
 use crate::tasks::{
-    balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers, queues,
-    retention, scrub, watchdog,
+    backup, balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
+    queues, retention, scrub, watchdog,
 };
+use laminarmq_backup::Agent;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -152,6 +153,17 @@ pub(super) async fn start_membership(
         balancer::forward_reports(Arc::clone(node), reports),
     );
     tasks.spawn("balancer", balancer::run(Arc::clone(node)));
+}
+
+/// Starts the backup, once a secured node has its first user and its keys.
+pub(super) fn start_backup(
+    tasks: &mut Supervisor,
+    node: &Arc<NodeContext>,
+    agent: Option<Arc<Agent>>,
+) -> io::Result<()> {
+    agent.map_or(Ok(()), |agent| {
+        tasks.spawn_thread("backup", backup::run(Arc::clone(node), agent))
+    })
 }
 
 /// Starts to accept Kafka clients, and the requests of the HTTP API of other nodes.

@@ -22,6 +22,7 @@ use crate::net::listeners::Listeners;
 use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::Schemas;
+use crate::services::backup_state::Backup;
 use crate::services::security::Security;
 use crate::services::{JobWatchers, NodeContext, restore};
 use futures_util::future::BoxFuture;
@@ -139,6 +140,7 @@ struct Start {
     /// Known once the ports are reserved.
     http_address: Option<SocketAddr>,
     tls: Arc<ServerTls>,
+    backup: Option<Arc<Backup>>,
 }
 
 impl Start {
@@ -181,6 +183,7 @@ impl Start {
         Ok(Self {
             http: Arc::new(http),
             http_address: None,
+            backup: Backup::open(&config.backup).map_err(StartError::Backup)?,
             tls,
             began: env.monotonic(),
             config,
@@ -258,9 +261,11 @@ impl Start {
             descriptors: self.descriptors,
         });
 
+        let backup = crate::tasks::backup::prepare(&node, dir).await;
         background::start_periodic(tasks, &node, dir).map_err(StartError::Thread)?;
         background::start_membership(tasks, &node, &mut workers.cluster).await;
         security::prepare(tasks, &node, dir).await?;
+        background::start_backup(tasks, &node, backup).map_err(StartError::Thread)?;
         let addresses = sockets.addresses().to_vec();
         background::start_listener(tasks, &node, sockets);
         Ok((node, addresses))
@@ -320,6 +325,7 @@ impl Start {
             groups: engine.groups(),
             producer_ids: engine.producer_ids(),
             restore: Arc::clone(dir.restore()),
+            backup: self.backup.clone(),
             cluster,
             listeners,
             admission: Admission::with_lobby(

@@ -53,6 +53,9 @@ pub enum StartError {
     /// TLS, logins or the audit log cannot be set up. The text says what to do.
     #[error("{0}")]
     Security(String),
+    /// The key or the credentials of the backup cannot be used. The text says what to do.
+    #[error("{0}")]
+    Backup(String),
     /// A thread could not be started.
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),

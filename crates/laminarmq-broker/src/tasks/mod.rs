@@ -1,5 +1,6 @@
 //! Periodic work. The [supervisor](crate::base::supervisor) cancels a task when the node stops.
 
+pub(crate) mod backup;
 pub(crate) mod balancer;
 pub(crate) mod certificates;
 pub(crate) mod clock_checks;

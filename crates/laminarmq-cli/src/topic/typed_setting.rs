@@ -8,11 +8,13 @@ use laminarmq_text::failure::Failure;
 use crate::values::{quantity, suggest, typed};
 
 /// Topic configs, except those of tiered storage and those without an effect.
-const NAMES: [&str; 22] = [
+const NAMES: [&str; 24] = [
+    "backup.enable",
     "cleanup.policy",
     "compression.type",
     "delete.retention.ms",
     "errors.deadletterqueue.group.enable",
+    "expiry.suspended",
     "flush",
     "flush.messages",
     "flush.ms",

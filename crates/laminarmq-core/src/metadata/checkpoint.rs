@@ -1,6 +1,7 @@
 //! Checkpoints of the metadata: the whole state with all ids as values, split into commands. The format is in
 //! `docs/formats/metadata-commands.md`.
 
+use super::backup::BackupClaims;
 use super::codec::{CommandError, Decoder, Encoder, VERSION};
 use super::command::Command;
 use super::partition::TopicPartition;
@@ -170,6 +171,9 @@ pub(super) fn encode_state(state: &MetadataState) -> Vec<u8> {
     if state.level.has(Feature::Security) {
         state.security.encode(&mut out);
     }
+    if state.level.has(Feature::Backups) {
+        state.backup.encode(&mut out);
+    }
     out.0
 }
 
@@ -257,6 +261,9 @@ pub(super) fn decode_state(bytes: &[u8]) -> Result<MetadataState, CommandError> 
     }
     if level.has(Feature::Security) {
         state.security = SecurityState::decode(&mut input)?;
+    }
+    if level.has(Feature::Backups) {
+        state.backup = BackupClaims::decode(&mut input)?;
     }
     match input.0.len() {
         0 => Ok(state),

@@ -10,6 +10,7 @@
 //! node is involved. So all nodes that have applied the same commands have the same state. The format is
 //! described in `docs/formats/metadata-commands.md`.
 
+use super::backup::BackupCommand;
 use super::codec::{
     ALTER_BROKER, ALTER_GROUP, ALTER_LOGGERS, CommandError, Decoder, Encoder, VERSION,
 };
@@ -36,6 +37,7 @@ const MOVES: u8 = 16;
 const GUARDED: u8 = 17;
 const SECURITY: u8 = 18;
 const ALLOCATE_PRODUCER_IDS_FROM: u8 = 19;
+const BACKUP: u8 = 20;
 
 /// A change of the cluster metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,6 +84,8 @@ pub enum Command {
     Guarded(Box<Command>),
     /// Changes users, ACLs, quotas, certificate authorities or the keys of nodes.
     Security(SecurityCommand),
+    /// Begins a history of backups, or claims a point in it.
+    Backup(BackupCommand),
     /// Finalizes a feature level. Programs that support only level 1 do not know this command.
     FinalizeLevel { level: u16 },
     /// Replaces the dynamic configs of a resource. See [`Resource::feature`].
@@ -203,6 +207,7 @@ impl Command {
                 out.kind(MOVES).count(moves.len());
                 moves.iter().for_each(|it| out.move_command(it));
             }
+            Command::Backup(command) => command.encode(out.kind(BACKUP)),
             Command::Security(command) => command.encode(out.kind(SECURITY)),
             Command::FinalizeLevel { level } => {
                 out.0.push(FINALIZE_LEVEL);
@@ -272,6 +277,7 @@ impl Command {
                 incarnation: input.u32()?,
                 directory: input.text()?,
             },
+            BACKUP => Command::Backup(BackupCommand::decode(input)?),
             SECURITY => Command::Security(SecurityCommand::decode(input)?),
             NODES => Command::Nodes(input.node_command()?),
             MOVES => Command::Moves(input.list(Decoder::move_command)?),

@@ -4,7 +4,7 @@
 //! A topic is part of the image only while its partitions on this node are open.
 
 use super::state::{ClientAddress, MetadataState, ResourceConfigs, Topic};
-use super::{Registry, SecurityState, TopicPartition};
+use super::{BackupClaims, Registry, SecurityState, TopicPartition};
 use crate::access::AclIndex;
 use crate::features::FeatureLevel;
 use crate::queues::{Kind, Policy};
@@ -26,6 +26,7 @@ pub struct Image {
     security: SecurityState,
     /// Always that of `security.acls`.
     acl_index: Arc<AclIndex>,
+    backup: BackupClaims,
     level: FeatureLevel,
     dynamic: DynamicConfigs,
     configs: Arc<ResourceConfigs>,
@@ -90,6 +91,14 @@ impl Image {
             self.acl_index = Arc::new(AclIndex::new(acls));
         }
         self.security = state.security().clone();
+    }
+
+    pub fn backup(&self) -> &BackupClaims {
+        &self.backup
+    }
+
+    pub fn set_backup(&mut self, state: &MetadataState) {
+        self.backup = state.backup().clone();
     }
 
     /// The finalized feature level. It determines what may be written.

@@ -31,6 +31,8 @@ pub enum LocalChange {
     DynamicConfigs,
     /// Publish users, ACLs, quotas and keys.
     Security,
+    /// Publish the claims of restore points.
+    Backup,
 }
 
 /// Returns the steps for these results of commands, in order.
@@ -48,9 +50,11 @@ pub fn local_changes(applied: Vec<Applied>) -> Vec<LocalChange> {
             Applied::NodeReplaced(_) => LocalChange::ReplaceLost,
             Applied::LevelFinalized(_) => LocalChange::Level,
             Applied::ResourceAltered => LocalChange::DynamicConfigs,
+            Applied::Backup => LocalChange::Backup,
             Applied::Security(Ok(())) => LocalChange::Security,
             Applied::NodesUnchanged
             | Applied::Security(Err(_))
+            | Applied::Barrier
             | Applied::Rejected(_)
             | Applied::OtherIncarnation
             | Applied::TopicExists
@@ -83,6 +87,7 @@ pub(super) fn differences(old: &MetadataState, new: &MetadataState) -> Vec<Appli
     changes.extend(new.nodes.keys().copied().map(Applied::NodeRegistered));
     changes.extend((old.registry != new.registry).then_some(Applied::NodesChanged));
     changes.extend((old.security != new.security).then_some(Applied::Security(Ok(()))));
+    changes.extend((old.backup != new.backup).then_some(Applied::Backup));
     let deleted = old.topics().filter(|it| new.topic_by_id(it.id).is_none());
     changes.extend(deleted.cloned().map(Applied::TopicDeleted));
     for topic in new.topics() {

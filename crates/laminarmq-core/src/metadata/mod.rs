@@ -1,6 +1,7 @@
 //! The cluster metadata: its commands and state, and the validation of requested changes.
 
 mod alter_plan;
+mod backup;
 mod checkpoint;
 mod codec;
 mod command;
@@ -25,6 +26,7 @@ pub use alter_plan::{
     AlterError, AlterPlan, Alteration, GrowError, GrowPlan, Growth, SettingsChange, plan_alter,
     plan_grow,
 };
+pub use backup::{BackupClaims, BackupCommand};
 pub use codec::CommandError;
 pub use command::{Command, CreateTopic};
 pub use create_plan::{

@@ -7,6 +7,7 @@
 mod guards;
 mod membership;
 
+use super::backup::{BackupClaims, BackupCommand};
 use super::command::{Command, CreateTopic};
 use super::guard_error::GuardError;
 use super::partition::TopicPartition;
@@ -110,6 +111,10 @@ pub enum Applied {
     Reassigned(Vec<PartitionRevision>),
     /// A command that was committed after this one was validated has made it invalid; nothing changed.
     Rejected(GuardError),
+    /// The claims of restore points may have changed.
+    Backup,
+    /// Nothing changed.
+    Barrier,
     /// The result of a [`SecurityCommand`].
     Security(Result<(), SecurityRejection>),
 }
@@ -137,6 +142,7 @@ pub struct MetadataState {
     pub(super) registry: Arc<Registry>,
     pub(super) configs: Arc<ResourceConfigs>,
     pub(super) security: SecurityState,
+    pub(super) backup: BackupClaims,
     pub(super) level: FeatureLevel,
     /// Number of registrations of nodes: each start adds one.
     pub(super) registrations: usize,
@@ -165,6 +171,7 @@ impl MetadataState {
             registry: Arc::default(),
             configs: Arc::default(),
             security: SecurityState::default(),
+            backup: BackupClaims::default(),
             level: FeatureLevel::FIRST,
             registrations: 0,
             next_group: METADATA_GROUP.0 + 1,
@@ -198,6 +205,10 @@ impl MetadataState {
             of_all: self.configs_of(&Resource::Broker(None)),
             of_node: self.configs_of(&Resource::Broker(Some(node.get().unsigned_abs()))),
         }
+    }
+
+    pub fn backup(&self) -> &BackupClaims {
+        &self.backup
     }
 
     pub fn security(&self) -> &SecurityState {
@@ -296,6 +307,11 @@ impl MetadataState {
                     configs.insert(resource, Arc::new(settings));
                 }
                 Applied::ResourceAltered
+            }
+            Command::Backup(BackupCommand::Barrier) => Applied::Barrier,
+            Command::Backup(command) => {
+                self.backup.apply(command);
+                Applied::Backup
             }
             Command::Security(command) => Applied::Security(self.change_security(command)),
             Command::Nodes(command) => self.change_nodes(command),

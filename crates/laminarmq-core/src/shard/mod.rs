@@ -9,6 +9,7 @@
 //! - At most one [`Output::Persist`] job per partition is in flight.
 //! - After a failure no partition of the shard acknowledges anything.
 
+pub mod backup;
 mod caches;
 mod delayed_appends;
 mod error;
@@ -149,6 +150,8 @@ pub enum Input<O: ShardTypeConfig> {
     Transaction(GroupId, Box<TransactionInput<O>>),
     /// Serves share groups.
     Queue(GroupId, Box<QueueInput<O>>),
+    /// Takes part in a backup.
+    Backup(backup::BackupInput<O::Env>),
     /// Plans reads.
     Read {
         /// The reads.

@@ -1,5 +1,6 @@
 //! The outputs of a shard.
 
+use super::backup::BackupOutput;
 use super::{
     Appended, CompactableReply, CompactableSegments, DescribeReply, InstalledReply, NextScrub,
     PartitionStatus, ScrubReply, ShardError, ShardTypeConfig,
@@ -28,6 +29,8 @@ pub enum Output<O: ShardTypeConfig> {
         /// Number of log entries that it makes durable.
         entries: u64,
     },
+    /// [Deliver](BackupOutput::deliver) it.
+    Backup(Box<BackupOutput<O::Env>>),
     /// Run this job on another thread. It includes the work of earlier jobs of the partition. An error is fatal.
     RemoveSegments {
         /// The partition.

@@ -2,6 +2,7 @@
 
 mod acks;
 mod append;
+mod backup;
 mod caching;
 mod compaction;
 mod damage;
@@ -16,6 +17,7 @@ mod sequence_gaps;
 mod status;
 mod transactions;
 
+use self::backup::BackupHold;
 use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
@@ -84,6 +86,7 @@ pub(super) struct Partition<O: ShardTypeConfig> {
     queue_resources: Arc<QueueResources>,
     space: Arc<dyn DiskSpace>,
     observed: Observed,
+    hold: BackupHold,
     target: Option<Box<Target>>,
     /// Ticks until a report about its move may be repeated.
     report_in: u32,
@@ -149,6 +152,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             queue_resources,
             space,
             observed: Observed::default(),
+            hold: BackupHold::default(),
             target: None,
             report_in: 0,
             must_reopen: false,
@@ -202,6 +206,10 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) {
+        if self.holds_trim(to) {
+            let result = Ok(self.replica.start_offset());
+            return out.push(Output::Trimmed { reply, result });
+        }
         let this = next(token);
         let result = match self.replica.propose_trim(to, this) {
             Ok(TrimProposed::Queued) => {
@@ -247,7 +255,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         if plan.roll {
             self.replica.roll_next();
         }
-        match plan.trim {
+        match plan.trim.and_then(|to| self.limit_retention(to, &segments)) {
             Some(to) => self.trim(to, reply, token, out),
             None => out.push(Output::Trimmed {
                 reply,

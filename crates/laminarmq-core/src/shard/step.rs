@@ -1,5 +1,8 @@
 //! The event loop body of a shard: applies inputs and produces outputs.
 
+mod backup;
+
+use self::backup::Pause;
 use super::caches::{CacheLimits, Caches};
 use super::partition::Partition;
 use super::retention::RetentionTime;
@@ -12,7 +15,7 @@ use crate::ids::NodeId;
 use crate::queues::{QueueBudget, QueueLimits};
 use crate::space::{DiskSpace, FixedSpace};
 use laminarmq::poll_ready;
-use laminarmq_replica::{Fatal, FetchPlan, GroupId, PersistDone, Replica, Token};
+use laminarmq_replica::{Fatal, FetchPlan, GroupId, LogIndex, PersistDone, Replica, Token};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -30,6 +33,9 @@ pub struct Shard<O: ShardTypeConfig> {
     space: Arc<dyn DiskSpace>,
     slow_nodes: Arc<[NodeId]>,
     queue_resources: Arc<QueueResources>,
+    pause: Option<Pause<O>>,
+    /// Whether new partitions keep their entries for a backup.
+    has_holds: bool,
     state: State<O>,
 }
 
@@ -69,6 +75,8 @@ impl<O: ShardTypeConfig> Shard<O> {
                 limits: QueueLimits::DEFAULT,
                 budget: QueueBudget::new(u64::MAX),
             }),
+            pause: None,
+            has_holds: false,
             state: State::Open,
         }
     }
@@ -142,6 +150,7 @@ impl<O: ShardTypeConfig> Shard<O> {
         }
         let before = std::mem::replace(&mut self.state, State::Failed);
         self.dirty.clear();
+        self.resume(out);
         for partition in self.partitions.values_mut() {
             partition.refuse_all(&ShardError::Failed, out);
         }
@@ -166,6 +175,13 @@ impl<O: ShardTypeConfig> Shard<O> {
     #[expect(clippy::too_many_lines, reason = "older than the limit")]
     fn take(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
         match input {
+            Input::Command { group, .. } if self.pauses_coordinator(group) => {
+                self.delay(group, input, out)
+            }
+            Input::Queue(group, ref queued) if self.pauses_queue(group, queued) => {
+                self.delay(group, input, out)
+            }
+            Input::Backup(input) => self.take_backup_input(input, out),
             Input::Assign(assigned) => self.assign(*assigned, out),
             Input::Remove { group, reply } => self.remove(group, reply, out),
             Input::Several(inputs) => inputs.into_iter().for_each(|it| self.take(it, out)),
@@ -306,6 +322,7 @@ impl<O: ShardTypeConfig> Shard<O> {
                 false
             }),
             Input::Tick { unreachable } => {
+                self.tick_pause(out);
                 self.tick(&unreachable, out);
                 out.push(Output::Ticked);
             }
@@ -388,12 +405,14 @@ impl<O: ShardTypeConfig> Shard<O> {
             Arc::clone(&self.queue_resources),
         );
         partition.set_slow_nodes(&self.slow_nodes);
+        partition.set_hold(self.has_holds.then_some(LogIndex(0)), &mut self.token);
         let before = self.partitions.insert(group, Box::new(partition));
         assert!(before.is_none(), "group {group} is assigned twice");
         self.dirty.insert(group);
     }
 
     fn remove(&mut self, group: GroupId, reply: O::ChangeReply, out: &mut Vec<Output<O>>) {
+        self.resume(out);
         self.dirty.remove(&group);
         if let Some(mut partition) = self.partitions.remove(&group) {
             partition.refuse_all(&ShardError::NoPartition, out);
@@ -595,6 +614,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             }
             return;
         }
+        self.resume(out);
         self.state = State::Closing(reply);
         for (group, partition) in &mut self.partitions {
             if partition.prepare_close() {

@@ -181,6 +181,7 @@ impl Bench {
             Output::Compactable { .. } | Output::Scrub { .. } | Output::Installed { .. } => {
                 panic!("nothing is compacted or scrubbed")
             }
+            Output::Backup(_) => panic!("nothing is backed up"),
             Output::Proposed { reply, result } => Seen::Proposed(reply, result.map(|_| ())),
             Output::Command { command, .. } => Seen::Command(command),
             Output::Status { group, status } => {

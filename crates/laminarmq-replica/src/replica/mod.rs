@@ -25,6 +25,7 @@ mod deriving;
 mod describe;
 mod discard;
 mod doubt;
+mod export;
 mod failover;
 mod fetch;
 mod inspection;

@@ -15,7 +15,7 @@ use crate::wire::{Cursor, Decode, Short};
 use crate::{GroupId, LogIndex, Membership, Offset, ReplicaId, Term};
 
 /// The start of a group's log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct LogStart {
     /// Index of the first entry that is kept; 1 for a log that was never trimmed.
     pub index: LogIndex,

@@ -80,7 +80,9 @@ fn show(args: &ShowArgs) -> Result<(), Failure> {
     let flushed = out.flush();
     // After the table, which is longer than a screen.
     resolved.warnings.iter().for_each(output::warn);
-    if let Err(error @ ConfigError::Security(_)) = resolved.settings.broker.validate() {
+    if let Err(error @ (ConfigError::Security(_) | ConfigError::Backup(_))) =
+        resolved.settings.broker.validate()
+    {
         output::warn(error);
     }
     flushed

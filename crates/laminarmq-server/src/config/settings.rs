@@ -539,6 +539,30 @@ pub(crate) static SETTINGS: &[Setting] = &[
         get: |s| Some(period_or_none(s.broker.finalize_upgrade_delay)),
     },
     Setting {
+        name: "backup",
+        help: "Store of the continuous backup: s3://BUCKET/PREFIX or file:///DIRECTORY; unset: none",
+        kind: Kind::Location(|s, location| s.broker.backup.location = Some(location)),
+        get: |s| s.broker.backup.location.clone(),
+    },
+    Setting {
+        name: "backup-key-file",
+        help: "File with the key that encrypts the backup; a secured broker needs one",
+        kind: Kind::SecretFile(|s, path| s.broker.backup.key_file = Some(path)),
+        get: |s| path_text(s.broker.backup.key_file.as_deref()),
+    },
+    Setting {
+        name: "backup-interval",
+        help: "Time between two restore points",
+        kind: Kind::Period(|s, period| s.broker.backup.interval = period),
+        get: |s| Some(quantity::exact_duration(s.broker.backup.interval)),
+    },
+    Setting {
+        name: "backup-retention",
+        help: "Time for which restore points are kept; `none`: until `backup prune`",
+        kind: Kind::PeriodOrNone(|s, period| s.broker.backup.retention = period),
+        get: |s| Some(period_or_none(s.broker.backup.retention)),
+    },
+    Setting {
         name: "scrub-interval",
         help: "Pause between two background verifications of all stored records; `none` disables them",
         kind: Kind::PeriodOrNone(|s, period| s.broker.scrub_interval = period),

@@ -34,7 +34,9 @@ pub(super) fn explain(error: &StartError, config: &BrokerConfig) -> Failure {
             "the limit of open files is too low: raise it with `ulimit -n` or LimitNOFILE=",
         )),
         // It names the setting to change.
-        StartError::Config(ConfigError::Listeners(_) | ConfigError::Security(_)) => None,
+        StartError::Config(
+            ConfigError::Listeners(_) | ConfigError::Security(_) | ConfigError::Backup(_),
+        ) => None,
         StartError::Config(_) => Some(String::from("`laminarmq config show` lists every setting")),
         StartError::Thread(_) => Some(String::from(threads::HINT)),
         // The errors for a data directory that is in use, too new or corrupt already contain a hint.

@@ -63,6 +63,7 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         forwarded: Arc::default(),
         relayed: Arc::default(),
         transaction_requests: Arc::default(),
+        backup_requests: Arc::default(),
         restore_requests: Arc::default(),
         client_addresses: Arc::new(ClientAddresses::new(two, BTreeMap::new())),
         budget: ReceiveBudget::new(100_000),

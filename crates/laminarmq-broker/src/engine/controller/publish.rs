@@ -36,6 +36,7 @@ impl Controller {
                     self.publish_security();
                     self.publish_nodes().await;
                 }
+                LocalChange::Backup => self.publish_backup(),
                 LocalChange::Security => self.publish_security(),
                 LocalChange::ReplaceLost => self.replace_lost().await,
                 LocalChange::Level => {
@@ -51,6 +52,11 @@ impl Controller {
         }
         self.reassign().await;
         failed
+    }
+
+    pub(super) fn publish_backup(&self) {
+        let image = &self.wiring.image;
+        image.send_modify(|image| Arc::make_mut(image).set_backup(self.metadata.state()));
     }
 
     /// Whether the cluster has registered another data directory for this node. The replicas in this one must not vote.

@@ -352,6 +352,7 @@ impl Controller {
         self.replace_lost().await;
         self.publish_level();
         self.publish_security();
+        self.publish_backup();
         self.publish_broker_configs().await;
         self.publish_nodes().await;
         self.publish_topics(published);

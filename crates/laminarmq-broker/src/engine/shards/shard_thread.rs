@@ -170,6 +170,7 @@ impl Runner {
             Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
             Output::Job { group, job } => self.submit(group, Work::OfReplica(job)),
             Output::Queue(group, output) => self.perform_for_queues(group, *output),
+            Output::Backup(output) => output.deliver(),
             Output::Appended { reply, result } => drop(reply.send(result)),
             Output::Read { reply, results } => drop(reply.send(results)),
             Output::Lookup { reply, result } => drop(reply.send(result)),

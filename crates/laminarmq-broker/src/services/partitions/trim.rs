@@ -28,8 +28,28 @@ impl PartitionService<'_> {
             self.check_policy(topic, group)?;
         }
         let to = to.ok_or(ShardError::NEGATIVE_OFFSET)?;
+        self.back_up(topic, group, to).await;
         let input = |group, reply| Input::Trim { group, to, reply };
         Ok(self.send(Ok(group), input).await)
+    }
+
+    /// Asks for a restore point, if the last one lacks records that the trim deletes.
+    async fn back_up(self, topic: &str, group: GroupId, to: TrimTo) {
+        let (Some(backup), Ok(route)) = (&self.context.backup, self.route(group)) else {
+            return;
+        };
+        let status = route.watch.status();
+        let end = match to {
+            TrimTo::Offset(offset) => offset.min(status.readable_end),
+            TrimTo::HighWatermark | TrimTo::Index(_) => status.readable_end,
+        };
+        let is_backed_up = self
+            .image
+            .topic(topic)
+            .is_some_and(|it| it.settings.is_backed_up);
+        if status.leads && is_backed_up && !backup.covers(group, end) {
+            Box::pin(backup.precede_deletion()).await;
+        }
     }
 
     /// As in Kafka, only the leader rejects a trim, and an empty policy allows it.

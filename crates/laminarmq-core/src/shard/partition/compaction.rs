@@ -12,7 +12,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             checkpoint: self.replica.durable_checkpoint(),
             unsynced: self.replica.sync_sealed(),
             aborts: self.replica.abort_search(),
-            segments: self.replica.compactable(),
+            segments: self.offer_segments(),
         }
     }
 
@@ -28,8 +28,12 @@ impl<O: ShardTypeConfig> Partition<O> {
         &mut self,
         segment: RewrittenSegment,
     ) -> Result<bool, Fatal> {
+        if self.is_compaction_paused() {
+            return Ok(false);
+        }
         let is_installed = self.replica.install_compacted(segment)?;
         if is_installed {
+            self.hold.count_rewrite();
             // Measures the log again.
             self.size = Default::default();
         }

@@ -5,9 +5,9 @@
 
 use super::SettingError;
 use super::queue::{DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
-use super::table::SCHEMA_VALIDATION;
+use super::table::{BACKUP_ENABLE, EXPIRY_SUSPENDED, SCHEMA_VALIDATION};
 use super::values::NO_LIMIT;
-use crate::features::Feature::{AllTopicConfigs, Compaction, Queues, Schemas};
+use crate::features::Feature::{AllTopicConfigs, Backups, Compaction, Queues, Schemas};
 use crate::features::{Feature, FeatureLevel};
 use std::collections::BTreeMap;
 
@@ -46,12 +46,14 @@ const UNKNOWN_DEFAULTS: [(&str, &str); 13] = [
 ];
 
 /// Configs that later features have added, with their defaults. Without the feature, those are accepted, but not stored.
-pub(super) const ADDED: [(&str, &str, Feature); 5] = [
+pub(super) const ADDED: [(&str, &str, Feature); 7] = [
     (SCHEMA_VALIDATION, "none", Schemas),
     (DEAD_LETTERS_ENABLE, "false", Queues),
     (QUEUE_DELAY_MAX, "0", Queues),
     (QUEUE_ENABLE, "false", Queues),
     (QUEUE_ORDER, "none", Queues),
+    (BACKUP_ENABLE, "true", Backups),
+    (EXPIRY_SUSPENDED, "false", Backups),
 ];
 
 /// Removes the defaults that may not be stored at this level, and rejects other such values.

@@ -32,6 +32,7 @@ pub use queue::QueueSettings;
 pub use resources::{Resource, describe_group, describe_loggers};
 pub use setting::ValueType;
 pub use share::{DeadLetterRoute, ShareConfigs, ShareSettings, default_dead_letter_topic};
+pub use table::{BACKUP_ENABLE, EXPIRY_SUSPENDED};
 pub use types::{SchemaValidation, SettingError, TimestampType, TopicDefaults, TopicSettings};
 
 use describe::{Source, Synonym};
@@ -98,6 +99,8 @@ impl TopicSettings {
             compaction: CompactionSettings::default(),
             schema_validation: SchemaValidation::None,
             queue: QueueSettings::default(),
+            is_backed_up: true,
+            is_expiry_suspended: false,
         }
     }
 
@@ -142,7 +145,7 @@ impl TopicSettings {
                 .age_ms
                 .map(|it| it.saturating_add(self.queue.delay_max_ms));
         }
-        if !self.cleanup.deletes() {
+        if !self.cleanup.deletes() || self.is_expiry_suspended {
             (retention.age_ms, retention.bytes) = (None, None);
         }
         if self.cleanup.compacts() {

@@ -5,7 +5,8 @@
 use super::queue::{DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER};
 use super::setting::{Rule, Setting, ValueType, stored};
 use super::values::{
-    NO_LIMIT, boolean, bound, bound_text, int, long, number, replicas, time_limit, time_limit_text,
+    NO_LIMIT, boolean, boolean_value, bound, bound_text, int, long, number, replicas, time_limit,
+    time_limit_text,
 };
 use super::{CleanupPolicy, SchemaValidation, TimestampType};
 use crate::limits;
@@ -25,8 +26,21 @@ pub(super) const SCHEMA_VALIDATION: &str = "schema.validation";
 /// The configs with which Kafka's users ask for syncs.
 pub(super) const FLUSH_LIMITS: [&str; 2] = ["flush.messages", "flush.ms"];
 
+pub const BACKUP_ENABLE: &str = "backup.enable";
+pub const EXPIRY_SUSPENDED: &str = "expiry.suspended";
+
 /// Ascending by name.
 pub(super) static TOPIC_CONFIGS: &[Setting] = &[
+    Setting {
+        name: BACKUP_ENABLE,
+        node_name: "",
+        value_type: ValueType::Boolean,
+        documentation: "Whether a backup has the records of the topic. Earlier restore points keep what they have.",
+        rule: Rule::Field {
+            get: |s| s.is_backed_up.to_string(),
+            set: |s, value| boolean_value(value).map(|it| s.is_backed_up = it),
+        },
+    },
     Setting {
         name: "cleanup.policy",
         node_name: "log.cleanup.policy",
@@ -104,6 +118,16 @@ pub(super) static TOPIC_CONFIGS: &[Setting] = &[
         rule: Rule::Field {
             get: |s| s.queue.takes_dead_letters.to_string(),
             set: |s, value| s.queue.set_takes_dead_letters(value),
+        },
+    },
+    Setting {
+        name: EXPIRY_SUSPENDED,
+        node_name: "",
+        value_type: ValueType::Boolean,
+        documentation: "Whether retention, compaction and the expiry of committed offsets pause. A restore sets it.",
+        rule: Rule::Field {
+            get: |s| s.is_expiry_suspended.to_string(),
+            set: |s, value| boolean_value(value).map(|it| s.is_expiry_suspended = it),
         },
     },
     stored(

@@ -79,6 +79,10 @@ pub struct TopicSettings {
     pub compaction: CompactionSettings,
     pub schema_validation: SchemaValidation,
     pub queue: QueueSettings,
+    /// Whether a backup has its records.
+    pub is_backed_up: bool,
+    /// Set by a restore, since old records would expire at once.
+    pub is_expiry_suspended: bool,
 }
 
 /// Why a config is rejected.

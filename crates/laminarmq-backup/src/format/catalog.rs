@@ -1,0 +1,180 @@
+//! A catalog says where the entries of each log are at one point. A point has the changes of it.
+
+use super::entries::Span;
+use super::names::ObjectId;
+use laminarmq_replica::{GroupId, LogIndex, LogStart};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Catalog {
+    /// By name, with the internal ones. The metadata may have further topics, which are not backed up.
+    pub topics: BTreeMap<String, TopicLogs>,
+    /// Those of the topics, and that of the metadata.
+    pub logs: BTreeMap<GroupId, Log>,
+    /// The logs that are missing, or end before the time of the point.
+    pub incomplete: BTreeSet<GroupId>,
+    /// What a restore needs besides the logs, by name.
+    pub attachments: BTreeMap<String, String>,
+    /// In the order of their blocks of each log.
+    pub(crate) packs: Vec<Pack>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicLogs {
+    /// As Kafka's tools print it.
+    pub id: String,
+    /// By partition.
+    pub groups: Vec<GroupId>,
+}
+
+/// Its entries are in its runs, followed by its tail.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Log {
+    pub head: LogHead,
+    pub(crate) runs: Vec<Run>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogHead {
+    pub start: LogStart,
+    /// The index and the offset after the last entry, and its term.
+    pub end: LogStart,
+    pub(crate) base: Base,
+    pub(crate) tail: Option<Tail>,
+}
+
+/// The last full copy of a log. Only that may have compacted entries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Base {
+    pub(crate) point: u64,
+    pub(crate) time_ms: i64,
+    pub(crate) compacted_end: LogIndex,
+}
+
+/// The blocks of a log in all packs from a point on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Tail {
+    pub(crate) point: u64,
+    pub(crate) time_ms: i64,
+    pub(crate) bytes: u64,
+}
+
+/// An object with one block of one log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Run {
+    pub(crate) id: ObjectId,
+    pub(crate) bytes: u32,
+    pub(crate) span: Span,
+}
+
+/// An object with blocks of several logs. Its last block is the list of the others.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Pack {
+    pub(crate) id: ObjectId,
+    pub(crate) bytes: u32,
+    pub(crate) index_position: u32,
+    /// The logs whose blocks do not count, because their upload has failed later.
+    pub(crate) void: Vec<GroupId>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct PackedBlock {
+    pub(crate) group: GroupId,
+    pub(crate) position: u32,
+    pub(crate) bytes: u32,
+    pub(crate) span: Span,
+}
+
+/// The difference from the previous point.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Changes {
+    /// `None` removes the topic and its logs.
+    pub(crate) topics: BTreeMap<String, Option<TopicLogs>>,
+    pub(crate) logs: BTreeMap<GroupId, LogChange>,
+    pub(crate) incomplete: BTreeSet<GroupId>,
+    /// `None`: they are the same.
+    pub(crate) attachments: Option<BTreeMap<String, String>>,
+    pub(crate) packs: Vec<Pack>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct LogChange {
+    pub(crate) head: LogHead,
+    /// The new runs replace those that begin at this entry or later.
+    pub(crate) from: LogIndex,
+    pub(crate) runs: Vec<Run>,
+}
+
+impl Log {
+    /// About the size of its download.
+    pub fn bytes(&self) -> u64 {
+        let runs: u64 = self.runs.iter().map(|run| u64::from(run.bytes)).sum();
+        runs.saturating_add(self.head.tail.map_or(0, |tail| tail.bytes))
+    }
+
+    pub(crate) fn may_be_in(&self, pack: &Pack) -> bool {
+        self.head
+            .tail
+            .is_some_and(|tail| tail.point <= pack.id.point)
+    }
+}
+
+impl Catalog {
+    pub fn bytes(&self) -> u64 {
+        self.logs
+            .values()
+            .map(Log::bytes)
+            .fold(0, u64::saturating_add)
+    }
+
+    pub(crate) fn apply(&mut self, changes: Changes) {
+        for (name, topic) in changes.topics {
+            self.set_topic(name, topic);
+        }
+        for (group, LogChange { head, from, runs }) in changes.logs {
+            let mut all = self.logs.remove(&group).map_or(Vec::new(), |log| log.runs);
+            all.retain(|run| run.span.first < from && run.span.reaches(head.start.index));
+            all.extend(runs);
+            self.logs.insert(group, Log { head, runs: all });
+        }
+        self.incomplete = changes.incomplete;
+        if let Some(attachments) = changes.attachments {
+            self.attachments = attachments;
+        }
+        let oldest = self
+            .logs
+            .values()
+            .filter_map(|log| Some(log.head.tail?.point))
+            .min();
+        self.packs.extend(changes.packs);
+        self.packs
+            .retain(|pack| oldest.is_some_and(|point| point <= pack.id.point));
+    }
+
+    fn set_topic(&mut self, name: String, topic: Option<TopicLogs>) {
+        if let Some(old) = self.topics.remove(&name)
+            && topic.as_ref().is_none_or(|new| new.id != old.id)
+        {
+            for group in &old.groups {
+                self.logs.remove(group);
+            }
+        }
+        self.topics.extend(topic.map(|topic| (name, topic)));
+    }
+
+    pub(crate) fn objects(&self) -> impl Iterator<Item = ObjectId> {
+        let runs = self.logs.values().flat_map(|log| &log.runs);
+        runs.map(|run| run.id)
+            .chain(self.packs.iter().map(|pack| pack.id))
+    }
+
+    /// Removes the logs that may need one of these objects, so that they are uploaded again.
+    pub(crate) fn forget(&mut self, missing: &BTreeSet<ObjectId>) {
+        let newest = self.packs.iter().rfind(|pack| missing.contains(&pack.id));
+        self.logs.retain(|_, log| {
+            let lacks_run = log.runs.iter().any(|run| missing.contains(&run.id));
+            !lacks_run && newest.is_none_or(|pack| !log.may_be_in(pack))
+        });
+    }
+}

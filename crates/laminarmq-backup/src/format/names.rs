@@ -1,0 +1,81 @@
+//! The names of histories and their objects.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::str::FromStr;
+
+pub(crate) const POINTS: &str = "points";
+pub(crate) const DATA: &str = "data";
+pub(crate) const KEPT: &str = "kept";
+
+/// The points of one cluster, and the name of their folder. It is random.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct HistoryId(pub u64);
+
+/// A run, a pack or a page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct ObjectId {
+    /// The point for which it was written. The points that name it are consecutive, and begin with this one.
+    pub(crate) point: u64,
+    pub(crate) random: u64,
+}
+
+impl HistoryId {
+    pub(crate) fn label(self) -> String {
+        format!("{self}/label")
+    }
+
+    pub(crate) fn point(self, number: u64) -> String {
+        format!("{self}/{POINTS}/{}", point_name(number))
+    }
+
+    pub(crate) fn kept(self, number: u64) -> String {
+        format!("{self}/{KEPT}/{}", point_name(number))
+    }
+
+    pub(crate) fn data(self, id: ObjectId) -> String {
+        format!("{self}/{DATA}/{}-{:016x}", point_name(id.point), id.random)
+    }
+}
+
+impl fmt::Display for HistoryId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+impl FromStr for HistoryId {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        parse_random(text)
+            .map(Self)
+            .ok_or("the id of a history has 16 hexadecimal digits")
+    }
+}
+
+impl ObjectId {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let (point, random) = name.split_once('-')?;
+        Some(Self {
+            point: parse_point(point)?,
+            random: parse_random(random)?,
+        })
+    }
+}
+
+pub(crate) fn point_name(number: u64) -> String {
+    format!("{number:012}")
+}
+
+pub(crate) fn parse_point(name: &str) -> Option<u64> {
+    name.parse()
+        .ok()
+        .filter(|number| *number > 0 && name.len() == 12)
+}
+
+fn parse_random(text: &str) -> Option<u64> {
+    u64::from_str_radix(text, 16)
+        .ok()
+        .filter(|_| text.len() == 16)
+}

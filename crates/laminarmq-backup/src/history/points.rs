@@ -1,0 +1,205 @@
+//! Lists, selects and loads restore points.
+
+use super::folder::History;
+use crate::error::BackupError;
+use crate::format::catalog::Catalog;
+use crate::format::document;
+use crate::format::names::{KEPT, POINTS};
+use crate::format::point::{Head, Summary};
+use crate::limits::{DOCUMENT_BYTES_MAX, DOWNLOADS_MAX};
+use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Clone)]
+pub struct Point {
+    pub cluster_id: String,
+    pub summary: Summary,
+    pub catalog: Catalog,
+}
+
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// That of the newest readable point.
+    pub cluster_id: Option<String>,
+    /// By number. Only some are read for this, so the others may be damaged.
+    pub points: BTreeMap<u64, Summary>,
+    pub unreadable: BTreeMap<u64, BackupError>,
+    /// Those that do not expire.
+    pub kept: BTreeSet<u64>,
+    /// The numbers at which chains begin.
+    pub(super) chain_starts: BTreeSet<u64>,
+}
+
+/// Selects the newest point that meets all conditions.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Selection<'a> {
+    pub number: Option<u64>,
+    /// Its latest time, in milliseconds since 1970.
+    pub at_ms: Option<i64>,
+    /// It has this topic. Together with a number or a time, no earlier point is considered for that.
+    pub topic: Option<&'a str>,
+    pub partial: Partial,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Partial {
+    #[default]
+    Skip,
+    Allow,
+}
+
+impl Selection<'_> {
+    fn admits(&self, point: &Summary) -> bool {
+        self.number.is_none_or(|number| point.number == number)
+            && self.at_ms.is_none_or(|at_ms| point.time_ms <= at_ms)
+            && (self.partial == Partial::Allow || point.is_complete())
+    }
+
+    fn not_found(&self) -> BackupError {
+        let kind = match self.partial {
+            Partial::Skip => "complete point",
+            Partial::Allow => "point",
+        };
+        let number = self
+            .number
+            .map_or(String::new(), |number| format!(" {number}"));
+        let time = self.at_ms.map_or("", |_| " at that time");
+        let topic = self
+            .topic
+            .map_or(String::new(), |name| format!(" with the topic {name:?}"));
+        BackupError::NoPoint(format!("{kind}{number}{time}{topic}"))
+    }
+
+    /// Fails if an unreadable point may be the one that was asked for.
+    fn check_unreadable(&self, listing: &Listing, chosen: u64) -> Result<(), BackupError> {
+        let is_later = |it: &&Summary| {
+            it.number > chosen && self.at_ms.is_some_and(|at_ms| it.time_ms > at_ms)
+        };
+        let end = listing
+            .points
+            .values()
+            .find(is_later)
+            .map_or(u64::MAX, |it| it.number);
+        let doubtful = match self.number {
+            Some(number) => listing.unreadable.get(&number),
+            None => listing
+                .unreadable
+                .range(chosen..end)
+                .next()
+                .map(|(_, error)| error),
+        };
+        doubtful.cloned().map_or(Ok(()), Err)
+    }
+}
+
+impl History {
+    /// Reads one point of each chain.
+    pub async fn list(&self) -> Result<Listing, BackupError> {
+        let mut numbers = self.numbers_in(POINTS, 0).await?;
+        let mut listing = Listing::default();
+        while let Some(&number) = numbers.last() {
+            match self.read_head(number).await {
+                Ok((head, _)) => {
+                    let present = head.chain().filter(|it| numbers.remove(&it.number));
+                    listing
+                        .points
+                        .extend(present.map(|it| (it.number, it.clone())));
+                    listing.chain_starts.insert(head.chain_start().number);
+                    listing.cluster_id.get_or_insert(head.cluster_id);
+                }
+                Err(error) if error.is_damage() => {
+                    numbers.remove(&number);
+                    listing.unreadable.insert(number, error);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        listing.kept = self.numbers_in(KEPT, 0).await?;
+        Ok(listing)
+    }
+
+    pub async fn select(
+        &self,
+        listing: &Listing,
+        selection: Selection<'_>,
+    ) -> Result<Point, BackupError> {
+        let mut may_have_topic = true;
+        for summary in listing.points.values().rev() {
+            if may_have_topic && selection.admits(summary) {
+                selection.check_unreadable(listing, summary.number)?;
+                let point = self.load(summary.number).await?;
+                if selection
+                    .topic
+                    .is_none_or(|name| point.catalog.topics.contains_key(name))
+                {
+                    return Ok(point);
+                }
+                if selection.at_ms.is_some() {
+                    return Err(selection.not_found());
+                }
+                may_have_topic = false;
+            }
+            let follows_gap = !listing.points.contains_key(&(summary.number - 1));
+            may_have_topic |= follows_gap
+                || selection
+                    .topic
+                    .is_some_and(|name| summary.may_have_deleted(name));
+        }
+        selection.check_unreadable(listing, 0)?;
+        Err(selection.not_found())
+    }
+
+    pub async fn load(&self, number: u64) -> Result<Point, BackupError> {
+        let (last, _) = self.read_head(number).await?;
+        let reads = Vec::from_iter(last.chain().map(|it| self.read_head(it.number)));
+        let mut chain = stream::iter(reads).buffered(DOWNLOADS_MAX);
+        let mut catalog = Catalog::default();
+        let mut parent = None;
+        while let Some((head, inline)) = chain.try_next().await? {
+            let altered = || BackupError::Altered(self.id.point(head.summary.number));
+            let body = self.read_body(&head, inline).await?;
+            match parent.replace(head.id) {
+                None => catalog = document::decode(&body).ok_or_else(altered)?,
+                Some(id) if id == head.parent => {
+                    catalog.apply(document::decode(&body).ok_or_else(altered)?)
+                }
+                Some(_) => return Err(altered()),
+            }
+        }
+        Ok(Point {
+            cluster_id: last.cluster_id,
+            summary: last.summary,
+            catalog,
+        })
+    }
+
+    pub(crate) async fn read_head(&self, number: u64) -> Result<(Head, Bytes), BackupError> {
+        let path = self.id.point(number);
+        Head::decode(self.read(&path, 0).await?, number).ok_or(BackupError::Altered(path))
+    }
+
+    async fn read_body(&self, head: &Head, inline: Bytes) -> Result<Vec<u8>, BackupError> {
+        let mut body = Vec::from(inline);
+        for page in &head.pages {
+            if body.len() as u64 > DOCUMENT_BYTES_MAX {
+                return Err(BackupError::Altered(self.id.point(head.summary.number)));
+            }
+            body.extend_from_slice(&self.read(&self.id.data(*page), 0).await?);
+        }
+        Ok(body)
+    }
+
+    /// Exempts a point from the expiry. One that is expiring at this moment may still be lost.
+    pub async fn keep(&self, number: u64) -> Result<(), BackupError> {
+        self.load(number).await?;
+        self.create(&self.id.kept(number), Vec::new())
+            .await
+            .map(drop)
+    }
+
+    /// Undoes [`Self::keep`].
+    pub async fn release(&self, number: u64) -> Result<(), BackupError> {
+        self.delete(&[self.id.kept(number)]).await
+    }
+}

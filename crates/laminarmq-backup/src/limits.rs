@@ -1,0 +1,60 @@
+//! The limits of backups.
+
+use std::time::Duration;
+
+/// Maximum size of an object in bytes.
+pub const OBJECT_BYTES_MAX: usize = 16 << 20;
+
+/// Maximum size in bytes of the entries in an object. The rest is for the index of a pack.
+pub const BLOCK_BYTES_MAX: usize = 15 << 20;
+
+/// Maximum number of blocks in a pack.
+pub(crate) const PACK_BLOCKS_MAX: usize = 4096;
+
+/// Maximum size in bytes of a document without its compression. A run takes about 90.
+pub(crate) const DOCUMENT_BYTES_MAX: u64 = 512 << 20;
+
+/// A point has its changes in separate pages if they exceed this part of a block, so that lists of points stay quick.
+pub(crate) const INLINE_CHANGES_DIVISOR: usize = 16;
+
+/// Maximum number of topics that a summary names as deleted. With so many, it may have lost any other one too.
+pub(crate) const DELETED_TOPICS_MAX: usize = 100;
+
+/// Maximum number of points from a full one to the last that builds on it.
+pub(crate) const CHAIN_POINTS_MAX: usize = 60;
+
+/// Attempts of a request after transient errors. The store pauses and retries within each.
+pub(crate) const STORE_ATTEMPTS_MAX: u32 = 3;
+
+/// Maximum number of concurrent reads of one restore.
+pub(crate) const DOWNLOADS_MAX: usize = 32;
+
+/// Maximum number of objects in one deletion.
+pub(crate) const DELETIONS_MAX: usize = 1000;
+
+/// Points stay this much longer than their retention, for restores in progress; at most a seventh of the retention.
+pub(crate) const EXPIRY_GRACE_MAX: Duration = Duration::from_hours(24);
+
+/// Maximum time between two runs of the expiry, which also checks that the needed objects exist.
+pub(crate) const UPKEEP_INTERVAL_MAX: Duration = Duration::from_hours(6);
+
+/// Retention and compaction wait at most this long for a point.
+pub(crate) const HOLD_TIME_MAX: Duration = Duration::from_hours(24);
+
+/// Interval at which a node checks its free space, and whether it leads.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Maximum wait for the response of another node.
+pub(crate) const CALL_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// A node responds after this time that its work is still in progress.
+pub(crate) const POLL_WAIT: Duration = Duration::from_secs(1);
+
+/// An upload is given up after so many requests in a row without a response.
+pub(crate) const POLL_FAILURES_MAX: u32 = 5;
+
+/// Attempts to note the ends of all logs. They outlast an election.
+pub(crate) const CUT_ATTEMPTS_MAX: u32 = 16;
+
+/// Time between such attempts.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(250);

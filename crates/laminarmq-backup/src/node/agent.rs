@@ -1,0 +1,272 @@
+//! The state that the tasks of a node share, and its requests to and from other nodes.
+
+use super::host::{Config, Host, until};
+use super::messages::{Announcement, Progress, Request, Status, Ticket, Upload, Uploaded};
+use crate::format::document;
+use crate::format::names::HistoryId;
+use crate::format::point::Summary;
+use crate::history::folder::Bucket;
+use crate::limits::{BLOCK_BYTES_MAX, CALL_WAIT_MAX, POLL_FAILURES_MAX, POLL_WAIT, RETRY_PAUSE};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::BackupCommand;
+use laminarmq_core::shard::backup::ShardRequest;
+use laminarmq_replica::{GroupId, LogIndex, Offset};
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+pub struct Agent {
+    pub(super) host: Arc<dyn Host>,
+    pub(super) bucket: Bucket,
+    pub(super) config: Config,
+    /// Random.
+    process: u64,
+    pub(super) heard: watch::Sender<Heard>,
+    pub(super) work: watch::Sender<Work>,
+    pub(super) demands: watch::Sender<Demands>,
+}
+
+/// The sum of the announcements.
+#[derive(Default)]
+pub(super) struct Heard {
+    status: Status,
+    pub(super) ends: BTreeMap<GroupId, (LogIndex, Offset)>,
+    /// The monotonic time at which those arrived, or the agent was created.
+    pub(super) ends_at: Duration,
+    pub(super) is_short_of_space: bool,
+}
+
+/// The last round in which this node has taken part.
+#[derive(Default)]
+pub(super) struct Work {
+    pub(super) round: u64,
+    pub(super) upload: Option<Arc<Upload>>,
+    pub(super) result: Option<Result<Uploaded, String>>,
+}
+
+/// The numbers of tickets.
+#[derive(Default)]
+pub(super) struct Demands {
+    pub(super) issued: u64,
+    /// The last that was issued before the round of `result` began.
+    pub(super) served: u64,
+    pub(super) result: Option<Result<Summary, String>>,
+}
+
+impl Agent {
+    /// Use it only once the cluster has the feature level of backups.
+    pub fn new(host: Arc<dyn Host>, bucket: Bucket, config: Config) -> Self {
+        assert!(config.block_bytes <= BLOCK_BYTES_MAX && config.concurrent_writes > 0);
+        let heard = Heard {
+            ends_at: host.now().mono,
+            ..Heard::default()
+        };
+        Self {
+            process: host.random(),
+            heard: watch::Sender::new(heard),
+            work: watch::Sender::default(),
+            demands: watch::Sender::default(),
+            host,
+            bucket,
+            config,
+        }
+    }
+
+    pub fn status(&self) -> Status {
+        self.heard.borrow().status.clone()
+    }
+
+    /// The end of a partition in the last point.
+    pub fn end_offset(&self, group: GroupId) -> Option<Offset> {
+        self.heard
+            .borrow()
+            .ends
+            .get(&group)
+            .map(|(_, offset)| *offset)
+    }
+
+    /// Returns the result of a round that begins after the call, on any node. The point may be partial. It waits without a limit.
+    pub async fn request_point(&self) -> Result<Summary, String> {
+        loop {
+            if let Some(leader) = self.host.metadata_leader()
+                && let Some(ticket) = self.ask(leader, &Request::Demand).await
+                && let Some(result) = self.poll(leader, &Request::AwaitPoint(ticket)).await
+            {
+                return result;
+            }
+            self.host.sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Begins a new history. The cluster never writes or deletes in the old one again.
+    pub async fn restart(&self) -> Result<HistoryId, String> {
+        let begin = BackupCommand::Begin {
+            previous: self.host.claims().history,
+            history: self.host.random().max(1),
+            location: self.config.location.clone(),
+        };
+        self.host.commit(begin).await?;
+        Ok(HistoryId(self.host.claims().history))
+    }
+
+    /// Serves a request of another node, within about a second. `None`: it is invalid.
+    pub async fn respond(&self, request: &[u8]) -> Option<Bytes> {
+        let response = match document::decode(request)? {
+            Request::Shards(request) => {
+                if let ShardRequest::Pause { round, .. } = request {
+                    self.work.send_replace(Work {
+                        round,
+                        ..Work::default()
+                    });
+                }
+                document::encode(&self.host.ask_shards(Arc::new(request)).await)
+            }
+            Request::Upload(upload) => {
+                self.begin_upload(upload);
+                document::encode(&())
+            }
+            Request::AwaitUpload { round } => document::encode(&self.await_upload(round).await),
+            Request::Announce(announcement) => {
+                self.hear(announcement);
+                document::encode(&self.host.is_short_of_space())
+            }
+            Request::Demand => document::encode(&self.issue_ticket()),
+            Request::AwaitPoint(ticket) => document::encode(&self.await_point(ticket).await),
+        };
+        Some(response.into())
+    }
+
+    /// A later process would not know what compaction has done since the cut.
+    fn begin_upload(&self, upload: Upload) {
+        self.work.send_modify(|work| {
+            if work.round == upload.round {
+                work.upload.get_or_insert(Arc::new(upload));
+            }
+        });
+    }
+
+    async fn await_upload(&self, round: u64) -> Progress<Uploaded> {
+        let progress = |work: &Work| match &work.result {
+            _ if work.round != round || work.upload.is_none() => Progress::Unknown,
+            Some(result) => Progress::Ended(result.clone()),
+            None => Progress::Running,
+        };
+        self.await_end(&self.work, progress).await
+    }
+
+    fn issue_ticket(&self) -> Ticket {
+        self.demands.send_modify(|it| it.issued += 1);
+        Ticket {
+            process: self.process,
+            number: self.demands.borrow().issued,
+        }
+    }
+
+    async fn await_point(&self, ticket: Ticket) -> Progress<Summary> {
+        if ticket.process != self.process || !self.leads() {
+            return Progress::Unknown;
+        }
+        let progress = |demands: &Demands| match &demands.result {
+            Some(result) if demands.served >= ticket.number => Progress::Ended(result.clone()),
+            _ => Progress::Running,
+        };
+        self.await_end(&self.demands, progress).await
+    }
+
+    async fn await_end<S, T>(
+        &self,
+        state: &watch::Sender<S>,
+        progress: impl Fn(&S) -> Progress<T>,
+    ) -> Progress<T> {
+        let ended = wait_for(state, |it| !matches!(progress(it), Progress::Running));
+        until(self.host.sleep(POLL_WAIT), ended).await;
+        progress(&state.borrow())
+    }
+
+    fn hear(&self, announcement: Announcement) {
+        let now = self.host.now().mono;
+        self.heard.send_modify(|heard| {
+            heard.status = announcement.status;
+            heard.is_short_of_space = announcement.is_short_of_space;
+            if let Some(ends) = announcement.ends {
+                heard.ends = ends;
+                heard.ends_at = now;
+            }
+        });
+    }
+
+    pub(super) fn leads(&self) -> bool {
+        self.host.metadata_leader() == Some(self.host.id())
+    }
+
+    /// This one and its peers.
+    pub(super) fn nodes(&self) -> Vec<NodeId> {
+        let mut nodes = self.host.peers();
+        nodes.push(self.host.id());
+        nodes
+    }
+
+    pub(super) async fn ask<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        request: &Request,
+    ) -> Option<T> {
+        self.ask_all(&[node], request).await.remove(&node)
+    }
+
+    /// Leaves out the nodes that do not respond in time.
+    pub(super) async fn ask_all<T: DeserializeOwned>(
+        &self,
+        nodes: &[NodeId],
+        request: &Request,
+    ) -> BTreeMap<NodeId, T> {
+        let request = Bytes::from(document::encode(request));
+        let calls = Vec::from_iter(
+            nodes
+                .iter()
+                .map(|node| until(self.host.sleep(CALL_WAIT_MAX), self.call(*node, &request))),
+        );
+        let responses = nodes.iter().zip(join_all(calls).await);
+        responses
+            .filter_map(|(node, response)| Some((*node, document::decode(&response??)?)))
+            .collect()
+    }
+
+    async fn call(&self, node: NodeId, request: &Bytes) -> Option<Bytes> {
+        if node == self.host.id() {
+            self.respond(request).await
+        } else {
+            self.host.call(node, request.clone()).await
+        }
+    }
+
+    /// Repeats a request until its work has ended. `None`: the node does not respond, or does not know the work.
+    pub(super) async fn poll<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        request: &Request,
+    ) -> Option<Result<T, String>> {
+        let mut failures = 0;
+        while failures < POLL_FAILURES_MAX {
+            match self.ask(node, request).await {
+                Some(Progress::Ended(result)) => return Some(result),
+                Some(Progress::Unknown) => return None,
+                Some(Progress::Running) => failures = 0,
+                None => {
+                    failures += 1;
+                    self.host.sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+        None
+    }
+}
+
+pub(super) async fn wait_for<T>(state: &watch::Sender<T>, condition: impl FnMut(&T) -> bool) {
+    // It cannot fail, because the sender is borrowed.
+    let _ = state.subscribe().wait_for(condition).await;
+}

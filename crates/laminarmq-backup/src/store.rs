@@ -1,0 +1,52 @@
+//! The interface of a store of objects.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use std::ops::Range;
+
+/// Paths are relative to the prefix of the backup. After an error, a change may still take effect, also later.
+///
+/// A request that was polled once should continue by itself, because its caller may block meanwhile.
+pub trait Store: Send + Sync {
+    /// Stores an object durably and as a whole, unless its path exists.
+    fn create<'a>(
+        &'a self,
+        path: &'a str,
+        content: Bytes,
+    ) -> BoxFuture<'a, Result<Creation, StoreError>>;
+
+    /// Returns as much of the range as the object has, which may be nothing. `None`: there is no such object.
+    fn read<'a>(
+        &'a self,
+        path: &'a str,
+        range: Range<u64>,
+    ) -> BoxFuture<'a, Result<Option<Bytes>, StoreError>>;
+
+    /// The names of the objects in a folder that sort after `after`, without the folder, in any order. A missing folder is
+    /// empty, but a missing bucket is an error.
+    fn list(&self, folder: &str, after: Option<&str>) -> BoxStream<'_, Result<String, StoreError>>;
+
+    /// The names of the folders directly below the prefix.
+    fn folders(&self) -> BoxFuture<'_, Result<Vec<String>, StoreError>>;
+
+    /// Deletes objects in any order. A missing one is no error.
+    fn delete<'a>(&'a self, paths: &'a [String]) -> BoxFuture<'a, Result<(), StoreError>>;
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Creation {
+    Created,
+    /// An earlier attempt of the same request may have created it.
+    Exists,
+}
+
+/// The text names the cause and the next step, and has no secret.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    #[error("{0}")]
+    Transient(String),
+    /// An operator has to act.
+    #[error("{0}")]
+    Permanent(String),
+}

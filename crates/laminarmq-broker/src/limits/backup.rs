@@ -1,0 +1,28 @@
+//! The limits of backups. Those of their format are in `laminarmq_backup::limits`.
+
+use std::time::Duration;
+
+pub(crate) const INTERVAL_DEFAULT: Duration = Duration::from_secs(60);
+pub(crate) const INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// Retention and compaction wait for a point for at most a day.
+pub(crate) const INTERVAL_MAX: Duration = Duration::from_hours(12);
+pub(crate) const RETENTION_DEFAULT: Duration = Duration::from_hours(7 * 24);
+
+/// Minimum size in bytes of a full object, whatever the memory is.
+pub(crate) const BLOCK_BYTES_MIN: usize = 512 << 10;
+
+/// Maximum number of objects that a node writes at the same time.
+pub(crate) const WRITES_MAX: usize = 4;
+
+/// The memory of a backup has at least so many objects: two that are written, two that are filled, and the rest for reads and the catalog.
+pub(crate) const BUFFERS_MIN: usize = 6;
+
+pub(crate) const TAIL_AGE: Duration = Duration::from_hours(24);
+pub(crate) const UPLOAD_TIME: Duration = Duration::from_secs(600);
+
+/// A deletion of topics or records waits at most this long for a point that has them.
+pub(crate) const DELETION_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Retention and compaction do not wait for the backup while less than this part of the disk is free, and less than so many bytes.
+pub(crate) const HOLD_FREE_PART_MIN: u64 = 4;
+pub(crate) const HOLD_FREE_BYTES_MIN: u64 = 32 << 30;

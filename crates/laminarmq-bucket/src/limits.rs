@@ -1,0 +1,31 @@
+//! The limits of stores and keys.
+
+use std::time::Duration;
+
+/// Maximum length of a location in bytes. S3 allows 1024 for a whole path.
+pub(crate) const LOCATION_BYTES_MAX: usize = 900;
+
+/// A key is used as it is, without the slow hashing that a password would need.
+pub(crate) const KEY_CHARACTERS_MIN: usize = 32;
+
+/// Maximum time of a request with its body. Four of the largest objects at once need 4.5 Mbit/s.
+pub(crate) const REQUEST_WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// The same for a request that neither writes nor reads a large object.
+pub(crate) const SMALL_REQUEST_WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// Maximum size in bytes of the body of such a request.
+pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
+
+/// Retries within one attempt of a request, and the time after which none begins.
+pub(crate) const RETRIES_MAX: usize = 4;
+pub(crate) const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Maximum number of requests in progress. Each has a thread and a file descriptor.
+pub(crate) const REQUESTS_MAX: usize = 16;
+
+/// Number of names that a list reads ahead.
+pub(crate) const LISTED_NAMES_MAX: usize = 1000;
+
+/// Maximum length in characters of what an error repeats from a store.
+pub(crate) const REASON_CHARACTERS_MAX: usize = 300;

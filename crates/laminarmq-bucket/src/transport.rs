@@ -1,0 +1,121 @@
+//! Sends the requests of `object_store` with the HTTP client that the rest of the program uses.
+
+use crate::limits::{REQUEST_WAIT_MAX, SMALL_REQUEST_BYTES_MAX, SMALL_REQUEST_WAIT_MAX};
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use laminarmq_backup::limits::OBJECT_BYTES_MAX;
+use laminarmq_security::http::{Client, RequestError};
+use laminarmq_security::tls::{ClientSettings, Pem};
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use ureq::http::{Method, Request, Uri, header, request};
+
+/// By server and timeout. The servers are the store, and the source of its credentials.
+type Clients = BTreeMap<(String, Duration), Arc<Client>>;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Transport {
+    /// `None`: the authorities of the system.
+    ca: Option<PathBuf>,
+    clients: Arc<Mutex<Clients>>,
+}
+
+impl Transport {
+    pub(crate) fn new(ca: Option<PathBuf>) -> Self {
+        Self {
+            ca,
+            clients: Arc::default(),
+        }
+    }
+
+    fn client(&self, uri: &Uri, wait: Duration) -> Result<Arc<Client>, RequestError> {
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (server(uri).to_owned(), wait);
+        if !clients.contains_key(&key) {
+            let tls = ClientSettings {
+                ca: self.ca.clone().map(Pem::File),
+                certificate: None,
+                key: None,
+                verify_host: true,
+                flag_prefix: "--backup",
+            };
+            clients.insert(
+                key.clone(),
+                Arc::new(Client::new(uri, &tls, wait).map_err(RequestError::Tls)?),
+            );
+        }
+        Ok(Arc::clone(&clients[&key]))
+    }
+
+    /// Blocks.
+    fn exchange(&self, head: &request::Parts, body: &Bytes) -> Result<HttpResponse, RequestError> {
+        let is_large =
+            body.len() > SMALL_REQUEST_BYTES_MAX || head.headers.contains_key(header::RANGE);
+        let client = self.client(
+            &head.uri,
+            if is_large {
+                REQUEST_WAIT_MAX
+            } else {
+                SMALL_REQUEST_WAIT_MAX
+            },
+        )?;
+        let mut request = Request::builder().method(&head.method).uri(&head.uri);
+        for (name, value) in &head.headers {
+            request = request.header(name, value);
+        }
+        let response = match head.method {
+            Method::PUT | Method::POST => client.send(request, &body[..]),
+            _ => client.send(request, ()),
+        };
+        let (head, body) = response?.into_parts();
+        let announced = body
+            .content_length()
+            .and_then(|it| usize::try_from(it).ok());
+        let mut content = Vec::with_capacity(announced.unwrap_or(0).min(OBJECT_BYTES_MAX));
+        let read = body
+            .into_reader()
+            .take(OBJECT_BYTES_MAX as u64)
+            .read_to_end(&mut content);
+        read.map_err(|error| RequestError::Other(error.to_string()))?;
+        Ok(HttpResponse::from_parts(head, content.into()))
+    }
+}
+
+fn server(uri: &Uri) -> &str {
+    uri.authority().map_or("", |it| it.as_str())
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpService for Transport {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (head, body) = request.into_parts();
+        let body = body.collect().await?.to_bytes();
+        let transport = self.clone();
+        let exchanging = tokio::task::spawn_blocking(move || {
+            let result = transport.exchange(&head, &body);
+            // This kind is always retried, which is safe for each request of a backup.
+            result.map_err(|error| {
+                HttpError::new_boxed(
+                    HttpErrorKind::Request,
+                    format!("{}: {error}", server(&head.uri)).into(),
+                )
+            })
+        });
+        exchanging
+            .await
+            .map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?
+    }
+}
