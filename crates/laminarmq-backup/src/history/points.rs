@@ -162,7 +162,7 @@ impl History {
             match parent.replace(head.id) {
                 None => catalog = document::decode(&body).ok_or_else(altered)?,
                 Some(id) if id == head.parent => {
-                    catalog.apply(document::decode(&body).ok_or_else(altered)?)
+                    catalog.apply(document::decode(&body).ok_or_else(altered)?);
                 }
                 Some(_) => return Err(altered()),
             }

@@ -92,7 +92,7 @@ impl<'a> Writer<'a> {
                 self.is_stored = true;
             }
             Err(error) if error.is_damage() => {
-                tracing::error!(%error, "the last restore point is damaged; uploading all logs again")
+                tracing::error!(%error, "the last restore point is damaged; uploading all logs again");
             }
             Err(error) => return Err(error),
         }

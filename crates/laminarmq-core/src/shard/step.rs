@@ -176,10 +176,10 @@ impl<O: ShardTypeConfig> Shard<O> {
     fn take(&mut self, input: Input<O>, out: &mut Vec<Output<O>>) {
         match input {
             Input::Command { group, .. } if self.pauses_coordinator(group) => {
-                self.delay(group, input, out)
+                self.delay(group, input, out);
             }
             Input::Queue(group, ref queued) if self.pauses_queue(group, queued) => {
-                self.delay(group, input, out)
+                self.delay(group, input, out);
             }
             Input::Backup(input) => self.take_backup_input(input, out),
             Input::Assign(assigned) => self.assign(*assigned, out),

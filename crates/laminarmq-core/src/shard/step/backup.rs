@@ -145,7 +145,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             .is_some_and(|it| self.has_led_during(it, group));
         match &mut self.pause {
             Some(pause) if is_intact && pause.delayed.len() < BACKUP_PAUSE_INPUTS_MAX => {
-                pause.delayed.push(input)
+                pause.delayed.push(input);
             }
             _ => {
                 self.resume(out);
