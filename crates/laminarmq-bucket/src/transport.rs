@@ -17,6 +17,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use ureq::http::{Method, Request, Uri, header, request};
 
+/// Errors of TLS name flags with this prefix. A variable takes the place of the one for authorities.
+const FLAG_PREFIX: &str = "--store";
+
 /// By server and timeout. The servers are the store, and the source of its credentials.
 type Clients = BTreeMap<(String, Duration), Arc<Client>>;
 
@@ -44,7 +47,7 @@ impl Transport {
                 certificate: None,
                 key: None,
                 verify_host: true,
-                flag_prefix: "--backup",
+                flag_prefix: FLAG_PREFIX,
             };
             clients.insert(
                 key.clone(),
@@ -106,11 +109,14 @@ impl HttpService for Transport {
         let transport = self.clone();
         let exchanging = tokio::task::spawn_blocking(move || {
             let result = transport.exchange(&head, &body);
-            // This kind is always retried, which is safe for each request of a backup.
             result.map_err(|error| {
+                let reason = error
+                    .to_string()
+                    .replace(&format!("{FLAG_PREFIX}-ca"), "AWS_CA_BUNDLE");
+                // This kind is always retried, which is safe for each request of a backup.
                 HttpError::new_boxed(
                     HttpErrorKind::Request,
-                    format!("{}: {error}", server(&head.uri)).into(),
+                    format!("{}: {reason}", server(&head.uri)).into(),
                 )
             })
         });

@@ -10,6 +10,8 @@ const BLOCK_HEADER_BYTES: usize = 12;
 /// Term, kind, flags, key and timestamp. The length follows them.
 const FIELDS_BYTES: usize = 22;
 const ENTRY_HEADER_BYTES: usize = FIELDS_BYTES + 4;
+/// A larger block gets its full size at once, so that it is not copied again and again.
+const GROWN_BYTES_MAX: usize = 64 << 10;
 const FILLER: u8 = EntryKind::Filler.as_u8();
 
 #[derive(Debug, Clone)]
@@ -106,9 +108,6 @@ impl BlockBuilder {
         let length = |bytes: usize| u32::try_from(bytes).expect("entries are limited");
         let rest = &record.value[self.written..];
         if self.content.is_empty() {
-            // Pages that stay unused take no memory.
-            self.content
-                .reserve_exact(self.bytes_max + TRAILER_BYTES_MAX);
             self.content.put_u64_le(record.index);
             self.content.put_u32_le(length(self.written));
         } else if self.bytes() + ENTRY_HEADER_BYTES + rest.len() > self.bytes_max {
@@ -121,6 +120,10 @@ impl BlockBuilder {
                 .map_or(length(record.value.len()), |(_, count)| count),
         );
         let fitting = rest.len().min(self.bytes_max - self.bytes());
+        if self.bytes() + fitting > GROWN_BYTES_MAX {
+            self.content
+                .reserve_exact(self.bytes_max + TRAILER_BYTES_MAX - self.bytes());
+        }
         self.content.put_slice(&rest[..fitting]);
         let is_complete = fitting == rest.len();
         self.written = if is_complete {

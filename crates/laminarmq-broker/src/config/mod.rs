@@ -398,13 +398,13 @@ impl BrokerConfig {
 
     /// Divides the file descriptors among their users.
     pub(crate) fn share_descriptors(&self, nodes: usize) -> Result<Descriptors, ConfigError> {
-        Descriptors::of(self.limits.descriptors, self.limits.connections, nodes).map_err(|enough| {
-            ConfigError::Range {
-                setting: "limits.descriptors",
-                value: self.limits.descriptors as u64,
-                min: enough as u64,
-                max: DESCRIPTORS_MAX,
-            }
+        let of_backup = usize::from(self.backup.location.is_some()) * limits::backup::DESCRIPTORS;
+        let rest = self.limits.descriptors.saturating_sub(of_backup);
+        Descriptors::of(rest, self.limits.connections, nodes).map_err(|enough| ConfigError::Range {
+            setting: "limits.descriptors",
+            value: self.limits.descriptors as u64,
+            min: (enough + of_backup) as u64,
+            max: DESCRIPTORS_MAX,
         })
     }
 }

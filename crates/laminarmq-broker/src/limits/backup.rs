@@ -26,3 +26,6 @@ pub(crate) const DELETION_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Retention and compaction do not wait for the backup while less than this part of the disk is free, and less than so many bytes.
 pub(crate) const HOLD_FREE_PART_MIN: u64 = 4;
 pub(crate) const HOLD_FREE_BYTES_MIN: u64 = 32 << 30;
+
+/// File descriptors for the requests to the store, and its idle connections.
+pub(crate) const DESCRIPTORS: usize = 32;

@@ -16,7 +16,7 @@ const HEADER: &str = "\
 ";
 
 /// Values for the settings that have no default, or one that depends on the machine.
-const EXAMPLES: [(&str, &str); 33] = [
+const EXAMPLES: [(&str, &str); 35] = [
     ("http-api", "true"),
     ("http-hosts", "broker.example.com"),
     ("http-origins", "https://shop.example.com"),
@@ -48,6 +48,8 @@ const EXAMPLES: [(&str, &str); 33] = [
     ("cluster-secret-file", "/etc/laminarmq/cluster.secret"),
     ("connections-per-address", "1000"),
     ("default-replication", "3"),
+    ("backup", "s3://backups/laminarmq"),
+    ("backup-key-file", "/etc/laminarmq/backup.key"),
     ("shards", "4"),
     ("memory", "4GiB"),
 ];
