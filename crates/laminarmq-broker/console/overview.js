@@ -2,8 +2,8 @@
 
 import { get } from "./api.js";
 import { chart } from "./chart.js";
-import { card, facts, h, hint, update } from "./dom.js";
-import { bytes, count, short } from "./format.js";
+import { card, facts, h, hint, update, warning } from "./dom.js";
+import { bytes, count, duration, short } from "./format.js";
 import { live } from "./live.js";
 import { moveList, nodeList } from "./nodes.js";
 import { firstRecord } from "./topics.js";
@@ -43,13 +43,21 @@ function health(state, topics) {
     "section",
     { class: `card ${state.healthy ? "healthy" : "unhealthy"}` },
     verdict,
+    state.reminders.map((found) => warning(`${found.summary} ${found.next_step}`)),
     facts({
       Nodes: state.nodes,
       Topics: count(topics),
       Partitions: count(state.partitions),
+      Backup: backupAge(state.backup),
       Cluster: state.cluster_id,
     }),
   );
+}
+
+/** @param {Health["backup"]} backup */
+function backupAge(backup) {
+  if (!backup) return "off";
+  return backup.age_ms === null ? "no complete point" : `${duration(backup.age_ms / 1000)} ago`;
 }
 
 /** @param {{samples: Throughput[]}} history */

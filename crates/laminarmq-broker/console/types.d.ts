@@ -27,6 +27,8 @@ interface Health {
   cluster_id: string;
   healthy: boolean;
   problems: { summary: string; next_step: string }[];
+  reminders: { summary: string; next_step: string }[];
+  backup: { location: string; age_ms: number | null } | null;
   nodes: number;
   partitions: number;
 }

@@ -49,6 +49,11 @@ pub(crate) struct BrokerArgs {
 }
 
 impl BrokerArgs {
+    /// Whether `-b` or `--profile` selects the cluster.
+    pub(super) fn is_given(&self) -> bool {
+        !self.brokers.is_empty() || self.profile.is_some()
+    }
+
     /// Selects the brokers and the login, and reports sources that disagree.
     pub(super) fn bootstrap(&self) -> Result<Bootstrap, Failure> {
         if let Some(selected) = self.selected.get() {
@@ -255,7 +260,7 @@ pub fn uses_default_address() -> bool {
 }
 
 /// An empty variable counts as unset: unit files and containers often cannot unset one.
-fn variable(name: &str) -> Option<String> {
+pub(super) fn variable(name: &str) -> Option<String> {
     let text = std::env::var_os(name)?.to_string_lossy().into_owned();
     Some(text).filter(|text| !typed::clean(text).is_empty())
 }

@@ -7,7 +7,8 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
 
 use crate::{
-    acl, cluster, consume, group, produce, profile, queue, quota, schema, topic, transaction, user,
+    acl, backup, cluster, consume, group, produce, profile, queue, quota, schema, topic,
+    transaction, user,
 };
 
 #[derive(Debug, Subcommand)]
@@ -31,6 +32,9 @@ pub enum ClientCommand {
     /// Show the nodes of the cluster, its health, disks and clients
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Check the continuous backup, and manage its restore points
+    #[command(subcommand, alias = "backups")]
+    Backup(Box<backup::BackupCommand>),
     /// Write records: one per line of standard input or a file
     #[command(after_help = produce::EXAMPLES)]
     Produce(produce::ProduceArgs),
@@ -71,6 +75,7 @@ impl ClientCommand {
             Self::Queue(command) => command.json(),
             Self::Transaction(command) => command.json(),
             Self::Cluster(command) => command.json(),
+            Self::Backup(command) => command.json(),
             Self::Produce(args) => args.json.json,
             Self::Consume(args) => args.json.json,
             Self::Schema(command) => command.json(),
@@ -88,6 +93,7 @@ impl ClientCommand {
             Self::Queue(command) => on_client_runtime(queue::run(*command)),
             Self::Transaction(command) => on_client_runtime(transaction::run(command)),
             Self::Cluster(command) => on_client_runtime(cluster::run(command)),
+            Self::Backup(command) => on_client_runtime(backup::run(*command)),
             Self::Produce(args) => on_client_runtime(produce::run(args)),
             Self::Consume(args) => on_client_runtime(consume::run(args)),
             Self::Schema(command) => on_client_runtime(schema::run(*command)),

@@ -76,9 +76,15 @@ fn health_json(survey: &Survey, found: &Findings) -> Value {
         .nodes
         .iter()
         .map(|(node, reason)| json!({ "node": node, "reason": reason }));
+    let backup = found
+        .backups
+        .best()
+        .map(|(_, it)| json!({ "location": it.settings.location, "age_ms": it.age_ms }));
     json!({
         "healthy": found.is_healthy(),
         "problems": found.problems(),
+        "reminders": found.reminders(),
+        "backup": backup,
         "controller": survey.seen.controller,
         "nodes": survey.seen.nodes.len(),
         "nodes_down": down.collect::<Vec<_>>(),
@@ -110,6 +116,18 @@ fn print_remarks(survey: &Survey, found: &Findings, out: &mut Out) -> Result<(),
     }
     for transaction in &survey.transactions {
         out.line(format_args!("  {}", transaction.summary()))?;
+    }
+    if let Some((_, report)) = found.backups.best() {
+        let age = report.age_ms.map_or("none is known".to_owned(), |ms| {
+            format!("{} ago", human::elapsed(ms / 1000))
+        });
+        out.line(format_args!("  last complete restore point: {age}"))?;
+    }
+    for reminder in found.reminders() {
+        out.line(format_args!(
+            "  {} {}",
+            reminder.summary, reminder.next_step
+        ))?;
     }
     survey.links.print(out)?;
     if survey.seen.nodes.len() > 1 {
@@ -143,7 +161,7 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
         // The other kinds are printed in more detail.
         if matches!(
             problem.kind,
-            Kind::FullDisk | Kind::FullShare | Kind::Queue | Kind::Hidden
+            Kind::FullDisk | Kind::FullShare | Kind::Queue | Kind::Backup | Kind::Hidden
         ) {
             out.line(format_args!("  {} {}", problem.summary, problem.next_step))?;
         }
@@ -178,9 +196,14 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
     Ok(())
 }
 
+/// A failing backup is no reason against a restart, and often needs one.
+fn allows_restarts(found: &Findings) -> bool {
+    found.problems().iter().all(|it| it.kind == Kind::Backup)
+}
+
 /// The nodes of which any one may stop now: each partition keeps a majority of its replicas, and so does the metadata.
 fn may_stop(seen: &Observation, found: &Findings) -> Vec<i32> {
-    if !found.is_healthy() {
+    if !allows_restarts(found) {
         return Vec::new();
     }
     let all: Vec<_> = seen.nodes.keys().copied().collect();
@@ -202,7 +225,7 @@ fn may_stop(seen: &Observation, found: &Findings) -> Vec<i32> {
 fn advice(seen: &Observation, found: &Findings) -> String {
     let may_stop = &may_stop(seen, found)[..];
     match may_stop {
-        _ if !found.is_healthy() => String::from("no further node may stop now"),
+        _ if !allows_restarts(found) => String::from("no further node may stop now"),
         _ if may_stop.len() == seen.nodes.len() => String::from("any one node may stop now"),
         [] => String::from(
             "a node that stops takes partitions or the metadata offline: they have fewer than three replicas",

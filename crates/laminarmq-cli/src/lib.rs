@@ -9,6 +9,7 @@
 
 mod acl;
 mod authority;
+pub mod backup;
 pub mod bench;
 mod bootstrap;
 mod brokers;

@@ -23,7 +23,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Time for which a request is repeated, for example during an election.
 const RETRY_FOR: Duration = Duration::from_secs(15);
 /// Interval of the lines that replace the bar without a terminal.
-const LINE_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub(super) struct MoveArgs {

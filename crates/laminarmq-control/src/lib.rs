@@ -7,6 +7,7 @@
 )]
 
 pub mod authorities;
+pub mod backups;
 pub mod explain;
 pub mod health;
 mod host_port;

@@ -27,3 +27,16 @@ const _: () = assert!(JOB_WAIT_MAX.as_secs() < CONTROL_WAIT_MAX.as_secs());
 
 /// Minimum duration of a lease.
 pub const LEASE_MIN: Duration = Duration::from_secs(1);
+
+/// Maximum number of names in a [`TopicSample`](crate::backups::TopicSample).
+pub const SAMPLED_TOPICS_MAX: usize = 5;
+
+/// The last complete restore point is too old after so many intervals.
+pub(crate) const BACKUP_INTERVALS_MAX: u32 = 5;
+/// Bounds of the time by which its age may exceed one interval.
+pub(crate) const BACKUP_DELAY_MIN: Duration = Duration::from_secs(10);
+pub(crate) const BACKUP_DELAY_MAX: Duration = Duration::from_hours(1);
+
+/// Health waits for one interval of the backup after a start or a first error, within these bounds.
+pub(crate) const BACKUP_GRACE_MIN: Duration = Duration::from_secs(1);
+pub(crate) const BACKUP_GRACE_MAX: Duration = Duration::from_secs(30);

@@ -8,7 +8,7 @@
 
 use crate::health::QueueTrouble;
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
-use crate::{authorities, explain, queues, shares, tokens, usage};
+use crate::{authorities, backups, explain, queues, shares, tokens, usage};
 use bytes::Bytes;
 use laminarmq_core::access::Denied;
 use laminarmq_core::features::Feature;
@@ -29,6 +29,9 @@ pub const DISK_LEVEL: i16 = Feature::Repair.level().0.cast_signed();
 
 /// The first feature level with users, ACLs, quotas and join tokens.
 pub const SECURITY_LEVEL: i16 = Feature::Security.level().0.cast_signed();
+
+/// The first feature level whose nodes know [`Request::Backup`].
+pub const BACKUP_LEVEL: i16 = Feature::Backups.level().0.cast_signed();
 
 /// In the place of Kafka's API key and version.
 pub const MAGIC: &[u8; 4] = b"LMQC";
@@ -89,6 +92,7 @@ pub enum Request {
     Usage(usage::UsageRequest),
     Queue(queues::QueueRequest),
     Share(shares::ShareRequest),
+    Backup(backups::BackupRequest),
 }
 
 /// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.
@@ -139,6 +143,10 @@ pub struct DiskReport {
     pub hidden: Hidden,
     #[serde(default)]
     pub queues: Vec<QueueTrouble>,
+    #[serde(default)]
+    pub backup: Option<backups::BackupReport>,
+    #[serde(default)]
+    pub restored: backups::RestoredTopics,
 }
 
 /// A share of the memory for state that clients leave behind.

@@ -10,7 +10,7 @@ use crate::disk::space::SpaceNumbers;
 use crate::engine::flusher::Flusher;
 use crate::limits::GROUP_METRICS_WAIT_MAX;
 use crate::metrics::exposition::{Exposition, Kind, Labels};
-use crate::metrics::{Reporter, groups, partitions, peers, queues};
+use crate::metrics::{Reporter, backup, groups, partitions, peers, queues};
 use crate::services::metadata;
 use crate::services::monitoring::Behind;
 use crate::services::{self, NodeContext, RequestContext};
@@ -54,6 +54,7 @@ impl Serving {
         self.storage(out);
         self.disk(out);
         self.disk_faults(out);
+        backup::write(services::backups::report(self.internal()).as_ref(), out);
         let cluster = &self.context.cluster;
         let counts = cluster.peers.counts();
         peers::write(&counts, out);

@@ -8,6 +8,7 @@
 //!   from a client becomes a label only if it is the name of one of these.
 //! - Each metric is documented in `docs/metrics.md`. A test compares the names and types with the code.
 
+pub(crate) mod backup;
 mod compaction;
 mod connections;
 mod data;

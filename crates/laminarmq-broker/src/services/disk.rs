@@ -2,7 +2,7 @@
 
 use super::monitoring::queue_troubles::queue_troubles;
 use super::security::access::{Cluster, Permit, Topic, op};
-use super::{NodeContext, RequestContext, health};
+use super::{NodeContext, RequestContext, backups, health};
 use crate::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
 use crate::limits::DISK_REPORT_WAIT_MAX;
 use laminarmq_core::cluster::DiskState;
@@ -70,6 +70,8 @@ pub(crate) async fn report(
         full_shares,
         hidden,
         queues: queue_troubles(context),
+        backup: backups::report(context),
+        restored: backups::restored_topics(context),
     }
 }
 

@@ -4,6 +4,7 @@
 //! domain. The handlers of a protocol ask for the permit, and translate.
 
 pub(crate) mod backup_state;
+pub(crate) mod backups;
 mod change;
 pub(crate) mod configs;
 mod connections;

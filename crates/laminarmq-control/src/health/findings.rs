@@ -1,8 +1,10 @@
 //! Decides what is wrong with a cluster.
 
 use super::addresses::{SharedAddress, find_shared};
+use super::backups::BackupReports;
 use super::observation::{Observation, is_overdue};
 use super::queues::{QueueCause, QueueTrouble};
+use crate::backups::RestoredTopics;
 use crate::messages::{
     BlockedNode, CorruptReplica, DiskReport, Hidden, Share, SlowDisk, is_internal,
 };
@@ -36,6 +38,9 @@ pub struct Findings {
     pub overdue: Vec<String>,
     pub queues: Vec<QueueTrouble>,
     pub hidden: Hidden,
+    pub backups: BackupReports,
+    /// They get only a reminder.
+    pub restored: RestoredTopics,
 }
 
 impl Findings {
@@ -103,7 +108,12 @@ impl Findings {
             full_shares,
             hidden,
             queues,
+            backup,
+            restored,
         } = report;
+        self.backups.0.insert(*node, backup.clone());
+        // It is from the metadata, which all nodes have.
+        self.restored.clone_from(restored);
         let has_full_disk =
             !self.full_disks.is_empty() || queues.iter().any(|it| it.cause == QueueCause::NoRoom);
         let matters =
@@ -148,6 +158,8 @@ impl Findings {
             "make room on the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.queues.is_empty() {
             "check the queues that are named; each problem is listed with its next step"
+        } else if self.nodes.is_empty() && !self.backups.troubles().is_empty() {
+            "check the backup; each problem is listed with its next step"
         } else if self.nodes.is_empty() {
             "all nodes respond: give them time to catch up with `laminarmq cluster health --wait 1m`, and check their logs"
         } else {

@@ -4,12 +4,14 @@
 //! findings have no [`Problem`].
 
 mod addresses;
+mod backups;
 mod findings;
 mod observation;
 mod problems;
 mod queues;
 
 pub use addresses::SharedAddress;
+pub use backups::BackupReports;
 pub use findings::Findings;
 pub use observation::{LONG_TRANSACTION, Observation, PartitionView, TransactionView, is_overdue};
 pub use problems::{Kind, Problem, corrupt_step, slow_step};

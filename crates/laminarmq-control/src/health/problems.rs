@@ -1,6 +1,7 @@
 //! Describes each finding in a sentence, with its next step.
 
 use super::findings::Findings;
+use crate::backups::RestoredTopics;
 use crate::messages::{CorruptReplica, Hidden, Share, SlowDisk};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -24,10 +25,15 @@ pub enum Kind {
     UnknownDisk,
     UnderReplicated,
     Queue,
+    Backup,
     LaggingVoter,
     SharedAddress,
     BlockedNode,
     Hidden,
+    /// Only a reminder.
+    UnfinishedRestore,
+    /// Only a reminder.
+    SuspendedExpiry,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -85,7 +91,33 @@ impl Findings {
             let (summary, step) = trouble.texts();
             all.add(Kind::Queue, summary, step);
         }
+        for (summary, step) in self.backups.troubles() {
+            all.add(Kind::Backup, summary, step);
+        }
         all.0.sort_by_key(|it| it.kind);
+        all.0
+    }
+
+    /// What an operator must not forget, although the cluster is healthy with it.
+    pub fn reminders(&self) -> Vec<Problem> {
+        let RestoredTopics {
+            unfinished,
+            suspended,
+        } = &self.restored;
+        let mut all = Problems::default();
+        if unfinished.count > 0 {
+            all.add(
+                Kind::UnfinishedRestore,
+                format!(
+                    "topics that reject producers until their restore is complete: {unfinished}"
+                ),
+                "repeat the command `laminarmq topic restore` to see its progress or its error, or delete the topic",
+            );
+        }
+        if suspended.count > 0 {
+            all.add(Kind::SuspendedExpiry, format!("topics in which nothing expires, because they have expiry.suspended: {suspended}"),
+            "check their retention, and run `laminarmq backup resume-expiry` before the disks fill");
+        }
         all.0
     }
 

@@ -6,7 +6,9 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::net::{IpAddr, SocketAddr};
 
 use laminarmq_broker::{BrokerConfig, FlushMode, ListenerConfig, Running};
+use laminarmq_cli::backup::Location;
 use laminarmq_cli::values::address::KAFKA_PORT;
+use laminarmq_cli::values::quantity;
 use laminarmq_text::output;
 use serde_json::json;
 
@@ -24,6 +26,7 @@ struct Facts<'a> {
     http: Option<SocketAddr>,
     has_console: bool,
     data_dir: String,
+    backup: Option<String>,
     cluster: &'a str,
     node: i32,
     flush: FlushMode,
@@ -44,6 +47,7 @@ pub(super) fn print(settings: &ServeSettings, broker: &Running) {
         http: broker.http_addr(),
         has_console: broker.has_http_api(),
         data_dir: data_dir.display().to_string(),
+        backup: backup(&settings.broker),
         cluster: broker.cluster_id(),
         node: broker.node_id(),
         flush: settings.broker.default_flush,
@@ -73,6 +77,17 @@ fn advertised(config: &BrokerConfig) -> Vec<String> {
     config.listeners().into_iter().filter_map(address).collect()
 }
 
+fn backup(config: &BrokerConfig) -> Option<String> {
+    let backup = &config.backup;
+    let location: Location = backup.location.as_ref()?.parse().ok()?;
+    let interval = quantity::exact_duration(backup.interval);
+    let encryption = backup
+        .key_file
+        .as_ref()
+        .map_or("not encrypted", |_| "encrypted");
+    Some(format!("{location}, every {interval}, {encryption}"))
+}
+
 impl Facts<'_> {
     fn text(&self, styled: bool) -> String {
         let bold = |text: &str| output::bold(text, styled);
@@ -98,6 +113,11 @@ impl Facts<'_> {
             [] => String::new(),
             all => format!("advertised {}\n  ", all.join(", ")),
         };
+        let backup = self
+            .backup
+            .as_ref()
+            .map(|it| format!("backup     {it}\n  "))
+            .unwrap_or_default();
         let address = self.address();
         let listening: Vec<_> = self.addresses.iter().map(SocketAddr::to_string).collect();
         let listening = listening.join(", ");
@@ -116,6 +136,7 @@ impl Facts<'_> {
              {advertised}\
              http       {http}\n  \
              data       {data_dir}\n  \
+             {backup}\
              cluster    {cluster}, node {node}\n  \
              acks=all   {ack}\n\
              {files}\
@@ -205,6 +226,7 @@ mod tests {
             has_console: false,
             http: Some(SocketAddr::from(([127, 0, 0, 1], 8080))),
             data_dir: String::from("/data"),
+            backup: None,
             cluster: "c",
             node: 1,
             flush: FlushMode::Sync,

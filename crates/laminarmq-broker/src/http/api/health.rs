@@ -24,6 +24,10 @@ pub(super) struct Health {
     healthy: bool,
     /// The worst first.
     problems: Vec<Finding>,
+    /// What restores have left to do. The cluster is healthy with it.
+    reminders: Vec<Finding>,
+    /// Null if there is none.
+    backup: Option<BackupState>,
     nodes: usize,
     partitions: usize,
 }
@@ -37,26 +41,42 @@ struct Finding {
     next_step: String,
 }
 
+impl From<laminarmq_control::health::Problem> for Finding {
+    fn from(problem: laminarmq_control::health::Problem) -> Self {
+        Self {
+            kind: problem.kind,
+            summary: problem.summary,
+            next_step: problem.next_step,
+        }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+struct BackupState {
+    location: String,
+    /// The age of the last complete restore point, or null if none is known.
+    age_ms: Option<u64>,
+}
+
 pub(super) async fn check(call: Call, _: NoParameters, (): ()) -> Result<Json<Health>, Problem> {
     call.context().permit(op::Describe, Cluster)?;
     wait_for_founding(call.node()).await;
     let seen = observe(&call).await;
     let image = call.node().image();
-    let problems = Findings::of(&seen).problems();
+    let found = Findings::of(&seen);
+    let problems = found.problems();
     let of_users = image
         .topics()
         .filter(|topic| !is_internal(&topic.topic.name));
     Ok(Json(Health {
         cluster_id: call.node().cluster_id.clone(),
         healthy: problems.is_empty(),
-        problems: problems
-            .into_iter()
-            .map(|problem| Finding {
-                kind: problem.kind,
-                summary: problem.summary,
-                next_step: problem.next_step,
-            })
-            .collect(),
+        problems: problems.into_iter().map(Finding::from).collect(),
+        reminders: found.reminders().into_iter().map(Finding::from).collect(),
+        backup: found.backups.best().map(|(_, report)| BackupState {
+            location: report.settings.location.clone(),
+            age_ms: report.age_ms,
+        }),
         nodes: seen.nodes.len(),
         partitions: of_users.map(|topic| topic.topic.partitions.len()).sum(),
     }))

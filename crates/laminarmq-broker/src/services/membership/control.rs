@@ -7,7 +7,7 @@ use crate::services::security::audit::Outcome;
 use crate::services::security::logins::sessions;
 use crate::services::security::{authorities, explain, tokens};
 use crate::services::{
-    Origin, Principal, RequestContext, connections, disk, membership, queues, shares,
+    Origin, Principal, RequestContext, backups, connections, disk, membership, queues, shares,
 };
 use bytes::Bytes;
 use laminarmq_control::shares::ShareRequest;
@@ -49,6 +49,7 @@ fn name(request: &Request) -> &'static str {
         Request::Usage(_) => "DescribeUsage",
         Request::Queue(request) => queues::name(request),
         Request::Share(_) => "SharePartition",
+        Request::Backup(request) => backups::name(request),
     }
 }
 
@@ -158,6 +159,7 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
         Request::Usage(request) => usage::handle(context, request).await?,
         Request::Queue(request) => Box::pin(queues::handle(context, request)).await?,
         Request::Share(request) => Box::pin(serve_other_node(context, request)).await?,
+        Request::Backup(request) => Box::pin(backups::handle(context, request)).await?,
     })
 }
 

@@ -12,6 +12,7 @@ const RENAME: &str = "a topic cannot be renamed: `laminarmq topic copy OLD NEW` 
 const PROFILES: &str = "`laminarmq profile create NAME -b HOST:PORT` names a cluster, `laminarmq profile use NAME` selects it";
 const EXPORT: &str = "`laminarmq topic export TOPIC FILE` writes all records to a file";
 const IMPORT: &str = "`laminarmq topic import TOPIC FILE` restores an export, `laminarmq produce TOPIC FILE` writes the lines of any file";
+const RESTORE: &str = "`laminarmq topic restore TOPIC` and `laminarmq cluster recover --from URL --data-dir NEW` restore from a backup, `laminarmq topic import TOPIC FILE` from an export";
 const COPY: &str = "`laminarmq topic copy FROM TO --to-brokers HOST:PORT` copies a topic to another cluster, `laminarmq group copy` its groups";
 const CONFIGS: &str = "`laminarmq topic describe TOPIC` shows the configs of a topic, `laminarmq topic alter-config TOPIC -c retention=7d` changes one";
 const WATCH: &str =
@@ -40,8 +41,9 @@ const LEADS: &[(&str, &[&str], &str)] = &[
     ("", &["count", "size", "stats"], COUNT),
     ("", &["rename", "mv"], RENAME),
     ("", &["context", "contexts", "ctx", "use", "switch", "connect", "login"], PROFILES),
-    ("", &["export", "backup"], EXPORT),
-    ("", &["import", "restore", "load"], IMPORT),
+    ("", &["export"], EXPORT),
+    ("", &["import", "load"], IMPORT),
+    ("", &["restore"], RESTORE),
     ("", &["mirror", "migrate", "replicate", "cp"], COPY),
     ("", &["watch", "top", "monitor"], WATCH),
     ("", &["connections", "clients", "who"], CONNECTIONS),
@@ -86,7 +88,7 @@ const LEADS: &[(&str, &[&str], &str)] = &[
         "`laminarmq topic alter-config TOPIC -c cleanup.policy=compact` lets the broker keep only the last record of each key"),
     ("topic", &["exists"], "`laminarmq topic describe TOPIC` exits with 1 if there is no such topic"),
     ("topic", &["backup", "save"], EXPORT),
-    ("topic", &["restore", "load"], IMPORT),
+    ("topic", &["load"], IMPORT),
     ("topic", &["cp", "clone", "mirror", "migrate", "duplicate"],
         "`laminarmq topic copy FROM TO` copies a topic, with --to-brokers to another cluster"),
     ("topic", &["lag", "groups", "consumers"], "`laminarmq group describe` shows the lag of all groups, by topic"),
@@ -105,6 +107,9 @@ const LEADS: &[(&str, &[&str], &str)] = &[
     ("queue create", &["--fifo", "--ordered"], "--order key delivers the jobs of each key one at a time, in their order"),
     ("queue create", &["--retries", "--max-retries", "--max-receive-count", "--delivery-limit"], "--max-deliveries N limits the deliveries of a job, the first one included"),
     ("queue", &["count", "size", "stats", "length", "status"], "`laminarmq queue list` shows the numbers of jobs"),
+    ("backup", &["restore", "recover"], RESTORE),
+    ("backup", &["enable", "init", "start"], "`laminarmq serve --backup s3://BUCKET/PREFIX` turns the backup on"),
+    ("backup", &["unpin", "release"], "`laminarmq backup keep --point 17 --undo` lets a kept point expire again"),
     ("cluster", &["disk", "disks", "df", "du", "size", "usage"], DISKS),
     ("cluster", &["describe", "brokers", "show", "ls", "members"], "`laminarmq cluster info` shows the nodes"),
     ("cluster", &["add", "add-node", "join", "create", "start", "init"], JOIN),
@@ -223,8 +228,10 @@ pub(super) fn find(path: &[&str], word: &str) -> Option<&'static str> {
         .find(|(known, guesses, _)| *known == command && is_guess(guesses));
     let connects = matches!(
         path,
-        ["topic" | "group" | "cluster" | "user" | "acl" | "quota", _]
-            | ["produce" | "consume" | "bench"]
+        [
+            "topic" | "group" | "cluster" | "user" | "acl" | "quota" | "backup",
+            _
+        ] | ["produce" | "consume" | "bench"]
     );
     let shared = OF_CLIENTS
         .iter()

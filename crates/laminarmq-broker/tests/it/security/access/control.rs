@@ -3,6 +3,7 @@
 use super::{Right, SECRET, World, allow, deny, has};
 use crate::common::Client;
 use laminarmq_broker::control::authorities::AuthorityRequest;
+use laminarmq_broker::control::backups::{BackupRequest, PointTicket};
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
 use laminarmq_broker::control::queues::{DeadLetters, NewQueue, QueueAction, QueueRequest};
 use laminarmq_broker::control::shares::{ShareAction, ShareRequest};
@@ -30,6 +31,7 @@ fn needs(request: &Request) -> Needs {
         | Request::Locate
         | Request::Progress(_)
         | Request::Disk
+        | Request::Backup(BackupRequest::AwaitPoint(_))
         | Request::Connections { .. }
         | Request::Explain(ExplainRequest::StoredFlaws | ExplainRequest::Flaw(_))
         | Request::Usage(UsageRequest::Node | UsageRequest::History)
@@ -40,6 +42,7 @@ fn needs(request: &Request) -> Needs {
         Request::Join { .. } => (ClusterAction, Cluster),
         Request::SetState { .. }
         | Request::Rebalance { .. }
+        | Request::Backup(BackupRequest::Point | BackupRequest::Restart { .. })
         | Request::AlterReplication { .. }
         | Request::Token(TokenRequest::Add { .. } | TokenRequest::Revoke { .. })
         | Request::Authority(AuthorityRequest::Rotate { .. } | AuthorityRequest::Activate { .. }) => {
@@ -66,6 +69,7 @@ fn needs(request: &Request) -> Needs {
         Request::Usage(UsageRequest::Topics { .. } | UsageRequest::Groups { .. })
         | Request::EndSession { .. }
         | Request::ApiAddress
+        | Request::Backup(BackupRequest::SuspendedTopics)
         | Request::Queue(QueueRequest::List { .. })
         | Request::Authority(AuthorityRequest::List)
         | Request::Explain(ExplainRequest::Decision(Question {
@@ -149,6 +153,19 @@ fn requests() -> Vec<Request> {
     ]
 }
 
+fn backup_requests() -> Vec<Request> {
+    let ticket = PointTicket {
+        process: 1,
+        number: 1,
+    };
+    vec![
+        Request::Backup(BackupRequest::Point),
+        Request::Backup(BackupRequest::SuspendedTopics),
+        Request::Backup(BackupRequest::AwaitPoint(ticket)),
+        Request::Backup(BackupRequest::Restart { previous: None }),
+    ]
+}
+
 fn queue_requests() -> Vec<Request> {
     let actions = [
         QueueAction::Create(NewQueue::default()),
@@ -222,7 +239,7 @@ async fn denial(client: &mut Client, request: &Request) -> Option<String> {
 #[tokio::test]
 async fn each_control_request_needs_a_login_and_its_right() {
     let mut world = World::start().await;
-    for request in requests().into_iter().chain(queue_requests()) {
+    for request in [requests(), backup_requests(), queue_requests()].concat() {
         let response = call(&mut world.node.connect().await, &request).await;
         let is_refused = matches!(response, None | Some(Err(ControlError::Denied(_))));
         assert!(is_refused, "{request:?}: {response:?}");

@@ -1,0 +1,35 @@
+//! Metrics of the continuous backup. A node without one has no samples.
+
+use super::exposition::{Exposition, Kind, Labels};
+use laminarmq_control::backups::BackupReport;
+
+pub(crate) fn write(report: Option<&BackupReport>, out: &mut Exposition) {
+    let mut gauge = |name, help, value: Option<u64>| {
+        let mut family = out.family(name, Kind::Gauge, help);
+        if let Some(value) = value {
+            family.sample(&Labels::NONE, value);
+        }
+    };
+    gauge(
+        "laminarmq_backup_age_seconds",
+        "Age of the last complete restore point; the time since the start if the node knows none.",
+        report
+            .filter(|it| !it.awaits_upgrade)
+            .map(|it| it.time_without_point().as_secs()),
+    );
+    gauge(
+        "laminarmq_backup_age_seconds_max",
+        "Age above which the last complete restore point is too old.",
+        report.map(|it| it.settings.age_max().as_secs()),
+    );
+    gauge(
+        "laminarmq_backup_failing",
+        "1 while that point is too old, points or their expiry keep failing, or the upgrade is not finalized.",
+        report.map(|it| it.is_failing().into()),
+    );
+    gauge(
+        "laminarmq_backup_point_bytes",
+        "Size of a restore of the last point.",
+        report.and_then(|it| Some(it.last_point?.bytes)),
+    );
+}

@@ -1,0 +1,66 @@
+//! `laminarmq backup restart`.
+
+use clap::Args;
+use laminarmq_control::backups::BackupRequest;
+use laminarmq_control::messages::Request;
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::Out;
+use laminarmq_text::output::page::Page;
+use serde_json::json;
+
+use super::survey;
+use crate::confirm::ConfirmArgs;
+use crate::moves::Control;
+use crate::{BrokerArgs, JsonArgs};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq backup restart
+  laminarmq backup restart --yes && laminarmq backup now
+
+Use it after a change of the key, or if the cluster cannot continue its history. The old points can
+still be restored with --history. They no longer expire: delete their folder when you are done.";
+
+#[derive(Debug, Args)]
+pub(crate) struct RestartArgs {
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(super) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &RestartArgs) -> Result<(), Failure> {
+    let client = survey::connect(&args.brokers).await?;
+    let (report, _) = survey::take(&client).await?;
+    let mut plan = Page::default();
+    plan.line(format_args!(
+        "a new history uploads everything to {} again",
+        report.settings.location
+    ));
+    if let Some(previous) = &report.history {
+        plan.line(format_args!(
+            "history {previous} stays there until you delete its folder"
+        ));
+    }
+    let mut out = Out::stdout();
+    let decision = args
+        .confirm
+        .decide(&plan, "Begin a new history?", args.json, &mut out)?;
+    let mut history: Option<String> = None;
+    if decision.applies() {
+        let request = Request::Backup(BackupRequest::Restart {
+            previous: report.history.clone(),
+        });
+        history = Some(Control::open(&client).await?.call(request).await?);
+    }
+    if args.json.json {
+        out.json(&json!({ "restarted": decision.applies(), "previous": report.history, "history": history }))?;
+    } else if let Some(history) = history {
+        out.line(format_args!(
+            "began history {history}; `laminarmq backup now` waits for a point of it"
+        ))?;
+    }
+    decision.finish("begin a new history", &mut out)
+}

@@ -1,0 +1,110 @@
+//! `laminarmq backup status`.
+
+use std::time::Duration;
+
+use clap::Args;
+use laminarmq_control::backups::BackupReport;
+use laminarmq_control::health::{Kind, Problem};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::{Out, human};
+use serde_json::{Value, json};
+
+use super::point::{self, time_text};
+use super::survey;
+use crate::values::quantity;
+use crate::{BrokerArgs, JsonArgs};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq backup status
+  laminarmq backup status --json | jq .age_ms
+
+It exits with 1 if there is no backup, or if the backup makes `laminarmq cluster health` fail.";
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusArgs {
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(super) json: JsonArgs,
+}
+
+pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
+    let (report, found) = survey::take(&survey::connect(&args.brokers).await?).await?;
+    let (mut problems, reminders) = (found.problems(), found.reminders());
+    problems.retain(|it| it.kind == Kind::Backup);
+    let mut out = Out::stdout();
+    if args.json.json {
+        out.json(&status_json(&report, &problems, &reminders))?;
+    } else {
+        for (name, value) in facts(&report) {
+            out.line(format_args!("{name:<14} {value}"))?;
+        }
+        for problem in problems.iter().chain(&reminders) {
+            out.line("")?;
+            out.line(format_args!("{} {}", problem.summary, problem.next_step))?;
+        }
+    }
+    out.flush()?;
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::failed("the backup is not healthy")),
+    }
+}
+
+fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
+    let settings = &report.settings;
+    let period = |ms| quantity::exact_duration(Duration::from_millis(ms));
+    let encryption = settings.key_id.map_or("not encrypted", |_| "encrypted");
+    let retention = settings
+        .retention_ms
+        .map_or("until they are pruned".to_owned(), |ms| {
+            format!("for {}", period(ms))
+        });
+    let newest = report
+        .last_point
+        .map(|it| format!("{}, {}", point::title(it), human::bytes(it.bytes)));
+    let age = report
+        .age_ms
+        .map(|ms| format!("{} ago", human::elapsed(ms / 1000)));
+    let mut facts = vec![
+        ("location", format!("{}, {encryption}", settings.location)),
+        ("history", human::or_dash(report.history.as_ref())),
+        (
+            "points",
+            format!("every {}, kept {retention}", period(settings.interval_ms)),
+        ),
+        ("newest", human::or_dash(newest)),
+        ("last complete", human::or_dash(age)),
+    ];
+    facts.extend(report.error.clone().map(|error| ("last error", error)));
+    if report.excluded.count > 0 {
+        facts.push(("excluded", report.excluded.to_string()));
+    }
+    if let Some((from_ms, to_ms)) = report.unprotected {
+        let (from, to) = (time_text(from_ms), time_text(to_ms));
+        facts.push((
+            "unprotected",
+            format!("between {from} and {to}, records were deleted that no point has"),
+        ));
+    }
+    facts
+}
+
+fn status_json(report: &BackupReport, problems: &[Problem], reminders: &[Problem]) -> Value {
+    json!({
+        "healthy": problems.is_empty(),
+        "problems": problems,
+        "reminders": reminders,
+        "location": report.settings.location,
+        "encrypted": report.settings.key_id.is_some(),
+        "interval_ms": report.settings.interval_ms,
+        "retention_ms": report.settings.retention_ms,
+        "history": report.history,
+        "last_point": report.last_point,
+        "age_ms": report.age_ms,
+        "last_error": report.error,
+        "excluded_topics": report.excluded,
+        "unprotected": report.unprotected.map(|(from, to)| json!({ "from_ms": from, "to_ms": to })),
+    })
+}

@@ -1,0 +1,147 @@
+//! The flags and variables that select the store of a backup, and a history in it.
+//!
+//! The first of these that is set decides: `--from`, the cluster of a flag, `LAMINARMQ_BACKUP`, and the cluster that other commands use.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use laminarmq_backup::{BackupError, Bucket, History, HistoryId, Listing};
+use laminarmq_bucket::Location;
+use laminarmq_text::failure::Failure;
+
+use super::survey;
+use crate::BrokerArgs;
+use crate::brokers::variable;
+
+const LOCATION_VARIABLE: &str = "LAMINARMQ_BACKUP";
+const KEY_VARIABLE: &str = "LAMINARMQ_BACKUP_KEY_FILE";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+pub struct KeyArgs {
+    /// File with the key of an encrypted backup [env: LAMINARMQ_BACKUP_KEY_FILE]
+    #[arg(long, value_name = "FILE")]
+    pub backup_key_file: Option<PathBuf>,
+}
+
+impl KeyArgs {
+    /// It sends no request.
+    pub fn open(&self, location: &Location) -> Result<Bucket, Failure> {
+        let file = self
+            .backup_key_file
+            .clone()
+            .or_else(|| variable(KEY_VARIABLE).map(PathBuf::from));
+        laminarmq_bucket::open(location, file.as_deref()).map_err(Failure::failed)
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct StoreArgs {
+    /// The backup: s3://BUCKET/PREFIX or file:///DIRECTORY [env: LAMINARMQ_BACKUP] [default: that of the cluster]
+    // A text, because an error of the parser would repeat a URL with its password.
+    #[arg(long, alias = "backup", value_name = "URL")]
+    from: Option<String>,
+    #[command(flatten)]
+    key: KeyArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+}
+
+pub(super) struct Source {
+    pub(super) location: Location,
+    pub(super) bucket: Bucket,
+    /// That of the flag, or else that of the cluster, if it was asked.
+    pub(super) history: Option<HistoryId>,
+}
+
+impl StoreArgs {
+    pub(super) async fn open(&self, history: Option<HistoryId>) -> Result<Source, Failure> {
+        let parse = |name: &str, text: &str| {
+            text.parse::<Location>()
+                .map_err(|why| Failure::usage(format_args!("{name}: {why}")))
+        };
+        let (location, history) = match (&self.from, variable(LOCATION_VARIABLE)) {
+            (Some(text), _) => (parse("--from", text)?, history),
+            (None, Some(text)) if !self.brokers.is_given() => {
+                (parse(LOCATION_VARIABLE, &text)?, history)
+            }
+            (None, _) => {
+                let asked = self.ask_cluster(history).await;
+                asked
+                    .map_err(|failure| failure.also("--from URL reads a backup without a broker"))?
+            }
+        };
+        Ok(Source {
+            bucket: self.key.open(&location)?,
+            location,
+            history,
+        })
+    }
+
+    pub(super) async fn open_history(
+        &self,
+        history: Option<HistoryId>,
+    ) -> Result<(History, Listing), Failure> {
+        let source = self.open(history).await?;
+        choose_history(&source.bucket, source.history).await
+    }
+
+    async fn ask_cluster(
+        &self,
+        history: Option<HistoryId>,
+    ) -> Result<(Location, Option<HistoryId>), Failure> {
+        let (report, _) = survey::take(&survey::connect(&self.brokers).await?).await?;
+        let location = report.settings.location.parse().map_err(Failure::failed)?;
+        // The only history in the store may be that of another cluster.
+        match history.or_else(|| report.history?.parse().ok()) {
+            None => Err(Failure::failed("the backup of the cluster has not begun")
+                .hint("see `laminarmq backup status`")),
+            known => Ok((location, known)),
+        }
+    }
+}
+
+/// The histories that have points, of which at least one can be read. Others may have another key.
+pub(super) async fn histories(
+    bucket: &Bucket,
+    wanted: Option<HistoryId>,
+) -> Result<Vec<(History, Result<Listing, BackupError>)>, Failure> {
+    let candidates = match wanted {
+        Some(id) => vec![bucket.history(id)],
+        None => bucket.histories().await.map_err(Failure::failed)?,
+    };
+    let mut found = Vec::new();
+    for history in candidates {
+        match history.list().await {
+            Ok(listing) if listing.points.is_empty() && listing.unreadable.is_empty() => {}
+            Err(BackupError::Store(error)) => return Err(Failure::failed(error)),
+            listing => found.push((history, listing)),
+        }
+    }
+    match (found.first(), wanted) {
+        (None, Some(id)) => Err(Failure::failed(format_args!(
+            "the backup has no restore point in history {id}"
+        ))
+        .hint("`laminarmq backup list --from URL` shows its histories")),
+        (None, None) => Err(Failure::failed("the backup has no restore point")
+            .hint("check that the URL is that of `serve --backup`, with its prefix")),
+        (Some((_, Err(error))), _) if found.iter().all(|(_, listing)| listing.is_err()) => {
+            Err(Failure::failed(error))
+        }
+        (Some(_), _) => Ok(found),
+    }
+}
+
+/// It does not guess, not even by the key: an old key would select an old history.
+pub(super) async fn choose_history(
+    bucket: &Bucket,
+    wanted: Option<HistoryId>,
+) -> Result<(History, Listing), Failure> {
+    match <[_; 1]>::try_from(histories(bucket, wanted).await?) {
+        Ok([(history, listing)]) => Ok((history, listing.map_err(Failure::failed)?)),
+        Err(several) => {
+            let ids = Vec::from_iter(several.iter().map(|(history, _)| history.id.to_string()));
+            Err(Failure::failed(format_args!("the backup has {} histories: {}", ids.len(), ids.join(", ")))
+                .hint("select one with --history ID; `laminarmq backup list --from URL` shows their clusters and points"))
+        }
+    }
+}
