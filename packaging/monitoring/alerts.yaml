@@ -154,3 +154,17 @@ groups:
         annotations:
           summary: "A job of {{ $labels.topic }} that is {{ $value | humanizeDuration }} old keeps all later records, and the disk of {{ $labels.instance }} is filling up"
           action: "`laminarmq queue peek` shows the oldest jobs. Let workers finish them, or add disk space."
+      - alert: LaminarmqBackupTooOld
+        expr: laminarmq_backup_age_seconds > laminarmq_backup_age_seconds_max
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows no complete restore point of the last {{ $value | humanizeDuration }}"
+          action: "`laminarmq backup status` has the cause. No backup has the records since then."
+      - alert: LaminarmqBackupFailing
+        expr: laminarmq_backup_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports that the backup or its expiry keeps failing"
+          action: "`laminarmq backup status` has the cause and the next step."
