@@ -27,6 +27,6 @@ pub use history::folder::{Bucket, History};
 pub use history::points::{Listing, Partial, Point, Selection};
 pub use node::agent::Agent;
 pub use node::host::{Config, Host, Layout};
-pub use node::messages::Status;
+pub use node::messages::{Progress, Status, Ticket};
 pub use node::{run_holds, run_leader, run_uploads};
 pub use store::{Creation, Store, StoreError};

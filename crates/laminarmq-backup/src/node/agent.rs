@@ -25,6 +25,8 @@ pub struct Agent {
     pub(super) config: Config,
     /// Random.
     process: u64,
+    /// Monotonic time.
+    created: Duration,
     pub(super) heard: watch::Sender<Heard>,
     pub(super) work: watch::Sender<Work>,
     pub(super) demands: watch::Sender<Demands>,
@@ -67,6 +69,7 @@ impl Agent {
         };
         Self {
             process: host.random(),
+            created: host.now().mono,
             heard: watch::Sender::new(heard),
             work: watch::Sender::default(),
             demands: watch::Sender::default(),
@@ -78,6 +81,10 @@ impl Agent {
 
     pub fn status(&self) -> Status {
         self.heard.borrow().status.clone()
+    }
+
+    pub fn uptime(&self) -> Duration {
+        self.host.now().mono.saturating_sub(self.created)
     }
 
     /// The end of a partition in the last point.
@@ -100,6 +107,18 @@ impl Agent {
             }
             self.host.sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Asks for a round, for callers that cannot wait for it. `None`: no leader responds.
+    pub async fn demand_point(&self) -> Option<Ticket> {
+        self.ask(self.host.metadata_leader()?, &Request::Demand)
+            .await
+    }
+
+    /// Waits for that round for about a second. `None`: no leader responds.
+    pub async fn point_progress(&self, ticket: Ticket) -> Option<Progress<Summary>> {
+        self.ask(self.host.metadata_leader()?, &Request::AwaitPoint(ticket))
+            .await
     }
 
     /// Begins a new history. The cluster never writes or deletes in the old one again.

@@ -95,6 +95,10 @@ impl<'a> Leader<'a> {
             None => Writer::open(self.agent).await?,
         };
         self.describe(&writer);
+        // After a start, health needs the age of the last point before a long upload has ended.
+        if self.agent.status().history.is_none() {
+            self.announce().await;
+        }
         let cut = cut::find(self.agent, &self.offline).await?;
         self.offline.clone_from(&cut.offline);
         let completeness = write_point(self.agent, &mut writer, &cut).await?;
@@ -149,6 +153,12 @@ impl<'a> Leader<'a> {
             Some(error) => tracing::warn!(error, "cannot write a complete restore point, retrying"),
             None => tracing::info!("the backup has a complete restore point again"),
         }
+        let since_ms = self
+            .status
+            .failing_since_ms
+            .unwrap_or(self.agent.host.now().wall_ms);
+        self.status.failing_since_ms = error.is_some().then_some(since_ms);
+        self.status.is_catching_up = matches!(result, Ok(Completeness::CatchingUp));
         self.status.error = error;
     }
 

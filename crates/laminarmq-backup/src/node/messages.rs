@@ -25,7 +25,7 @@ pub(super) enum Request {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) enum Progress<T> {
+pub enum Progress<T> {
     Running,
     Ended(Result<T, String>),
     /// The node has restarted, or has another task now.
@@ -33,9 +33,9 @@ pub(super) enum Progress<T> {
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Ticket {
-    pub(super) process: u64,
-    pub(super) number: u64,
+pub struct Ticket {
+    pub process: u64,
+    pub number: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -99,6 +99,10 @@ pub struct Status {
     pub last_complete_ms: Option<i64>,
     /// Why the last round has written no point, or a partial one. It may name a topic.
     pub error: Option<String>,
+    /// Since when all rounds have ended so, in milliseconds since 1970.
+    pub failing_since_ms: Option<i64>,
+    /// Whether the last point is partial only because the time for its uploads was over.
+    pub is_catching_up: bool,
     /// Why the last expiry has failed, or what it has found missing.
     pub upkeep_error: Option<String>,
     /// The last period in which records were deleted that no point has.
