@@ -58,6 +58,8 @@ pub use config::{
 pub use disk::data_dir::DataDirError;
 #[doc(hidden)]
 pub use disk::data_dir::InspectedLog;
+#[doc(hidden)]
+pub use disk::recover::{OffsetGap, PointError, PointRecovery, PointRequest};
 pub use disk::recover::{
     OnProgress, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryProgress, RecoveryTarget,
 };

@@ -6,23 +6,42 @@ use clap::Args;
 use laminarmq_control::messages::NodeId;
 
 use crate::JsonArgs;
+use crate::backup::{KeyArgs, PointArgs};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
   laminarmq cluster recover --data-dir /data/new /data/node1 /data/node2 --dry-run
   laminarmq cluster recover --data-dir /data/new /data/node1 /data/node2               a single node with all data
   laminarmq cluster recover --data-dir /data/new --nodes 1,2,3 /backup/1 /backup/2     a new cluster of three nodes
+  laminarmq cluster recover --data-dir /data/new --from s3://bucket/prefix --at @-2h   from a continuous backup
 
-Use it if most nodes of a cluster are lost permanently, or to restore backups that were taken at different times. Stop all brokers
-first, and copy the data directories that are left to one machine. They are only read. Of each partition, the copy with the
-newest records is used. Records that only the lost nodes had are lost; records at the end that were not acknowledged may be kept.
+With --from, it needs only the backup and its key. After an interruption, run it again to continue.
+
+With directories, use it if most nodes of a cluster are lost permanently, or to restore backups that were taken at different times.
+Stop all brokers first, and copy the data directories that are left to one machine. They are only read. Of each partition, the copy
+with the newest records is used. Records that only the lost nodes had are lost; records at the end that were not acknowledged may be kept.
 Users, ACLs, quotas and the certificate authority are kept; join tokens and the keys of nodes are not.";
 
 #[derive(Debug, Args)]
 pub struct RecoverArgs {
     /// The data directories that are left, or backups of them
-    #[arg(required = true, value_name = "DIR")]
-    pub from: Vec<PathBuf>,
+    #[arg(
+        value_name = "DIR",
+        required_unless_present = "from",
+        conflicts_with_all = ["from", "history", "at", "point", "allow_partial", "no_offset_gap"]
+    )]
+    pub directories: Vec<PathBuf>,
+    /// Restore a point of this continuous backup instead: s3://BUCKET/PREFIX or file:///DIRECTORY
+    // A text, because an error of the parser would repeat a URL with its password.
+    #[arg(long, value_name = "URL")]
+    pub from: Option<String>,
+    #[command(flatten)]
+    pub key: KeyArgs,
+    #[command(flatten)]
+    pub choice: PointArgs,
+    /// Continue each partition at its restored end, although consumers may have seen later offsets
+    #[arg(long)]
+    pub no_offset_gap: bool,
     /// The new data directory; it must be empty or missing
     #[arg(long, value_name = "NEW")]
     pub data_dir: PathBuf,

@@ -156,6 +156,12 @@ pub const RECOVERED_PRODUCER_IDS: u64 = 1 << 32;
 /// Minimum distance between the highest known term and the first one of the recovered cluster.
 pub const RECOVERED_TERMS: u32 = 1 << 20;
 
+/// Minimum number of offsets that a partition skips after a restore from a backup.
+pub const RECOVERED_OFFSETS: u64 = 1_000_000_000;
+
+/// It skips so many more for each millisecond since the point: a million records a second.
+pub const RECOVERED_OFFSETS_PER_MS: u64 = 1000;
+
 /// Number of producer ids that the metadata group allocates to a node at a time. Ids that are unused when
 /// the node stops are never used.
 pub const PRODUCER_ID_BLOCK: u64 = 1000;

@@ -2,9 +2,13 @@
 //! time, so they also depend on the clock (`docs/adr/0039-restores.md`).
 
 use crate::features::Feature;
-use crate::limits::{PRODUCER_ID_BLOCK, RECOVERED_PRODUCER_IDS, RECOVERED_TERMS};
+use crate::limits::{
+    PRODUCER_ID_BLOCK, RECOVERED_OFFSETS, RECOVERED_OFFSETS_PER_MS, RECOVERED_PRODUCER_IDS,
+    RECOVERED_TERMS,
+};
 use crate::metadata::{Command, MetadataState};
-use laminarmq_replica::Term;
+use laminarmq_kafka::batch::BatchHeader;
+use laminarmq_replica::{EntryKind, Offset, Term};
 use std::ops::Range;
 
 /// The time from which the clock counts, 2026-01-01, in milliseconds since 1970.
@@ -30,6 +34,51 @@ pub fn term_after(known: Term, wall_ms: i64) -> Term {
     let margin = RECOVERED_TERMS + seconds % RECOVERED_TERMS;
     let margin = margin.min((Term::MAX.get() - known.get()) / 2);
     Term(seconds.max(known.get() + margin))
+}
+
+/// The offset with which a partition continues after the restore of a point from `point_ms`. `known` is its highest end in any point.
+pub fn offset_after(known: Offset, point_ms: i64, wall_ms: i64) -> Offset {
+    let age_ms = elapsed_ms(wall_ms).saturating_sub(elapsed_ms(point_ms));
+    Offset(known.get() + RECOVERED_OFFSETS + age_ms * RECOVERED_OFFSETS_PER_MS)
+}
+
+/// An entry that a recovery appends to a log, in the first term of the new cluster. It has no flags and no timestamp.
+#[derive(Debug, Clone)]
+pub struct FinalEntry {
+    pub kind: EntryKind,
+    pub offset: Offset,
+    pub value: Vec<u8>,
+}
+
+impl FinalEntry {
+    pub fn command(value: Vec<u8>) -> Self {
+        Self {
+            kind: EntryKind::Command,
+            offset: Offset(0),
+            value,
+        }
+    }
+
+    /// Skips these offsets as if compaction had removed them. The batch without records moves consumers to the end.
+    pub fn gap(offsets: Range<Offset>, term: Term) -> Vec<Self> {
+        if offsets.is_empty() {
+            return Vec::new();
+        }
+        let last = offsets.end.get() - 1;
+        let batch = BatchHeader::empty_batch(last.cast_signed(), 0, term.leader_epoch());
+        vec![
+            Self {
+                kind: EntryKind::Filler,
+                offset: offsets.start,
+                value: Vec::new(),
+            },
+            Self {
+                kind: EntryKind::Data,
+                offset: Offset(last),
+                value: batch.to_vec(),
+            },
+        ]
+    }
 }
 
 /// Allocates the blocks of producer ids for one process. Each start may follow a restore that nobody has noticed.

@@ -7,3 +7,12 @@ pub(crate) const FAILED_SYNC_MARK_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Maximum time that a restored node of a cluster waits for the coordinators before it admits clients.
 pub(crate) const RECONCILE_WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// Memory in bytes for the objects that the restore of a cluster downloads.
+pub(crate) const RECOVERY_DOWNLOAD_BYTES: usize = 64 << 20;
+
+/// Maximum number of downloaded entries in one write.
+pub(crate) const RECOVERY_APPENDS_MAX: usize = 4096;
+
+/// So many entries at the end of a restored log are searched for its last record.
+pub(crate) const RECOVERY_END_SEARCH_MAX: usize = 1024;

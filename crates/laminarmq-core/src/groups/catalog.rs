@@ -17,6 +17,11 @@ pub trait Catalog: Send + Sync {
     /// The id of the declared queue with this name.
     fn queue(&self, name: &str) -> Option<Uuid>;
 
+    /// Whether the topic has `expiry.suspended`.
+    fn is_expiry_suspended(&self, _topic: Uuid) -> bool {
+        false
+    }
+
     fn has(&self, key: OffsetKey) -> bool {
         let shape = self.name_of(key.topic).and_then(|name| self.shape(name));
         shape.is_some_and(|it| it.has(key.partition))
@@ -81,5 +86,10 @@ impl Catalog for Image {
 
     fn queue(&self, name: &str) -> Option<Uuid> {
         Image::queue(self, name).map(|it| it.topic.id)
+    }
+
+    fn is_expiry_suspended(&self, topic: Uuid) -> bool {
+        self.topic_by_id(topic)
+            .is_some_and(|it| it.settings.is_expiry_suspended)
     }
 }

@@ -66,7 +66,7 @@ pub use request::{
     GroupSummary, GroupType, Join, JoinRefused, Joined, MemberDescription, MemberRef, NewOffset,
     Request, ShareDescription, ShareMembership, Sync,
 };
-pub use restored::{EndOffsets, LoweredOffset, RecoveredGroups};
+pub use restored::{EndOffsets, Gaps, LoweredOffset, RecoveredGroups};
 pub use share::request::{
     SHARE_ASSIGNOR, SHARE_PROTOCOL, ShareHeartbeat, ShareMemberDescription, ShareRequest,
 };

@@ -4,7 +4,7 @@ use super::{Catalog, GroupTiming, OffsetKey, TopicShape};
 use laminarmq_kafka::Uuid;
 
 /// Topic number `n`, from 1, has an id of 16 bytes `n`. Even partitions are in the rack `even`, the others in `odd`. A topic
-/// named `queue` is a declared one.
+/// named `queue` is a declared one, and the expiry of one named `restored` is suspended.
 #[derive(Clone, Default)]
 pub(super) struct TestCatalog {
     pub(super) topics: Vec<(&'static str, usize)>,
@@ -51,5 +51,9 @@ impl Catalog for TestCatalog {
 
     fn queue(&self, name: &str) -> Option<Uuid> {
         self.shape(name).filter(|_| name == "queue").map(|it| it.id)
+    }
+
+    fn is_expiry_suspended(&self, topic: Uuid) -> bool {
+        self.name_of(topic) == Some("restored")
     }
 }

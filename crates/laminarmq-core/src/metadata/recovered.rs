@@ -11,7 +11,8 @@ use crate::ids::NodeId;
 use crate::limits::RECOVERED_PRODUCER_IDS;
 use crate::metadata::{Registry, TopicPartition, spread};
 use crate::moves::{MoveCommand, MoveStep};
-use crate::topics::Resource;
+use crate::topics::settings::EXPIRY_SUSPENDED;
+use crate::topics::{Resource, is_internal};
 use laminarmq_replica::{GroupId, LogIndex};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,6 +52,10 @@ impl RecoveredMetadata {
         self.0.state().topics()
     }
 
+    pub fn next_producer_id(&self) -> u64 {
+        self.0.state().next_producer_id
+    }
+
     /// Whether the partition belonged to a topic that was deleted.
     pub fn was_deleted(&self, group: GroupId) -> bool {
         self.0.state().deleted.iter().any(|(it, _)| *it == group)
@@ -59,21 +64,49 @@ impl RecoveredMetadata {
     /// Returns the metadata of a new cluster of these nodes. Partitions keep their nodes if the new cluster has all nodes of
     /// the topic.
     pub fn renew(self, nodes: &[NodeId]) -> NewMetadata {
+        self.rebuild(nodes, self.topics().map(|it| Topic::clone(it)), 0)
+    }
+
+    /// As [`Self::renew`], for a point of a backup. The new cluster has these of its topics, and nothing in them expires. Later points
+    /// have used the producer ids below `next_producer_id`.
+    pub fn restore(
+        self,
+        nodes: &[NodeId],
+        topics: &[Arc<Topic>],
+        next_producer_id: u64,
+    ) -> NewMetadata {
+        let suspended = topics.iter().map(|old| {
+            let mut topic = Topic::clone(old);
+            if !is_internal(&topic.name) {
+                topic
+                    .settings
+                    .insert(EXPIRY_SUSPENDED.to_owned(), "true".to_owned());
+            }
+            topic
+        });
+        self.rebuild(nodes, suspended, next_producer_id)
+    }
+
+    fn rebuild(
+        &self,
+        nodes: &[NodeId],
+        topics: impl Iterator<Item = Topic>,
+        next_producer_id: u64,
+    ) -> NewMetadata {
         let first = nodes[0].get().unsigned_abs();
         let allocate = |count| Command::AllocateProducerIds { node: first, count };
         // The lost nodes may have allocated more.
         let used = self
-            .0
-            .state()
-            .next_producer_id
+            .next_producer_id()
+            .max(next_producer_id)
             .saturating_add(RECOVERED_PRODUCER_IDS);
         let mut commands = vec![allocate(used)];
-        for topic in self.0.state().topics() {
+        for topic in topics {
             commands.push(Command::CreateTopic(CreateTopic {
                 topic_id: topic.id,
-                name: topic.name.clone(),
-                replicas: placement(topic, nodes),
-                settings: topic.settings.clone(),
+                replicas: placement(&topic, nodes),
+                name: topic.name,
+                settings: topic.settings,
             }));
         }
         let level = self.0.state().level();

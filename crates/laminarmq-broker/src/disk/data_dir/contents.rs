@@ -5,7 +5,7 @@
 //! directory with `meta.json` unknown files are ignored: a newer version may have added them.
 
 use super::error::DataDirError;
-use super::names::{OWN, SECURITY, TOPICS};
+use super::names::{DOWNLOAD, OWN, SECURITY, TOPICS};
 use super::{files, meta, partition, predecessor, unfinished};
 use std::ffi::OsStr;
 use std::fs;
@@ -44,11 +44,16 @@ pub(super) fn check(root: &Path) -> Result<(), DataDirError> {
     if meta::Meta::read(root)?.is_some() {
         return Ok(());
     }
-    if unfinished::is_unfinished(root) {
+    if unfinished::is_unfinished(root) || root.join(DOWNLOAD).exists() {
         return Err(DataDirError::Unfinished {
             path: root.to_owned(),
         });
     }
+    check_names(root)
+}
+
+/// As [`check`], for a recovery, which continues its download.
+pub(super) fn check_names(root: &Path) -> Result<(), DataDirError> {
     let topics = root.join(TOPICS);
     let mut foreign = foreign_in(root, |name| name.to_str().is_some_and(is_expected))?;
     if foreign.is_empty() && topics.is_dir() {
@@ -73,6 +78,7 @@ pub(super) fn check(root: &Path) -> Result<(), DataDirError> {
 fn is_expected(name: &str) -> bool {
     OWN.contains(&name.strip_suffix(".new").unwrap_or(name))
         || name == SECURITY
+        || name == DOWNLOAD
         || name.starts_with(predecessor::OLD_FILES)
         || OF_VOLUMES.contains(&name)
         || OF_VOLUMES_NUMBERED

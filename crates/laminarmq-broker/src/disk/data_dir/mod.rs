@@ -11,6 +11,7 @@
 
 mod clock;
 mod contents;
+mod download;
 mod epoch;
 mod error;
 mod files;
@@ -38,6 +39,7 @@ mod stopped;
 mod unfinished;
 
 pub(crate) use clock::{SavedClock, SavedTime};
+pub(crate) use download::{DownloadDir, PointId};
 pub(crate) use epoch::DirectoryEpochs;
 pub use error::DataDirError;
 pub(crate) use journal::{DiskFile, JournalDir};

@@ -26,6 +26,8 @@ pub(super) const OWN: [&str; 18] = [
     TOPICS,
 ];
 
+/// The logs that the recovery of a cluster has downloaded from a backup.
+pub(super) const DOWNLOAD: &str = "recovery.download";
 /// An empty file in each directory that a version with the HTTP API has created.
 pub(super) const HTTP_API: &str = "http-api";
 pub(super) const HTTP_API_TWIN: &str = "http-api.json";

@@ -99,9 +99,15 @@ fn has_times_of_a_copy(path: &Path) -> bool {
 struct Saved {
     version: u32,
     pending: BTreeSet<RestoreStep>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_schema_id: Option<u32>,
 }
 
-pub(super) fn save(root: &Path, pending: BTreeSet<RestoreStep>) -> Result<(), DataDirError> {
+pub(super) fn save(
+    root: &Path,
+    pending: BTreeSet<RestoreStep>,
+    last_schema_id: Option<u32>,
+) -> Result<(), DataDirError> {
     if pending.is_empty() {
         return files::remove(root, RESTORE);
     }
@@ -111,6 +117,7 @@ pub(super) fn save(root: &Path, pending: BTreeSet<RestoreStep>) -> Result<(), Da
         &Saved {
             version: json::VERSION,
             pending,
+            last_schema_id,
         },
     )
 }
@@ -122,15 +129,19 @@ pub(crate) struct Restore {
     pending: watch::Sender<BTreeSet<RestoreStep>>,
     /// Whether this process has made all coordinators fence their producers.
     pub(crate) has_fenced: AtomicBool,
+    /// The highest one in any point of the backup from which the directory was restored.
+    pub(crate) last_schema_id: Option<u32>,
 }
 
 impl Restore {
     pub(super) fn open(root: &Path, provenance: Provenance) -> Result<Self, DataDirError> {
         use RestoreStep::{FenceProducers, LowerOffsets, RaiseTerms, SkipSchemaIds};
-        let mut pending = match json::read::<Saved>(&root.join(RESTORE)) {
+        let (mut pending, last_schema_id) = match json::read::<Saved>(&root.join(RESTORE)) {
             // The only step that stays in the file for long, and it does no harm.
-            Err(DataDirError::Damaged { .. }) => [SkipSchemaIds].into(),
-            saved => saved?.map(|it| it.pending).unwrap_or_default(),
+            Err(DataDirError::Damaged { .. }) => (BTreeSet::from([SkipSchemaIds]), None),
+            saved => saved?
+                .map(|it| (it.pending, it.last_schema_id))
+                .unwrap_or_default(),
         };
         let path = root.display();
         match provenance {
@@ -156,6 +167,7 @@ impl Restore {
             root: root.to_owned(),
             pending: watch::Sender::new(pending),
             has_fenced: AtomicBool::new(false),
+            last_schema_id,
         };
         if provenance != Provenance::Original || root.join(RESTORED).exists() {
             restore.save(restore.pending.borrow().clone());
@@ -165,8 +177,8 @@ impl Restore {
 
     /// A node starts on a full disk too, so a failure only warns.
     fn save(&self, pending: BTreeSet<RestoreStep>) {
-        if let Err(error) =
-            save(&self.root, pending).and_then(|()| files::remove(&self.root, RESTORED))
+        if let Err(error) = save(&self.root, pending, self.last_schema_id)
+            .and_then(|()| files::remove(&self.root, RESTORED))
         {
             tracing::warn!(%error, "cannot save the progress of the restore, so the next start may repeat or miss a step; check the disk");
         }

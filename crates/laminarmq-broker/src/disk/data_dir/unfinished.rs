@@ -48,7 +48,7 @@ impl UnfinishedDir {
         if is_unfinished(root) {
             return Ok(());
         }
-        contents::check(root)
+        contents::check_names(root)
     }
 
     /// Rejects the data directory of a broker.
@@ -101,9 +101,18 @@ impl UnfinishedDir {
     }
 
     /// Completes the directory. Everything else in it is synced.
-    pub(crate) fn finish(self, env: &Env, meta: &Meta) -> Result<(), DataDirError> {
+    pub(crate) fn finish(
+        self,
+        env: &Env,
+        meta: &Meta,
+        last_schema_id: Option<u32>,
+    ) -> Result<(), DataDirError> {
         ShutdownState::open(&self.root, env, mount::Mount::of(&self.root), true)?.close()?;
-        restore::save(&self.root, [RestoreStep::SkipSchemaIds].into())?;
+        restore::save(
+            &self.root,
+            [RestoreStep::SkipSchemaIds].into(),
+            last_schema_id,
+        )?;
         meta.write(&self.root)?;
         files::remove(&self.root, MARKER)
     }

@@ -9,11 +9,13 @@
 
 use super::Meter;
 use super::error::RecoverError;
+use crate::limits::RECOVERY_END_SEARCH_MAX;
 use laminarmq::{Inspection, OpenError, Part, StoredLog, StoredSegment};
-use laminarmq_kafka::batch::BatchHeader;
-use laminarmq_replica::{EntryKind, GroupState, LogIndex, LogStart, Offset, Term};
+use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES};
+use laminarmq_replica::{EntryKind, FLAG_MARKER, GroupState, LogIndex, LogStart, Offset, Term};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 /// Log index and term of an entry. Two logs that have the same one are equal up to it.
@@ -105,6 +107,25 @@ impl Candidate {
         Ok(Some(candidate))
     }
 
+    /// A log from a backup. All of its entries are committed, and the download has verified them.
+    pub(super) fn downloaded(path: &Path, entries: &Range<LogStart>) -> Result<Self, OpenError> {
+        let log = StoredLog::in_dir(path)?;
+        let end = entries.end.index.get();
+        Ok(Self {
+            path: path.to_owned(),
+            segments: log.inspect()?.segments,
+            log,
+            start: entries.start,
+            end,
+            commit: end - 1,
+            wrong_indexes: BTreeSet::new(),
+            last: (end - 1, entries.end.prev_term.get()),
+            has_gap: false,
+            damage: None,
+            is_verified: true,
+        })
+    }
+
     fn set_last(&mut self) -> Result<(), OpenError> {
         let last = self.end - 1;
         self.last = (last, self.term_at(last)?.unwrap_or(0));
@@ -194,6 +215,26 @@ impl Candidate {
             _ => 0,
         };
         Ok(Offset(last.key + records))
+    }
+
+    /// An offset from which on the log has no records, only markers or gaps. Consumers that have read everything commit this one.
+    pub(super) fn records_end(&self) -> Result<Offset, OpenError> {
+        let mut end = self.end_offset()?;
+        for index in (self.start.index.get()..self.end)
+            .rev()
+            .take(RECOVERY_END_SEARCH_MAX)
+        {
+            let Some(entry) = self.log.entry(index)? else {
+                break;
+            };
+            let is_batch =
+                EntryKind::stored_has_offsets(entry.kind) && entry.flags & FLAG_MARKER == 0;
+            if is_batch && entry.length > HEAD_BYTES as u64 {
+                break;
+            }
+            end = Offset(entry.key);
+        }
+        Ok(end)
     }
 
     /// Whether files of this segment may be shared with the recovered log.

@@ -4,42 +4,41 @@ use super::RecoveredPartition;
 use super::candidate::Candidate;
 use super::error::RecoverError;
 use laminarmq_core::features::Feature;
-use laminarmq_core::groups::{self, EndOffsets, LoweredOffset, OffsetKey, RecoveredGroups};
+use laminarmq_core::groups::{self, EndOffsets, Gaps, LoweredOffset, OffsetKey, RecoveredGroups};
 use laminarmq_core::metadata::NewMetadata;
+use laminarmq_core::restore::FinalEntry;
 use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use laminarmq_core::transactions;
 use std::collections::BTreeMap;
 
-/// Returns the commands to append to each log, and notes the lowered offsets at their partitions.
+/// Returns the commands to append to each log, and notes the lowered offsets at their partitions. `gaps` is set for a point of a backup.
 pub(super) fn reconcile(
     metadata: &NewMetadata,
     partitions: &mut [RecoveredPartition],
     logs: &[Option<Candidate>],
+    gaps: Option<&Gaps>,
     now_ms: i64,
-) -> Result<Vec<Vec<Vec<u8>>>, RecoverError> {
+) -> Result<Vec<Vec<FinalEntry>>, RecoverError> {
     let (mut ends, mut places) = (EndOffsets::new(), BTreeMap::new());
     for (place, it) in partitions
         .iter()
         .enumerate()
         .filter(|(_, it)| !is_internal(&it.topic))
     {
-        let topic = metadata
-            .topic(&it.topic)
-            .expect("the plan has the topics of the metadata")
-            .id;
-        let key = OffsetKey {
-            topic,
-            partition: it.partition.cast_signed(),
-        };
+        let key = offset_key(metadata, it);
         ends.insert(key, it.end_offset.cast_signed());
         places.insert(key, place);
     }
     let (mut appended, mut all_lowered) = (Vec::new(), Vec::new());
     for (partition, log) in partitions.iter().zip(logs) {
-        appended.push(match (partition.topic.as_str(), log) {
+        let commands = match (partition.topic.as_str(), log) {
             (TRANSACTIONS_TOPIC, Some(_)) => vec![transactions::recovered_command()],
             (GROUPS_TOPIC, Some(log)) => {
-                let (mut commands, lowered) = read_groups(log)?.lower(&ends);
+                let stored = read_groups(log)?;
+                let (mut commands, lowered) = match gaps {
+                    Some(gaps) => stored.restore(&ends, gaps, now_ms),
+                    None => stored.lower(&ends),
+                };
                 all_lowered.extend(lowered);
                 if metadata.level().has(Feature::ConsumerProtocol) {
                     commands.push(groups::recovered_command(now_ms));
@@ -47,7 +46,8 @@ pub(super) fn reconcile(
                 commands
             }
             _ => Vec::new(),
-        });
+        };
+        appended.push(commands.into_iter().map(FinalEntry::command).collect());
     }
     for LoweredOffset {
         group,
@@ -60,6 +60,16 @@ pub(super) fn reconcile(
         partitions[places[&key]].notes.push(note);
     }
     Ok(appended)
+}
+
+pub(super) fn offset_key(metadata: &NewMetadata, partition: &RecoveredPartition) -> OffsetKey {
+    let topic = metadata
+        .topic(&partition.topic)
+        .expect("the plan has the topics of the metadata");
+    OffsetKey {
+        topic: topic.id,
+        partition: partition.partition.cast_signed(),
+    }
 }
 
 fn read_groups(log: &Candidate) -> Result<RecoveredGroups, RecoverError> {

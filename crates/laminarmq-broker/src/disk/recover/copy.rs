@@ -72,7 +72,7 @@ impl Ownership {
             .try_for_each(|path| self.give(path))
     }
 
-    fn give_all(self, path: &Path) -> io::Result<()> {
+    pub(super) fn give_all(self, path: &Path) -> io::Result<()> {
         if path.is_dir() {
             for entry in fs::read_dir(path)? {
                 self.give_all(&entry?.path())?;
@@ -97,8 +97,18 @@ pub(super) fn segment_file(base_index: u64, part: &str) -> String {
     format!("{base_index:020}.{part}")
 }
 
+/// For a log that rolls where its entries say so.
+pub(super) fn log_options(initial_index: u64) -> LogOptions {
+    LogOptions {
+        initial_index,
+        segment_bytes: u64::MAX,
+        auto_roll: false,
+        record_bytes_max: BATCH_BYTES_MAX.into(),
+        ..LogOptions::default()
+    }
+}
+
 /// Copies the entries of `from` to a new log in the directory `to`, and appends `last`.
-#[expect(clippy::too_many_lines, reason = "older than the limit")]
 pub(super) fn copy_log(
     from: &Candidate,
     to: &Path,
@@ -127,13 +137,7 @@ pub(super) fn copy_log(
         initial_index = initial_index.min(base);
         meter.add(segment.store_bytes);
     }
-    let options = LogOptions {
-        initial_index,
-        segment_bytes: u64::MAX,
-        auto_roll: false,
-        record_bytes_max: BATCH_BYTES_MAX.into(),
-        ..LogOptions::default()
-    };
+    let options = log_options(initial_index);
     let wrong = |error: &dyn std::fmt::Display| RecoverError::Write {
         path: to.to_owned(),
         reason: error.to_string(),

@@ -10,21 +10,24 @@
 //! - Transactional producers are fenced, and their open transactions are aborted.
 //! - Groups that are ahead of a partition are lowered to its end. Members with the consumer protocol join again.
 //!
-//! [`RecoveryPlan::prepare`] reads, [`RecoveryPlan::write`] writes the new directories.
+//! [`RecoveryPlan::prepare`] reads, [`RecoveryPlan::write`] writes the new directories. [`PointRecovery`] makes such a plan from a
+//! continuous backup.
 
 mod candidate;
 mod coordinators;
 mod copy;
 mod error;
 mod paths;
+mod point;
 mod progress;
 mod security;
 mod sources;
 mod write;
 
 pub use error::RecoverError;
-use laminarmq_core::restore::term_after;
+use laminarmq_core::restore::{FinalEntry, term_after};
 use paths::{absolute, running};
+pub use point::{OffsetGap, PointError, PointRecovery, PointRequest};
 use progress::Meter;
 pub use progress::{OnProgress, RecoveryProgress};
 
@@ -76,7 +79,10 @@ pub struct RecoveryPlan {
     env: Env,
     cluster_id: String,
     /// Keeps them locked.
-    dirs: Vec<StoppedDir>,
+    _dirs: Vec<StoppedDir>,
+    knows_http_api: bool,
+    /// The new nodes assign only higher ones.
+    last_schema_id: Option<u32>,
     metadata: NewMetadata,
     partitions: Vec<RecoveredPartition>,
     /// The chosen logs, in the order of `partitions`.
@@ -85,8 +91,8 @@ pub struct RecoveryPlan {
     term: Term,
     owner: Ownership,
     security: Option<Inherited>,
-    /// The commands that end each log, in the order of `partitions`.
-    appended: Vec<Vec<Vec<u8>>>,
+    /// The entries that end each log, in the order of `partitions`.
+    appended: Vec<Vec<FinalEntry>>,
 }
 
 impl RecoveryPlan {
@@ -103,10 +109,7 @@ impl RecoveryPlan {
         progress: OnProgress<'_>,
     ) -> Result<Self, RecoverError> {
         let dirs = sources::open(directories, &target.directory)?;
-        UnfinishedDir::check_no_data(&target.directory)?;
-        for (_, directory) in target.directories() {
-            UnfinishedDir::check(&directory)?;
-        }
+        target.check_unused()?;
         let owner = Ownership::for_new(&target.directory, &dirs[0].root)?;
         let mut notes: Vec<_> = dirs.iter().flat_map(sources::damaged_files).collect();
         let (metadata, remarks) = read_metadata(&dirs)?;
@@ -136,20 +139,9 @@ impl RecoveryPlan {
         let mut term = term.map(|state| state.term).max().unwrap_or_default();
         let (mut partitions, mut logs) = (Vec::new(), Vec::new());
         for (((topic, partition), found), (choice, end)) in jobs.iter().zip(found).zip(chosen) {
-            let placed = metadata.topic(&topic.name).expect("it was created again");
-            let placed = &placed.partitions[*partition as usize];
             let mut planned = RecoveredPartition {
-                topic: topic.name.clone(),
-                partition: *partition,
-                nodes: placed
-                    .nodes
-                    .iter()
-                    .filter_map(|node| i32::try_from(*node).ok())
-                    .collect(),
-                source: None,
-                start_offset: 0,
-                end_offset: 0,
                 notes: found.notes,
+                ..RecoveredPartition::empty(&metadata, &topic.name, *partition)
             };
             match (choice, end) {
                 (Some(Choice { log, notes }), Some(end)) => {
@@ -178,12 +170,14 @@ impl RecoveryPlan {
         );
         let now_ms = env.now_ms();
         Ok(Self {
-            appended: coordinators::reconcile(&metadata, &mut partitions, &logs, now_ms)?,
+            appended: coordinators::reconcile(&metadata, &mut partitions, &logs, None, now_ms)?,
             security: Inherited::read(&dirs, metadata.security(), &mut notes)?,
             cluster_id: recovered_cluster_id(&dirs[0].meta.cluster_id, &env),
             target,
             env,
-            dirs,
+            knows_http_api: dirs.iter().any(StoppedDir::knows_http_api),
+            last_schema_id: None,
+            _dirs: dirs,
             metadata,
             partitions,
             logs,
@@ -218,7 +212,34 @@ impl RecoveryPlan {
     }
 }
 
+impl RecoveredPartition {
+    fn empty(metadata: &NewMetadata, topic: &str, partition: u32) -> Self {
+        let placed = metadata.topic(topic).expect("it was created again");
+        let nodes = &placed.partitions[partition as usize].nodes;
+        Self {
+            topic: topic.to_owned(),
+            partition,
+            nodes: nodes
+                .iter()
+                .filter_map(|node| i32::try_from(*node).ok())
+                .collect(),
+            source: None,
+            start_offset: 0,
+            end_offset: 0,
+            notes: Vec::new(),
+        }
+    }
+}
+
 impl RecoveryTarget {
+    fn check_unused(&self) -> Result<(), RecoverError> {
+        UnfinishedDir::check_no_data(&self.directory)?;
+        for (_, directory) in self.directories() {
+            UnfinishedDir::check(&directory)?;
+        }
+        Ok(())
+    }
+
     fn node_ids(&self) -> Vec<ids::NodeId> {
         if self.nodes.is_empty() {
             vec![ids::NodeId::ALONE]

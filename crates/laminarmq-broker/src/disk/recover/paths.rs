@@ -23,3 +23,14 @@ pub(super) fn absolute(path: &Path) -> PathBuf {
     });
     resolved.unwrap_or_else(|| path.to_owned())
 }
+
+/// The free space for a directory, which may not exist yet.
+pub(super) fn free_bytes(path: &Path) -> Result<u64, RecoverError> {
+    let existing = path
+        .ancestors()
+        .find(|it| it.exists())
+        .unwrap_or(Path::new("."));
+    let stat = rustix::fs::statvfs(existing)
+        .map_err(|error| RecoverError::io("look at", path, error.into()))?;
+    Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+}

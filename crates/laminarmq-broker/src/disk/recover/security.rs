@@ -1,10 +1,12 @@
 //! What the new directories of a secured cluster need besides its metadata.
 
 use super::RecoverError;
+use crate::disk::attachments;
 use crate::disk::authority_files::AuthorityFiles;
 use crate::disk::data_dir::{Secured, StoppedDir};
 use laminarmq_core::metadata::{SecurityState, StoredAuthority};
 use laminarmq_security::Secret;
+use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -28,10 +30,9 @@ impl Inherited {
             markers.extend(Secured::read(&dir.root)?);
         }
         // A backup may lack the directory `security`.
-        let was_secured = state.users.has_first_admin() || state.authorities.active().is_some();
         let strictest =
             (markers.into_iter()).min_by_key(|it| (!it.has_logins, it.plaintext_listeners.len()));
-        let Some(marker) = strictest.or_else(|| was_secured.then(Secured::unknown)) else {
+        let Some(marker) = strictest.or_else(|| was_secured(state).then(Secured::unknown)) else {
             return Ok(None);
         };
         let mut keys = Vec::new();
@@ -50,6 +51,30 @@ impl Inherited {
         Ok(Some(Self { marker, keys }))
     }
 
+    /// As [`Self::read`], from the attachments of a point.
+    pub(super) fn of_point(
+        attached: &BTreeMap<String, String>,
+        state: &SecurityState,
+        notes: &mut Vec<String>,
+    ) -> Option<Self> {
+        let marker = match attached.get(attachments::SECURED) {
+            Some(text) => serde_json::from_str(text).unwrap_or_else(|_| Secured::unknown()),
+            None => was_secured(state).then(Secured::unknown)?,
+        };
+        let mut keys = Vec::new();
+        for stored in state.authorities.all() {
+            match attached.get(&attachments::key_name(stored)) {
+                Some(key) => keys.push((stored.clone(), Secret::new(key))),
+                None if state.authorities.active() == Some(stored) => notes.push(
+                    "the point lacks the key of the certificate authority: use another point, or the nodes will make a new authority, \
+                     and all clients will need its ca.pem".to_owned(),
+                ),
+                None => {}
+            }
+        }
+        Some(Self { marker, keys })
+    }
+
     /// Runs while `topics` is empty, so that no other user can ever open a file in it.
     pub(super) fn write(&self, root: &Path) -> Result<(), RecoverError> {
         set_mode(&root.join("topics"), 0o700);
@@ -66,6 +91,10 @@ impl Inherited {
         }
         Ok(())
     }
+}
+
+fn was_secured(state: &SecurityState) -> bool {
+    state.users.has_first_admin() || state.authorities.active().is_some()
 }
 
 /// The metadata log has the credentials of users.

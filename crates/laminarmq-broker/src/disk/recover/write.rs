@@ -2,17 +2,18 @@
 
 use super::candidate::Candidate;
 use super::copy::{can_link, copy_log, segment_file};
+use super::paths::free_bytes;
 use super::{Meter, OnProgress, RecoverError, RecoveryPlan};
 use crate::base::parallel::in_parallel;
 use crate::disk::authority_files::AuthorityFiles;
-use crate::disk::data_dir::{Meta, Owner, PartitionMeta, PartitionName, StoppedDir, UnfinishedDir};
+use crate::disk::data_dir::{Meta, Owner, PartitionMeta, PartitionName, UnfinishedDir};
 use laminarmq::{Append, Log, LogOptions, poll_ready};
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::TopicPartition;
 use laminarmq_kafka::batch::NO_TIMESTAMP;
 use laminarmq_replica::{
-    EntryKind, GroupState, LogIndex, LogStart, Membership, MembershipAt, RaftStateFile, ReplicaId,
-    StateDir,
+    EntryKind, GroupState, LogIndex, LogStart, Membership, MembershipAt, Offset, RaftStateFile,
+    ReplicaId, StateDir,
 };
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,7 +22,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Free space that must remain on the disk, in bytes.
-const SPACE_LEFT: u64 = 64 << 20;
+pub(super) const SPACE_LEFT: u64 = 64 << 20;
 
 /// Whether two directories are on the same file system.
 fn shares_files(a: &Path, b: &Path) -> io::Result<bool> {
@@ -77,7 +78,7 @@ impl RecoveryPlan {
             new.meta.directories = ids.clone();
             new.meta.directories.remove(&new.node.get());
             let path = new.dir.root().to_owned();
-            new.dir.finish(&self.env, &new.meta)?;
+            new.dir.finish(&self.env, &new.meta, self.last_schema_id)?;
             self.owner.give_files(&path).map_err(failed)?;
         }
         Ok(())
@@ -99,7 +100,7 @@ impl RecoveryPlan {
                 .iter()
                 .try_for_each(|new| security.write(new.dir.root()))?;
         }
-        if self.dirs.iter().any(StoppedDir::knows_http_api) {
+        if self.knows_http_api {
             nodes.iter().try_for_each(|new| new.dir.mark_http_api())?;
         }
         let all: Vec<usize> = (0..self.partitions.len()).collect();
@@ -130,8 +131,7 @@ impl RecoveryPlan {
     fn check_space(&self) -> Result<(), RecoverError> {
         let path = &self.target.directory;
         let failed = |error| RecoverError::io("look at", path, error);
-        let stat = rustix::fs::statvfs(path).map_err(|error| failed(error.into()))?;
-        let free = stat.f_bavail.saturating_mul(stat.f_frsize);
+        let free = free_bytes(path)?;
         let mut needed = SPACE_LEFT;
         for (log, planned) in self.logs.iter().zip(&self.partitions) {
             let Some(log) = log else { continue };
@@ -177,8 +177,12 @@ impl RecoveryPlan {
             let path = new.dir.create_partition(&name, &meta)?;
             states.push((new.node, self.state(placed, replica, from.as_ref())));
             let Some(log) = &from else { continue };
-            let commands = Vec::from_iter(self.appended[number].iter().map(|it| [&it[..]]));
-            let last = commands.iter().map(|it| self.command(it)).collect();
+            let values = Vec::from_iter(self.appended[number].iter().map(|it| [&it.value[..]]));
+            let last = self.appended[number]
+                .iter()
+                .zip(&values)
+                .map(|(it, value)| self.entry(it.kind, it.offset, value))
+                .collect();
             copy_log(log, &path, last, self.owner, meter)?;
             // The other replicas share the files of the first one, which may be the only one on this file system.
             from = Some(log.copied_to(&path).map_err(|error| RecoverError::Read {
@@ -239,10 +243,11 @@ impl RecoveryPlan {
     }
 
     /// An entry of the first term of the new cluster.
-    fn command<'a>(&self, value: &'a [&'a [u8]]) -> Append<'a> {
+    fn entry<'a>(&self, kind: EntryKind, offset: Offset, value: &'a [&'a [u8]]) -> Append<'a> {
         Append {
             term: self.term.get(),
-            kind: EntryKind::Command.as_u8(),
+            kind: kind.as_u8(),
+            key: offset.get(),
             timestamp: NO_TIMESTAMP,
             value,
             ..Append::default()
@@ -256,7 +261,8 @@ impl RecoveryPlan {
         };
         let mut log = Log::open_dir(path, options).map_err(|error| error.to_string())?;
         for command in &self.metadata.commands {
-            poll_ready(log.append(self.command(&[command]))).map_err(|error| error.to_string())?;
+            poll_ready(log.append(self.entry(EntryKind::Command, Offset(0), &[command])))
+                .map_err(|error| error.to_string())?;
         }
         poll_ready(log.close()).map_err(|error| error.to_string())
     }

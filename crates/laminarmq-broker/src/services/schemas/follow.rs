@@ -11,7 +11,7 @@ use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchLimits, batches};
 use laminarmq_schema::limits::ENTRY_BYTES_MAX;
-use laminarmq_schema::registry::{Checkpoint, Command, Entry, Fed, Follower};
+use laminarmq_schema::registry::{Change, Checkpoint, Command, Entry, Fed, Follower};
 use std::error::Error;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -49,7 +49,19 @@ async fn skip_ids(node: &NodeContext) {
         true => vec![Command::skip_ids(cluster, now_ms)],
         false => Command::skip_ids_as_recoveries(cluster, now_ms),
     };
-    let entries = Vec::from_iter(commands.into_iter().map(|it| Entry::Command(it).encode()));
+    let reserved = node.restore.last_schema_id.map(|last| Command {
+        token: 0,
+        // It must not be stale.
+        seen: i64::MAX,
+        cluster: cluster.to_string(),
+        change: Change::ReserveIds { last },
+    });
+    let entries = Vec::from_iter(
+        reserved
+            .into_iter()
+            .chain(commands)
+            .map(|it| Entry::Command(it).encode()),
+    );
     while log::append(node, &entries).await.is_err() {
         pause(RETRY_PAUSE).await;
     }

@@ -77,6 +77,10 @@ pub(crate) async fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) {
     }
 }
 
+fn is_compacted_now(settings: &TopicSettings) -> bool {
+    settings.cleanup.compacts() && !settings.is_expiry_suspended
+}
+
 impl Compactor {
     /// Returns the partitions that are due, those with the largest uncompacted share first.
     async fn find_due(&mut self) -> Vec<Due> {
@@ -86,7 +90,7 @@ impl Compactor {
         let image = self.context.image();
         let mut known = std::mem::take(&mut self.tombstones);
         for topic in image.topics() {
-            if !topic.settings.cleanup.compacts() {
+            if !is_compacted_now(&topic.settings) {
                 continue;
             }
             let policy = policy(&topic.settings);

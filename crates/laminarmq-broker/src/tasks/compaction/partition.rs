@@ -66,7 +66,7 @@ impl Compactor {
         let segments = compactable.segments;
         let infos = segments.iter().map(|segment| segment.info());
         let backlog = Backlog::of(infos, &policy(settings), now_ms);
-        if !settings.cleanup.compacts() || backlog.compacted + backlog.uncompacted == 0 {
+        if !super::is_compacted_now(settings) || backlog.compacted + backlog.uncompacted == 0 {
             return Ok(None);
         }
         // Removing tombstones takes another read of the compacted segments.

@@ -1,14 +1,27 @@
 //! Removes expired offsets of groups without members, and groups that have no offsets left.
+//!
+//! While the expiry of a topic is suspended, its offsets are committed again after half of their retention. So the other half is left
+//! when it is resumed, whichever node is the coordinator then.
 
 use super::Coordinator;
 use crate::groups::Now;
 use crate::groups::command::Change;
 use crate::groups::record::{CommittedOffset, OffsetKey};
+use crate::groups::restored::offset_changes;
 use crate::groups::state::Stored;
 use crate::host::ProposalToken;
 
 /// Maximum number of keys per command. It keeps commands far below their size limit.
 const KEYS_PER_COMMAND: usize = 8192;
+
+/// After so many commands, a round renews the offsets of no further group.
+const RENEWALS_MAX: usize = 1024;
+
+#[derive(Default)]
+struct Due {
+    old: Vec<OffsetKey>,
+    renewed: Vec<(OffsetKey, CommittedOffset)>,
+}
 
 impl<R> Coordinator<R> {
     /// Removes expired offsets. Groups with uncommitted proposals are skipped: otherwise an offset
@@ -18,6 +31,7 @@ impl<R> Coordinator<R> {
         let retention = i64::try_from(self.config.offsets_retention.as_millis());
         let retention = retention.unwrap_or(i64::MAX);
         let mut expired = Vec::new();
+        let mut renewals = Vec::new();
         for (name, stored) in self.state.groups() {
             // An expired share group would start again at the latest record.
             if busy.contains(name)
@@ -27,12 +41,19 @@ impl<R> Coordinator<R> {
             {
                 continue;
             }
-            let old = old_offsets(stored, now, retention);
+            let Due { old, renewed } = self.due_offsets(stored, now, retention);
+            // The others follow in the next rounds.
+            if renewals.len() < RENEWALS_MAX {
+                renewals.extend(offset_changes(name, &renewed));
+            }
             if old.len() == stored.offsets.len() {
                 expired.push((name.to_owned(), None));
             } else if !old.is_empty() {
                 expired.push((name.to_owned(), Some(old)));
             }
+        }
+        for change in renewals {
+            self.host.propose(change);
         }
         for (group, old) in expired {
             match old {
@@ -45,6 +66,30 @@ impl<R> Coordinator<R> {
                 }
             }
         }
+    }
+
+    /// For a group without members. The retention time starts at the commit, or when the group became empty if that is later.
+    fn due_offsets(&self, stored: &Stored, now: Now, retention_ms: i64) -> Due {
+        let empty_since = stored.since_ms().unwrap_or(i64::MIN);
+        let mut due = Due::default();
+        for (&key, offset) in &stored.offsets {
+            let age_ms = now
+                .expiry_ms
+                .saturating_sub(offset.committed_ms.max(empty_since));
+            let retention_ms = offset.retention_ms.unwrap_or(retention_ms);
+            if age_ms >= retention_ms / 2 && self.catalog.is_expiry_suspended(key.topic) {
+                due.renewed.push((
+                    key,
+                    CommittedOffset {
+                        committed_ms: now.wall_ms,
+                        ..offset.clone()
+                    },
+                ));
+            } else if age_ms >= retention_ms {
+                due.old.push(key);
+            }
+        }
+        due
     }
 
     /// Proposes to remove a group. Its offsets are removed by name first, so that readers of the log get a tombstone for each.
@@ -71,19 +116,4 @@ impl<R> Coordinator<R> {
         });
         parts.last()
     }
-}
-
-/// Returns the expired offsets of a group without members. The retention time starts at the commit, or
-/// when the group became empty if that is later.
-fn old_offsets(stored: &Stored, now: Now, retention_ms: i64) -> Vec<OffsetKey> {
-    let empty_since = stored.since_ms().unwrap_or(i64::MIN);
-    let is_old = |offset: &CommittedOffset| {
-        let since = offset.committed_ms.max(empty_since);
-        now.expiry_ms.saturating_sub(since) >= offset.retention_ms.unwrap_or(retention_ms)
-    };
-    let offsets = stored.offsets.iter();
-    offsets
-        .filter(|(_, offset)| is_old(offset))
-        .map(|(key, _)| *key)
-        .collect()
 }

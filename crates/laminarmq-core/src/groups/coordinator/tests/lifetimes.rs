@@ -1,6 +1,7 @@
 //! Session timeouts, LeaveGroup, crashes, deletion, and expiry of offsets.
 
 use super::*;
+use crate::groups::test_catalog::TestCatalog;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -315,6 +316,23 @@ fn groups_are_listed_with_their_states() {
         (1, vec![]),
     ];
     assert_eq!(told.collect::<Vec<_>>(), want);
+}
+
+#[test]
+fn offsets_outlast_a_suspended_expiry_and_its_end() {
+    let mut bench = Bench::new();
+    let suspended = Arc::new(TestCatalog::of(&[("restored", 1)]));
+    bench.call(|coordinator, _, out| coordinator.set_catalog(suspended, out));
+    bench.commit("g", -1, "", 5).unwrap();
+    bench.pass(20 * DAY);
+    assert_eq!(bench.fetch("g"), Some(5));
+
+    // The next coordinator has never seen the suspension.
+    bench.crash();
+    bench.pass(3 * DAY);
+    assert_eq!(bench.fetch("g"), Some(5));
+    bench.pass(5 * DAY);
+    assert_eq!(bench.fetch("g"), None);
 }
 
 #[test]

@@ -1,5 +1,9 @@
 //! `laminarmq cluster recover`.
 
+mod point;
+mod report;
+
+use std::collections::BTreeSet;
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::path::Path;
 
@@ -11,10 +15,7 @@ use laminarmq_text::failure::Failure;
 use laminarmq_text::output::progress::{Progress, Unit};
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{self, Out, human};
-use serde_json::{Value, json};
-
-/// Maximum number of remarks that are printed about single partitions.
-const NOTES_MAX: usize = 50;
+use report::Report;
 
 pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let numbers = args.nodes.iter().map(|node| node.get());
@@ -39,28 +40,43 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         directory: args.data_dir.clone(),
         nodes,
     };
+    let is_written = match &args.from {
+        Some(url) => {
+            let location = url
+                .parse()
+                .map_err(|why| Failure::usage(format_args!("--from: {why}")))?;
+            point::run(args, &location, &target)?
+        }
+        None => from_directories(args, &target)?,
+    };
+    if asks && !is_written {
+        return Err(Failure::failed("nothing was written"));
+    }
+    Ok(())
+}
+
+/// Returns whether the new directories were written.
+fn from_directories(args: &RecoverArgs, target: &RecoveryTarget) -> Result<bool, Failure> {
     let plan = with_progress("read", |progress| {
-        RecoveryPlan::prepare(&args.from, target.clone(), Env::system(), progress)
+        RecoveryPlan::prepare(&args.directories, target.clone(), Env::system(), progress)
     })?;
     let mut out = Out::stdout();
     if !args.json.json {
         print_plan(&plan, args, &mut out)?;
         out.flush()?;
     }
-    let writes = args.yes || (asks && confirm(&args.data_dir)?);
+    let writes = args.yes
+        || (!args.dry_run && confirm(&args.data_dir, "The old directories are not changed.")?);
     if writes {
         with_progress("write", |progress| plan.write(progress))?;
     }
     if args.json.json {
-        out.json(&plan_json(&plan, &target, writes))?;
+        out.json(&Report::of(&plan).json(target, writes))?;
     } else if writes {
-        print_next(&plan, &target, &mut out)?;
+        print_next(&plan, target, &mut out)?;
     }
     out.flush()?;
-    if asks && !writes {
-        return Err(Failure::failed("nothing was written"));
-    }
-    Ok(())
+    Ok(writes)
 }
 
 fn with_progress<T>(
@@ -95,9 +111,9 @@ fn explain(error: &RecoverError) -> Failure {
 }
 
 /// Asks on the terminal. Only `y` and `yes` confirm.
-fn confirm(directory: &Path) -> Result<bool, Failure> {
+fn confirm(directory: &Path, remark: &str) -> Result<bool, Failure> {
     output::note(format_args!(
-        "\nWrite this to {}? The old directories are not changed. [y/N]",
+        "\nWrite this to {}? {remark} [y/N]",
         directory.display()
     ));
     let mut answer = String::new();
@@ -138,30 +154,13 @@ fn print_plan(plan: &RecoveryPlan, args: &RecoverArgs, out: &mut Out) -> Result<
         0 => String::new(),
         count => format!(" ({count} of them internal)"),
     };
-    let directories = match args.from.len() {
+    let directories = match args.directories.len() {
         1 => String::from("1 directory"),
         count => format!("{count} directories"),
     };
     out.line(format_args!("{all}{note} from {directories}"))?;
     out.flush()?;
-    for note in plan.notes() {
-        output::warn(note);
-    }
-    let noted = plan.partitions().iter().flat_map(|partition| {
-        let name = format!("{}/{}", partition.topic, partition.partition);
-        partition
-            .notes
-            .iter()
-            .map(move |note| format!("{name}: {note}"))
-    });
-    let noted: Vec<_> = noted.collect();
-    for note in noted.iter().take(NOTES_MAX) {
-        output::warn(note);
-    }
-    if noted.len() > NOTES_MAX {
-        let more = noted.len() - NOTES_MAX;
-        output::warn(format_args!("{more} more warnings; --json shows all"));
-    }
+    Report::of(plan).warn(&mut BTreeSet::new());
     if lost > 0 {
         let lost = human::plural(lost as u64, "partition");
         output::warn(format_args!(
@@ -195,31 +194,4 @@ fn print_next(plan: &RecoveryPlan, target: &RecoveryTarget, out: &mut Out) -> Re
         out.line(format_args!("node {node}  {}", directory.display()))?;
     }
     Ok(())
-}
-
-fn plan_json(plan: &RecoveryPlan, target: &RecoveryTarget, written: bool) -> Value {
-    let partitions = plan.partitions().iter().map(|partition| {
-        json!({
-            "topic": partition.topic,
-            "partition": partition.partition,
-            "nodes": partition.nodes,
-            "start_offset": partition.start_offset,
-            "end_offset": partition.end_offset,
-            "from": partition.source,
-            "notes": partition.notes,
-        })
-    });
-    let directories = target.directories();
-    let directories = directories
-        .iter()
-        .map(|(node, path)| json!({ "node": node.get(), "data_dir": path }));
-    let cluster = (!target.nodes.is_empty()).then(|| plan.cluster_id());
-    json!({
-        "recovered": written,
-        "cluster_id": cluster,
-        "security_flags": plan.security_flags(),
-        "directories": directories.collect::<Vec<_>>(),
-        "partitions": partitions.collect::<Vec<_>>(),
-        "notes": plan.notes(),
-    })
 }

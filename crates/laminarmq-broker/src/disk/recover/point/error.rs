@@ -1,0 +1,51 @@
+//! Why a cluster cannot be restored from a point.
+
+use crate::disk::data_dir::DataDirError;
+use crate::disk::recover::RecoverError;
+use laminarmq_backup::{BackupError, HistoryId};
+use std::path::PathBuf;
+
+#[derive(Debug, thiserror::Error)]
+pub enum PointError {
+    #[error(transparent)]
+    Recover(#[from] RecoverError),
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    #[error(
+        "{} has an unfinished restore of another point; continue it with `--history {history} --point {number}`, or delete the directory",
+        path.display()
+    )]
+    OtherPoint {
+        path: PathBuf,
+        history: HistoryId,
+        number: u64,
+    },
+    #[error("another restore is writing to {}; wait for it, or choose another directory with --data-dir", .0.display())]
+    InUse(PathBuf),
+    #[error("the new data directory {} is in the backup, which must not change; choose another one with --data-dir", .0.display())]
+    InsideBackup(PathBuf),
+    #[error(
+        "the restore needs about {} MiB in {}, and {} MiB are free; free some space, or choose another directory",
+        needed.div_ceil(1 << 20), path.display(), free >> 20
+    )]
+    Space {
+        path: PathBuf,
+        needed: u64,
+        free: u64,
+    },
+    #[error(
+        "cannot write the download in {}: {reason}; if the disk is full, free some space and run the command again; after another error, \
+         delete that folder first",
+        path.display()
+    )]
+    Download { path: PathBuf, reason: String },
+}
+
+impl From<DataDirError> for PointError {
+    fn from(error: DataDirError) -> Self {
+        match error {
+            DataDirError::InUse { path, .. } => Self::InUse(path),
+            error => Self::Recover(error.into()),
+        }
+    }
+}

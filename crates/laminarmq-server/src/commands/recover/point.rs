@@ -1,0 +1,224 @@
+//! `laminarmq cluster recover --from URL`.
+
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+use std::thread;
+
+use laminarmq_broker::{
+    Env, OffsetGap, PointError, PointRecovery, PointRequest, RecoveryPlan, RecoveryProgress,
+    RecoveryTarget,
+};
+use laminarmq_cli::RecoverArgs;
+use laminarmq_cli::backup::{Location, time_text};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::progress::{Progress, Unit};
+use laminarmq_text::output::table::{Align, Table};
+use laminarmq_text::output::{self, Out, human};
+use rustix::process::{Resource, getrlimit};
+use serde_json::{Value, json};
+
+use super::report::Report;
+use super::{confirm, print_next};
+use crate::serve;
+
+/// Returns whether the new directories were written.
+pub(super) fn run(
+    args: &RecoverArgs,
+    location: &Location,
+    target: &RecoveryTarget,
+) -> Result<bool, Failure> {
+    let cannot_start = |error| Failure::failed(format_args!("cannot start the restore: {error}"));
+    let work = || {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .build()
+            .map_err(cannot_start)?;
+        runtime.block_on(restore(args, location, target))
+    };
+    // This thread is within the runtime of the command line, so it cannot run another.
+    thread::scope(|scope| {
+        let thread = thread::Builder::new()
+            .spawn_scoped(scope, work)
+            .map_err(cannot_start)?;
+        thread
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+async fn restore(
+    args: &RecoverArgs,
+    location: &Location,
+    target: &RecoveryTarget,
+) -> Result<bool, Failure> {
+    let request = request(args, location, target).await?;
+    let (title, source) = describe(&request);
+    let recovery = PointRecovery::prepare(request).await.map_err(explain)?;
+    let next_offsets = recovery.next_offsets();
+    let planned = Report {
+        partitions: recovery.partitions(),
+        notes: recovery.notes(),
+        security_flags: recovery.security_flags(),
+        cluster_id: None,
+    };
+    let mut out = Out::stdout();
+    let mut warnings = BTreeSet::new();
+    if !args.json.json {
+        print_plan(&recovery, &title, &mut out)?;
+        planned.warn(&mut warnings);
+    }
+    match recovery.check_space() {
+        Err(error) if args.dry_run => output::warn(error),
+        checked => checked.map_err(explain)?,
+    }
+    let writes =
+        !args.dry_run && (args.yes || confirm(&args.data_dir, "The backup is not changed.")?);
+    let report = if writes {
+        let plan = write(recovery).await?;
+        if !args.json.json {
+            Report::of(&plan).warn(&mut warnings);
+            print_next(&plan, target, &mut out)?;
+            out.line(
+                "nothing expires or is compacted until you run `laminarmq backup resume-expiry`",
+            )?;
+        }
+        Report::of(&plan).json(target, true)
+    } else {
+        planned.json(target, false)
+    };
+    if args.json.json {
+        out.json(&extended(report, source, &next_offsets))?;
+    }
+    out.flush()?;
+    Ok(writes)
+}
+
+/// Unless the flags name a point, an interrupted restore continues with its own.
+async fn request(
+    args: &RecoverArgs,
+    location: &Location,
+    target: &RecoveryTarget,
+) -> Result<PointRequest, Failure> {
+    let mut choice = args.choice.clone();
+    if let Some((history, number)) =
+        PointRecovery::interrupted_in(&target.directory).map_err(explain)?
+    {
+        let is_same = *choice.history.get_or_insert(history) == history;
+        if is_same && choice.at.is_none() && choice.point.is_none() {
+            output::note(format_args!(
+                "continuing the interrupted restore of point {number}"
+            ));
+            choice.point = Some(number);
+        }
+    }
+    let bucket = args.key.open(location)?;
+    let (history, _, point) = choice.choose(&bucket).await?;
+    serve::raise_open_files_limit();
+    let limit = getrlimit(Resource::Nofile)
+        .current
+        .and_then(|it| usize::try_from(it).ok());
+    Ok(PointRequest {
+        location: location.clone(),
+        bucket,
+        history,
+        point,
+        target: target.clone(),
+        gap: if args.no_offset_gap {
+            OffsetGap::Omit
+        } else {
+            OffsetGap::Leave
+        },
+        // The others are for the store, and for directories.
+        open_files: limit.unwrap_or(usize::MAX) / 2,
+        env: Env::system(),
+    })
+}
+
+/// The point, as a line and as JSON.
+fn describe(request: &PointRequest) -> (String, Value) {
+    let point = &request.point.summary;
+    let history = request.history.id.to_string();
+    let kind = if point.is_complete() {
+        "point"
+    } else {
+        "partial point"
+    };
+    let title = format!(
+        "{} from {kind} {} of {}, history {history}",
+        human::bytes(point.bytes),
+        point.number,
+        time_text(point.time_ms)
+    );
+    let source = json!({
+        "history": history,
+        "point": point.number,
+        "time_ms": point.time_ms,
+        "bytes": point.bytes,
+        "complete": point.is_complete(),
+    });
+    (title, source)
+}
+
+fn print_plan(recovery: &PointRecovery, title: &str, out: &mut Out) -> Result<(), Failure> {
+    let mut table = Table::new(&[
+        ("TOPIC", Align::Left),
+        ("PARTITION", Align::Right),
+        ("START", Align::Right),
+        ("END", Align::Right),
+        ("NEXT", Align::Right),
+    ]);
+    let all = recovery.partitions().iter().zip(recovery.next_offsets());
+    for (partition, next_offset) in all.filter(|(it, _)| !it.topic.starts_with("__")) {
+        table.row([
+            partition.topic.clone(),
+            partition.partition.to_string(),
+            partition.start_offset.to_string(),
+            partition.end_offset.to_string(),
+            next_offset.to_string(),
+        ]);
+    }
+    out.table(&table)?;
+    out.line("")?;
+    out.line(title)?;
+    out.flush()
+}
+
+async fn write(recovery: PointRecovery) -> Result<RecoveryPlan, Failure> {
+    let downloading = Progress::new("download", Unit::Bytes, 0);
+    let writing = OnceLock::new();
+    let show = |bar: &Progress, progress: RecoveryProgress| {
+        bar.set_length(progress.total);
+        bar.set(progress.done);
+    };
+    let begin_writing = || {
+        downloading.finish();
+        Progress::new("write", Unit::Bytes, 0)
+    };
+    let written = recovery
+        .write(&|it| show(&downloading, it), &|it| {
+            show(writing.get_or_init(begin_writing), it);
+        })
+        .await;
+    writing.get().unwrap_or(&downloading).finish();
+    written.map_err(|error| match error {
+        PointError::Backup(_) => {
+            explain(error).hint("the download is kept, and the same command continues it")
+        }
+        _ => explain(error),
+    })
+}
+
+fn extended(mut report: Value, source: Value, next_offsets: &[u64]) -> Value {
+    report["backup"] = source;
+    for (place, offset) in next_offsets.iter().enumerate() {
+        report["partitions"][place]["next_offset"] = json!(offset);
+    }
+    report
+}
+
+fn explain(error: PointError) -> Failure {
+    match error {
+        PointError::Recover(error) => super::explain(&error),
+        error => Failure::failed(error),
+    }
+}
