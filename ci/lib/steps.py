@@ -143,6 +143,7 @@ LONG = [
     waits("exactly-once", "ci/ecosystem/run exactly-once", "tools", "ecosystem", weight=2),
     waits("exactly-once-single", "ci/ecosystem/run exactly-once --nodes 1 --kills 2", "tools", "exactly-once", weight=2),
     waits("restore", "ci/drills/run restore", "tools", weight=2),
+    waits("backup", "ci/drills/run backup", "tools", weight=2),
     waits("queue-kills", "ci/drills/run queue-kills --jobs 100000 --kills 30", "tools", weight=2),
     waits("queue-kills-single", "ci/drills/run queue-kills --jobs 10000 --kills 12 --nodes 1", "tools"),
     waits("group-stress", GROUP_STRESS, "tools", "ecosystem", weight=2),
