@@ -121,8 +121,12 @@ pub(super) struct Meter {
 
 impl Meter {
     pub(super) fn new() -> Self {
+        Self::labelled("moving")
+    }
+
+    pub(super) fn labelled(label: &'static str) -> Self {
         Self {
-            bar: Progress::new("moving", Unit::Bytes, 0),
+            bar: Progress::new(label, Unit::Bytes, 0),
             began: clock::now(),
             total: 0,
             lines: 1,

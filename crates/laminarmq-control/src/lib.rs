@@ -15,6 +15,7 @@ pub mod limits;
 mod local_brokers;
 pub mod messages;
 pub mod queues;
+pub mod restores;
 mod security_protocol;
 pub mod shares;
 pub mod tokens;

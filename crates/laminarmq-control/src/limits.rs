@@ -40,3 +40,6 @@ pub(crate) const BACKUP_DELAY_MAX: Duration = Duration::from_hours(1);
 /// Health waits for one interval of the backup after a start or a first error, within these bounds.
 pub(crate) const BACKUP_GRACE_MIN: Duration = Duration::from_secs(1);
 pub(crate) const BACKUP_GRACE_MAX: Duration = Duration::from_secs(30);
+
+/// Timeout of the request that starts the restore of a topic, and reads the metadata in the backup for that.
+pub const RESTORE_START_WAIT_MAX: Duration = Duration::from_mins(10);

@@ -8,7 +8,7 @@
 
 use crate::health::QueueTrouble;
 use crate::limits::CONTROL_REQUEST_BYTES_MAX;
-use crate::{authorities, backups, explain, queues, shares, tokens, usage};
+use crate::{authorities, backups, explain, queues, restores, shares, tokens, usage};
 use bytes::Bytes;
 use laminarmq_core::access::Denied;
 use laminarmq_core::features::Feature;
@@ -93,6 +93,7 @@ pub enum Request {
     Queue(queues::QueueRequest),
     Share(shares::ShareRequest),
     Backup(backups::BackupRequest),
+    Restore(restores::RestoreRequest),
 }
 
 /// Connections of clients, newest first. Later pages have only older ones, so the pages end however many clients connect.

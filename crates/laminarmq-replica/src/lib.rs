@@ -34,6 +34,7 @@ mod derived_state;
 mod directory;
 mod effects;
 mod error;
+pub mod import;
 mod jobs;
 pub mod journal;
 mod kind;

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 
 use laminarmq_kafka::batch::{BatchHeader, CheckedBatch};
 
+use crate::import::ImportedBatch;
 use crate::{Ending, EntryKind, LogIndex, LogPoint, Offset, Payload, Term, Token};
 
 /// The payload of an entry that is to be appended.
@@ -16,6 +17,8 @@ use crate::{Ending, EntryKind, LogIndex, LogPoint, Offset, Payload, Term, Token}
 pub(crate) enum Waiting {
     /// A batch that was proposed to this replica; its header is written when its offset is known.
     Batch(Box<CheckedBatch>),
+    /// A batch that was proposed with its offsets.
+    Imported(Box<ImportedBatch>),
     /// A checkpoint of the producer state, created when its index is known.
     Checkpoint,
     /// A marker, created when its offset is known.
@@ -35,7 +38,7 @@ pub(crate) enum Waiting {
 impl Waiting {
     fn kind(&self) -> EntryKind {
         match self {
-            Self::Batch(_) | Self::Marker(_) => EntryKind::Data,
+            Self::Batch(_) | Self::Imported(_) | Self::Marker(_) => EntryKind::Data,
             Self::Checkpoint => EntryKind::Producers,
             Self::Own(kind, _) | Self::Sent { kind, .. } => *kind,
         }
@@ -44,6 +47,7 @@ impl Waiting {
     fn bytes(&self) -> u64 {
         match self {
             Self::Batch(batch) => batch.size() as u64,
+            Self::Imported(batch) => batch.size() as u64,
             Self::Checkpoint | Self::Marker(_) => 0,
             Self::Own(_, payload) | Self::Sent { payload, .. } => payload.len() as u64,
         }

@@ -4,7 +4,9 @@ use crate::config::HostPort;
 use crate::limits::{CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, PEER_CONNECT_WAIT_MAX};
 use crate::net::resolve;
 pub use laminarmq_control::messages::*;
-pub use laminarmq_control::{authorities, backups, explain, queues, shares, tokens, usage};
+pub use laminarmq_control::{
+    authorities, backups, explain, queues, restores, shares, tokens, usage,
+};
 use serde::de::DeserializeOwned;
 use std::io;
 use std::net::IpAddr;

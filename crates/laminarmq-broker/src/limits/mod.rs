@@ -20,6 +20,7 @@ mod recovery;
 mod renamed;
 mod requests;
 mod resources;
+pub(crate) mod restores;
 pub(crate) mod security;
 mod shared;
 mod topics;

@@ -3,6 +3,7 @@
 use super::backup_state::Backup;
 use super::job_watchers::JobWatchers;
 use super::monitoring::Monitoring;
+use super::restore_state::TopicRestores;
 use super::schema_state::Schemas;
 use super::security::Security;
 use crate::base::budget::LongFrames;
@@ -57,6 +58,7 @@ pub(crate) struct NodeContext {
     pub(crate) producer_ids: Arc<ProducerIds>,
     pub(crate) restore: Arc<Restore>,
     pub(crate) backup: Option<Arc<Backup>>,
+    pub(crate) topic_restores: TopicRestores,
     pub(crate) cluster: Cluster,
     pub(crate) listeners: Listeners,
     /// Where the HTTP API and the schema registry listen, if they are on.

@@ -28,6 +28,8 @@ pub(crate) mod quorum;
 pub(crate) mod redirection;
 mod relay;
 pub(crate) mod restore;
+pub(crate) mod restore_state;
+pub(crate) mod restores;
 mod schema_state;
 pub(crate) mod schemas;
 pub(crate) mod security;

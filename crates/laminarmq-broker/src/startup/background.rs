@@ -16,7 +16,7 @@ use crate::services::transactions::delivery;
 use crate::services::{NodeContext, RequestContext, node_port, restore, schemas};
 use crate::tasks::{
     backup, balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
-    queues, retention, scrub, watchdog,
+    queues, restores, retention, scrub, watchdog,
 };
 use laminarmq_backup::Agent;
 use std::io;
@@ -155,15 +155,20 @@ pub(super) async fn start_membership(
     tasks.spawn("balancer", balancer::run(Arc::clone(node)));
 }
 
-/// Starts the backup, once a secured node has its first user and its keys.
+/// Starts the backup and the restores of topics, once a secured node has its first user and its keys.
 pub(super) fn start_backup(
     tasks: &mut Supervisor,
     node: &Arc<NodeContext>,
     agent: Option<Arc<Agent>>,
 ) -> io::Result<()> {
-    agent.map_or(Ok(()), |agent| {
-        tasks.spawn_thread("backup", backup::run(Arc::clone(node), agent))
-    })
+    let restoring = restores::run(Arc::clone(node));
+    let Some(agent) = agent else {
+        // It only reports that the node has no backup, which needs no thread.
+        tasks.spawn("restores", restoring);
+        return Ok(());
+    };
+    tasks.spawn_thread("restores", restoring)?;
+    tasks.spawn_thread("backup", backup::run(Arc::clone(node), agent))
 }
 
 /// Starts to accept Kafka clients, and the requests of the HTTP API of other nodes.

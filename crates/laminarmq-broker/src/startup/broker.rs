@@ -23,6 +23,7 @@ use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::Schemas;
 use crate::services::backup_state::Backup;
+use crate::services::restore_state::TopicRestores;
 use crate::services::security::Security;
 use crate::services::{JobWatchers, NodeContext, restore};
 use futures_util::future::BoxFuture;
@@ -326,6 +327,7 @@ impl Start {
             producer_ids: engine.producer_ids(),
             restore: Arc::clone(dir.restore()),
             backup: self.backup.clone(),
+            topic_restores: TopicRestores::default(),
             cluster,
             listeners,
             admission: Admission::with_lobby(

@@ -11,6 +11,7 @@ pub(crate) mod free_space;
 pub(crate) mod preferred_leaders;
 pub(crate) mod producers;
 pub(crate) mod queues;
+pub(crate) mod restores;
 pub(crate) mod retention;
 pub(crate) mod scrub;
 pub(crate) mod watchdog;

@@ -1,8 +1,9 @@
 //! Sends laminarmq's own requests to nodes, with the TLS and the login of the command.
 
 use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions, FrameConnection};
-use laminarmq_control::limits::CONTROL_WAIT_MAX;
+use laminarmq_control::limits::{CONTROL_WAIT_MAX, RESTORE_START_WAIT_MAX};
 use laminarmq_control::messages::{ControlError, Request};
+use laminarmq_control::restores::RestoreRequest;
 use laminarmq_text::failure::Failure;
 use serde::de::DeserializeOwned;
 
@@ -31,11 +32,13 @@ pub(crate) async fn call_with<T: DeserializeOwned>(
     node: &BrokerAddress,
     request: &Request,
 ) -> Result<T, ControlError> {
+    let wait = match request {
+        Request::Restore(RestoreRequest::Start(_)) => RESTORE_START_WAIT_MAX,
+        _ => CONTROL_WAIT_MAX,
+    };
     let exchanging = async {
         let connection = FrameConnection::open(node, options).await?;
-        connection
-            .exchange(request.encode(), CONTROL_WAIT_MAX)
-            .await
+        connection.exchange(request.encode(), wait).await
     };
     let (_, response) = exchanging.await.map_err(|error| unanswered(node, error))?;
     decode(node, &response)

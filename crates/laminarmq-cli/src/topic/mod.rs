@@ -11,6 +11,7 @@ mod empty;
 pub(super) mod existing;
 mod list;
 mod reassign;
+mod restore;
 mod sizes;
 mod trim;
 pub(super) mod typed_setting;
@@ -57,6 +58,9 @@ pub(super) enum TopicCommand {
     /// Write the records of an exported file to a topic
     #[command(after_help = import::EXAMPLES)]
     Import(import::ImportArgs),
+    /// Create a topic from the backup of the cluster, also a deleted one
+    #[command(after_help = restore::EXAMPLES)]
+    Restore(restore::RestoreArgs),
     /// Delete the oldest records of a topic
     #[command(after_help = trim::EXAMPLES, alias = "trim-prefix")]
     Trim(trim::TrimArgs),
@@ -83,6 +87,7 @@ impl TopicCommand {
             Self::Copy(args) => args.json.json,
             Self::Export(args) => args.json.json,
             Self::Import(args) => args.json.json,
+            Self::Restore(args) => args.json.json,
             Self::Trim(args) => args.json.json,
             Self::Empty(args) => args.json.json,
             Self::DiscardCorrupt(args) => args.json.json,
@@ -104,6 +109,7 @@ pub(super) async fn run(command: TopicCommand) -> Result<(), Failure> {
         TopicCommand::Copy(args) => copy::run(&args).await,
         TopicCommand::Export(args) => export::run(&args).await,
         TopicCommand::Import(args) => import::run(&args).await,
+        TopicCommand::Restore(args) => restore::run(&args).await,
         TopicCommand::Trim(args) => trim::run(&args).await,
         TopicCommand::Empty(args) => empty::run(&args).await,
         TopicCommand::DiscardCorrupt(args) => discard_corrupt::run(&args).await,

@@ -45,6 +45,7 @@ mod subscription;
 mod test_catalog;
 mod timers;
 mod timing;
+mod topic_offsets;
 
 pub use crate::host::Now;
 pub use assignors::Assignor;
@@ -72,5 +73,6 @@ pub use share::request::{
 };
 pub use subscription::assigned_partitions;
 pub use timing::GroupTiming;
+pub use topic_offsets::{SavedOffsets, TopicOffsets};
 
 pub use config::CoordinatorConfig;

@@ -7,6 +7,7 @@ use super::state::{MetadataState, Topic};
 use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
 use crate::queues::Order;
 use crate::shard::ShardError;
+use crate::topics::settings::RESTORE_SOURCE;
 use crate::topics::{
     Edit, Operation, SettingError, TopicSettings, collect_pairs, edit_pairs, fit_to_level,
     is_internal,
@@ -135,6 +136,10 @@ pub fn plan_alter(
     if is_internal(&topic.name) {
         return Err(AlterError::Internal);
     }
+    // The command has all configs, so it would start a restore again that has just ended.
+    if topic.settings.contains_key(RESTORE_SOURCE) {
+        return Err(ShardError::Restoring.into());
+    }
     let mut pairs = match requested.change {
         SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
         SettingsChange::Edit(edits) => edit_pairs(&topic.settings, edits)?,
@@ -187,6 +192,9 @@ pub fn plan_grow(
     };
     if wanted == present && open < present {
         return Ok((GrowPlan::Open(Arc::clone(topic)), 0));
+    }
+    if topic.settings.contains_key(RESTORE_SOURCE) {
+        return Err(ShardError::Restoring.into());
     }
     let added = wanted
         .checked_sub(present)

@@ -9,6 +9,7 @@ use crate::ids::{NodeId, REPLICAS_TO_REPLACE};
 use crate::limits::{COMMAND_BYTES_MAX, REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
 use crate::metadata::{NodeState, Registry, spread};
 use crate::shard::ShardError;
+use crate::topics::settings::{RESTORE_SOURCE, RestoreSource};
 use crate::topics::{
     NameError, SettingError, TopicDefaults, TopicSettings, check_name, collect_pairs, fit_to_level,
     is_internal,
@@ -30,6 +31,8 @@ pub struct NewTopic {
     pub settings: Vec<(String, Option<String>)>,
     /// An internal topic that the broker creates itself. Limits for clients do not apply.
     pub internal: bool,
+    /// It needs [`Feature::Backups`].
+    pub restore: Option<RestoreSource>,
 }
 
 /// A topic by name, or by id.
@@ -163,6 +166,11 @@ pub fn plan_create(
         });
     }
     let mut pairs = collect_pairs(requested.settings.into_iter())?;
+    pairs.extend(
+        requested
+            .restore
+            .map(|it| (RESTORE_SOURCE.to_owned(), it.to_string())),
+    );
     let dynamic = state
         .dynamic_configs(policy.node)
         .for_topic(&requested.name);

@@ -86,6 +86,11 @@ impl MetadataMachine {
         }
     }
 
+    /// A machine that never leads, and so writes no checkpoints.
+    pub fn for_reading(start: LogIndex) -> Self {
+        Self::new(start, u64::MAX, Box::new(|| [0; 16]))
+    }
+
     pub fn state(&self) -> &MetadataState {
         &self.state
     }
@@ -130,11 +135,7 @@ impl MetadataMachine {
     }
 
     /// Applies a committed command.
-    pub(super) fn apply(
-        &mut self,
-        index: LogIndex,
-        command: &[u8],
-    ) -> Result<Outcome, MetadataError> {
+    pub fn apply(&mut self, index: LogIndex, command: &[u8]) -> Result<Outcome, MetadataError> {
         assert!(
             index > self.applied,
             "command {index} after {}",

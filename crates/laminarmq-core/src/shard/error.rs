@@ -124,6 +124,10 @@ pub enum ShardError {
     NoRoomForJobs,
     #[error("the partition has {GROUPS_MAX} share groups, which is the limit; delete one")]
     TooManyShareGroups,
+    #[error(
+        "the topic is being restored from a backup; try again when `laminarmq topic restore` has finished"
+    )]
+    Restoring,
     /// The data directory failed. It is unknown whether the data is on disk.
     #[error("the data directory failed")]
     Failed,

@@ -32,6 +32,8 @@ mod failover_tests;
 #[cfg(test)]
 mod fencing_tests;
 #[cfg(test)]
+mod import_tests;
+#[cfg(test)]
 mod min_insync_tests;
 #[cfg(test)]
 mod producer_tests;
@@ -66,6 +68,7 @@ use crate::queues::{QueueRequest, QueueTime, ReadDone};
 use bytes::Bytes;
 use laminarmq::{LogEnv, RewrittenSegment, SegmentRewrite, SegmentScrub, SyncDone, SyncTicket};
 use laminarmq_kafka::batch::CheckedBatch;
+use laminarmq_replica::import::Import;
 use laminarmq_replica::{
     AbortSearch, Corruption, FetchQuery, GroupId, JobDone, LogIndex, Offset, OffsetQuery,
     OpenTransaction, PersistDone, Replica, ReplicaDescription, ReplicaId, Term, TrimTo, Tuning,
@@ -146,6 +149,8 @@ pub enum Input<O: ShardTypeConfig> {
     Several(Vec<Self>),
     /// Appends a batch.
     Append(Append<O>),
+    /// Appends to a partition that is being restored. The result is an [`Output::Appended`], after the commit.
+    Import(GroupId, Box<Import>, O::AppendReply),
     /// Takes part in a transaction.
     Transaction(GroupId, Box<TransactionInput<O>>),
     /// Serves share groups.

@@ -7,6 +7,7 @@ mod caching;
 mod compaction;
 mod damage;
 mod effects;
+mod import;
 mod members;
 mod nodes;
 mod participation;
@@ -249,7 +250,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             ..*rules
         };
         let mut plan = retention::plan(&segments, time, since, &rules);
-        if let Some(capacity) = &self.queue_capacity {
+        if rules.is_suspended {
+            plan.trim = None;
+        } else if let Some(capacity) = &self.queue_capacity {
             plan.trim = capacity.limit(plan.trim, &segments, &self.replica, &*self.space);
         }
         if plan.roll {

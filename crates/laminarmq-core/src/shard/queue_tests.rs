@@ -371,6 +371,11 @@ fn retention_stops_at_the_oldest_job_of_a_queue_and_not_of_a_plain_group() {
         queue.send([(None, None); 2]).unwrap();
         queue.take(LEASE, 3);
         queue.end(&[0, 2], Outcome::Accept).unwrap();
+        let suspended = Retention {
+            is_suspended: true,
+            ..expired
+        };
+        assert_eq!(queue.retain(suspended), 0);
         assert_eq!(
             (queue.retain(expired), queue.progress().totals.dropped),
             (start, dropped)

@@ -21,6 +21,8 @@ pub struct Retention {
     pub bytes: Option<u64>,
     /// Maximum age of the write segment in milliseconds: an older one is rolled by the next entry.
     pub segment_age_ms: Option<u64>,
+    /// Nothing is deleted, not even the finished jobs of a queue that is short of disk space.
+    pub is_suspended: bool,
 }
 
 impl Retention {

@@ -186,6 +186,13 @@ impl<O: ShardTypeConfig> Shard<O> {
             Input::Remove { group, reply } => self.remove(group, reply, out),
             Input::Several(inputs) => inputs.into_iter().for_each(|it| self.take(it, out)),
             Input::Append(append) => self.append(append, out),
+            Input::Import(group, import, reply) => match self.settled_partition(group, out) {
+                Ok((partition, token)) => partition.import(*import, reply, token, out),
+                Err(error) => out.push(Output::Appended {
+                    reply,
+                    result: Err(error),
+                }),
+            },
             Input::Transaction(group, input) => self.take_part(group, *input, out),
             Input::Queue(group, input) => self.take_queue_input(group, *input, out),
             Input::Read { reads, reply } => {

@@ -10,6 +10,7 @@
 
 mod command;
 mod coordinator;
+mod decisions;
 mod record;
 mod request;
 mod rules;
@@ -17,6 +18,7 @@ mod state;
 
 pub use command::recovered_command;
 pub use coordinator::{Coordinator, CoordinatorConfig, MarkerOrder};
+pub use decisions::Decisions;
 pub use request::{Answer, Description, Output, Request, Response, StateName};
 
 /// Number of partitions with which the topic is created.

@@ -176,6 +176,15 @@ impl<E: LogEnv> Replica<E> {
                     records,
                 )
             }
+            Waiting::Imported(batch) => {
+                assert_eq!(
+                    batch.offsets().start,
+                    base_offset,
+                    "an import continues the log"
+                );
+                let (payload, records) = (batch.payload(at.term), batch.offset_count());
+                (EntryKind::Data, roll, payload, Some(batch.header), records)
+            }
             Waiting::Marker(ending) => {
                 let base = i64::try_from(base_offset.get());
                 let base = base.map_err(|_| bad(at.index, "no offsets are left"))?;

@@ -2,12 +2,15 @@
 
 use laminarmq::LogEnv;
 
+use crate::import::ImportState;
 use crate::replica::Replica;
 use crate::{Damage, LogIndex, Membership, OpenTransaction, ReplicaId, Term};
 
 /// The state of a replica and its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaDescription {
+    /// See [`Replica::import_state`].
+    pub import: Option<ImportState>,
     /// The current term.
     pub term: Term,
     /// Whether this replica is the leader.
@@ -53,6 +56,7 @@ impl<E: LogEnv> Replica<E> {
         };
         let voters = self.members().voters.iter();
         ReplicaDescription {
+            import: self.import_state(),
             term: self.leader_epoch(),
             is_leader: self.is_leader(),
             leader: self.leader(),

@@ -28,6 +28,7 @@ mod doubt;
 mod export;
 mod failover;
 mod fetch;
+mod import;
 mod inspection;
 mod invariants;
 mod log_facts;

@@ -16,6 +16,7 @@ mod follower;
 mod ids;
 mod plans;
 mod registration;
+mod restoration;
 mod settings;
 mod state;
 #[cfg(test)]
@@ -28,5 +29,6 @@ pub use draft::{Features, Registration};
 pub use error::Error;
 pub use evolution::Against;
 pub use follower::{Checkpoint, Fed, Follower};
+pub use restoration::SavedVersion;
 pub use settings::{Compatibility, ExtendedSettings, Mode, Settings};
 pub use state::{Deleted, Registry, Stored, Version, Which};

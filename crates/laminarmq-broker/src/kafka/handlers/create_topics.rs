@@ -72,6 +72,7 @@ fn new_topic(topic: CreatableTopic) -> NewTopic {
             .map(|config| (config.name, config.value))
             .collect(),
         internal: false,
+        restore: None,
     }
 }
 

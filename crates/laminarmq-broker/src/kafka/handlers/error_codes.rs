@@ -35,7 +35,7 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         ShardError::NotAvailable => ErrorCode::OFFSET_NOT_AVAILABLE,
         ShardError::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
         ShardError::Unsuitable(_) => ErrorCode::INVALID_CONFIG,
-        ShardError::QueueFull { .. } | ShardError::TooManyShareGroups => {
+        ShardError::QueueFull { .. } | ShardError::TooManyShareGroups | ShardError::Restoring => {
             ErrorCode::POLICY_VIOLATION
         }
         ShardError::Discard(_) => ErrorCode::INVALID_REQUEST,
@@ -98,6 +98,8 @@ pub(super) fn acknowledge_code(error: &PartitionError) -> ErrorCode {
         PartitionError::RenewalDisabled | PartitionError::Stale(_) => {
             ErrorCode::INVALID_RECORD_STATE
         }
+        // Workers wait for their jobs.
+        PartitionError::Shard(ShardError::Restoring) => ErrorCode::REPLICA_NOT_AVAILABLE,
         PartitionError::Shard(error) => shard_error_code(error),
     }
 }
@@ -284,7 +286,7 @@ pub(super) fn change_code(error: &ShardError) -> ErrorCode {
     match error {
         ShardError::NoRoom | ShardError::Failed => ErrorCode::KAFKA_STORAGE_ERROR,
         ShardError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
-        ShardError::TooLarge { .. } => ErrorCode::POLICY_VIOLATION,
+        ShardError::TooLarge { .. } | ShardError::Restoring => ErrorCode::POLICY_VIOLATION,
         _ => ErrorCode::NOT_CONTROLLER,
     }
 }

@@ -7,7 +7,8 @@ use crate::services::security::audit::Outcome;
 use crate::services::security::logins::sessions;
 use crate::services::security::{authorities, explain, tokens};
 use crate::services::{
-    Origin, Principal, RequestContext, backups, connections, disk, membership, queues, shares,
+    Origin, Principal, RequestContext, backups, connections, disk, membership, queues, restores,
+    shares,
 };
 use bytes::Bytes;
 use laminarmq_control::shares::ShareRequest;
@@ -50,6 +51,7 @@ fn name(request: &Request) -> &'static str {
         Request::Queue(request) => queues::name(request),
         Request::Share(_) => "SharePartition",
         Request::Backup(request) => backups::name(request),
+        Request::Restore(_) => "RestoreTopic",
     }
 }
 
@@ -160,6 +162,7 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
         Request::Queue(request) => Box::pin(queues::handle(context, request)).await?,
         Request::Share(request) => Box::pin(serve_other_node(context, request)).await?,
         Request::Backup(request) => Box::pin(backups::handle(context, request)).await?,
+        Request::Restore(request) => Box::pin(restores::handle(context, request)).await?,
     })
 }
 

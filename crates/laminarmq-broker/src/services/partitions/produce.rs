@@ -84,7 +84,7 @@ impl Appending {
     }
 }
 
-impl PartitionService<'_> {
+impl<'a> PartitionService<'a> {
     /// Returns once the shard or `handover` has the batch, so consecutive calls keep their order.
     #[inline]
     pub(crate) async fn produce(
@@ -99,11 +99,7 @@ impl PartitionService<'_> {
         if context.failure.is_set() {
             return Err(ShardError::Failed.into());
         }
-        self.guard_internal(topic)?;
-        let topic = self
-            .image
-            .topic(topic)
-            .ok_or(ProduceError::UnknownPartition)?;
+        let topic = self.writable(topic)?;
         let participant = Participant {
             topic: topic.topic.id,
             partition,
@@ -165,6 +161,19 @@ impl PartitionService<'_> {
         };
         place.send(append_input(append, join));
         Ok(appending)
+    }
+
+    #[inline]
+    fn writable(self, topic: &str) -> Result<&'a Arc<TopicImage>, ProduceError> {
+        self.guard_internal(topic)?;
+        let topic = self
+            .image
+            .topic(topic)
+            .ok_or(ProduceError::UnknownPartition)?;
+        if topic.settings.restore.is_some() {
+            return Err(ShardError::Restoring.into());
+        }
+        Ok(topic)
     }
 
     /// The checks that read each record of a batch which is valid otherwise.

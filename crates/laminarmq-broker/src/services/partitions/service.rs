@@ -49,6 +49,14 @@ impl<'a> PartitionService<'a> {
         }
     }
 
+    /// Only its restore writes to an unfinished topic.
+    pub(super) fn guard_restoring(self, topic: &str) -> Result<(), ShardError> {
+        match self.image.topic(topic) {
+            Some(it) if it.settings.restore.is_some() => Err(ShardError::Restoring),
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn group(self, topic: &str, partition: i32) -> Result<GroupId, ShardError> {
         let found = self.image.partition(topic, partition);
         Ok(found.ok_or(ShardError::NoPartition)?.group)

@@ -72,6 +72,7 @@ impl PartitionService<'_> {
         if !self.image.level().has(Feature::Queues) {
             return Err(ShardError::NotAvailable);
         }
+        self.guard_restoring(topic)?;
         self.group(topic, partition)
     }
 

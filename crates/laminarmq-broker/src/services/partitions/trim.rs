@@ -23,6 +23,7 @@ impl PartitionService<'_> {
     ) -> Result<Pending<Offset>, TrimError> {
         let topic = permit.name();
         self.guard_internal(topic)?;
+        self.guard_restoring(topic)?;
         let group = self.group(topic, partition)?;
         if compacted == Compacted::Reject {
             self.check_policy(topic, group)?;

@@ -38,7 +38,7 @@ type MayCreate = Permit<op::Create, Topic<NewTopic>>;
 type ConfigChange = (ConfigPermit<op::AlterConfigs>, SettingsChange);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Pass {
+pub(crate) enum Pass {
     Validate,
     Apply,
 }
@@ -56,11 +56,7 @@ pub(crate) async fn create(
     let planned = create_topic(context, topic.clone(), Pass::Validate).await?;
     check_options(&planned, &new.options)?;
     let letters = plan_dead_letters(context, &image, &planned, new)?;
-    if has_consumer_group(context.node, name).await == Some(true) {
-        let reason = "a consumer group has this name, which the share group of the queue needs; \
-                      use another name, or delete that group";
-        return Err(QueueError::Invalid(reason.to_owned()));
-    }
+    check_group_name(context.node, name).await?;
     let edits = group_edits(&image, name, &new.options);
     alter_configs(
         context,
@@ -81,6 +77,41 @@ pub(crate) async fn create(
     )
     .await?;
     create_topic(context, topic, Pass::Apply).await.map(drop)
+}
+
+/// Gives a queue that is about to be restored its place for dead letters, and the configs of its group unless that has some.
+pub(crate) async fn prepare_restore(
+    node: &NodeContext,
+    queue: &TopicImage,
+    replicas: Option<i16>,
+    configs: BTreeMap<String, String>,
+    pass: Pass,
+) -> Result<(), QueueError> {
+    let (context, name) = (RequestContext::internal(node), &queue.topic.name);
+    check_group_name(node, name).await?;
+    if node
+        .image()
+        .configs_of(&Resource::Group(name.clone()))
+        .is_empty()
+    {
+        let edits = Vec::from_iter(configs.into_iter().map(|(name, value)| Edit {
+            name,
+            operation: Operation::Set,
+            value: Some(value),
+        }));
+        alter_configs(context, permit_edits(context, group(name), edits)?, pass).await?;
+    }
+    let new = NewQueue {
+        replicas,
+        ..NewQueue::default()
+    };
+    let Some(letters) = plan_dead_letters(context, &node.image(), queue, &new)? else {
+        return Ok(());
+    };
+    match create_topic(context, letters, pass).await {
+        Ok(_) | Err(QueueError::Exists) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 pub(crate) async fn alter(
@@ -139,6 +170,15 @@ async fn await_level(node: &NodeContext) {
     let mut images = node.image.clone();
     let finalized = images.wait_for(|image| check_level(image).is_ok());
     let _ = tokio::time::timeout(NODE_WAIT_MAX, finalized).await;
+}
+
+async fn check_group_name(node: &NodeContext, name: &str) -> Result<(), QueueError> {
+    if has_consumer_group(node, name).await == Some(true) {
+        let reason = "a consumer group has this name, which the share group of the queue needs; \
+                      use another name, or delete that group";
+        return Err(QueueError::Invalid(reason.to_owned()));
+    }
+    Ok(())
 }
 
 /// `None`: no coordinator responds. That must not prevent a queue, since only its workers with Kafka clients need one.

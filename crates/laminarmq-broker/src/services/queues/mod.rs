@@ -15,7 +15,7 @@ mod watch;
 pub(crate) use acknowledge::acknowledge;
 pub(super) use control::{handle, name};
 pub(crate) use describe::{describe, list, peek};
-pub(crate) use lifecycle::{alter, create, delete, purge};
+pub(crate) use lifecycle::{Pass, alter, create, delete, prepare_restore, purge};
 pub(crate) use queue::{Queue, find};
 pub(crate) use receive::receive;
 pub(crate) use redrive::redrive;

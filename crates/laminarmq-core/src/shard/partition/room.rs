@@ -30,7 +30,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         if let Some(capacity) = &mut self.queue_capacity {
             capacity.admit(batch, &self.replica, &*self.space)?;
         }
-        let has_room = self.quorum_has_room() && self.space.admits(batch.size());
+        self.take_bytes(batch.size())
+    }
+
+    pub(super) fn take_bytes(&self, bytes: usize) -> Result<(), ShardError> {
+        let has_room = self.quorum_has_room() && self.space.admits(bytes);
         has_room.then_some(()).ok_or(ShardError::NoRoom)
     }
 

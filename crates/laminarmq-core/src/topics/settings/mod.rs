@@ -13,6 +13,7 @@ mod offset_reset;
 pub mod queue;
 mod queue_rules;
 mod resources;
+mod restore;
 mod setting;
 pub mod share;
 mod table;
@@ -30,6 +31,7 @@ pub use levels::fit_to_level;
 pub use offset_reset::OffsetReset;
 pub use queue::QueueSettings;
 pub use resources::{Resource, describe_group, describe_loggers};
+pub use restore::{RESTORE_SOURCE, RestoreSource};
 pub use setting::ValueType;
 pub use share::{DeadLetterRoute, ShareConfigs, ShareSettings, default_dead_letter_topic};
 pub use table::{BACKUP_ENABLE, EXPIRY_SUSPENDED};
@@ -94,6 +96,7 @@ impl TopicSettings {
                 age_ms: None,
                 bytes: None,
                 segment_age_ms: Some(limits::SEGMENT_AGE_DEFAULT_MS),
+                is_suspended: false,
             },
             cleanup: CleanupPolicy::default(),
             compaction: CompactionSettings::default(),
@@ -101,6 +104,7 @@ impl TopicSettings {
             queue: QueueSettings::default(),
             is_backed_up: true,
             is_expiry_suspended: false,
+            restore: None,
         }
     }
 
@@ -110,8 +114,13 @@ impl TopicSettings {
         defaults: TopicDefaults,
     ) -> Result<Self, SettingError> {
         let mut settings = Self::of_defaults(defaults);
-        for (name, value) in pairs {
+        for (name, value) in pairs.iter().filter(|(name, _)| *name != RESTORE_SOURCE) {
             settings.set(name, value, pairs)?;
+        }
+        if let Some(source) = pairs.get(RESTORE_SOURCE) {
+            let unknown = || SettingError::Unknown(RESTORE_SOURCE.to_owned());
+            settings.restore = Some(RestoreSource::parse(source).ok_or_else(unknown)?);
+            settings.is_backed_up = false;
         }
         settings.check_compaction_lags()?;
         settings.add_queue_defaults(pairs);
@@ -145,7 +154,9 @@ impl TopicSettings {
                 .age_ms
                 .map(|it| it.saturating_add(self.queue.delay_max_ms));
         }
-        if !self.cleanup.deletes() || self.is_expiry_suspended {
+        retention.is_suspended = self.is_expiry_suspended;
+        // The limit of the size of a queue still rejects producers.
+        if !self.cleanup.deletes() || (self.is_expiry_suspended && !self.queue.is_declared) {
             (retention.age_ms, retention.bytes) = (None, None);
         }
         if self.cleanup.compacts() {
@@ -280,6 +291,9 @@ pub fn collect_pairs(
         let Some(value) = value else {
             return Err(SettingError::NoValue { name });
         };
+        if name == RESTORE_SOURCE {
+            return Err(SettingError::Unknown(name));
+        }
         if map.contains_key(&name) {
             return Err(SettingError::Twice(name));
         }

@@ -41,6 +41,7 @@ fn settings_override_the_defaults() {
             age_ms: Some(5000),
             bytes: None,
             segment_age_ms: Some(7000),
+            is_suspended: false,
         },
         cleanup: CleanupPolicy::DeleteCompact,
         compaction: CompactionSettings {
@@ -51,6 +52,9 @@ fn settings_override_the_defaults() {
         },
         schema_validation: SchemaValidation::None,
         queue: QueueSettings::default(),
+        restore: None,
+        is_backed_up: true,
+        is_expiry_suspended: false,
     };
     assert_eq!(settings, Ok(want));
     let defaults = TopicDefaults {

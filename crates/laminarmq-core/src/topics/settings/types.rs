@@ -3,6 +3,7 @@
 use super::cleanup::{CleanupPolicy, CompactionSettings};
 use super::compression::CompressionSettings;
 use super::queue::QueueSettings;
+use super::restore::RestoreSource;
 use crate::features::FeatureLevel;
 use crate::limits;
 use crate::shard::Retention;
@@ -83,6 +84,8 @@ pub struct TopicSettings {
     pub is_backed_up: bool,
     /// Set by a restore, since old records would expire at once.
     pub is_expiry_suspended: bool,
+    /// Set until its restore is complete. Meanwhile clients can only read or delete the topic, and it is not backed up.
+    pub restore: Option<RestoreSource>,
 }
 
 /// Why a config is rejected.

@@ -6,6 +6,7 @@ use laminarmq_broker::control::authorities::AuthorityRequest;
 use laminarmq_broker::control::backups::{BackupRequest, PointTicket};
 use laminarmq_broker::control::explain::{ExplainRequest, Explanation, Question, Reason, Rule};
 use laminarmq_broker::control::queues::{DeadLetters, NewQueue, QueueAction, QueueRequest};
+use laminarmq_broker::control::restores::RestoreRequest;
 use laminarmq_broker::control::shares::{ShareAction, ShareRequest};
 use laminarmq_broker::control::tokens::{PublicKey, TokenRequest, TokenVerifier};
 use laminarmq_broker::control::usage::UsageRequest;
@@ -42,6 +43,7 @@ fn needs(request: &Request) -> Needs {
         Request::Join { .. } => (ClusterAction, Cluster),
         Request::SetState { .. }
         | Request::Rebalance { .. }
+        | Request::Restore(_)
         | Request::Backup(BackupRequest::Point | BackupRequest::Restart { .. })
         | Request::AlterReplication { .. }
         | Request::Token(TokenRequest::Add { .. } | TokenRequest::Revoke { .. })
@@ -163,6 +165,7 @@ fn backup_requests() -> Vec<Request> {
         Request::Backup(BackupRequest::SuspendedTopics),
         Request::Backup(BackupRequest::AwaitPoint(ticket)),
         Request::Backup(BackupRequest::Restart { previous: None }),
+        Request::Restore(RestoreRequest::Progress([1; 16])),
     ]
 }
 

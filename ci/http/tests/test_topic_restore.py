@@ -1,0 +1,262 @@
+"""Restores of single topics into a running cluster."""
+
+import json
+
+import pytest
+from backups import Backup
+from brokers import ADMIN, cluster, eventually, healthy, kafka_settings, known_to_all, small_disk, values
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from queues import Queue
+from registry import Registry, record, reference
+
+RESTORING = "the topic is being restored"
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("topic-restore")
+    with cluster(directory, flags=Backup(directory).flags()) as [node]:
+        yield node
+
+
+def restore(node, *words):
+    return json.loads(node.run("topic", "restore", *words, "--json").stdout)
+
+
+def refusal(node, *words):
+    return node.run("topic", "restore", *words, status=1).stderr
+
+
+def point(node):
+    return json.loads(node.run("backup", "now", "--json").stdout)
+
+
+def contents(node, topic, partitions=1, isolation="read_uncommitted"):
+    """The first offset, the end and the records of each partition."""
+    settings = {"group.id": "reader", "enable.auto.commit": False, "enable.partition.eof": True, "check.crcs": True}
+    consumer = Consumer(kafka_settings(node) | settings | {"isolation.level": isolation, "fetch.wait.max.ms": 10})
+    consumer.assign([TopicPartition(topic, number, -2) for number in range(partitions)])
+    records, ended = [[] for _ in range(partitions)], set()
+    while len(ended) < partitions:
+        message = consumer.poll(60)
+        if message.error():
+            assert message.error().code() == KafkaError._PARTITION_EOF
+            ended.add(message.partition())
+        else:
+            records[message.partition()].append((message.offset(), message.timestamp(), message.key(), message.value()))
+    bounds = [consumer.get_watermark_offsets(TopicPartition(topic, number), 60) for number in range(partitions)]
+    consumer.close()
+    return [(*bound, its) for bound, its in zip(bounds, records, strict=True)]
+
+
+def send(producer, topic, *texts, partition=0, **more):
+    """Returns the errors."""
+    errors = []
+    for text in texts:
+        producer.produce(topic, text, partition=partition, on_delivery=lambda error, _: errors.append(error), **more)
+    assert producer.flush(60) == 0
+    return [error.code() for error in errors if error]
+
+
+def transactional(node, name):
+    producer = Producer(kafka_settings(node) | {"transactional.id": name, "compression.type": "zstd"})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    return producer
+
+
+def test_a_deleted_topic_returns_with_its_offsets_times_and_configs(node):
+    path = node.create("orders", 3, configs={"message.timestamp.type": "LogAppendTime"})
+    for partition in 0, 1:
+        node.append(path, [{"partition": partition, "value": letter * 1000} for letter in "abcd"])
+    first = point(node)
+    node.run("topic", "trim", "orders", "-p", "0", "--to", "2")
+    node.run("topic", "trim", "orders", "-p", "1", "--to", "4")
+    node.run("topic", "alter-config", "orders", "-c", "max.message.bytes=2000")
+    before = contents(node, "orders", 3)
+    assert "overwrites nothing" in refusal(node, "orders")
+    node.run("topic", "delete", "orders", "--yes")
+    point(node)
+
+    assert restore(node, "orders", "--dry-run")["partitions"] == 3
+    assert node.send("GET", "/v1/topics/orders").status == 404
+    assert restore(node, "orders")["restored"]
+    assert contents(node, "orders", 3) == before
+    described = node.run("topic", "describe", "orders").stdout
+    assert "LogAppendTime" in described and "expiry.suspended" in described
+    assert node.append(path, [{"partition": 1, "value": "next"}])[0]["offset"] == 4
+
+    restore(node, "orders", "--at", f"@{first['time_ms']}", "--as", "untrimmed")
+    assert [len(records) for *_, records in contents(node, "untrimmed", 3)] == [4, 4, 0]
+
+
+def test_refusals_name_their_cause(node):
+    made = point(node)
+    assert 'with the topic "unknown"' in refusal(node, "unknown")
+    assert "cluster recover" in refusal(node, "__consumer_offsets", "--as", "offsets")
+    source = f"restore.source={made['history']}/{made['point']}/orders"
+    assert "unknown topic config" in node.run("topic", "create", "other", "-c", source, status=1).stderr
+
+
+def test_only_committed_records_are_restored(node):
+    node.create("payments")
+    one, other = transactional(node, "one"), transactional(node, "other")
+    send(one, "payments", "committed")
+    send(other, "payments", "aborted")
+    other.abort_transaction(60)
+    send(one, "payments", "also committed")
+    one.commit_transaction(60)
+    one.begin_transaction()
+    send(one, "payments", "open")
+    send(Producer(kafka_settings(node) | {"enable.idempotence": True}), "payments", "plain")
+    send(one, "payments", "also open")
+    [(start, end, written)] = contents(node, "payments")
+    point(node)
+    one.commit_transaction(60)
+
+    expected = [(start, end, [it for it in written if it[-1].endswith((b"committed", b"plain"))])]
+    restore(node, "payments", "--as", "once")
+    assert contents(node, "once") == contents(node, "once", isolation="read_committed") == expected
+    point(node)
+    restore(node, "once", "--as", "twice")
+    assert contents(node, "twice") == expected
+
+
+def test_a_queue_keeps_its_outcomes_under_a_new_name(node):
+    queue = Queue.create([node], "mails", partitions=1, lease=700)
+    queue.send(*map(str, range(5000)), delay=86_400)
+    queue.send("accepted", "held", "postponed", "ready")
+    accepted, _, postponed = queue.take(3)
+    queue.finish(accepted, "accept")
+    queue.finish(postponed, "release", delay=3600)
+    point(node)
+
+    restore(node, "mails", "--as", "trial")
+    trial = Queue(node, "trial")
+    trial.reaches(ready=2, delayed=5001)
+    jobs = trial.take(2)
+    assert [(job["value"], job["deliveries"]) for job in jobs] == [("held", 2), ("ready", 1)]
+    assert trial.post("receive") == {"jobs": [], "lease": 700}
+    trial.finish(jobs[0], "reject")
+    assert values(trial.dead_letters.take(1)) == ["held"]
+    queue.reaches(ready=1, held=1, delayed=5001, dead=0)
+
+
+def test_missing_schemas_return_with_their_ids(node):
+    registry = Registry(node)
+    node.create("typed")
+    registry.register("part", record(name="Part"))
+    registry.register("typed-key", "string")
+    for extra in [], [("n", "int", {"default": 0})]:
+        registry.register("typed-value", record(("part", "Part"), *extra), references=[reference("Part", "part")])
+    registry.call("DELETE", "subjects/typed-value/versions/1")
+    before = [it for it in registry.everything() if it["subject"] != "typed-key"]
+    node.run("topic", "delete", "typed", "--yes")
+    for subject in "typed-value", "typed-key", "part":
+        registry.remove(subject)
+    registry.register("typed-key", "int")
+    replaced = registry.everything()
+
+    assert restore(node, "typed", "--dry-run")["schemas"] == 3
+    assert registry.everything() == replaced
+    [warning] = restore(node, "typed")["warnings"]
+    assert "typed-key" in warning
+    assert registry.everything() == sorted(before + replaced, key=lambda it: it["subject"])
+    assert registry.get("subjects/typed-value/versions") == [2]
+
+
+def test_only_groups_without_members_get_their_offsets(node):
+    node.append(node.create("events"), [{"value": "v"}] * 5)
+    settings = kafka_settings(node) | {"enable.auto.commit": False, "group.protocol": "consumer"}
+    idle, busy = groups = [Consumer(settings | {"group.id": name}) for name in ("idle", "busy")]
+    for group in groups:
+        group.commit(offsets=[TopicPartition("events", 0, 3)], asynchronous=False)
+    busy.subscribe(["events"])
+    assert busy.poll(60).offset() == 3
+    point(node)
+
+    restore(node, "events", "--as", "without")
+    assert restore(node, "events", "--as", "with", "--groups")["skipped_groups"] == {"busy": "it has members"}
+    asked = [(idle, "with"), (busy, "with"), (idle, "without")]
+    assert [group.committed([TopicPartition(name, 0)], 60)[0].offset for group, name in asked] == [3, -1001, -1001]
+    for group in groups:
+        group.close()
+
+
+def assert_fenced(node, name):
+    assert send(Producer(kafka_settings(node)), name, "early") == [KafkaError.POLICY_VIOLATION]
+    for path in f"topics/{name}/records", f"queues/{name}/jobs", f"queues/{name}/receive":
+        assert RESTORING in node.send("POST", f"/v1/{path}", b"early").data["detail"]
+    for command, *flags in ["alter-config", "-c", "flush=os"], ["add-partitions", "-n", "1"]:
+        assert RESTORING in node.run("topic", command, name, *flags, status=1).stderr
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_an_interrupted_restore_rejects_clients_and_continues_with_its_point(tmp_path, monkeypatch, size):
+    backup = Backup(tmp_path, encrypted=True)
+    monkeypatch.setenv("LAMINARMQ_USER", ADMIN[0])
+    monkeypatch.setenv("LAMINARMQ_PASSWORD", ADMIN[1])
+    with cluster(tmp_path, size, [*backup.flags(), "--memory", "256MiB"], logins=True) as nodes:
+        node = nodes[0]
+        queue = Queue.create(nodes, "large", partitions=3)
+        queue.send("finished")
+        queue.finish(*queue.take(1), "accept")
+        producer = Producer(kafka_settings(node) | {"enable.idempotence": True})
+        for partition, count in enumerate([120, 1, 1]):
+            send(producer, "large", *[bytes([number]) * 100_000 for number in range(count)], partition=partition)
+        before, made = contents(node, "large", 3), point(node)
+        # Each full run in turn is missing, so one attempt stops within the partition.
+        runs = sorted(backup.objects("data"), key=lambda path: path.stat().st_size)[-2:]
+        for run in runs:
+            run.rename(tmp_path / run.name)
+        error = refusal(node, "large", "--as", "copy")
+        first, second = runs if runs[0].name in error else reversed(runs)
+        (tmp_path / first.name).rename(first)
+        assert second.name in refusal(node, "large", "--as", "copy")
+        known_to_all(nodes, "copy")
+        assert 0 < contents(node, "copy")[0][1] < before[0][1]
+        assert_fenced(node, "copy")
+        queue.send("later")
+        assert "another topic or point" in refusal(node, "large", "--as", "copy", "--point", str(point(node)["point"]))
+
+        leader = nodes[Queue(node, "copy").leaders()[0] - 1]
+        leader.kill()
+        node = next((it for it in nodes if it is not leader), None) or leader.start().ready()
+        assert second.name in refusal(node, "large", "--as", "copy")
+        (tmp_path / second.name).rename(second)
+        assert restore(node, "large", "--as", "copy")["point"] == made["point"]
+        assert contents(node, "copy", 3) == before
+        Queue(node, "copy").reaches(ready=122)
+
+
+@pytest.mark.long
+def test_another_cluster_restores_a_compacted_topic(tmp_path):
+    backup = Backup(tmp_path)
+    configs = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0", "backup.enable": "false"}
+    with cluster(tmp_path / "old", flags=backup.flags()) as [old]:
+        path = old.create("table", configs=configs)
+        for keys in "abc", "b", "d", "db":
+            old.append(path, [{"key": key, "value": keys} for key in keys])
+        eventually("compaction", lambda: old.append(path, [{"key": "e", "value": "e"}]) and old.read(path)[1]["offset"] == 2)
+        old.run("topic", "alter-config", "table", "-c", "backup.enable=true")
+        history = point(old)["history"]
+        latest = {it[2]: it for it in contents(old, "table")[0][2]}
+    with cluster(tmp_path / "new", flags=backup.flags()) as [new]:
+        assert "no complete point" in refusal(new, "table")
+        restore(new, "table", "--history", history)
+        assert {it[2]: it for it in contents(new, "table")[0][2]} == latest
+        healthy([new])
+
+
+@pytest.mark.long
+def test_a_full_disk_pauses_a_restore(tmp_path):
+    backup = Backup(tmp_path)
+    (tmp_path / "disk").mkdir()
+    with small_disk(tmp_path / "disk") as disk, cluster(disk, flags=backup.flags()) as [node]:
+        node.create("large")
+        assert not send(Producer(kafka_settings(node)), "large", *[bytes(100_000)] * 80)
+        before = contents(node, "large")
+        point(node)
+        assert "the disk is full" in refusal(node, "large", "--as", "copy")
+        node.run("topic", "delete", "large", "--yes")
+        eventually("the next attempt", lambda: contents(node, "copy") == before, 180)

@@ -1,0 +1,159 @@
+//! `laminarmq topic restore`: starts a restore in the brokers, and follows it.
+
+use clap::Args;
+use laminarmq_client::clock;
+use laminarmq_control::messages::{BACKUP_LEVEL, Remaining, Request};
+use laminarmq_control::restores::{NewRestore, RestorePlan, RestoreProgress, RestoreRequest};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::{self, human};
+use serde_json::json;
+
+use crate::backup::{PointArgs, time_text};
+use crate::moves::{self, Control, Meter, POLL_INTERVAL};
+use crate::{BrokerArgs, JsonArgs, names};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq topic restore orders --groups      a deleted topic, with the offsets of its groups
+  laminarmq topic restore orders --at @-2h --as orders-before
+  laminarmq topic restore orders --dry-run
+
+The brokers read their backup themselves, and go on after Ctrl-C. Repeat the command to follow them again,
+or delete the new topic to cancel. For a file of `topic export`, use `topic import`.";
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// Name of the topic or the queue in the backup
+    #[arg(value_name = "NAME", value_parser = names::topic)]
+    name: String,
+    /// Name of the new topic, which must not exist [default: the same]
+    #[arg(long = "as", value_name = "NEW", value_parser = names::topic)]
+    target: Option<String>,
+    #[command(flatten)]
+    point: PointArgs,
+    /// Also restore the offsets of the consumer groups that have no members
+    #[arg(long)]
+    groups: bool,
+    /// Only show what would be restored
+    #[arg(long)]
+    dry_run: bool,
+    /// Return once the restore has started
+    #[arg(long)]
+    no_wait: bool,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(crate) json: JsonArgs,
+}
+
+impl RestoreArgs {
+    fn target(&self) -> &str {
+        self.target.as_ref().unwrap_or(&self.name)
+    }
+
+    fn request(&self) -> Request {
+        Request::Restore(RestoreRequest::Start(NewRestore {
+            source: self.name.clone(),
+            target: self.target().to_owned(),
+            history: self.point.history.map(|it| it.0),
+            point: self.point.point,
+            at_ms: self.point.at,
+            allows_partial: self.point.allow_partial,
+            with_groups: self.groups,
+            dry_run: self.dry_run,
+        }))
+    }
+}
+
+pub(super) async fn run(args: &RestoreArgs) -> Result<(), Failure> {
+    let client = args.brokers.connect().await?;
+    if client
+        .feature_levels()
+        .await?
+        .is_none_or(|it| it.supported < BACKUP_LEVEL)
+    {
+        return Err(
+            Failure::failed("the broker cannot restore topics").hint("upgrade all nodes first")
+        );
+    }
+    let mut control = Control::open(&client).await?;
+    let plan: RestorePlan = control.call(args.request()).await?;
+    plan.warnings.iter().for_each(output::warn);
+    let (mut text, mut progress) = (describe(args, &plan), RestoreProgress::default());
+    if !args.dry_run && !args.no_wait {
+        output::note(text);
+        progress = follow(&mut control, &plan).await?;
+        text = format!(
+            "restored topic `{}`; nothing in it expires until `laminarmq backup resume-expiry`",
+            args.target()
+        );
+    }
+    for (group, reason) in &progress.skipped_groups {
+        output::warn(format_args!(
+            "the group {group:?} did not get its offsets: {reason}"
+        ));
+    }
+    let value = json!({
+        "topic": args.target(),
+        "source": args.name,
+        "restored": progress.is_complete,
+        "history": plan.history,
+        "point": plan.point,
+        "time_ms": plan.time_ms,
+        "partitions": plan.partitions,
+        "incomplete_partitions": plan.incomplete_partitions,
+        "replicas": plan.replicas,
+        "bytes": plan.bytes,
+        "schemas": plan.schemas,
+        "skipped_groups": progress.skipped_groups,
+        "warnings": plan.warnings,
+    });
+    moves::print(args.json.json, &value, text)
+}
+
+fn describe(args: &RestoreArgs, plan: &RestorePlan) -> String {
+    let verb = match (plan.continues, args.dry_run) {
+        (true, _) => "still restoring",
+        (false, true) => "would restore",
+        (false, false) => "restoring",
+    };
+    let counts = [
+        (plan.partitions, "partition"),
+        (plan.incomplete_partitions, "incomplete one"),
+        (plan.replicas, "replica"),
+        (plan.schemas, "missing schema"),
+    ];
+    let counts = counts
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, noun)| human::plural(*count as u64, noun));
+    format!(
+        "{verb} topic `{}` from point {} of {}: {}, {}",
+        args.target(),
+        plan.point,
+        time_text(plan.time_ms),
+        human::bytes(plan.bytes),
+        Vec::from_iter(counts).join(", ")
+    )
+}
+
+async fn follow(control: &mut Control, plan: &RestorePlan) -> Result<RestoreProgress, Failure> {
+    let mut meter = Meter::labelled("restoring");
+    loop {
+        let request = Request::Restore(RestoreRequest::Progress(plan.topic_id));
+        let progress: RestoreProgress = control.call(request).await?;
+        if progress.is_complete {
+            return Ok(progress);
+        }
+        if let Some(reason) = progress.failure {
+            return Err(Failure::failed(format_args!("the restore has paused on {reason}"))
+                .hint("the node tries again later, or when you repeat this command; delete the new topic to cancel"));
+        }
+        meter.show(Remaining {
+            partitions: plan.partitions.saturating_sub(progress.copied.len()) as u64,
+            bytes: plan.bytes.saturating_sub(progress.bytes),
+            blocked: 0,
+        });
+        clock::pause(POLL_INTERVAL).await;
+    }
+}
