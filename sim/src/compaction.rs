@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use laminarmq::{Rewrite, RewriteError, RewrittenSegment, SegmentRewrite};
+use laminarmq_core::shard::CompactableSegments;
 use laminarmq_kafka::batch::{BatchLimits, retain_records};
 use laminarmq_replica::Replica;
 use laminarmq_replica::compaction::{
@@ -55,14 +56,24 @@ pub(crate) struct Compacting {
 
 impl Compacting {
     fn begin(replica: &mut Replica<Disk>) -> Result<Self, PassError> {
-        let mut segments = replica.compactable();
+        Self::of(CompactableSegments {
+            segments: replica.compactable(),
+            compacted_by_all: replica.compacted_by_all(),
+            checkpoint: replica.durable_checkpoint(),
+            aborts: replica.abort_search(),
+            unsynced: None,
+        })
+    }
+
+    pub(crate) fn of(offered: CompactableSegments<Disk>) -> Result<Self, PassError> {
+        let mut segments = offered.segments;
         let backlog = Backlog::of(segments.iter().map(SegmentRewrite::info), &ALWAYS, 0);
         let rules = PassRules {
             now_ms: 0,
             delete_retention_ms: 0,
-            compacted_by_all: replica.compacted_by_all(),
+            compacted_by_all: offered.compacted_by_all,
             empty_batches: EmptyBatches::Merge {
-                checkpoint: replica.durable_checkpoint(),
+                checkpoint: offered.checkpoint,
             },
             limits: BatchLimits::default(),
             memory: 1 << 20,
@@ -70,7 +81,7 @@ impl Compacting {
         };
         let pass = Pass::begin(
             &segments,
-            replica.abort_search(),
+            offered.aborts,
             &backlog,
             None,
             rules,
@@ -84,7 +95,7 @@ impl Compacting {
     }
 
     /// Writes the next segment that changes. The canary removes all records.
-    fn next(&mut self, is_canary: bool) -> Result<Option<RewrittenSegment>, PassError> {
+    pub(crate) fn next(&mut self, is_canary: bool) -> Result<Option<RewrittenSegment>, PassError> {
         while let Some(segment) = self.segments.pop_front() {
             if is_canary {
                 return Ok(Some(segment.run(true, |record| {

@@ -8,7 +8,7 @@
 //! network     loss, duplication, delay and reordering of messages, partitions
 //! node        a disk, and a replica while the node is running
 //! cluster     runs the replicas of one group
-//! nodes       runs whole nodes: metadata, partitions, consumer groups, queues, and their clients
+//! nodes       runs whole nodes: metadata, partitions, consumer groups, queues, backups, and their clients
 //! invariants  checks during a run and at its end
 //! faults      selects and injects the faults
 //! script      fixed sequences of faults
@@ -60,6 +60,7 @@
 //!   jumps, and at the end all nodes have the same metadata and exactly the partitions that it assigns to them.
 //! - Queues: each job is accepted or among the dead letters; none comes before its time, during a lease, after an acknowledged
 //!   accept, or out of the order of its key. Replicas with equal logs have equal ledgers.
+//! - Backups: each point can be restored until it expires; a complete one has all that was acknowledged before it, and whole transactions.
 //! - Membership: no voter is deleted; all moves and removals end, and each group then has exactly the assigned members.
 //! - At the latest leader deleted records do not reappear, and no records are deleted without a request.
 //! - There is one leader per term. Logs with an equal entry are equal up to that entry. Committed entries

@@ -152,6 +152,60 @@ counts! {
     compared_ledgers: "ledgers compared",
     /// Of those, with delayed jobs in timetables.
     timetables: "ledgers with timetables",
+    /// Points of a backup that have all logs up to their time.
+    complete_points: "complete points restored",
+    /// The other points.
+    partial_points: "partial points restored",
+    /// Points that build on earlier ones.
+    chained_points: "points in chains",
+    /// Points whose catalog needs further objects.
+    paged_points: "points with pages",
+    /// Points that lack a topic of the previous one.
+    points_after_deletions: "points after deletions",
+    /// Points that an operator has exempted from the expiry.
+    kept_points: "points kept",
+    /// Points that were deleted.
+    expired_points: "points expired",
+    /// Runs, packs and pages that were deleted.
+    expired_objects: "objects expired",
+    /// Objects with entries of one log.
+    runs: "runs uploaded",
+    /// Runs in which no entry ends.
+    split_entries: "parts of split entries",
+    /// Counted in each point.
+    packed_logs: "logs in packs",
+    /// Times that the entries of a log moved from packs to runs.
+    rewritten_tails: "tails rewritten",
+    /// Logs that were copied again as a whole.
+    new_bases: "new bases",
+    /// Logs of which a point has only a part of the new entries.
+    divided_uploads: "uploads divided",
+    /// Times that a node let retention and compaction pass the backup.
+    released_holds: "holds released",
+    /// Committed transactions, counted in each complete point.
+    restored_transactions: "transactions restored",
+    /// Counted in each complete point.
+    restored_jobs: "unfinished jobs restored",
+    /// Keys whose tombstones compaction has removed, counted in each point.
+    deleted_keys: "deleted keys in points",
+    /// Periods in which the store of a backup took no request.
+    store_outages: "outages of the store",
+    /// Other requests that did not reach it.
+    store_requests_lost: "store requests lost",
+    /// Requests that took effect, and seemed to fail.
+    store_responses_lost: "store responses lost",
+    /// Requests that took effect after their sender had given up.
+    store_requests_late: "store requests late",
+    /// Requests that arrived twice.
+    store_requests_repeated: "store requests repeated",
+    /// Points of another history on the same prefix.
+    points_of_restored: "points of restored clusters",
+    /// Points of a copy that has taken over the history.
+    points_of_copies: "points of copied clusters",
+    /// Copies that found the history continued by the original.
+    refused_copies: "copied clusters refused",
+    /// Requests of the original cluster for a new history.
+    restarted_histories: "histories restarted",
     /// Killed processes.
     kills: "killed processes",
     /// Times that the other nodes took a node for down, because its connections were reset.
@@ -303,6 +357,7 @@ impl Counts {
             Scenario::Transactions => self.missing_with_transactions(),
             Scenario::Groups => self.missing_with_groups(),
             Scenario::Queues => self.missing_with_queues(),
+            Scenario::Backups => self.missing_with_backups(),
             Scenario::Restores => absent(&[
                 (self.node_restores, "restores of one node"),
                 (self.cluster_restores, "restores of three nodes"),
@@ -376,6 +431,43 @@ impl Counts {
             (self.removed_partitions, "deleted topics"),
         ];
         absent(&all)
+    }
+
+    fn missing_with_backups(&self) -> Vec<&'static str> {
+        absent(&[
+            (self.complete_points, "complete points restored"),
+            (self.partial_points, "partial points restored"),
+            (self.chained_points, "points in chains"),
+            (self.paged_points, "points with pages"),
+            (self.points_after_deletions, "points after deletions"),
+            (self.kept_points, "points kept"),
+            (self.expired_points, "points expired"),
+            (self.expired_objects, "objects expired"),
+            (self.runs, "runs uploaded"),
+            (self.split_entries, "parts of split entries"),
+            (self.packed_logs, "logs in packs"),
+            (self.rewritten_tails, "tails rewritten"),
+            (self.new_bases, "new bases"),
+            (self.divided_uploads, "uploads divided"),
+            (self.released_holds, "holds released"),
+            (self.restored_transactions, "transactions restored"),
+            (self.restored_jobs, "unfinished jobs restored"),
+            (self.deleted_keys, "deleted keys in points"),
+            (self.store_outages, "outages of the store"),
+            (self.store_requests_lost, "store requests lost"),
+            (self.store_responses_lost, "store responses lost"),
+            (self.store_requests_late, "store requests late"),
+            (self.store_requests_repeated, "store requests repeated"),
+            (self.points_of_restored, "points of restored clusters"),
+            (self.points_of_copies, "points of copied clusters"),
+            (self.refused_copies, "copied clusters refused"),
+            (self.restarted_histories, "histories restarted"),
+            (self.dead_letters, "dead letters"),
+            (self.queue_trims, "trims of queues"),
+            (self.power_cuts, "power losses"),
+            (self.partitions, "partitions"),
+            (self.moved_replicas, "moves"),
+        ])
     }
 
     fn missing_with_queues(&self) -> Vec<&'static str> {

@@ -46,6 +46,8 @@ pub enum Scenario {
     Queues,
     /// One or three whole nodes with transactional producers, which are restored from logs of different ages or from a snapshot.
     Restores,
+    /// One or three whole nodes with a continuous backup to a faulty store. Each point is restored.
+    Backups,
     /// A short run of [`Self::Journal`], repeated with a power loss at every sync of the first node.
     JournalSyncs,
     /// Two whole nodes, of which the one without a vote loses its directories. Some seeds of [`Self::Membership`] are the same.
@@ -72,6 +74,7 @@ const SCENARIOS: &[(Scenario, &str)] = &[
     (Scenario::Groups, "groups"),
     (Scenario::Queues, "queues"),
     (Scenario::Restores, "restores"),
+    (Scenario::Backups, "backups"),
     (Scenario::Pair, "pair"),
     (Scenario::ClockJumps, "clock-jumps"),
     (Scenario::GroupJoins, "group-joins"),
@@ -353,65 +356,31 @@ pub fn run(options: &Options) -> Outcome {
 
 fn run_scenario(options: &Options) -> Ended {
     let plan = Plan::new(options);
+    let with_faults_for = |faults_millis| Plan {
+        faults_millis,
+        ..plan.clone()
+    };
+    let with_some_bad_disks = |plan| Plan {
+        corrupts: options.seed % 4 == 3,
+        ..plan
+    };
+    let nodes = |plan: Plan| crate::nodes::run(&plan, options);
     match options.scenario {
         Scenario::Trio | Scenario::Corruption => Cluster::new(plan).run(),
         Scenario::Scripted(script) => Cluster::new(script.plan(plan)).run(),
-        Scenario::Nodes | Scenario::Membership | Scenario::Disks | Scenario::Pair => {
-            crate::nodes::run(&plan, options)
-        }
+        Scenario::Nodes | Scenario::Membership | Scenario::Disks | Scenario::Pair => nodes(plan),
         // Short, because suspensions that add up to a day confirm the new time.
-        Scenario::ClockJumps => crate::nodes::run(
-            &Plan {
-                faults_millis: 15_000,
-                ..plan
-            },
-            options,
-        ),
+        Scenario::ClockJumps => nodes(with_faults_for(15_000)),
         Scenario::Single => single(&plan),
-        Scenario::Restores => crate::nodes::run(
-            &Plan {
-                faults_millis: 40_000,
-                ..plan
-            },
-            options,
-        ),
-        Scenario::Transactions | Scenario::Queues => crate::nodes::run(
-            &Plan {
-                faults_millis: 30_000,
-                corrupts: options.seed % 4 == 3,
-                ..plan
-            },
-            options,
-        ),
-        Scenario::Groups => crate::nodes::run(
-            &Plan {
-                faults_millis: 45_000,
-                corrupts: options.seed % 4 == 3,
-                ..plan
-            },
-            options,
-        ),
-        Scenario::GroupJoins => crate::nodes::run(
-            &Plan {
-                faults_millis: 1,
-                ..plan
-            },
-            options,
-        ),
-        Scenario::Journal => crate::nodes::run(
-            &Plan {
-                faults_millis: 25_000,
-                ..plan
-            },
-            options,
-        ),
-        Scenario::JournalSyncs => at_every_sync(
-            &Plan {
-                faults_millis: 7_000,
-                ..plan
-            },
-            |plan| crate::nodes::run(&plan, options),
-        ),
+        Scenario::Restores => nodes(with_faults_for(40_000)),
+        Scenario::Backups => nodes(with_faults_for(22_000)),
+        Scenario::Transactions | Scenario::Queues => {
+            nodes(with_some_bad_disks(with_faults_for(30_000)))
+        }
+        Scenario::Groups => nodes(with_some_bad_disks(with_faults_for(45_000))),
+        Scenario::GroupJoins => nodes(with_faults_for(1)),
+        Scenario::Journal => nodes(with_faults_for(25_000)),
+        Scenario::JournalSyncs => at_every_sync(&with_faults_for(7_000), nodes),
     }
 }
 

@@ -185,6 +185,11 @@ fn queues_keep_their_jobs_and_deliver_them_in_time_and_in_order() {
 }
 
 #[test]
+fn each_point_of_a_backup_is_consistent_until_it_expires() {
+    assert_passes(plain(Scenario::Backups), 24);
+}
+
+#[test]
 fn ten_nodes_stay_balanced_with_few_moves() {
     assert_eq!(scale(&plain(Scenario::Nodes), 10).err(), None);
 }
@@ -196,6 +201,7 @@ fn equal_seeds_give_equal_runs() {
         Scenario::Trio,
         Scenario::Nodes,
         Scenario::Queues,
+        Scenario::Backups,
     ] {
         let options = plain(scenario);
         let traced = Options {

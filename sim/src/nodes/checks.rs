@@ -53,6 +53,7 @@ impl World {
                 .or_default()
                 .leads(number(id), status.epoch.get())?;
         }
+        self.record_log_start(group, status.start_offset.get());
         self.check_log_start(group, status.start_offset.get())?;
         let Some(partition) =
             (0..self.topics.partitions.len()).find(|it| self.group_of(TOPIC, *it) == Some(group))
@@ -317,7 +318,7 @@ impl World {
         if let Some(reason) = self.open_transaction().or_else(|| self.unstable_group()) {
             return Some(reason);
         }
-        if let Some(reason) = self.unfinished_job() {
+        if let Some(reason) = self.unfinished_job().or_else(|| self.missing_point()) {
             return Some(reason);
         }
         self.replicated_groups(self.ids[0])

@@ -119,6 +119,8 @@ impl World {
             busy_until: 0,
             balancer: None,
             is_ready: false,
+            backup: None,
+            compaction: None,
         };
         self.node(id).engine = Some(Box::new(engine));
         Ok(())
@@ -133,6 +135,8 @@ impl World {
         state: Option<GroupState>,
     ) -> Result<Replica<Disk>, String> {
         let (replicas, random) = (self.replicas(id), self.random.fork());
+        let known = self.state_of(id).and_then(|it| it.topic_by_id(topic));
+        let is_compacted = known.is_some_and(|it| settings_of(it).cleanup.compacts());
         let promises = self.checks_logs.then(Promises::default);
         let directory = &mut self.node(id).directory;
         let (group, replica) = (config.group, config.replica);
@@ -141,7 +145,7 @@ impl World {
         let stored = StoredReplica {
             state,
             has_directory,
-            is_compacted: false,
+            is_compacted,
         };
         let (disk, marks, promises) = found.map_or_else(
             || (directory.root.another_log(None), Marks::default(), promises),
@@ -163,7 +167,12 @@ impl World {
             .saved_state(placed, &mut config, stored)
             .map_err(|_| format!("the directory of group {group} is missing"))?;
         if saved.is_none() && has_directory && directory.epochs.lost.raft_state {
-            replicas.without_state(placed, &mut config, false, directory.epochs.older_copy_of);
+            replicas.without_state(
+                placed,
+                &mut config,
+                is_compacted,
+                directory.epochs.older_copy_of,
+            );
         }
         let log = LocalReplicas::open_log(disk, &config, saved.as_ref())
             .map_err(|error| error.to_string())?;
@@ -301,6 +310,7 @@ impl World {
     fn remove_replica(&mut self, id: NodeId, group: GroupId) -> Option<ReplicaId> {
         let engine = self.running(id);
         engine.opened.remove(group);
+        engine.compaction.take_if(|it| it.group == group);
         engine.inputs.push(Input::Remove { group, reply: () });
         self.finish_job(id, group);
         // After an error, the next step stops the node.

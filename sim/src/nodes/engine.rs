@@ -16,6 +16,7 @@ use laminarmq_core::wall_clock::Reading;
 use laminarmq_replica::journal::Journal;
 use laminarmq_replica::{GroupId, LogIndex, PersistJob, RaftStateFile, TrimTo};
 
+use super::backups::{Compaction, Process};
 use super::consumers::ConsumerCall;
 use super::forwarding::Body;
 use super::groups::GroupCall;
@@ -51,6 +52,10 @@ impl ShardTypeConfig for Simulated {
 /// Who waits for the result of an append.
 pub(super) enum AppendCall {
     Plain(Call),
+    /// The producer of the compacted topic, with the offset after its batch.
+    Keys {
+        end: u64,
+    },
     Queue(QueueAppend),
     Transaction(Caller),
 }
@@ -58,6 +63,8 @@ pub(super) enum AppendCall {
 /// Who waits for the response of a group's coordinator.
 pub(super) enum GroupReply {
     Member(GroupCall),
+    /// The group of the compacted topic, with the offset that it commits.
+    Reader(u64),
     Consumer(ConsumerCall),
     Transaction(Caller),
 }
@@ -70,6 +77,8 @@ pub(super) enum Requester {
     /// A process that registers its address.
     Controller(NodeId, u64),
     ProducerIds(NodeId, u64),
+    /// The agent of a process, with the number of its command.
+    Backup(NodeId, u64, u64),
     /// A process that registers its directory under an incarnation.
     Bootstrap(NodeId, u64, u32),
 }
@@ -98,6 +107,8 @@ pub(super) struct Engine {
     /// Set while it leads the metadata group.
     pub(super) balancer: Option<Balancer>,
     pub(super) is_ready: bool,
+    pub(super) backup: Option<Process>,
+    pub(super) compaction: Option<Compaction>,
 }
 
 impl Engine {
@@ -231,7 +242,9 @@ impl World {
         }
         if ticks % SECOND_TICKS == 1 {
             self.register(id);
-            self.check_retention(id);
+            if !self.suspends_expiry {
+                self.check_retention(id);
+            }
         }
         self.report_epoch(id)?;
         if self.engine(id).is_none() {
@@ -354,6 +367,13 @@ impl World {
                 reply: Some(AppendCall::Queue(call)),
                 result,
             } => self.on_queue_appended(call, &result)?,
+            Output::Appended {
+                reply: Some(AppendCall::Keys { end }),
+                result: Ok(_),
+            } => self.on_keys_stored(end)?,
+            Output::Backup(output) => output.deliver(),
+            Output::Compactable { reply, result } => reply(result),
+            Output::Installed { reply, result } => reply(result),
             Output::Queue(group, output) => self.on_queue_output(id, group, *output)?,
             Output::Inquire(group, inquiry) => self.inquire(id, group, *inquiry),
             Output::Appended {
@@ -411,6 +431,7 @@ impl World {
             (
                 Requester::Controller(node, _)
                 | Requester::Bootstrap(node, ..)
+                | Requester::Backup(node, ..)
                 | Requester::ProducerIds(node, _),
                 Ok(index),
             ) => {
@@ -459,6 +480,7 @@ impl World {
         let inquiries = coordinator.take_inquiries();
         for (reply, answer) in engine.submit(group, outputs) {
             match reply {
+                GroupReply::Reader(offset) => self.on_reader_commit(offset, &answer),
                 GroupReply::Member(call) => self.answered(call, answer)?,
                 GroupReply::Consumer(call) => self.on_consumer_response(call, answer)?,
                 GroupReply::Transaction(caller) => self.on_offsets(id, caller, answer)?,

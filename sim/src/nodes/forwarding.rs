@@ -105,6 +105,9 @@ impl World {
                 let own = &mut self.running(to).producer_ids.own;
                 *own = (*own).max(Some(index));
             }
+            Body::Committed(Requester::Backup(_, asked, command), index) if asked == lifetime => {
+                self.process(to).on_committed(command, index);
+            }
             Body::Committed(..) => {}
             Body::Transaction(message) => self.on_message(from, to, message)?,
         }

@@ -4,6 +4,7 @@
 //! Raft messages, heartbeats and requests to the leader of a partition pass the faulty network. Other requests between nodes take no
 //! time, and need both directions of it. Most requests of clients take no time either. All topics have `flush=sync`.
 
+mod backups;
 mod checks;
 mod consumers;
 mod controller;

@@ -11,6 +11,7 @@ use laminarmq_kafka::Uuid;
 use laminarmq_kafka::batch::Compression;
 use laminarmq_replica::{FetchPlan, FetchQuery, GroupId, Isolation, Offset, TrimTo};
 
+use super::backups::KEYS;
 use super::engine::AppendCall;
 use super::transactions::{OUTPUT_PARTITIONS, OUTPUTS};
 use super::world::{Changes, DAY_MS, Event, START_MS, World, number};
@@ -89,7 +90,7 @@ impl World {
 
     pub(super) fn administer(&mut self) {
         self.within(600, Event::Administer);
-        if self.checks_logs && !self.is_calm() {
+        if (self.checks_logs || self.backups.is_some()) && !self.is_calm() {
             self.write_unchecked();
         }
         if let Some(id) = self.pick_node(METADATA_GROUP)
@@ -132,6 +133,8 @@ impl World {
         // The timestamps of records are close to 0, so they expire a day after the start.
         let retention = if topic == TOPIC {
             START_MS + DAY_MS
+        } else if topic == "a" && self.backups.is_some() {
+            1_000
         } else {
             -1
         };
@@ -139,6 +142,9 @@ impl World {
             ("segment.bytes".to_owned(), segment_bytes.to_string()),
             ("retention.ms".to_owned(), retention.to_string()),
         ]);
+        if topic == KEYS {
+            configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
+        }
         for (name, value) in self.queues.configs_of(topic) {
             configs.insert(name.to_owned(), value.to_owned());
         }
@@ -157,7 +163,11 @@ impl World {
         }
         let needed = [TOPIC, GROUPS_TOPIC, TRANSACTIONS_TOPIC, OUTPUTS];
         let count = if self.transactions.len() > 0 { 4 } else { 2 };
-        let mut needed = needed.into_iter().take(count).chain(self.queues.topics());
+        let mut needed = needed
+            .into_iter()
+            .take(count)
+            .chain(self.backups.is_some().then_some(KEYS))
+            .chain(self.queues.topics());
         let missing = needed.find(|name| state.topic(name).is_none());
         let name = missing.or(other)?;
         let mut policy = CreatePolicy {
@@ -296,6 +306,8 @@ impl World {
             };
             producer.is_done = is_calm;
             self.counts.acknowledged += 1;
+            let records = (appended.base_offset.get()..).zip(request.values.clone());
+            self.expect_in_backups(TOPIC, call.partition, records);
         }
     }
 

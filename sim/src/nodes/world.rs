@@ -13,6 +13,7 @@ use laminarmq_core::wall_clock::{Reading, WallClock};
 use laminarmq_replica::journal::Checkpoint;
 use laminarmq_replica::{DiskJob, GroupId, MembershipAt};
 
+use super::backups::{Agents, BackupEvent, Backups};
 use super::consumers::{self, Consumers};
 use super::directory::Directory;
 use super::disks::{Hang, LastHang};
@@ -67,6 +68,7 @@ pub(super) enum Event {
     Late(Late),
     ConsumeCommitted,
     Queue(QueueEvent),
+    Backup(Box<BackupEvent>),
     Restore,
     Fault,
     CheckSettled,
@@ -149,6 +151,12 @@ pub(super) struct World {
     pub(super) queues: QueueClients,
     /// Set in the scenario of restores.
     pub(super) restores: Option<Restores>,
+    /// Set in the original cluster of the scenario of backups.
+    pub(super) backups: Option<Box<Backups>>,
+    /// Set in each cluster that has a backup.
+    pub(super) agents: Option<Agents>,
+    /// Whether retention deletes nothing, as after a restore from a backup.
+    pub(super) suspends_expiry: bool,
     pub(super) fault_every_millis: u64,
     /// The end of the faults.
     pub(super) calm_at: Time,
@@ -186,6 +194,11 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     let (changes, founders) = match options.scenario {
         Scenario::Pair => (Changes::Pair, 2),
         Scenario::Restores => (Changes::Any, random.pick(&[1, 3])),
+        Scenario::Backups => random.pick(&[
+            (Changes::Any, 1),
+            (Changes::Any, 3),
+            (Changes::Redundant, 3),
+        ]),
         Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
         Scenario::Membership => random.pick(&[
             (Changes::Any, 1),
@@ -226,6 +239,9 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     }
     if options.scenario == Scenario::Queues {
         world.prepare_queues();
+    }
+    if options.scenario == Scenario::Backups {
+        world.prepare_backups(plan);
     }
     let first = world.nodes[&world.ids[0]].directory.root.clone();
     first.plan_cut(plan.cut_at);
@@ -277,6 +293,9 @@ impl World {
             transactions: TransactionClients::default(),
             queues: QueueClients::default(),
             restores: None,
+            backups: None,
+            agents: None,
+            suspends_expiry: false,
             fault_every_millis: random.pick(if changes == Changes::None {
                 &[400, 900, 1_800]
             } else {
@@ -309,6 +328,7 @@ impl World {
             Event::Restore => self.continue_restores()?,
             // Their checks know one history.
             Event::Operate | Event::Consume | Event::Member(_) if self.restores.is_some() => {}
+            Event::Operate if self.backups.as_ref().is_some_and(|it| it.stays_alone) => {}
             Event::Operate => self.operate(),
             Event::Produce(producer) => self.produce(producer),
             Event::Consume => self.consume(),
@@ -318,13 +338,16 @@ impl World {
             Event::Late(request) => self.deliver_request(request)?,
             Event::ConsumeCommitted => self.consume_committed()?,
             Event::Queue(event) => self.on_queue_event(&event)?,
+            Event::Backup(event) => self.on_backup_event(*event)?,
             Event::Fault => self.inject(),
             Event::CheckSettled => {
                 self.end_faults();
                 self.within(500, Event::CheckSettled);
             }
         }
-        self.run_steps()
+        self.run_steps()?;
+        self.run_agents();
+        Ok(())
     }
 
     /// Steps the nodes until none has an input. No time passes meanwhile.

@@ -4,11 +4,12 @@
 //! A request takes effect at some time between its start and its response, and one without a response may have taken effect. So a
 //! delivery contradicts only what was acknowledged before the worker asked for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::skews::Skews;
 use crate::checkers::Broken;
 use crate::clock::Time;
+use crate::nodes::backups::Partition;
 
 #[cfg(test)]
 mod tests;
@@ -296,6 +297,45 @@ impl Checker {
             )),
             None => Ok(()),
         }
+    }
+
+    /// The values that clients have seen before this offset.
+    pub(super) fn values_before(&self, end: u64) -> impl Iterator<Item = &str> {
+        self.jobs
+            .range(..end)
+            .map(|(_, it)| it.content.value.as_str())
+    }
+
+    /// Checks the partition in a complete point of this time, which has these dead letters. Returns the number of unfinished jobs.
+    pub(super) fn check_restored(
+        &self,
+        partition: &Partition,
+        group: &str,
+        letters: &BTreeSet<&str>,
+        time: Time,
+    ) -> Result<u64, Broken> {
+        let mut unfinished = 0;
+        for (&offset, job) in self.jobs.range(self.removable_before..) {
+            let value = job.content.value.as_str();
+            // It came after the point, or the restore has aborted its transaction.
+            if partition.lacks(offset, value) {
+                continue;
+            }
+            if partition.is_unfinished(group, offset) {
+                if job.accepted.is_some_and(|it| it.answered < time) {
+                    return Err(format!("job {offset} returns after an acknowledged accept"));
+                }
+                unfinished += 1;
+            } else if job.accepted.is_none()
+                && job.possible_accepts.is_empty()
+                && !letters.contains(value)
+            {
+                return Err(format!(
+                    "job {offset} is gone, but neither accepted nor among the dead letters: {job:?}"
+                ));
+            }
+        }
+        Ok(unfinished)
     }
 
     fn job(&mut self, offset: u64) -> &mut Job {

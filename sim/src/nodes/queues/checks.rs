@@ -1,15 +1,17 @@
 //! The checks of queues that need more than one response: at trims, between replicas, and at the end of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use laminarmq::poll_ready;
 use laminarmq_core::queues::{Kind, Progress};
 use laminarmq_replica::{GroupId, LogIndex, Offset, Replica};
 
-use super::SharePartition;
 use super::checker::Content;
+use super::{QueueClients, SharePartition};
 use crate::checkers::Broken;
+use crate::clock::Time;
 use crate::disk::Disk;
+use crate::nodes::backups::Contents;
 use crate::nodes::transactions::OUTPUTS;
 use crate::nodes::world::World;
 
@@ -123,6 +125,33 @@ fn identify_log(replica: &Replica<Disk>) -> Option<(LogIndex, u64, u64)> {
     let last = replica.log().end_index().checked_sub(1)?;
     let entry = poll_ready(replica.log().entry(last)).ok()?;
     Some((replica.start_index(), last, entry.term.into()))
+}
+
+impl QueueClients {
+    /// Checks a complete point of this time. Returns the number of its unfinished jobs.
+    pub(in crate::nodes) fn check_restored(
+        &self,
+        contents: &Contents,
+        time: Time,
+    ) -> Result<u64, Broken> {
+        let check = |share: &SharePartition| {
+            let destination = self
+                .shares
+                .iter()
+                .filter(|it| Some(it.topic) == share.destination);
+            // Those that their own workers have finished may be trimmed.
+            let letters = BTreeSet::from_iter(destination.flat_map(|it| {
+                it.checker
+                    .values_before(contents.partition(it.topic, 0).end)
+            }));
+            let partition = contents.partition(share.topic, share.partition);
+            let checked = share
+                .checker
+                .check_restored(partition, share.group, &letters, time);
+            checked.map_err(|failure| format!("{}: {failure}", share.name()))
+        };
+        self.shares.iter().map(check).sum()
+    }
 }
 
 impl SharePartition {

@@ -96,6 +96,11 @@ impl World {
     ) -> Result<(), Broken> {
         self.note(format_args!("{topic} has from {base_offset}: {jobs:?}"));
         self.counts.jobs += jobs.len() as u64;
+        self.expect_in_backups(
+            topic,
+            0,
+            (base_offset..).zip(jobs.iter().map(|it| it.value.clone())),
+        );
         for share in self.queues.shares_of(topic, 0) {
             for (offset, job) in (base_offset..).zip(jobs) {
                 share.check(|it| it.stored(offset, job))?;

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::{OUTPUT_PARTITIONS, OUTPUTS};
 use crate::checkers::Broken;
+use crate::nodes::backups::Contents;
 
 /// One transaction, as its producer and the consumers see it.
 #[derive(Default)]
@@ -65,8 +67,12 @@ pub(super) struct Fetched {
 
 impl Fetched {
     fn attempt(&self) -> Option<usize> {
-        self.value.split('.').next()?.parse().ok()
+        attempt_of(&self.value)
     }
+}
+
+fn attempt_of(value: &str) -> Option<usize> {
+    value.split('.').next()?.parse().ok()
 }
 
 pub(super) fn value(attempt: usize, place: usize) -> String {
@@ -195,4 +201,33 @@ pub(super) fn complete(
         )),
         (None, None) => Ok(()),
     }
+}
+
+/// Checks that a restored cluster has each transaction entirely or not at all. Returns the number of those that it has.
+pub(super) fn restored(attempts: &[Attempt], contents: &Contents) -> Result<u64, Broken> {
+    let outputs = |partition| contents.partition(OUTPUTS, partition);
+    let values = (0..OUTPUT_PARTITIONS).flat_map(|it| outputs(it).values.values());
+    let mut visible = contents.transactions_with_offsets.clone();
+    visible.extend(values.filter_map(|it| attempt_of(it)));
+    for &number in &visible {
+        let attempt = &attempts[number];
+        if !attempt.is_commit_sent || attempt.is_fenced {
+            return Err(format!(
+                "transaction {number} is visible, but was never committed"
+            ));
+        }
+        for (value, &(partition, offset)) in &attempt.records {
+            if outputs(partition).lacks(offset, value) {
+                return Err(format!(
+                    "transaction {number} is torn: partition {partition} lacks {value} at offset {offset}"
+                ));
+            }
+        }
+        if attempt.offset_term.is_some() && !contents.transactions_with_offsets.contains(&number) {
+            return Err(format!(
+                "transaction {number} is torn: its offset is missing"
+            ));
+        }
+    }
+    Ok(visible.len() as u64)
 }

@@ -1,6 +1,6 @@
 //! A consumer with `read_committed`, which reads records from any replica and stable offsets from the coordinator.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use laminarmq_core::groups::{Answer, Request};
@@ -245,7 +245,9 @@ impl World {
                 .and_then(|group| self.replica(id, group));
             all.extend(
                 replica
-                    .map(|it| Ok::<_, Broken>((partition, it.start_offset().get(), read_all(it)?)))
+                    .map(|it| {
+                        Ok::<_, Broken>((partition, it.start_offset().get(), read_all(it, 700)?))
+                    })
                     .transpose()?,
             );
         }
@@ -261,10 +263,20 @@ impl World {
     }
 }
 
-fn read_all(replica: &Replica<Disk>) -> Result<Vec<Fetched>, Broken> {
+/// The values that a consumer with `read_committed` gets, by offset.
+pub(in crate::nodes) fn committed_values(
+    replica: &Replica<Disk>,
+) -> Result<BTreeMap<u64, String>, Broken> {
+    let committed = read_all(replica, 1 << 20)?
+        .into_iter()
+        .filter(|it| !it.is_aborted);
+    Ok(committed.map(|it| (it.offset, it.value)).collect())
+}
+
+fn read_all(replica: &Replica<Disk>, fetch_bytes: u64) -> Result<Vec<Fetched>, Broken> {
     let (mut records, mut next) = (Vec::new(), Some(replica.start_offset().get()));
     while let Some(offset) = next {
-        let response = fetch(replica, offset, 700)?;
+        let response = fetch(replica, offset, fetch_bytes)?;
         records.extend(response.records);
         next = response.next;
     }

@@ -13,7 +13,8 @@ use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use laminarmq_core::transactions::{self, Coordinator, MarkerOrder, Response};
 use laminarmq_replica::GroupId;
 
-pub(super) use self::producers::{Late, TransactionClients};
+pub(super) use self::consumer::committed_values;
+pub(super) use self::producers::{GROUP, Late, TransactionClients};
 use super::engine::{AppendCall, GroupReply};
 use super::forwarding::Body;
 use super::restores::RestoreCall;

@@ -22,10 +22,11 @@ use super::checker::{self, Attempt, Fetched, Identities};
 use super::{Caller, OUTPUT_PARTITIONS, OUTPUTS};
 use crate::checkers::Broken;
 use crate::clock::Time;
+use crate::nodes::backups::Contents;
 use crate::nodes::engine::{AppendCall, GroupReply};
 use crate::nodes::world::{Event, World};
 
-pub(super) const GROUP: &str = "transactional";
+pub(in crate::nodes) const GROUP: &str = "transactional";
 const TIMEOUT_MS: i32 = 4_000;
 /// The transactional id and the protocol of each producer. The last three stop when the faults end, wherever they are.
 const INSTANCES: [(&str, Protocol); 7] = [
@@ -136,6 +137,11 @@ impl TransactionClients {
             is_aborted: false,
         };
         checker::fetched(&mut self.attempts, &[record])
+    }
+
+    /// Checks a complete point. Returns the number of its transactions.
+    pub(in crate::nodes) fn check_restored(&self, contents: &Contents) -> Result<u64, Broken> {
+        checker::restored(&self.attempts, contents)
     }
 
     pub(in crate::nodes) fn backup_begins(&mut self) {
@@ -438,11 +444,15 @@ impl World {
             attempts[rival].is_fenced |= !attempts[rival].is_commit_sent;
             self.counts.fenced_transactions += u64::from(attempts[rival].is_fenced);
         }
+        it.next_step();
         match (step, it.attempt.take_if(|_| matches!(step, Step::End(_)))) {
             (Step::End(Outcome::Commit), Some(attempt)) => {
                 attempts[attempt].commit_acknowledged();
                 self.counts.commits += 1;
                 (it.is_done, it.ended) = (is_calm, Some(attempt));
+                for (value, (partition, offset)) in attempts[attempt].records.clone() {
+                    self.expect_in_backups(OUTPUTS, partition, [(offset, value)]);
+                }
             }
             (_, Some(attempt)) => {
                 attempts[attempt].abort_acknowledged();
@@ -450,7 +460,6 @@ impl World {
             }
             (_, None) => {}
         }
-        it.next_step();
     }
 
     pub(super) fn on_write_response(

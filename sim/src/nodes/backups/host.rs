@@ -1,0 +1,268 @@
+//! The node and the store as an agent sees them. A call leaves a request, and waits for its reply. A dropped reply is a lost one.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, Either, ready, select};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, StreamExt, TryFutureExt};
+use laminarmq::Record;
+use laminarmq_backup::{Creation, Host, Layout, Store, StoreError};
+use laminarmq_core::host::Now;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{BackupClaims, BackupCommand, Topic};
+use laminarmq_core::shard::backup::{BackupInput, Export, Exported, ShardAnswer, ShardRequest};
+use tokio::sync::oneshot::{self, Sender};
+
+use super::store::{Operation, Response, slice};
+use crate::clock::Time;
+use crate::disk::{Disk, lock};
+use crate::nodes::world::START_MS;
+use crate::random::Random;
+use crate::trace::Hash;
+
+const COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+
+pub(super) enum HostRequest {
+    Sleep(Duration, Sender<()>),
+    Call(NodeId, Bytes, Sender<Bytes>),
+    /// The response to a call of that node.
+    Respond(NodeId, Bytes, Sender<Bytes>),
+    Commit(BackupCommand, Sender<()>),
+    Shard(BackupInput<Disk>),
+    Store(Operation, Sender<Response>),
+}
+
+/// The state of the node when its tasks are polled.
+#[derive(Default)]
+pub(super) struct View {
+    pub(super) now: Time,
+    pub(super) leader: Option<NodeId>,
+    pub(super) peers: Vec<NodeId>,
+    pub(super) topics: Vec<Arc<Topic>>,
+    pub(super) claims: BackupClaims,
+    pub(super) is_short_of_space: bool,
+}
+
+pub(super) struct SimulatedHost {
+    pub(super) id: NodeId,
+    pub(super) random: Mutex<Random>,
+    pub(super) view: Mutex<View>,
+    pub(super) requests: Mutex<Vec<HostRequest>>,
+}
+
+impl SimulatedHost {
+    fn request<T: Send + 'static>(
+        &self,
+        request: impl FnOnce(Sender<T>) -> HostRequest,
+    ) -> BoxFuture<'static, Option<T>> {
+        let (reply, response) = oneshot::channel();
+        lock(&self.requests).push(request(reply));
+        response.map(Result::ok).boxed()
+    }
+
+    fn pick<T: Copy>(&self, from: &[T]) -> T {
+        lock(&self.random).pick(from)
+    }
+
+    fn pause(&self, millis: &[u64]) -> BoxFuture<'_, ()> {
+        self.sleep(Duration::from_millis(self.pick(millis)))
+    }
+
+    async fn ask_store(&self, operation: Operation) -> Result<Response, StoreError> {
+        let response = self
+            .request(|reply| HostRequest::Store(operation, reply))
+            .await;
+        if response.is_none() {
+            self.pause(&[1, 20, 200]).await;
+        }
+        response.ok_or_else(|| StoreError::Transient("the store does not respond".to_owned()))
+    }
+
+    /// A list is no snapshot: each half of it is of another time, and in a random order.
+    async fn names_below(&self, prefix: String) -> Result<Vec<String>, StoreError> {
+        let salt = self.random().to_le_bytes();
+        let rank = |name: &String| Hash::of(&[&salt, name.as_bytes()]);
+        let mut all = Vec::new();
+        for half in 0..2 {
+            let Response::Names(names) = self.ask_store(Operation::List(prefix.clone())).await?
+            else {
+                unreachable!("the response does not match the request");
+            };
+            all.extend(names.into_iter().filter(|name| rank(name) % 2 == half));
+        }
+        all.sort_by_cached_key(rank);
+        Ok(all)
+    }
+}
+
+impl Host for SimulatedHost {
+    fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// These clocks are right, so that the time of a point says what it must have.
+    fn now(&self) -> Now {
+        let now = lock(&self.view).now;
+        let wall_ms = START_MS + now.millis().cast_signed();
+        Now {
+            mono: Duration::from_micros(now.0),
+            wall_ms,
+            expiry_ms: wall_ms,
+        }
+    }
+
+    fn random(&self) -> u64 {
+        lock(&self.random).next()
+    }
+
+    fn sleep(&self, time: Duration) -> BoxFuture<'_, ()> {
+        self.request(|reply| HostRequest::Sleep(time, reply))
+            .map(drop)
+            .boxed()
+    }
+
+    fn metadata_leader(&self) -> Option<NodeId> {
+        lock(&self.view).leader
+    }
+
+    fn peers(&self) -> Vec<NodeId> {
+        lock(&self.view).peers.clone()
+    }
+
+    fn call(&self, node: NodeId, request: Bytes) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(async move {
+            let response = self
+                .request(|reply| HostRequest::Call(node, request, reply))
+                .await;
+            if response.is_none() {
+                // The connection is reset, or stays silent.
+                self.pause(&[1, 1, 300, 10_000]).await;
+            }
+            response
+        })
+    }
+
+    fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let applied = self.request(|reply| HostRequest::Commit(command, reply));
+            match select(applied, self.sleep(COMMIT_WAIT_MAX)).await {
+                Either::Left((Some(()), _)) => Ok(()),
+                _ => Err("the command was not confirmed".to_owned()),
+            }
+        })
+    }
+
+    fn layout(&self) -> Layout {
+        let mut layout = Layout::default();
+        for topic in &lock(&self.view).topics {
+            layout.include(topic);
+        }
+        layout
+    }
+
+    fn claims(&self) -> BackupClaims {
+        lock(&self.view).claims.clone()
+    }
+
+    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, String>> {
+        ready(Ok(BTreeMap::new())).boxed()
+    }
+
+    fn ask_shards(&self, request: Arc<ShardRequest>) -> BoxFuture<'_, Vec<ShardAnswer>> {
+        let answer = self.request(|reply| {
+            HostRequest::Shard(BackupInput::Ask(
+                request,
+                Box::new(|it| drop(reply.send(it))),
+            ))
+        });
+        answer.map(Vec::from_iter).boxed()
+    }
+
+    fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, String>> {
+        Box::pin(async move {
+            let planning = self.request(|reply| {
+                HostRequest::Shard(BackupInput::Export(
+                    export,
+                    Box::new(|it| drop(reply.send(it))),
+                ))
+            });
+            let planned = planning.await.ok_or("the shard has stopped")?;
+            let Exported {
+                entries,
+                prev_term,
+                rewrites,
+            } = planned.map_err(|error| error.to_string())?;
+            self.pause(&[0, 1, 2, 20]).await;
+            let mut entries = entries.read().map_err(|error| error.to_string())?;
+            // No log of a run reaches the limits of one read.
+            entries.truncate(self.pick(&[10, 50, usize::MAX]));
+            Ok(Exported {
+                entries,
+                prev_term,
+                rewrites,
+            })
+        })
+    }
+
+    fn is_short_of_space(&self) -> bool {
+        lock(&self.view).is_short_of_space
+    }
+}
+
+impl Store for SimulatedHost {
+    fn create<'a>(
+        &'a self,
+        path: &'a str,
+        content: Bytes,
+    ) -> BoxFuture<'a, Result<Creation, StoreError>> {
+        Box::pin(async move {
+            match self
+                .ask_store(Operation::Create(path.to_owned(), content))
+                .await?
+            {
+                Response::Absent => Ok(Creation::Created),
+                _ => Ok(Creation::Exists),
+            }
+        })
+    }
+
+    fn read<'a>(
+        &'a self,
+        path: &'a str,
+        range: Range<u64>,
+    ) -> BoxFuture<'a, Result<Option<Bytes>, StoreError>> {
+        Box::pin(async move {
+            match self.ask_store(Operation::Read(path.to_owned())).await? {
+                Response::Found(object) => Ok(Some(slice(&object, range))),
+                _ => Ok(None),
+            }
+        })
+    }
+
+    fn list(&self, folder: &str, after: Option<&str>) -> BoxStream<'_, Result<String, StoreError>> {
+        let after = after.unwrap_or_default().to_owned();
+        let names = self.names_below(format!("{folder}/"));
+        names
+            .map_ok(move |all| stream::iter(all.into_iter().filter(move |it| *it > after).map(Ok)))
+            .try_flatten_stream()
+            .boxed()
+    }
+
+    fn folders(&self) -> BoxFuture<'_, Result<Vec<String>, StoreError>> {
+        self.names_below(String::new()).boxed()
+    }
+
+    fn delete<'a>(&'a self, paths: &'a [String]) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async move {
+            // It may end after any part.
+            for some in paths.rchunks(self.pick(&[8, 1_000])) {
+                self.ask_store(Operation::Delete(some.to_vec())).await?;
+            }
+            Ok(())
+        })
+    }
+}
