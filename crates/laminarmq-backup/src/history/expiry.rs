@@ -11,6 +11,7 @@ use crate::limits::{DELETIONS_MAX, EXPIRY_GRACE_MAX};
 use futures_util::TryStreamExt;
 use laminarmq_core::time::millis;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,11 +44,12 @@ impl History {
         let newest = remaining.last().copied().unwrap_or(0);
         // A list is no snapshot: it may have a new point without the one before that.
         let again = self.numbers_in(POINTS, 0).await?;
-        remaining.extend(
-            again
-                .range(..newest)
-                .filter(|it| !listing.points.contains_key(it)),
-        );
+        for number in again
+            .range(..newest)
+            .filter(|it| !listing.points.contains_key(it))
+        {
+            remaining.extend(with_chain(&listing, *number));
+        }
         let inherited = self.inherited_objects(&remaining).await?;
         let expired = Vec::from_iter(
             listing
@@ -107,16 +109,18 @@ impl History {
     }
 }
 
+/// A point and those on which it builds. One that is not listed may build on the last chain before it.
+fn with_chain(listing: &Listing, number: u64) -> RangeInclusive<u64> {
+    let first = listing.chain_starts.range(..=number).next_back();
+    first.copied().unwrap_or(number)..=number
+}
+
 fn remaining_points(listing: &Listing, before_ms: i64) -> BTreeSet<u64> {
     let all = || listing.points.values();
     let wanted = all().filter(|it| it.time_ms >= before_ms || listing.kept.contains(&it.number));
     let newest = [all().next_back(), all().rfind(|it| it.is_complete())];
-    let with_chain = |number: u64| {
-        let first = listing.chain_starts.range(..=number).next_back();
-        *first.expect("each listed point is in a chain")..=number
-    };
     wanted
         .chain(newest.into_iter().flatten())
-        .flat_map(|it| with_chain(it.number))
+        .flat_map(|it| with_chain(listing, it.number))
         .collect()
 }

@@ -50,9 +50,9 @@ impl<'a> Writer<'a> {
         let number = head.summary.number;
         if !claims.includes(number, head.id) {
             return Err(match number + 1 < claims.number {
-                _ if !agent.leads() || claims != agent.host.claims() => RoundError::Replaced,
+                true if !agent.leads() || claims != agent.host.claims() => RoundError::Replaced,
                 true => RoundError::Vanished(number),
-                false => RoundError::Foreign(number),
+                false => conflict(agent, history.id, &head).await,
             });
         }
         let mut writer = Self {
@@ -126,7 +126,7 @@ impl<'a> Writer<'a> {
         if creation == Creation::Exists {
             let (found, _) = self.history.read_head(number).await?;
             if found.id != head.id {
-                return Err(self.conflict(&found));
+                return Err(conflict(self.agent, self.history.id, &found).await);
             }
         }
         self.head = head;
@@ -213,7 +213,8 @@ impl<'a> Writer<'a> {
         let number = head.summary.number;
         // The conditional write alone would succeed where the point of another cluster has expired.
         if let Some(later) = self.history.numbers_in(POINTS, number).await?.pop_last() {
-            return Err(self.conflict(&self.history.read_head(later).await?.0));
+            let (found, _) = self.history.read_head(later).await?;
+            return Err(conflict(self.agent, self.history.id, &found).await);
         }
         let claim = BackupCommand::Claim {
             history: self.history.id.0,
@@ -234,15 +235,6 @@ impl<'a> Writer<'a> {
             .ok_or(RoundError::Replaced)
     }
 
-    fn conflict(&self, found: &Head) -> RoundError {
-        let number = found.summary.number;
-        if !self.agent.leads() || self.agent.host.claims().includes(number, found.id) {
-            RoundError::Replaced
-        } else {
-            RoundError::Foreign(number)
-        }
-    }
-
     /// Checks that the objects of the newest point exist. If not, the next point does without them.
     pub(super) async fn check_objects(&mut self) -> Result<(), BackupError> {
         let mut missing = BTreeSet::from_iter(self.catalog.objects());
@@ -261,6 +253,21 @@ impl<'a> Writer<'a> {
             self.is_stored = false;
         }
         checked
+    }
+}
+
+/// Says who has written a point that this node does not know.
+async fn conflict(agent: &Agent, history: HistoryId, found: &Head) -> RoundError {
+    // A replaced leader may not have heard of its successor, nor of the claims of that.
+    if let Err(reason) = agent.host.commit(BackupCommand::Barrier).await {
+        return RoundError::Node(reason);
+    }
+    let (claims, number) = (agent.host.claims(), found.summary.number);
+    let has_moved_on = claims.history != history.0 || claims.number > number + 1;
+    if has_moved_on || claims.includes(number, found.id) {
+        RoundError::Replaced
+    } else {
+        RoundError::Foreign(number)
     }
 }
 
