@@ -193,12 +193,8 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> Ended {
     let mut random = Random::new(plan.seed, 3);
     let (changes, founders) = match options.scenario {
         Scenario::Pair => (Changes::Pair, 2),
-        Scenario::Restores => (Changes::Any, random.pick(&[1, 3])),
-        Scenario::Backups => random.pick(&[
-            (Changes::Any, 1),
-            (Changes::Any, 3),
-            (Changes::Redundant, 3),
-        ]),
+        Scenario::Backups if plan.seed.is_multiple_of(5) => (Changes::Redundant, 3),
+        Scenario::Restores | Scenario::Backups => (Changes::Any, random.pick(&[1, 3])),
         Scenario::Membership if plan.seed.is_multiple_of(8) => (Changes::Pair, 2),
         Scenario::Membership => random.pick(&[
             (Changes::Any, 1),
@@ -328,7 +324,7 @@ impl World {
             Event::Restore => self.continue_restores()?,
             // Their checks know one history.
             Event::Operate | Event::Consume | Event::Member(_) if self.restores.is_some() => {}
-            Event::Operate if self.backups.as_ref().is_some_and(|it| it.stays_alone) => {}
+            Event::Operate if self.backups.as_ref().is_some_and(|it| !it.has_operator) => {}
             Event::Operate => self.operate(),
             Event::Produce(producer) => self.produce(producer),
             Event::Consume => self.consume(),

@@ -41,7 +41,7 @@ use self::points::Points;
 use self::rivals::{Author, Rival};
 use self::store::{ObjectStore, StoreRequest};
 use super::transactions::TransactionClients;
-use super::world::{Event, World};
+use super::world::{Changes, Event, World};
 use crate::checkers::Broken;
 use crate::random::Random;
 use crate::scenario::Plan;
@@ -60,8 +60,8 @@ pub(super) struct Backups {
     rival: Rival,
     /// Whether disks become so full that nodes release their holds.
     has_shortages: bool,
-    /// Whether the cluster has one node, and no operator who adds more.
-    pub(super) stays_alone: bool,
+    /// Whether nodes join and leave, and partitions move. Such a run takes several times as long.
+    pub(super) has_operator: bool,
 }
 
 pub(super) enum BackupEvent {
@@ -130,7 +130,7 @@ impl World {
                 Some(Author::Restored),
             ])),
             has_shortages: random.per_mille(500),
-            stays_alone: self.ids.len() == 1,
+            has_operator: self.changes == Changes::Redundant,
         }));
         for event in [
             BackupEvent::WriteKeys,

@@ -72,20 +72,20 @@ pub(super) fn recover(
         .max()
         .unwrap_or_default();
     let old = read_metadata(logs.get(&METADATA_GROUP).ok_or("it has no metadata")?)?;
-    let named = BTreeMap::from_iter(
-        catalog
-            .topics
-            .iter()
-            .map(|(name, it)| (name.clone(), it.groups.clone())),
-    );
     let topics = BTreeMap::from_iter(old.topics().map(|topic| {
         (
             topic.name.clone(),
             Vec::from_iter(topic.partitions.iter().map(|it| it.group)),
         )
     }));
-    if named != topics {
-        return Err(format!("its catalog has {named:?}, but its metadata {topics:?}").into());
+    // The metadata may also have a topic that came and went during the cut.
+    for (name, it) in &catalog.topics {
+        if topics.get(name) != Some(&it.groups) {
+            return Err(format!(
+                "its catalog has {name} as {it:?}, but its metadata has {topics:?}"
+            )
+            .into());
+        }
     }
     let mut metadata = old.renew(&[node]);
     let mut new = NewDirectory {
