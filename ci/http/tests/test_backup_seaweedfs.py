@@ -61,7 +61,7 @@ def test_three_nodes_are_restored_as_one_after_an_expiry(tmp_path, monkeypatch, 
     restored = Node(tmp_path / "restored", [])
     backup.run("cluster", "recover", "--data-dir", restored.directory / "data", "--yes")
     try:
-        assert sorted(values(restored.start().ready().read(path, **{"from": "start"}))) == sorted(written)
+        assert sorted(values(restored.start().ready().read(path, offset="start"))) == sorted(written)
     finally:
         restored.kill()
 
