@@ -32,11 +32,14 @@ impl Batches {
             producer_id: aborted.producer_id,
             first_offset: aborted.first_offset.0.cast_signed(),
         });
+        let mut aborted = Vec::from_iter(aborted);
+        // They are found in the order of their markers, but KafkaJS looks only at the first of the list.
+        aborted.sort_by_key(|it| it.first_offset);
         Self {
             high_watermark: plan.high_watermark,
             last_stable_offset: plan.last_stable_offset,
             start_offset: plan.start_offset,
-            aborted: aborted.collect(),
+            aborted,
             records,
         }
     }
