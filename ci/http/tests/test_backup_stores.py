@@ -109,3 +109,13 @@ def test_an_older_copy_of_a_directory_changes_nothing_in_the_history(tmp_path):
             copy.kill()
         assert backup.objects("*") == before
         node.run("backup", "now")
+
+
+def test_the_shutdown_of_a_single_node_writes_a_last_point(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        node.run("backup", "now")
+        node.append(node.create("t"), [{"value": "the last record"}])
+        node.stop()
+    assert len(backup.objects("points")) == len(backup.objects("data"))
+    assert b"the last record" in backup.objects("data")[-1].read_bytes()

@@ -20,8 +20,8 @@ pub(crate) const BUFFERS_MIN: usize = 6;
 pub(crate) const TAIL_AGE: Duration = Duration::from_hours(24);
 pub(crate) const UPLOAD_TIME: Duration = Duration::from_secs(600);
 
-/// A deletion of topics or records waits at most this long for a point that has them.
-pub(crate) const DELETION_WAIT_MAX: Duration = Duration::from_secs(3);
+/// A deletion of topics or records, and the shutdown of a single node, wait at most this long for a point.
+pub(crate) const POINT_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Retention and compaction do not wait for the backup while less than this part of the disk is free, and less than so many bytes.
 pub(crate) const HOLD_FREE_PART_MIN: u64 = 4;

@@ -1,7 +1,7 @@
 //! The backup of a node, as its services see it.
 
 use crate::config::BackupConfig;
-use crate::limits::backup::DELETION_WAIT_MAX;
+use crate::limits::backup::POINT_WAIT_MAX;
 use laminarmq_backup::{Agent, Bucket};
 use laminarmq_bucket::Location;
 use laminarmq_replica::{GroupId, Offset};
@@ -15,7 +15,7 @@ pub(crate) struct Backup {
     pub(crate) bucket: Bucket,
     /// Its task owns it, because it refers to the node.
     agent: OnceLock<Weak<Agent>>,
-    /// The last point at the time when a deletion last waited in vain.
+    /// The last point at the time of the last wait in vain.
     stalled_after: AtomicU64,
 }
 
@@ -61,21 +61,34 @@ impl Backup {
             >= end
     }
 
-    /// Waits briefly for a point with the records that are about to be deleted. A backup that is stalled delays only one deletion.
     pub(crate) async fn precede_deletion(&self) {
-        let Some(agent) = self.agent() else {
-            return;
-        };
-        let last_point = || agent.status().last_point.map_or(0, |it| it.number);
-        if self.stalled_after.load(Ordering::Relaxed) == last_point() {
-            return;
-        }
-        let point = timeout(DELETION_WAIT_MAX, agent.request_point()).await;
-        if !matches!(point, Ok(Ok(point)) if point.is_complete()) {
-            self.stalled_after.store(last_point(), Ordering::Relaxed);
+        if self.await_point().await == Some(false) {
             tracing::warn!(
                 "deleting records that the backup may lack, because it has not written a complete point in time; see `laminarmq backup status`"
             );
         }
+    }
+
+    pub(crate) async fn precede_shutdown(&self) {
+        if self.await_point().await != Some(true) {
+            tracing::warn!(
+                "the backup may lack the latest records, because it has not written a complete point in time; it continues after the next start"
+            );
+        }
+    }
+
+    /// Waits briefly, and returns whether there is a new complete point. `None`: the backup does not run, or is known to be stalled.
+    async fn await_point(&self) -> Option<bool> {
+        let agent = self.agent()?;
+        let last_point = || agent.status().last_point.map_or(0, |it| it.number);
+        if self.stalled_after.load(Ordering::Relaxed) == last_point() {
+            return None;
+        }
+        let point = timeout(POINT_WAIT_MAX, agent.request_point()).await;
+        let is_complete = matches!(point, Ok(Ok(point)) if point.is_complete());
+        if !is_complete {
+            self.stalled_after.store(last_point(), Ordering::Relaxed);
+        }
+        Some(is_complete)
     }
 }

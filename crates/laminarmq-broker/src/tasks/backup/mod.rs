@@ -42,11 +42,22 @@ pub(crate) async fn prepare(node: &Arc<NodeContext>, dir: &DataDir) -> Option<Ar
 }
 
 pub(crate) async fn run(node: Arc<NodeContext>, agent: Arc<Agent>) {
-    let mut stopping = node.stopping.clone();
     tokio::select! {
         () = take_part(&node, &agent) => {}
-        // An error means that the broker has stopped.
-        _ = stopping.wait_for(|stop| *stop) => {}
+        () = await_stop(&node) => {}
+    }
+}
+
+/// A single node writes a last point, since no other one continues its backup.
+async fn await_stop(node: &NodeContext) {
+    let mut stopping = node.stopping.clone();
+    // An error means that the broker was dropped without a shutdown.
+    let is_shutdown = stopping.wait_for(|stop| *stop).await.is_ok() && !node.failure.is_set();
+    if let Some(backup) = &node.backup
+        && is_shutdown
+        && node.cluster.is_alone()
+    {
+        backup.precede_shutdown().await;
     }
 }
 
