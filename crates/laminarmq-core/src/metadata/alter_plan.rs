@@ -138,7 +138,7 @@ pub fn plan_alter(
     }
     // The command has all configs, so it would start a restore again that has just ended.
     if topic.settings.contains_key(RESTORE_SOURCE) {
-        return Err(ShardError::Restoring.into());
+        return Err(ShardError::RestoreInProgress.into());
     }
     let mut pairs = match requested.change {
         SettingsChange::Replace(pairs) => collect_pairs(pairs.into_iter())?,
@@ -194,7 +194,7 @@ pub fn plan_grow(
         return Ok((GrowPlan::Open(Arc::clone(topic)), 0));
     }
     if topic.settings.contains_key(RESTORE_SOURCE) {
-        return Err(ShardError::Restoring.into());
+        return Err(ShardError::RestoreInProgress.into());
     }
     let added = wanted
         .checked_sub(present)

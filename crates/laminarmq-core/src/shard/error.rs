@@ -127,7 +127,7 @@ pub enum ShardError {
     #[error(
         "the topic is being restored from a backup; try again when `laminarmq topic restore` has finished"
     )]
-    Restoring,
+    RestoreInProgress,
     /// The data directory failed. It is unknown whether the data is on disk.
     #[error("the data directory failed")]
     Failed,

@@ -35,9 +35,9 @@ pub(super) fn shard_error_code(error: &ShardError) -> ErrorCode {
         ShardError::NotAvailable => ErrorCode::OFFSET_NOT_AVAILABLE,
         ShardError::TooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
         ShardError::Unsuitable(_) => ErrorCode::INVALID_CONFIG,
-        ShardError::QueueFull { .. } | ShardError::TooManyShareGroups | ShardError::Restoring => {
-            ErrorCode::POLICY_VIOLATION
-        }
+        ShardError::QueueFull { .. }
+        | ShardError::TooManyShareGroups
+        | ShardError::RestoreInProgress => ErrorCode::POLICY_VIOLATION,
         ShardError::Discard(_) => ErrorCode::INVALID_REQUEST,
         ShardError::SequenceGap { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         ShardError::OldProducerEpoch { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
@@ -99,7 +99,7 @@ pub(super) fn acknowledge_code(error: &PartitionError) -> ErrorCode {
             ErrorCode::INVALID_RECORD_STATE
         }
         // Workers wait for their jobs.
-        PartitionError::Shard(ShardError::Restoring) => ErrorCode::REPLICA_NOT_AVAILABLE,
+        PartitionError::Shard(ShardError::RestoreInProgress) => ErrorCode::REPLICA_NOT_AVAILABLE,
         PartitionError::Shard(error) => shard_error_code(error),
     }
 }
@@ -286,7 +286,7 @@ pub(super) fn change_code(error: &ShardError) -> ErrorCode {
     match error {
         ShardError::NoRoom | ShardError::Failed => ErrorCode::KAFKA_STORAGE_ERROR,
         ShardError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
-        ShardError::TooLarge { .. } | ShardError::Restoring => ErrorCode::POLICY_VIOLATION,
+        ShardError::TooLarge { .. } | ShardError::RestoreInProgress => ErrorCode::POLICY_VIOLATION,
         _ => ErrorCode::NOT_CONTROLLER,
     }
 }

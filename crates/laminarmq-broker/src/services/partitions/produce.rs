@@ -171,7 +171,7 @@ impl<'a> PartitionService<'a> {
             .topic(topic)
             .ok_or(ProduceError::UnknownPartition)?;
         if topic.settings.restore.is_some() {
-            return Err(ShardError::Restoring.into());
+            return Err(ShardError::RestoreInProgress.into());
         }
         Ok(topic)
     }

@@ -52,7 +52,7 @@ impl<'a> PartitionService<'a> {
     /// Only its restore writes to an unfinished topic.
     pub(super) fn guard_restoring(self, topic: &str) -> Result<(), ShardError> {
         match self.image.topic(topic) {
-            Some(it) if it.settings.restore.is_some() => Err(ShardError::Restoring),
+            Some(it) if it.settings.restore.is_some() => Err(ShardError::RestoreInProgress),
             _ => Ok(()),
         }
     }

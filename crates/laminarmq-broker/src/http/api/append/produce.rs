@@ -79,7 +79,7 @@ fn base_offset(response: PartitionProduceResponse) -> Result<i64, Problem> {
             code,
             explained("this sequence is stored with other records; continue with a higher one"),
         ),
-        (code, Some(why)) if why == ShardError::Restoring.to_string() => (code, Some(why)),
+        (code, Some(why)) if why == ShardError::RestoreInProgress.to_string() => (code, Some(why)),
         (ErrorCode::POLICY_VIOLATION, Some(why)) => return Err(QueueError::Full(why).into()),
         other => other,
     };

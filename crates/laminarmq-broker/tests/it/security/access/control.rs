@@ -53,7 +53,7 @@ fn needs(request: &Request) -> Needs {
         // What each needs before it looks at the queue. `ci/http` tests the further rights.
         Request::Queue(QueueRequest::On(_, action)) => match action {
             QueueAction::Create(_) => (Operation::Create, Topic),
-            QueueAction::Find => (Describe, Topic),
+            QueueAction::Find | QueueAction::Alter(_) => (Describe, Topic),
             QueueAction::Delete(_) => (Delete, Topic),
             QueueAction::Redrive { .. } => (Write, Topic),
             QueueAction::Describe => return Needs::TopicAndGroup(Describe),
@@ -181,6 +181,7 @@ fn queue_requests() -> Vec<Request> {
         },
         QueueAction::Acknowledge(Vec::new()),
         QueueAction::Peek { jobs_max: 1 },
+        QueueAction::Alter(Default::default()),
         QueueAction::Purge,
         QueueAction::Redrive { cursor: None },
         QueueAction::Delete(DeadLetters::Keep),
