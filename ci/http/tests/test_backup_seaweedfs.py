@@ -32,7 +32,8 @@ def port(tmp_path_factory):
     home = tmp_path_factory.mktemp("weed")
     user = {"name": "test", "actions": ["Admin"], "credentials": [{"accessKey": "test", "secretKey": "testsecret"}]}
     (home / "users.json").write_text(json.dumps({"identities": [user]}))
-    holders = {f"{role}.{kind}": reserved_port() for role in ("s3", "master", "volume", "filer") for kind in ("port", "port.grpc")}
+    roles = ("s3", "master", "volume", "filer")
+    holders = {f"{role}.{kind}": reserved_port() for role in roles for kind in ("port", "port.grpc")}
     flags = {name: holder.getsockname()[1] for name, holder in holders.items()}
     flags |= {"dir": home, "ip": "127.0.0.1", "ip.bind": "127.0.0.1", "master.telemetry": "false", "master.volumeSizeLimitMB": 64}
     flags |= {"s3": "true", "s3.config": home / "users.json", "s3.iam": "false", "s3.port.iceberg": 0, "volume.max": 64}

@@ -117,5 +117,8 @@ def test_the_shutdown_of_a_single_node_writes_a_last_point(tmp_path):
         node.run("backup", "now")
         node.append(node.create("t"), [{"value": "the last record"}])
         node.stop()
+        assert "add --backup to continue" not in (node.directory / "log").read_text()
+        node.flags = []
+        assert "add --backup to continue" in (node.start().ready().directory / "log").read_text()
     assert len(backup.objects("points")) == len(backup.objects("data"))
     assert b"the last record" in backup.objects("data")[-1].read_bytes()

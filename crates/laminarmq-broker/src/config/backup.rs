@@ -2,7 +2,7 @@
 
 use crate::limits::backup::{INTERVAL_DEFAULT, INTERVAL_MAX, INTERVAL_MIN, RETENTION_DEFAULT};
 use laminarmq_bucket::Location;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The continuous backup. All nodes of a cluster need the same settings.
@@ -33,26 +33,23 @@ impl BackupConfig {
     pub(crate) fn parsed_location(&self) -> Result<Option<Location>, &'static str> {
         self.location.as_deref().map(str::parse).transpose()
     }
-}
 
-impl super::BrokerConfig {
-    pub(super) fn check_backup(&self) -> Result<(), &'static str> {
-        let backup = &self.backup;
-        let data_dir = std::path::absolute(&self.data_dir);
-        match backup.parsed_location()? {
-            None if *backup == BackupConfig::default() => Ok(()),
+    pub(super) fn check(&self, data_dir: &Path, is_secured: bool) -> Result<(), &'static str> {
+        let data_dir = std::path::absolute(data_dir);
+        match self.parsed_location()? {
+            None if *self == Self::default() => Ok(()),
             None => Err("they have no effect without a location; add --backup"),
             Some(Location::Directory(path)) if data_dir.is_ok_and(|it| path.starts_with(it)) => {
                 Err("the backup must not be inside the data directory")
             }
-            Some(_) if self.is_secured() && backup.key_file.is_none() => Err(
+            Some(_) if is_secured && self.key_file.is_none() => Err(
                 "the backup of a secured broker has its secrets, and must be encrypted; save the output of `openssl rand -hex 32` in a file, \
                  keep a copy elsewhere, and add --backup-key-file",
             ),
-            Some(_) if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&backup.interval) => {
+            Some(_) if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&self.interval) => {
                 Err("--backup-interval must be between 100ms and 12h")
             }
-            Some(_) if backup.retention.is_some_and(|it| it < backup.interval) => Err(
+            Some(_) if self.retention.is_some_and(|it| it < self.interval) => Err(
                 "--backup-retention is shorter than --backup-interval; check its unit, as in 7d",
             ),
             Some(_) => Ok(()),

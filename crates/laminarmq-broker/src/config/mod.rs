@@ -267,7 +267,9 @@ impl BrokerConfig {
             .map_err(ConfigError::Cluster)?;
         self.check_listeners().map_err(ConfigError::Listeners)?;
         self.check_security().map_err(ConfigError::Security)?;
-        self.check_backup().map_err(ConfigError::Backup)?;
+        self.backup
+            .check(&self.data_dir, self.is_secured())
+            .map_err(ConfigError::Backup)?;
         let l = &self.limits;
         check(
             "default_partitions",

@@ -10,6 +10,7 @@
 //! - After a failure no partition of the shard acknowledges anything.
 
 pub mod backup;
+mod backup_hold;
 mod caches;
 mod delayed_appends;
 mod error;

@@ -18,10 +18,10 @@ mod sequence_gaps;
 mod status;
 mod transactions;
 
-use self::backup::BackupHold;
 use self::participation::Participation;
 use self::producer_limit::ProducerAccount;
 use self::sequence_gaps::SequenceGaps;
+use super::backup_hold::BackupHold;
 use super::caches::Caching;
 use super::delayed_appends::DelayedAppends;
 use super::in_sync::InSync;

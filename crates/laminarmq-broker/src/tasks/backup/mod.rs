@@ -16,7 +16,10 @@ use std::sync::Arc;
 
 /// Call it before retention and compaction start. `None`: the node has no backup.
 pub(crate) async fn prepare(node: &Arc<NodeContext>, dir: &DataDir) -> Option<Arc<Agent>> {
-    let backup = node.backup.as_ref()?;
+    let Some(backup) = &node.backup else {
+        report_ended_backup(node);
+        return None;
+    };
     let block_bytes =
         (node.memory.backup_bytes / BUFFERS_MIN).clamp(BLOCK_BYTES_MIN, BLOCK_BYTES_MAX);
     let spare_buffers = (node.memory.backup_bytes / block_bytes).saturating_sub(BUFFERS_MIN);
@@ -39,6 +42,17 @@ pub(crate) async fn prepare(node: &Arc<NodeContext>, dir: &DataDir) -> Option<Ar
         agent.update_holds().await;
     }
     Some(Arc::new(agent))
+}
+
+fn report_ended_backup(node: &NodeContext) {
+    let image = node.image();
+    let location = &image.backup().location;
+    if !location.is_empty() {
+        tracing::warn!(
+            location,
+            "this cluster has had a backup, but the node was started without one; add --backup to continue it"
+        );
+    }
 }
 
 pub(crate) async fn run(node: Arc<NodeContext>, agent: Arc<Agent>) {

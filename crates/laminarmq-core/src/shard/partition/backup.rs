@@ -2,30 +2,11 @@
 
 use super::{Partition, Waiting, next};
 use crate::limits::{EXPORT_BYTES_MAX, EXPORT_ENTRIES_MAX, HELD_TRIMS_MAX};
-use crate::shard::backup::{Bounds, Export, Exported, Rewrites};
+use crate::shard::backup::{Bounds, Export, Exported};
 use crate::shard::{ShardError, ShardTypeConfig};
 use crate::space::Level;
 use laminarmq::{ReadPlan, SegmentInfo, SegmentRewrite};
 use laminarmq_replica::{LogIndex, Token, TrimProposed, TrimTo};
-
-#[derive(Debug, Default)]
-pub(super) struct BackupHold {
-    /// The first entry that must stay as it is.
-    first: Option<LogIndex>,
-    /// The trims of a log of commands that wait, ascending. Its host does not repeat them, and only it knows where the log may start.
-    trims: Vec<LogIndex>,
-    is_copying_base: bool,
-    /// The end of the segments that compaction has got.
-    offered_end: LogIndex,
-    rewrites: Rewrites,
-}
-
-impl BackupHold {
-    pub(super) fn count_rewrite(&mut self) {
-        self.rewrites.segments += 1;
-        self.rewrites.end = self.offered_end;
-    }
-}
 
 impl<O: ShardTypeConfig> Partition<O> {
     pub(in crate::shard) fn bounds(&self) -> Option<Bounds> {

@@ -131,7 +131,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             .is_some_and(|it| it.coordinators.contains(&group) && it.terms.contains_key(&group))
     }
 
-    /// Only outcomes matter, but no other request of their worker may overtake them.
+    /// Only outcomes matter, but the requests of a worker must keep their order.
     pub(super) fn pauses_queue(&self, group: GroupId, input: &QueueInput<O>) -> bool {
         self.pause.as_ref().is_some_and(|it| {
             matches!(input, QueueInput::Request(..)) && it.terms.contains_key(&group)
