@@ -168,14 +168,14 @@ impl Uploader<'_> {
         let mut copy = self.begin(order, attempt);
         while copy.block.next() < order.bounds.end.index {
             let (mut prev_term, records) = copy.read(self.agent).await?;
-            for record in &records {
+            for record in with_all_fillers(copy.block.next(), records) {
                 let position = LogStart {
                     index: LogIndex(record.index),
                     prev_term,
                     offset: Offset(record.key),
                 };
-                copy.check(record, position)?;
-                while !copy.block.add(record) {
+                copy.check(&record, position)?;
+                while !copy.block.add(&record) {
                     if matches!(attempt, Attempt::AppendLittle(_)) {
                         return Err(CopyError::Outgrown);
                     }
@@ -302,6 +302,19 @@ impl LogCopy<'_> {
             && !self.block.is_within_entry()
             && position.index >= self.order.bounds.compacted_end
     }
+}
+
+/// A read of a sparse segment returns only the last of consecutive fillers.
+fn with_all_fillers(mut next: LogIndex, records: Vec<Record>) -> impl Iterator<Item = Record> {
+    records.into_iter().flat_map(move |record| {
+        let is_filler = record.kind == EntryKind::Filler.as_u8();
+        let first = if is_filler { next.get() } else { record.index };
+        next = LogIndex(record.index + 1);
+        (first..next.get()).map(move |index| Record {
+            index,
+            ..record.clone()
+        })
+    })
 }
 
 /// Judges by the content, because a replica may have got the entry from another one that had compacted it.
