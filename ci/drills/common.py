@@ -170,10 +170,10 @@ def write(brokers, topic, records):
         raise Failed(f"not written: {failures[:1]}")
 
 
-def read(brokers, topic):
+def read(brokers, topic, **config):
     """Yields (partition, offset, timestamp, key, value, headers) of all records, in order in each partition."""
     consumer = Consumer({"bootstrap.servers": brokers, "log_level": 0, "group.id": "reader", "enable.auto.commit": False,
-                         "enable.partition.eof": True, "fetch.wait.max.ms": 10, "check.crcs": True})
+                         "enable.partition.eof": True, "fetch.wait.max.ms": 10, "check.crcs": True, **config})
     try:
         partitions = consumer.list_topics(topic, WAIT).topics[topic].partitions
         left = set(partitions)

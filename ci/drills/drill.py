@@ -7,6 +7,7 @@ import tempfile
 import time
 
 import backup
+import backup_points
 import common
 import journal
 import membership
@@ -18,11 +19,12 @@ import restore
 import transfer
 import upgrade
 
-DRILLS = {"transfer": transfer.main, "backup": backup.main, "recover": recover.main, "upgrade": upgrade.main,
+DRILLS = {"transfer": transfer.main, "file-backup": backup.main, "recover": recover.main, "upgrade": upgrade.main,
           "membership": membership.main, "journal": journal.main, "queue-kills": queue_kills.main,
-          "queue-storage": queue_storage.main, "migration": migration.main, "restore": restore.main}
+          "queue-storage": queue_storage.main, "migration": migration.main, "restore": restore.main,
+          "backup": backup_points.main}
 # The migration needs a Kafka, and the restores take minutes.
-DEFAULT = [name for name in DRILLS if name not in ("migration", "restore")]
+DEFAULT = [name for name in DRILLS if name not in ("migration", "restore", "backup")]
 
 
 def drill(task):
@@ -41,19 +43,19 @@ def drill(task):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but the last two]")
+    parser.add_argument("drills", nargs="*", metavar="DRILL", help=f"of {', '.join(DRILLS)} [default: all but the last three]")
     parser.add_argument("--records", type=int, help="records of the transfer")
     parser.add_argument("--faults", type=int, help="changes of the membership, each with a fault")
     parser.add_argument("--backups", type=int, help="backups to restore, with each method in turn")
     parser.add_argument("--jobs", type=int, help="jobs of queue-kills")
     parser.add_argument("--kills", type=int, help="brokers and workers to kill meanwhile")
-    parser.add_argument("--nodes", type=int, choices=[1, 3], help="brokers of queue-kills")
+    parser.add_argument("--nodes", type=int, choices=[1, 3], help="brokers of queue-kills and backup")
     parser.add_argument("--seed", type=int, help="chooses these faults, and the pauses before backups and restores")
     arguments = parser.parse_args()
     if unknown := set(arguments.drills) - set(DRILLS):
         parser.error(f"no drill is called {', '.join(unknown)}")
     options = {"transfer": ["records"], "membership": ["faults", "seed"], "restore": ["backups", "seed"],
-               "queue-kills": ["jobs", "kills", "nodes", "seed"]}
+               "queue-kills": ["jobs", "kills", "nodes", "seed"], "backup": ["nodes", "seed"]}
     tasks = [(name, {key: value for key in options.get(name, []) if (value := getattr(arguments, key))})
              for name in arguments.drills or DEFAULT]
     all_passed = True
