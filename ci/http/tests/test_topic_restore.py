@@ -4,7 +4,7 @@ import json
 
 import pytest
 from backups import Backup
-from brokers import ADMIN, cluster, eventually, healthy, kafka_settings, known_to_all, small_disk, values
+from brokers import ADMIN, Node, cluster, eventually, healthy, kafka_settings, known_to_all, small_disk, values
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from queues import Queue
 from registry import Registry, record, reference
@@ -142,6 +142,19 @@ def test_a_queue_keeps_its_outcomes_under_a_new_name(node):
     queue.reaches(ready=1, held=1, delayed=5001, dead=0)
 
 
+def test_a_deleted_queue_returns_with_its_configs(node):
+    queue = Queue.create([node], "deleted", lease=700)
+    queue.send("bad")
+    queue.finish(*queue.take(1), "reject")
+    queue.reaches(dead=1)
+    node.run("queue", "delete", "deleted", "--yes")
+
+    plan = restore(node, "deleted", "--as", "returned")
+    assert Queue(node, "returned").post("receive") == {"jobs": [], "lease": 700}
+    [warning] = plan["warnings"]
+    assert "dlq.returned starts empty" in warning
+
+
 def test_missing_schemas_return_with_their_ids(node):
     registry = Registry(node)
     node.create("typed")
@@ -194,7 +207,8 @@ def assert_fenced(node, name):
 @pytest.mark.parametrize("size", [1, 3])
 def test_an_interrupted_restore_rejects_clients_and_continues_with_its_point(tmp_path, monkeypatch, size):
     backup = Backup(tmp_path, encrypted=True)
-    monkeypatch.setenv("LAMINARMQ_USER", ADMIN[0])
+    login, plain_run = ["--user", ADMIN[0], "--security", "sasl_plaintext"], Node.run
+    monkeypatch.setattr(Node, "run", lambda *words, **more: plain_run(*words, *login, **more))
     monkeypatch.setenv("LAMINARMQ_PASSWORD", ADMIN[1])
     with cluster(tmp_path, size, [*backup.flags(), "--memory", "256MiB"], logins=True) as nodes:
         node = nodes[0]
@@ -254,7 +268,7 @@ def test_a_full_disk_pauses_a_restore(tmp_path):
     (tmp_path / "disk").mkdir()
     with small_disk(tmp_path / "disk") as disk, cluster(disk, flags=backup.flags()) as [node]:
         node.create("large")
-        assert not send(Producer(kafka_settings(node)), "large", *[bytes(100_000)] * 80)
+        assert not send(Producer(kafka_settings(node)), "large", *[bytes(100_000)] * 100)
         before = contents(node, "large")
         point(node)
         assert "the disk is full" in refusal(node, "large", "--as", "copy")

@@ -1,6 +1,7 @@
 //! Creates, alters, purges and deletes queues.
 //!
-//! A queue exists as long as its topic does. So that is created last and deleted last, and both can be repeated after a failure.
+//! A queue exists as long as its topic does. That is created after the configs of its group and deleted before them, so every restore
+//! point with the queue has them.
 //! All rights and values are checked before the first change.
 
 use super::describe::{progress, total};
@@ -403,20 +404,18 @@ pub(crate) async fn delete(
         deletions.insert(0, permit(&letters)?);
     }
     let stored = image.configs_of(&Resource::Group(name.to_owned()));
-    let resets = stored.keys().map(|config| edit(config, None)).collect();
-    alter_configs(
-        context,
-        permit_edits(context, group(name), resets)?,
-        Pass::Apply,
-    )
-    .await?;
+    let resets = || {
+        let edits = stored.keys().map(|config| edit(config, None)).collect();
+        permit_edits(context, group(name), edits)
+    };
+    alter_configs(context, resets()?, Pass::Validate).await?;
     for result in topics::delete(context, deletions, LEADER_WAIT_MAX).await? {
         // The other errors mean that it is gone already.
         if let Err(DeleteError::Refused(error)) = result {
             return Err(ChangeError::from(error).into());
         }
     }
-    Ok(())
+    alter_configs(context, resets()?, Pass::Apply).await
 }
 
 /// The queue `dlq.NAME`, unless another queue uses it.

@@ -4,7 +4,7 @@ use super::error::RestoreError;
 use crate::services::NodeContext;
 use bytes::Bytes;
 use laminarmq::Record;
-use laminarmq_backup::{BackupError, Download, History, HistoryId, Log, Point, Selection};
+use laminarmq_backup::{BackupError, Download, History, HistoryId, Log, Partial, Point, Selection};
 use laminarmq_core::groups::{SavedOffsets, TopicOffsets};
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::MetadataMachine;
@@ -34,19 +34,40 @@ fn history(node: &NodeContext, id: u64) -> Result<History, RestoreError> {
 }
 
 impl Archive {
+    /// Also returns the number of a newer partial point that would do otherwise.
     pub(super) async fn select(
         node: &NodeContext,
         id: u64,
         topic: &str,
         selection: Selection<'_>,
-    ) -> Result<Self, RestoreError> {
+    ) -> Result<(Self, Option<u64>), RestoreError> {
         let history = history(node, id)?;
         let selection = Selection {
             topic: Some(topic),
             ..selection
         };
-        let point = history.select(&history.list().await?, selection).await?;
-        Self::new(node, history, point, topic)
+        let listing = history.list().await?;
+        let point = history
+            .select(&listing, selection)
+            .await
+            .map_err(|error| match error {
+                BackupError::NoPoint(_) => RestoreError::NoPoint(error),
+                other => other.into(),
+            })?;
+        let (number, mut newer) = (point.summary.number, None);
+        if listing
+            .points
+            .range(number..)
+            .any(|(_, it)| !it.is_complete())
+        {
+            let any = Selection {
+                partial: Partial::Allow,
+                ..selection
+            };
+            let newest = history.select(&listing, any).await.ok();
+            newer = newest.map(|it| it.summary.number).filter(|it| *it > number);
+        }
+        Ok((Self::new(node, history, point, topic)?, newer))
     }
 
     pub(crate) async fn open(
@@ -87,6 +108,14 @@ impl Archive {
             .topics
             .get(topic)
             .map_or(&[], |it| &it.groups)
+    }
+
+    pub(super) fn has_records_of(&self, topic: &str) -> bool {
+        let mut logs = self
+            .partitions_of(topic)
+            .iter()
+            .filter_map(|it| self.point.catalog.logs.get(it));
+        logs.any(|it| it.head.start.offset < it.head.end.offset)
     }
 
     /// A partial point may lack it.

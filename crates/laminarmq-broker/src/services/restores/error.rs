@@ -16,6 +16,10 @@ pub(crate) enum RestoreError {
     #[error("the topic belongs to the broker; only `laminarmq cluster recover` restores it")]
     Internal,
     #[error(
+        "{0}. Partial ones need --allow-partial, those of an earlier cluster need --history, and none has a topic with backup.enable=false"
+    )]
+    NoPoint(BackupError),
+    #[error(
         "the topic {0:?} exists, and a restore overwrites nothing; choose another name with --as"
     )]
     Exists(String),

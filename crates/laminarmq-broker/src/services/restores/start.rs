@@ -10,11 +10,11 @@ use crate::services::{NodeContext, RequestContext};
 use laminarmq_backup::{Log, Partial, Selection};
 use laminarmq_control::restores::{NewRestore, RestorePlan};
 use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{CreateError, NewTopic, Topic, TopicImage};
+use laminarmq_core::metadata::{CreateError, Image, NewTopic, Topic, TopicImage};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::settings::share::DEAD_LETTER_TOPIC;
 use laminarmq_core::topics::settings::{EXPIRY_SUSPENDED, RestoreSource};
-use laminarmq_core::topics::{Resource, is_internal};
+use laminarmq_core::topics::{Resource, default_dead_letter_topic, is_internal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -47,7 +47,7 @@ pub(super) async fn start(
         topic: None,
     };
     let history = new.history.unwrap_or(image.backup().history);
-    let archive = Archive::select(node, history, &new.source, selection).await?;
+    let (archive, newer) = Archive::select(node, history, &new.source, selection).await?;
     let (mut topic, group_configs) = read_metadata(&archive, new).await?;
     let planned = match create(node, &topic, Pass::Validate).await {
         Err(CreateError::ReplicationFactor { nodes, .. }) => {
@@ -56,7 +56,12 @@ pub(super) async fn start(
         }
         other => other,
     }?;
+    let mut plan = describe(&archive, &planned.topic);
+    plan.warnings
+        .extend(newer.map(|it| format!("--allow-partial would use the newer point {it}")));
     if planned.settings.queue.is_declared {
+        plan.warnings
+            .extend(omitted_dead_letters(&archive, &image, new));
         let pass = if new.dry_run {
             Pass::Validate
         } else {
@@ -71,7 +76,6 @@ pub(super) async fn start(
         )
         .await?;
     }
-    let mut plan = describe(&archive, &planned.topic);
     schemas::restore(context, &archive, new, &mut plan).await?;
     if !new.dry_run {
         plan.topic_id = create(node, &topic, Pass::Apply).await?.topic.id.0;
@@ -84,6 +88,12 @@ pub(super) async fn start(
         );
     }
     Ok(plan)
+}
+
+fn omitted_dead_letters(archive: &Archive, image: &Image, new: &NewRestore) -> Option<String> {
+    let old = default_dead_letter_topic(&new.source);
+    let empty = default_dead_letter_topic(&new.target);
+    (archive.has_records_of(&old) && image.topic(&empty).is_none()).then(|| format!("{empty} starts empty; to get the dead letters of the point, delete that topic, and run `laminarmq topic restore {old} --point {} --as {empty}`", archive.point.summary.number))
 }
 
 async fn resume(
