@@ -198,8 +198,9 @@ def test_only_groups_without_members_get_their_offsets(node):
 
 def assert_fenced(node, name):
     assert send(Producer(kafka_settings(node)), name, "early") == [KafkaError.POLICY_VIOLATION]
-    for path in f"topics/{name}/records", f"queues/{name}/jobs", f"queues/{name}/receive":
+    for path in f"topics/{name}/records", f"queues/{name}/jobs":
         assert RESTORING in node.send("POST", f"/v1/{path}", b"early").data["detail"]
+    assert RESTORING in node.send("POST", f"/v1/queues/{name}/receive").data["detail"]
     for command, *flags in ["alter-config", "-c", "flush=os"], ["add-partitions", "-n", "1"]:
         assert RESTORING in node.run("topic", command, name, *flags, status=1).stderr
 
