@@ -358,6 +358,9 @@ pub(crate) async fn purge(context: RequestContext<'_>, name: &str) -> Result<u64
     let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
     let counts = total(&reports)
         .map_err(|error| QueueError::Unavailable(format!("no job was removed: {error}")))?;
+    if let Some(backup) = &context.node.backup {
+        backup.precede_deletion().await;
+    }
     let deadline = clock.monotonic() + LEADER_WAIT_MAX;
     let ends = (0..).zip(
         reports

@@ -20,7 +20,7 @@ pub(crate) enum RestoreError {
     )]
     NoPoint(BackupError),
     #[error(
-        "the topic {0:?} exists, and a restore overwrites nothing; choose another name with --as"
+        "the topic {0:?} exists, and a restore overwrites nothing; if you have started its restore, that is complete; else choose another name with --as"
     )]
     Exists(String),
     #[error(
