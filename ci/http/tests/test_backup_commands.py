@@ -211,7 +211,8 @@ def test_a_stalled_upload_is_reported_and_awaited_longer_than_a_request_lasts(tm
 def test_an_upgrade_that_is_not_finalized_is_reported(tmp_path):
     node = Node(tmp_path / "node", [*Backup(tmp_path).flags(), "--finalize-upgrade-delay", "none"])
     try:
-        reports(node.start().ready(), "not finalized")
+        # A single node without a cluster begins at the highest level.
+        reports(node.start("--cluster", f"1@{node.peer}", "--node-id", "1").ready(), "not finalized")
         assert metric(node, "failing") == 1
         node.run("cluster", "finalize-upgrade")
         node.run("backup", "now")
@@ -231,6 +232,21 @@ def test_health_reminds_of_suspended_expiry_until_it_is_resumed(tmp_path):
         assert [it["kind"] for it in node.get("cluster")["reminders"]] == ["suspended_expiry"]
         assert result(node, "resume-expiry", "--yes")["topics"] == ["a"]
         assert node.get("cluster")["reminders"] == result(node, "resume-expiry")["topics"] == []
+
+
+def test_health_reminds_of_an_unfinished_restore(tmp_path):
+    backup = Backup(tmp_path)
+    with cluster(tmp_path, flags=backup.flags()) as [node]:
+        path = node.create("t")
+        node.run("backup", "now")
+        node.append(path, [{"value": "v" * 50_000}])
+        node.run("backup", "now")
+        largest = max(backup.objects("data"), key=lambda path: path.stat().st_size)
+        largest.write_bytes(largest.read_bytes().replace(b"v" * 100, b"w" * 100))
+        node.run("topic", "restore", "t", "--as", "copy", status=1)
+        [reminder] = node.get("cluster")["reminders"]
+        assert reminder["kind"] == "unfinished_restore" and "copy" in reminder["summary"]
+        assert result(node, "resume-expiry", "--yes")["topics"] == result(node, "status")["excluded_topics"]["names"] == []
 
 
 def test_rights_and_the_audit_log(tmp_path):
@@ -265,7 +281,8 @@ def test_three_nodes_with_one_down_or_with_other_settings(tmp_path):
 
         third.kill()
         eventually("a partial point", lambda: "partial: single/0 has no leader" in failure(second, "now", login(second, ADMIN)))
-        status = first.run("backup", "status", watcher)
+        # Its exit code depends on how long the points have been partial.
+        status = subprocess.run([BINARY, "backup", "status", watcher], capture_output=True, text=True, timeout=120)
         assert "may not describe" in status.stdout and "single" not in status.stdout
         partial = result(backup, "verify", "--allow-partial")
         assert not partial["complete"] and result(backup, "verify")["complete"]

@@ -169,19 +169,25 @@ pub(crate) fn report(context: RequestContext<'_>) -> Option<BackupReport> {
         failing_ms: status.failing_since_ms.map_or(0, since),
         upkeep_error: status.upkeep_error,
         unprotected: status.unprotected.map(|it| (it.from_ms, it.to_ms)),
-        excluded: sample(context, |it| !it.settings.is_backed_up),
+        excluded: sample(context, |it| {
+            !it.settings.is_backed_up && !is_being_restored(it)
+        }),
     })
 }
 
 pub(super) fn restored_topics(context: RequestContext<'_>) -> RestoredTopics {
     RestoredTopics {
-        unfinished: TopicSample::default(),
+        unfinished: sample(context, is_being_restored),
         suspended: sample(context, is_suspended),
     }
 }
 
+fn is_being_restored(topic: &TopicImage) -> bool {
+    topic.settings.restore.is_some()
+}
+
 fn is_suspended(topic: &TopicImage) -> bool {
-    topic.settings.is_expiry_suspended
+    topic.settings.is_expiry_suspended && !is_being_restored(topic)
 }
 
 fn sample(context: RequestContext<'_>, is_wanted: fn(&TopicImage) -> bool) -> TopicSample {
