@@ -69,6 +69,15 @@ pub(super) async fn run(args: &PruneArgs) -> Result<(), Failure> {
         counts(expiry),
         time_text(before_ms)
     ));
+    if listing
+        .points
+        .values()
+        .filter(|it| it.time_ms < before_ms)
+        .count()
+        > expiry.points
+    {
+        plan.line("older points stay if they are kept or the newest, or if a remaining one builds on them");
+    }
     let confirm = ConfirmArgs {
         dry_run: args.confirm.dry_run || expiry == Expiry::default(),
         ..args.confirm
