@@ -40,7 +40,7 @@ pub(crate) struct PruneArgs {
     pub(super) json: JsonArgs,
 }
 
-/// Elsewhere a number alone has seconds. Whoever means days would lose nearly all points.
+/// Elsewhere a number alone has seconds. An operator who means days would lose nearly all points.
 fn parse_age(text: &str) -> Result<Duration, String> {
     if !text.contains(char::is_alphabetic) {
         return Err("it needs a unit, as in 30d".to_owned());

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_heard_nothing_does_not_hide_a_problem() {
+    fn a_restarted_follower_does_not_hide_a_problem() {
         let leader = BackupReport {
             is_leader: true,
             ..report(60 * MINUTE, None)
