@@ -281,11 +281,11 @@ def test_three_nodes_with_one_down_or_with_other_settings(tmp_path):
 
         third.kill()
         eventually("a partial point", lambda: "partial: single/0 has no leader" in failure(second, "now", login(second, ADMIN)))
-        # Its exit code depends on how long the points have been partial.
-        status = subprocess.run([BINARY, "backup", "status", watcher], capture_output=True, text=True, timeout=120)
+        status = first.run("backup", "status", watcher, status=1)
         assert "may not describe" in status.stdout and "single" not in status.stdout
         partial = result(backup, "verify", "--allow-partial")
         assert not partial["complete"] and result(backup, "verify")["complete"]
+        assert "the newer partial point" in backup.run("backup", "verify").stderr
         assert "--allow-partial" in failure(backup, "verify", "--point", partial["point"])
         first.call("DELETE", "topics/single")
         first.run("backup", "now", admin)

@@ -8,6 +8,7 @@ use laminarmq_backup::{
 use laminarmq_client::clock;
 use laminarmq_control::backups::PointView;
 use laminarmq_text::failure::Failure;
+use laminarmq_text::output;
 use serde_json::{Value, json};
 
 use super::store::choose_history;
@@ -19,7 +20,7 @@ pub struct PointArgs {
     /// The history, if the backup has several; `laminarmq backup list` shows them
     #[arg(long, value_name = "ID")]
     pub history: Option<HistoryId>,
-    /// Use the last restore point up to this time, such as @-2h or 2026-11-26T15:00Z [default: the newest]
+    /// Use the last restore point up to this time, such as @-2h or 2026-11-26T15:00Z [default: the newest complete one]
     #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
     pub at: Option<i64>,
     /// Use the restore point with this number
@@ -60,16 +61,26 @@ impl PointArgs {
             self.point.is_none_or(|number| it.number == number)
                 && self.at.is_none_or(|at| it.time_ms <= at)
         };
-        history
-            .select(listing, self.selection())
-            .await
-            .map_err(|error| match error {
-                BackupError::NoPoint(_) if listing.points.values().any(matches) => {
-                    Failure::failed(error)
-                        .hint("there is a partial one, which --allow-partial accepts")
-                }
-                _ => Failure::failed(error),
-            })
+        let point =
+            history
+                .select(listing, self.selection())
+                .await
+                .map_err(|error| match error {
+                    BackupError::NoPoint(_) if listing.points.values().any(matches) => {
+                        Failure::failed(error)
+                            .hint("there is a partial one, which --allow-partial accepts")
+                    }
+                    _ => Failure::failed(error),
+                })?;
+        let newest = listing.points.values().rfind(|it| matches(it));
+        if let Some(newer) = newest.filter(|it| it.number > point.summary.number) {
+            output::warn(format_args!(
+                "using {}, the last complete one; --allow-partial uses the newer {}",
+                title(view(&point.summary)),
+                title(view(newer))
+            ));
+        }
+        Ok(point)
     }
 }
 

@@ -19,7 +19,8 @@ Examples:
   laminarmq backup status
   laminarmq backup status --json | jq .age_ms
 
-It exits with 1 if there is no backup, or if the backup makes `laminarmq cluster health` fail.";
+It exits with 1 if there is no backup, if the last attempt has written no complete point, or if the
+backup makes `laminarmq cluster health` fail.";
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
@@ -46,10 +47,15 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), Failure> {
         }
     }
     out.flush()?;
-    match problems.is_empty() {
+    match is_healthy(&report, &problems) {
         true => Ok(()),
         false => Err(Failure::failed("the backup is not healthy")),
     }
+}
+
+/// Unlike the health of the cluster, it does not wait for an error to last.
+fn is_healthy(report: &BackupReport, problems: &[Problem]) -> bool {
+    problems.is_empty() && report.error.is_none()
 }
 
 fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
@@ -93,7 +99,7 @@ fn facts(report: &BackupReport) -> Vec<(&'static str, String)> {
 
 fn status_json(report: &BackupReport, problems: &[Problem], reminders: &[Problem]) -> Value {
     json!({
-        "healthy": problems.is_empty(),
+        "healthy": is_healthy(report, problems),
         "problems": problems,
         "reminders": reminders,
         "location": report.settings.location,
