@@ -209,16 +209,22 @@ def test_a_stalled_upload_is_reported_and_awaited_longer_than_a_request_lasts(tm
 
 
 def test_an_upgrade_that_is_not_finalized_is_reported(tmp_path):
-    node = Node(tmp_path / "node", [*Backup(tmp_path).flags(), "--finalize-upgrade-delay", "none"])
+    # A single node would begin at the highest level.
+    flags = [*Backup(tmp_path).flags(), "--finalize-upgrade-delay", "none"]
+    first, second = nodes = [Node(tmp_path / number, [*flags, "--node-id", number]) for number in "12"]
     try:
-        # A single node without a cluster begins at the highest level.
-        reports(node.start("--cluster", f"1@{node.peer}", "--node-id", "1").ready(), "not finalized")
-        assert metric(node, "failing") == 1
-        node.run("cluster", "finalize-upgrade")
-        node.run("backup", "now")
-        healthy([node])
+        for node in nodes:
+            node.start("--cluster", f"1@{first.peer},2@{second.peer}")
+        for node in nodes:
+            assert "not finalized" in node.ready().run("cluster", "health", status=1).stdout
+            assert metric(node, "failing") == 1
+        finalize = [BINARY, "cluster", "finalize-upgrade", "-b", first.kafka]
+        eventually("the new level", lambda: subprocess.run(finalize, timeout=60).returncode == 0)
+        second.run("backup", "now")
+        healthy(nodes)
     finally:
-        node.kill()
+        for node in nodes:
+            node.kill()
 
 
 def test_health_reminds_of_suspended_expiry_until_it_is_resumed(tmp_path):
