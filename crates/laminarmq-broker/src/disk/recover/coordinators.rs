@@ -56,7 +56,15 @@ pub(super) fn reconcile(
         to,
     } in all_lowered
     {
-        let note = format!("the offset of group {group:?} is lowered from {from} to the end, {to}");
+        let note = match gaps.and_then(|it| it.get(&key)) {
+            Some(gap) => format!(
+                "group {group:?} was at offset {from}, after the end; it continues at {}",
+                gap.end
+            ),
+            None => {
+                format!("the offset of group {group:?} is lowered from {from} to the end, {to}")
+            }
+        };
         partitions[places[&key]].notes.push(note);
     }
     Ok(appended)

@@ -175,7 +175,12 @@ impl RecoveryPlan {
             let replica = new.node.first_replica();
             let meta = PartitionMeta::new(topic.id.0, placed.group.0, replica.get());
             let path = new.dir.create_partition(&name, &meta)?;
-            states.push((new.node, self.state(placed, replica, from.as_ref())));
+            let mut state = self.state(placed, replica, from.as_ref());
+            if self.appended[number].iter().any(|it| it.kind.has_offsets()) {
+                // A gap follows a committed log. If a leader committed it, rates would count it as new records.
+                state.commit.0 += self.appended[number].len() as u64;
+            }
+            states.push((new.node, state));
             let Some(log) = &from else { continue };
             let values = Vec::from_iter(self.appended[number].iter().map(|it| [&it.value[..]]));
             let last = self.appended[number]

@@ -78,6 +78,7 @@ async fn restore(
         if !args.json.json {
             Report::of(&plan).warn(&mut warnings);
             print_next(&plan, target, &mut out)?;
+            out.line("unless this is a trial, add the flags --backup and --backup-key-file of the old nodes")?;
             out.line(
                 "nothing expires or is compacted until you run `laminarmq backup resume-expiry`",
             )?;

@@ -327,7 +327,7 @@ fn restorable_topics(
     for topic in metadata.topics() {
         let name = &topic.name;
         unknown.remove(name);
-        match topic.settings.get("restore.source") {
+        match settings_of(topic, point)?.restore {
             Some(_) => notes.push(format!(
                 "topic {name:?} is left out: its own restore was not complete at the point"
             )),
