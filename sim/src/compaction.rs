@@ -32,7 +32,7 @@ const ALWAYS: CompactionPolicy = CompactionPolicy {
 };
 
 /// A value begins with the number of its request.
-fn request_of(value: &str) -> u64 {
+pub(crate) fn request_of(value: &str) -> u64 {
     let number = value.split('.').next().and_then(|it| it.parse().ok());
     number.unwrap_or_default()
 }

@@ -188,6 +188,8 @@ counts! {
     restored_jobs: "unfinished jobs restored",
     /// Keys whose tombstones compaction has removed, counted in each point.
     deleted_keys: "deleted keys in points",
+    /// Sequences of fillers, as sparse segments have them, counted in each point.
+    restored_fillers: "fillers restored",
     /// Periods in which the store of a backup took no request.
     store_outages: "outages of the store",
     /// Other requests that did not reach it.
@@ -453,6 +455,7 @@ impl Counts {
             (self.restored_transactions, "transactions restored"),
             (self.restored_jobs, "unfinished jobs restored"),
             (self.deleted_keys, "deleted keys in points"),
+            (self.restored_fillers, "fillers restored"),
             (self.store_outages, "outages of the store"),
             (self.store_requests_lost, "store requests lost"),
             (self.store_responses_lost, "store responses lost"),

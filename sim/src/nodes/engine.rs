@@ -52,7 +52,7 @@ impl ShardTypeConfig for Simulated {
 /// Who waits for the result of an append.
 pub(super) enum AppendCall {
     Plain(Call),
-    /// The producer of the compacted topic, with the offset after its batch.
+    /// The producer of the compacted topic, with the number of its next record.
     Keys {
         end: u64,
     },

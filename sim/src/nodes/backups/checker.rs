@@ -3,14 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::keys::{KEYS, value_at};
+use super::keys::{BATCH_RECORDS, KEYS, value_at};
 use crate::checkers::Broken;
 use crate::clock::Time;
-use crate::compaction::{is_tombstone, key_of};
+use crate::compaction::{is_tombstone, key_of, request_of};
 
 /// All that a restored cluster has.
 pub(in crate::nodes) struct Contents {
     pub(super) topics: BTreeMap<String, Vec<Partition>>,
+    /// The records of [`KEYS`] in their order. A tombstone has the value that it stands for.
+    pub(super) keys: Vec<String>,
     /// The committed offset of the group that reads [`KEYS`].
     pub(super) reader_offset: u64,
     pub(in crate::nodes) transactions_with_offsets: BTreeSet<usize>,
@@ -19,7 +21,7 @@ pub(in crate::nodes) struct Contents {
 pub(in crate::nodes) struct Partition {
     pub(in crate::nodes) start: u64,
     pub(in crate::nodes) end: u64,
-    /// As `read_committed` returns them, by offset. That of a tombstone is empty.
+    /// As `read_committed` returns them, by offset.
     pub(in crate::nodes) values: BTreeMap<u64, String>,
     /// By share group.
     pub(super) unfinished: BTreeMap<String, Unfinished>,
@@ -46,6 +48,13 @@ struct AcknowledgedRecord {
 }
 
 impl Contents {
+    /// The number of the record that follows those of [`KEYS`]. No batch has only tombstones, so a record of the last one remains.
+    fn keys_end(&self) -> u64 {
+        self.keys
+            .last()
+            .map_or(0, |it| (request_of(it) + 1).next_multiple_of(BATCH_RECORDS))
+    }
+
     /// A missing partition is empty.
     pub(in crate::nodes) fn partition(&self, topic: &str, number: usize) -> &Partition {
         static EMPTY: Partition = Partition {
@@ -107,7 +116,7 @@ impl Acknowledgements {
                 ));
             }
         }
-        let (end, offset) = (contents.partition(KEYS, 0).end, contents.reader_offset);
+        let (end, offset) = (contents.keys_end(), contents.reader_offset);
         for (what, found, all) in [
             ("the end", end, &self.keys_ends),
             ("the group", offset, &self.reader_offsets),
@@ -131,21 +140,16 @@ impl Acknowledgements {
 /// Each key must have the value that it had at the end of the partition, also in a partial point. Returns the number of deleted keys
 /// whose tombstones are gone.
 pub(super) fn check_keys(contents: &Contents) -> Result<u64, Broken> {
-    let partition = contents.partition(KEYS, 0);
-    let (mut written, mut found) = (BTreeMap::new(), BTreeMap::new());
-    for offset in 0..partition.end {
-        let value = value_at(offset);
-        found.extend(
-            partition
-                .values
-                .get(&offset)
-                .map(|it| (key_of(&value), it.as_str())),
-        );
-        written.insert(key_of(&value), value);
-    }
+    let written = BTreeMap::from_iter(
+        (0..contents.keys_end())
+            .map(value_at)
+            .map(|it| (key_of(&it), it)),
+    );
+    let found = BTreeMap::from_iter(contents.keys.iter().map(|it| (key_of(it), it.as_str())));
     for (key, value) in &written {
         match (is_tombstone(value), found.get(key).copied()) {
-            (true, None | Some("")) => {}
+            (true, None) => {}
+            (true, Some(old)) if is_tombstone(old) => {}
             (true, Some(old)) => return Err(format!("the deleted key {key} is back with {old}")),
             (false, Some(found)) if found == value => {}
             (false, other) => return Err(format!("key {key} has {other:?}, not {value}")),

@@ -1,5 +1,7 @@
-//! A compacted topic. Its only producer is idempotent and repeats each batch until it is acknowledged, so the offset of a record determines
-//! its content. A group commits each new end at once.
+//! A compacted topic. Its only producer numbers its records, and repeats each batch until it is acknowledged. So the last number in a log
+//! determines the value of each key. A group commits the number of acknowledged records at once.
+//!
+//! The producer is not idempotent, because compaction makes fillers of such batches only in longer logs.
 
 use laminarmq::RewrittenSegment;
 use laminarmq_core::groups::{Answer, Commit, NewOffset, OffsetKey, Request};
@@ -14,14 +16,13 @@ use tokio::sync::oneshot;
 use super::BackupEvent;
 use crate::checkers::Broken;
 use crate::compaction::Compacting;
-use crate::history::Stamp;
 use crate::nodes::engine::{AppendCall, GroupReply, Simulated};
 use crate::nodes::world::World;
 use crate::producer::{Cleanup, build};
 
 pub(in crate::nodes) const KEYS: &str = "keys";
 pub(super) const READER: &str = "reader";
-const BATCH_RECORDS: u64 = 2;
+pub(super) const BATCH_RECORDS: u64 = 2;
 
 /// A pass of one node.
 pub(in crate::nodes) struct Compaction {
@@ -34,9 +35,9 @@ pub(in crate::nodes) struct Compaction {
 type Reply<T> = Box<dyn FnOnce(Result<T, ShardError>) + Send>;
 
 /// Some values are larger than a small block.
-pub(super) fn value_at(offset: u64) -> String {
-    let padding = if offset % 41 == 40 { 900 } else { 0 };
-    format!("{offset}.{}", "x".repeat(padding))
+pub(super) fn value_at(number: u64) -> String {
+    let padding = if number % 41 == 40 { 900 } else { 0 };
+    format!("{number}.{}", "x".repeat(padding))
 }
 
 impl World {
@@ -50,15 +51,11 @@ impl World {
         };
         let first = self.backups().keys_end;
         let end = first + BATCH_RECORDS;
-        let stamp = Stamp {
-            id: 0,
-            epoch: 0,
-            sequence: i32::try_from(first).expect("a few hundred"),
-        };
+
         let values = Vec::from_iter((first..end).map(value_at));
         self.running(id).inputs.push(Input::Append(Append {
             group,
-            batch: build(&values, Compression::None, Some(stamp), Cleanup::Compact),
+            batch: build(&values, Compression::None, None, Cleanup::Compact),
             ack: Ack::Quorum { min_in_sync: 1 },
             roll_before_ms: None,
             reply: Some(AppendCall::Keys { end }),

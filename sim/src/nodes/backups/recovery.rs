@@ -26,7 +26,7 @@ pub(super) type Logs = BTreeMap<GroupId, DownloadedLog>;
 pub(super) struct DownloadedLog {
     start: LogStart,
     end: LogStart,
-    entries: Vec<Entry>,
+    pub(super) entries: Vec<Entry>,
 }
 
 struct NewDirectory<'a> {

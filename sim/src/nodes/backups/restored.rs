@@ -10,13 +10,14 @@ use laminarmq_replica::outcomes::{Change, DueJob, Ledger, Update};
 use laminarmq_replica::{LogIndex, Replica};
 
 use super::checker::{Contents, Partition, Unfinished};
-use super::keys::READER;
+use super::keys::{KEYS, READER};
 use super::recovery::{Logs, recover};
 use crate::checkers::Broken;
+use crate::consumer::read_all;
 use crate::disk::Disk;
 use crate::nodes::engine::GroupReply;
 use crate::nodes::transactions::{GROUP, committed_values};
-use crate::nodes::world::{Changes, Event, World};
+use crate::nodes::world::{Changes, Event, World, number};
 use crate::scenario::Canary;
 
 const START_MILLIS_MAX: u64 = 120_000;
@@ -38,6 +39,8 @@ impl World {
     ) -> Result<Box<Self>, Broken> {
         let (mut restored, now) = (self.another_cluster(), self.clock.now());
         let id = restored.ids[0];
+        let entries = logs.values().flat_map(|it| &it.entries);
+        self.counts.restored_fillers += entries.filter(|it| it.count > 1).count() as u64;
         recover(catalog, logs, id, &mut restored.node(id).directory)
             .map_err(|error| format!("it cannot be restored: {error}"))?;
         restored.clock.at(now, Event::Start(id));
@@ -78,6 +81,7 @@ impl World {
     pub(super) fn read_contents(&mut self) -> Result<Contents, Broken> {
         let mut contents = Contents {
             topics: BTreeMap::new(),
+            keys: self.read_keys()?,
             reader_offset: self.read_offsets(READER)?.remove(&0).unwrap_or(0),
             transactions_with_offsets: self.read_offsets(GROUP)?.into_keys().collect(),
         };
@@ -98,6 +102,17 @@ impl World {
             );
         }
         Ok(contents)
+    }
+
+    fn read_keys(&self) -> Result<Vec<String>, Broken> {
+        let id = self.ids[0];
+        let Some(replica) = self.group_of(KEYS, 0).and_then(|it| self.replica(id, it)) else {
+            return Ok(Vec::new());
+        };
+        Ok(read_all(number(id), replica)?
+            .into_iter()
+            .map(|it| it.value)
+            .collect())
     }
 
     /// By partition.

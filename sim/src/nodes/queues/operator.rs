@@ -27,11 +27,18 @@ impl World {
 
     fn purge(&mut self, target: Target) {
         let replica = self.replica(target.node, target.group);
-        let end = replica.expect("it was chosen for that").high_watermark();
+        let replica = replica.expect("it was chosen for that");
+        let end = replica.high_watermark();
+        // The request may wait for the cut of a backup, and the end moves on meanwhile.
+        let position = match self.backups {
+            None => Position::End,
+            Some(_) if replica.is_watermark_known() => Position::At(end),
+            Some(_) => return,
+        };
         self.queues.shares[target.share]
             .checker
             .allow_removal(end.get());
-        self.ask_share(target, Request::Reset(Position::End), Caller::Nobody);
+        self.ask_share(target, Request::Reset(position), Caller::Nobody);
     }
 
     fn transfer_share(&mut self, target: Target) {
