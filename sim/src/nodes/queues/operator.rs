@@ -18,7 +18,10 @@ impl World {
         let share = self.random.pick(&shares);
         match self.connect_to_share(share) {
             // Rarely, because the promise no longer covers those jobs.
-            Some(target) if self.random.per_mille(15) => self.purge(target),
+            // Never with a backup: the request may wait for a cut, so it is unknown which jobs it removes.
+            Some(target) if self.backups.is_none() && self.random.per_mille(15) => {
+                self.purge(target)
+            }
             Some(target) if self.random.per_mille(500) => self.transfer_share(target),
             Some(target) => self.change_other_group(target),
             None => {}
@@ -27,18 +30,11 @@ impl World {
 
     fn purge(&mut self, target: Target) {
         let replica = self.replica(target.node, target.group);
-        let replica = replica.expect("it was chosen for that");
-        let end = replica.high_watermark();
-        // The request may wait for the cut of a backup, and the end moves on meanwhile.
-        let position = match self.backups {
-            None => Position::End,
-            Some(_) if replica.is_watermark_known() => Position::At(end),
-            Some(_) => return,
-        };
+        let end = replica.expect("it was chosen for that").high_watermark();
         self.queues.shares[target.share]
             .checker
             .allow_removal(end.get());
-        self.ask_share(target, Request::Reset(position), Caller::Nobody);
+        self.ask_share(target, Request::Reset(Position::End), Caller::Nobody);
     }
 
     fn transfer_share(&mut self, target: Target) {
