@@ -275,3 +275,15 @@ def test_a_full_disk_pauses_a_restore(tmp_path):
         assert "the disk is full" in refusal(node, "large", "--as", "copy")
         node.run("topic", "delete", "large", "--yes")
         eventually("the next attempt", lambda: contents(node, "copy") == before, 180)
+
+
+def test_a_topic_without_copies_is_restored_after_the_loss_of_its_node(tmp_path):
+    with cluster(tmp_path, 3, flags=Backup(tmp_path).flags()) as nodes:
+        path = nodes[0].create("single", 3, replication_factor=1)
+        known_to_all(nodes, "single")
+        nodes[0].append(path, [{"key": str(key), "value": "v"} for key in range(30)])
+        point(nodes[0])
+        nodes[2].kill()
+        eventually("a partial point", lambda: "partial" in nodes[0].run("backup", "now", status=1).stderr)
+        restore(nodes[0], "single", "--as", "saved")
+        assert len(nodes[0].read("topics/saved/records", offset="start")) == 30

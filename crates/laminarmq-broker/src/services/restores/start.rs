@@ -10,7 +10,9 @@ use crate::services::{NodeContext, RequestContext};
 use laminarmq_backup::{Log, Partial, Selection};
 use laminarmq_control::restores::{NewRestore, RestorePlan};
 use laminarmq_core::features::Feature;
-use laminarmq_core::metadata::{CreateError, Image, NewTopic, Topic, TopicImage};
+use laminarmq_core::metadata::{
+    CreateError, Image, NewTopic, NodeState, Topic, TopicImage, spread,
+};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::settings::share::DEAD_LETTER_TOPIC;
 use laminarmq_core::topics::settings::{EXPIRY_SUSPENDED, RestoreSource};
@@ -57,6 +59,11 @@ pub(super) async fn start(
         other => other,
     }?;
     let mut plan = describe(&archive, &planned.topic);
+    if !archive.has_records_of(&new.source) {
+        plan.warnings.push(
+            "the topic has no records at this point; --at TIME selects an earlier one".to_owned(),
+        );
+    }
     plan.warnings
         .extend(newer.map(|it| format!("--allow-partial would use the newer point {it}")));
     if planned.settings.queue.is_declared {
@@ -78,6 +85,7 @@ pub(super) async fn start(
     }
     schemas::restore(context, &archive, new, &mut plan).await?;
     if !new.dry_run {
+        avoid_unreachable_nodes(node, &mut topic, &planned.topic);
         plan.topic_id = create(node, &topic, Pass::Apply).await?.topic.id.0;
         tracing::info!(
             topic = new.target,
@@ -88,6 +96,31 @@ pub(super) async fn start(
         );
     }
     Ok(plan)
+}
+
+/// A topic may be restored because its node is lost, and a partition on that node would wait for it.
+fn avoid_unreachable_nodes(node: &NodeContext, topic: &mut NewTopic, planned: &Topic) {
+    let image = node.image();
+    let unreachable = node.cluster.liveness.unreachable_nodes();
+    let active = image.registry().in_state(NodeState::Active);
+    let reachable = Vec::from_iter(active.filter(|it| !unreachable.contains(it)));
+    if unreachable.is_empty() || reachable.len() < replicas(planned) {
+        return;
+    }
+    let count = u32::try_from(planned.partitions.len()).expect("topics have a limited size");
+    let placed = spread(
+        planned.id,
+        0..count,
+        &reachable,
+        image.registry(),
+        replicas(planned),
+    );
+    let numbers = placed
+        .iter()
+        .map(|nodes| nodes.iter().map(|it| it.get()).collect());
+    topic.assignments = (0..).zip(numbers).collect();
+    topic.partitions = None;
+    topic.replication_factor = None;
 }
 
 fn omitted_dead_letters(archive: &Archive, image: &Image, new: &NewRestore) -> Option<String> {
