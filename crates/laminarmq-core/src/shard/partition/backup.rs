@@ -90,8 +90,12 @@ impl<O: ShardTypeConfig> Partition<O> {
             return Some(to);
         };
         let (first, _) = self.replica.start_after(to).ok()?;
-        if first <= held {
+        if first < held {
             return Some(to);
+        }
+        if first == held {
+            // An offset may be inside the held batch.
+            return Some(TrimTo::Index(held));
         }
         let kept = segments.iter().rfind(|it| it.base_index <= held.get())?;
         Some(TrimTo::Index(LogIndex(kept.base_index)))
