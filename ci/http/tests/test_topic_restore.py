@@ -157,7 +157,7 @@ def test_a_deleted_queue_returns_with_its_configs(node):
 
 def test_missing_schemas_return_with_their_ids(node):
     registry = Registry(node)
-    node.create("typed")
+    node.append(node.create("typed"), [{"value": "v"}])
     registry.register("part", record(name="Part"))
     registry.register("typed-key", "string")
     for extra in [], [("n", "int", {"default": 0})]:
