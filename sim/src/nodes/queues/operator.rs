@@ -20,7 +20,7 @@ impl World {
             // Rarely, because the promise no longer covers those jobs.
             // Never with a backup: the request may wait for a cut, so it is unknown which jobs it removes.
             Some(target) if self.backups.is_none() && self.random.per_mille(15) => {
-                self.purge(target)
+                self.purge(target);
             }
             Some(target) if self.random.per_mille(500) => self.transfer_share(target),
             Some(target) => self.change_other_group(target),

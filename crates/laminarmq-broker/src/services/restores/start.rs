@@ -38,18 +38,8 @@ pub(super) async fn start(
     if let Some(topic) = image.topic(&new.target) {
         return resume(node, topic, new).await;
     }
-    let selection = Selection {
-        number: new.point,
-        at_ms: new.at_ms,
-        partial: if new.allows_partial {
-            Partial::Allow
-        } else {
-            Partial::Skip
-        },
-        topic: None,
-    };
     let history = new.history.unwrap_or(image.backup().history);
-    let (archive, newer) = Archive::select(node, history, &new.source, selection).await?;
+    let (archive, newer) = Archive::select(node, history, &new.source, selection(new)).await?;
     let (mut topic, group_configs) = read_metadata(&archive, new).await?;
     let planned = match create(node, &topic, Pass::Validate).await {
         Err(CreateError::ReplicationFactor { nodes, .. }) => {
@@ -96,6 +86,19 @@ pub(super) async fn start(
         );
     }
     Ok(plan)
+}
+
+fn selection(new: &NewRestore) -> Selection<'static> {
+    Selection {
+        number: new.point,
+        at_ms: new.at_ms,
+        partial: if new.allows_partial {
+            Partial::Allow
+        } else {
+            Partial::Skip
+        },
+        topic: None,
+    }
 }
 
 /// A topic may be restored because its node is lost, and a partition on that node would wait for it.
