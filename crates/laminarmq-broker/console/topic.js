@@ -194,7 +194,7 @@ function trim(topic, reload) {
   const fields = [partitionChoice(partitionNumbers(topic)), positionFields("Position", kinds)];
   const content = withPreview(fields, async (values) => {
     const amount = await run(values, { dry_run: true });
-    return `This deletes ${amount} permanently, also unfinished jobs, and for groups that have not read them.`;
+    return `This deletes ${amount} permanently, also unread ones and unfinished jobs.`;
   });
   ask(
     { title: `Trim ${topic.name}`, action: "Delete records", kind: "danger" },
@@ -214,7 +214,8 @@ function remove({ name, records, partitions, bytes: size }) {
       "p",
       {},
       `This deletes ${amount} in ${plural(partitions, "partition")}, `,
-      "the configs, the offsets of all groups, and the unfinished jobs of a queue. It cannot be undone.",
+      "the configs, the offsets of all groups, and the unfinished jobs of a queue. ",
+      "It cannot be undone.",
     ),
     field("Type the name of the topic", "name", { required: true }),
   ];
