@@ -17,7 +17,7 @@ pub(crate) const DOCUMENT_BYTES_MAX: u64 = 512 << 20;
 /// A point has its changes in separate pages if they exceed this part of a block, so that lists of points stay quick.
 pub(crate) const INLINE_CHANGES_DIVISOR: usize = 16;
 
-/// Maximum number of topics that a summary names as deleted. With so many, it may have lost any other one too.
+/// Maximum number of topics that a summary names as deleted. At this limit, the list may be incomplete.
 pub(crate) const DELETED_TOPICS_MAX: usize = 100;
 
 /// Maximum number of points from a full one to the last that builds on it.
@@ -50,7 +50,7 @@ pub(crate) const CALL_WAIT_MAX: Duration = Duration::from_secs(3);
 /// A node responds after this time that its work is still in progress.
 pub(crate) const POLL_WAIT: Duration = Duration::from_secs(1);
 
-/// An upload is given up after so many requests in a row without a response.
+/// Number of consecutive requests without a response after which an upload is abandoned.
 pub(crate) const POLL_FAILURES_MAX: u32 = 5;
 
 /// Attempts to note the ends of all logs. They outlast an election.

@@ -17,7 +17,7 @@ const FILLER: u8 = EntryKind::Filler.as_u8();
 #[derive(Debug, Clone)]
 pub struct Entry {
     pub record: Record,
-    /// 1, except for fillers: so many equal ones follow each other.
+    /// Number of equal consecutive entries. It is 1 except for fillers.
     pub count: u32,
 }
 
@@ -41,7 +41,7 @@ pub(crate) struct BlockBuilder {
     bytes_max: usize,
     content: Vec<u8>,
     span: Span,
-    /// So many bytes of the next entry are in earlier blocks.
+    /// Number of bytes of the next entry that are in earlier blocks.
     written: usize,
     /// The fields and the count of the fillers with which the block ends.
     fillers: Option<([u8; FIELDS_BYTES], u32)>,
@@ -146,7 +146,7 @@ fn fields_of(record: &Record) -> [u8; FIELDS_BYTES] {
     fields
 }
 
-/// Decodes the blocks of one log, in their order.
+/// Decodes the blocks of one log sequentially.
 pub(crate) struct BlockReader {
     /// The next entry to return. Earlier ones are skipped.
     pub(crate) next: LogIndex,

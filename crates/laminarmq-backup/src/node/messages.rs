@@ -103,7 +103,7 @@ pub struct Status {
     pub failing_since_ms: Option<i64>,
     /// Whether the last point is partial only because the time for its uploads was over.
     pub is_catching_up: bool,
-    /// Why the last expiry has failed, or what it has found missing.
+    /// The error of the last expiry, which includes missing objects.
     pub upkeep_error: Option<String>,
     /// The last period in which records were deleted that no point has.
     pub unprotected: Option<Period>,

@@ -11,10 +11,10 @@ use laminarmq_core::topics::is_internal;
 use laminarmq_replica::LogIndex;
 use std::collections::BTreeMap;
 
-/// A log that was compacted since its base gets a new one after so many times [`Config::tail_age`], so that erased records leave the
+/// A log that was compacted since its base gets a new one after this multiple of [`Config::tail_age`], so that erased records leave the
 /// backup.
 const BASE_AGE_FACTOR: u64 = 7;
-/// A compacted log of up to so many blocks gets a new base rather than keep old packs.
+/// A compacted log of up to this number of blocks gets a new base rather than keep old packs.
 const SMALL_LOG_BLOCKS: u64 = 16;
 
 impl Config {

@@ -14,7 +14,7 @@ pub(crate) const BLOCK_BYTES_MIN: usize = 512 << 10;
 /// Maximum number of objects that a node writes at the same time.
 pub(crate) const WRITES_MAX: usize = 4;
 
-/// The memory of a backup has at least so many objects: two that are written, two that are filled, and the rest for reads and the catalog.
+/// Minimum number of object buffers: two that are written, two that are filled, and the rest for reads and the catalog.
 pub(crate) const BUFFERS_MIN: usize = 6;
 
 pub(crate) const TAIL_AGE: Duration = Duration::from_hours(24);
@@ -23,7 +23,7 @@ pub(crate) const UPLOAD_TIME: Duration = Duration::from_secs(600);
 /// A deletion of topics or records, and the shutdown of a single node, wait at most this long for a point.
 pub(crate) const POINT_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// Retention and compaction do not wait for the backup while less than this part of the disk is free, and less than so many bytes.
+/// Retention and compaction do not wait for the backup while free space is below both this fraction of the disk and the next limit.
 pub(crate) const HOLD_FREE_PART_MIN: u64 = 4;
 pub(crate) const HOLD_FREE_BYTES_MIN: u64 = 32 << 30;
 
