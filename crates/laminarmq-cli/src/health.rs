@@ -41,7 +41,16 @@ pub(super) async fn run(
     if found.is_healthy() {
         return Ok(());
     }
-    Err(Failure::failed("the cluster is not healthy").hint(found.hint()))
+    Err(Failure::failed("the cluster is not healthy").hint(hint(&survey.seen, &found)))
+}
+
+fn hint(seen: &Observation, found: &Findings) -> &'static str {
+    // A bootstrap broker has responded, so not all nodes can be down.
+    if !seen.nodes.is_empty() && found.nodes.len() == seen.nodes.len() {
+        return "a broker responds, but none at the addresses that its listener advertises; name another listener with -b, or correct \
+                the advertised addresses";
+    }
+    found.hint()
 }
 
 /// Returns the last result. It also waits for brokers that do not accept connections yet.

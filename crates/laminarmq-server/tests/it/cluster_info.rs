@@ -106,3 +106,16 @@ fn a_list_of_several_pages_has_each_connection_once() {
     let numbers: Vec<usize> = ids.filter_map(|id| id.parse().ok()).collect();
     assert_eq!(numbers, (0..streams.len()).collect::<Vec<_>>());
 }
+
+#[test]
+fn health_names_advertised_addresses_if_only_the_bootstrap_broker_responds() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let closed = laminarmq_testkit::free_addresses(1)[0].to_string();
+    let mut serve = crate::common::laminarmq(dir.path());
+    let broker = Broker::start_with(serve.args(["serve", "--advertise", &closed]), "127.0.0.1:0");
+    let error = broker.fails(&["cluster", "health"]);
+    assert!(
+        error.contains("advertise") && !error.contains("recover"),
+        "{error}"
+    );
+}
