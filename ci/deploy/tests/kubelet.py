@@ -1,6 +1,6 @@
 """Stands in for the kubelet and the DNS: runs the pods that the real controllers create, and reports the results of their probes.
 
-It acts only while a test waits. It restarts only nodes that have missed their cluster, so that a crash fails the test.
+It acts only while a test waits. It restarts no container, so that a crash fails the test.
 """
 
 import base64
@@ -9,10 +9,6 @@ import re
 
 from containers import USER, Container, volume
 from tools import wait_until
-
-# A new node looks for its cluster only in its first second. If that fails, a secured one exits, and the kubelet restarts it. Any
-# other one waits until an operator deletes its pod (docs/kubernetes.md).
-MISSED_CLUSTER = re.compile(r"the cluster has no node|refused: node \d+ belongs to cluster")
 
 
 def expand(text, variables):
@@ -128,9 +124,6 @@ class Kubelet:
         code = container.process.poll()
         if pod["spec"]["restartPolicy"] == "Never" and not code:
             return {"phase": "Succeeded"} if code == 0 else None
-        if MISSED_CLUSTER.search(container.log.read_text()):
-            self.namespace.request("DELETE", f"pods/{pod['metadata']['name']}")
-            return None
         assert code is None, container.log.read_text()
         [spec] = pod["spec"]["containers"]
         ports = {port["name"]: port["containerPort"] for port in spec["ports"]}

@@ -65,7 +65,7 @@ def test_cluster_grows_shrinks_and_grows_again(namespace, kubelet):
 
 
 @pytest.mark.parametrize("security", [{}, SECURED["security"]], ids=["open", "secured"])
-def test_new_nodes_that_missed_the_cluster_join_after_a_restart(namespace, kubelet, logins, security):
+def test_new_nodes_join_a_cluster_that_did_not_respond_at_first(namespace, kubelet, logins, security):
     def new_nodes_wait():
         kubelet.synchronize()
         return sum("waiting for these nodes" in node.log.read_text() for node in kubelet.containers.values()) == 2

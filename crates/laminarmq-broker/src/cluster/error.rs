@@ -50,6 +50,9 @@ pub enum BootstrapError {
         /// The address from which it has connected.
         host: IpAddr,
     },
+    /// This node has waited to found a cluster that exists already. It is not returned: the node joins that cluster.
+    #[error("the other nodes have a cluster already")]
+    MissedCluster,
     /// This node is no longer a part of its cluster.
     #[error(
         "node {node} was removed from its cluster, and other nodes have its partitions; to add this machine again, start it with \

@@ -89,7 +89,8 @@ fn fnv1a(bytes: &[u8]) -> u128 {
     bytes.iter().fold(OFFSET_BASIS, step)
 }
 
-/// Connects to the other nodes. `clients` has the addresses of this node for Kafka clients, by listener. A node with a new data directory waits until it has reached all of them.
+/// Connects to the other nodes. `clients` has the addresses of this node for Kafka clients, by listener. A node with a new data directory waits until it has reached all of them,
+/// or until `missed_cluster` completes.
 pub(crate) async fn join(
     starting: StartingNodes,
     clients: BTreeMap<String, HostPort>,
@@ -97,6 +98,7 @@ pub(crate) async fn join(
     env: &Env,
     failure: &FailStop,
     dir: &mut DataDir,
+    missed_cluster: impl Future<Output = ()>,
 ) -> Result<ClusterHandle, BootstrapError> {
     let (me, book, trust) = (starting.me, starting.book, starting.trust);
     let directories = Arc::new(directory_ids(dir, &book));
@@ -146,7 +148,11 @@ pub(crate) async fn join(
         requests: Arc::clone(&inbox.requests),
         reports: Some(reports),
     };
-    if let Err(error) = bootstrap::run(&handle.cluster, dir, env).await {
+    let bootstrapped = tokio::select! {
+        result = bootstrap::run(&handle.cluster, dir, env) => result,
+        () = missed_cluster => Err(BootstrapError::MissedCluster),
+    };
+    if let Err(error) = bootstrapped {
         handle.stop().await;
         return Err(error);
     }

@@ -1,7 +1,7 @@
 //! The steps of a start.
 
 use super::blocking::blocking;
-use super::discovery::{Discovery, announce_during};
+use super::discovery::{ClusterSearch, Discovery, Founding, announce_during};
 use super::ports::Ports;
 use super::running::{Running, Workers, record_failure};
 use super::threads::{Engine, Joined, Started};
@@ -12,7 +12,7 @@ use crate::base::failure::{BrokerFailure, FailStop};
 use crate::base::log_levels::LogLevels;
 use crate::base::supervisor::Supervisor;
 use crate::cluster::peer::PeerLimits;
-use crate::cluster::{self, Cluster, ClusterHandle, StartingNodes};
+use crate::cluster::{self, BootstrapError, Cluster, ClusterHandle, StartingNodes};
 use crate::config::{BrokerConfig, Memory};
 use crate::disk::data_dir::{DataDir, Owner};
 use crate::http::{AppState, Health, HttpServer, Phase, Serving};
@@ -30,6 +30,7 @@ use futures_util::future::BoxFuture;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::time::millis;
+use std::future::pending;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -65,16 +66,25 @@ impl Broker {
     async fn check_and_attempt(config: BrokerConfig, env: Env) -> Result<Running, StartError> {
         config.validate()?;
         secured::before_start(&config).await?;
-        match Box::pin(Self::attempt(config.clone(), env.clone())).await {
+        let attempt = |founding| Box::pin(Self::attempt(config.clone(), env.clone(), founding));
+        match attempt(Founding::Allowed).await {
+            Err(StartError::Bootstrap(BootstrapError::MissedCluster)) => {
+                tracing::info!("the other nodes have a cluster already; joining it");
+                attempt(Founding::RuledOut).await
+            }
             // The directory has recorded the loss. The node needs new replica ids before it opens any replica.
-            Err(error) if error.is_state_lost() => Box::pin(Self::attempt(config, env)).await,
+            Err(error) if error.is_state_lost() => attempt(Founding::Allowed).await,
             result => result,
         }
     }
 
-    async fn attempt(mut config: BrokerConfig, env: Env) -> Result<Running, StartError> {
+    async fn attempt(
+        mut config: BrokerConfig,
+        env: Env,
+        founding: Founding,
+    ) -> Result<Running, StartError> {
         let starting = LocalName::starting();
-        let mut discovery = Discovery::begin(&mut config, &env).await?;
+        let mut discovery = Discovery::begin(&mut config, &env, founding).await?;
         let mut start = Start::new(config, env, discovery.as_ref())?;
         let Ports { kafka, http, peers } =
             Ports::reserve(&start.config, &start.http, start.descriptors.http).await?;
@@ -91,7 +101,13 @@ impl Broker {
             .as_ref()
             .and_then(|it| it.new_location(&start.config));
         let opening = Box::pin(start.open_directory(discovery.zip(peers), &listeners));
-        let (dir, cluster) = announce_during(moved, &kafka, opening).await?;
+        let (dir, cluster) = match announce_during(moved, &kafka, opening).await {
+            Ok(opened) => opened,
+            Err(error) => {
+                release_port(http).await;
+                return Err(error);
+            }
+        };
         let mut workers = Workers {
             tasks: Supervisor::new(start.failure.clone()),
             carriers: Supervisor::new(start.failure.clone()),
@@ -107,9 +123,7 @@ impl Broker {
                     record_failure(&dir, &failure).await;
                 }
                 if error.is_state_lost() && start.failure.get().is_none() {
-                    if let Some(http) = http {
-                        http.close().await;
-                    }
+                    release_port(http).await;
                     let reason = error.to_string();
                     blocking(move || Ok(dir.discard_raft_state(&reason)?)).await?;
                 }
@@ -122,6 +136,13 @@ impl Broker {
                 })
             }
         }
+    }
+}
+
+/// Frees the HTTP port for the next attempt.
+async fn release_port(http: Option<HttpServer>) {
+    if let Some(http) = http {
+        http.close().await;
     }
 }
 
@@ -200,11 +221,14 @@ impl Start {
     /// Opens the data directory and connects to the other nodes.
     async fn open_directory(
         &self,
-        peers: Option<(Discovery, Port)>,
+        mut peers: Option<(Discovery, Port)>,
         listeners: &Listeners,
     ) -> Result<(Arc<DataDir>, ClusterHandle), StartError> {
         let (root, env) = (self.config.data_dir.clone(), self.env.clone());
         let keys = self.config.security_dir();
+        let search = peers
+            .as_mut()
+            .and_then(|(discovery, _)| discovery.search.take());
         let ((mut dir, nodes), sockets) = match self.config.cluster.clone().zip(peers) {
             Some((settings, (discovery, port))) => (
                 blocking(move || discovery.open((&root, keys), &settings, &env)).await?,
@@ -215,15 +239,42 @@ impl Start {
                 Sockets::default(),
             ),
         };
+        let handle = self
+            .connect(nodes, sockets, listeners, &mut dir, search)
+            .await?;
+        Ok((Arc::new(dir), handle))
+    }
+
+    async fn connect(
+        &self,
+        nodes: StartingNodes,
+        sockets: Sockets,
+        listeners: &Listeners,
+        dir: &mut DataDir,
+        search: Option<ClusterSearch>,
+    ) -> Result<ClusterHandle, BootstrapError> {
         let limits = PeerLimits {
             handshakes: self.descriptors.handshakes,
             queue_bytes: self.memory.peer_queue_bytes,
             ..PeerLimits::default()
         };
         let (clients, port) = (listeners.by_name(), (sockets, limits));
-        let handle =
-            cluster::join(nodes, clients, port, &self.env, &self.failure, &mut dir).await?;
-        Ok((Arc::new(dir), handle))
+        let own = dir.meta().clone();
+        let missed = async {
+            match &search {
+                Some(search) => search.wait_for_missed_cluster(&own).await,
+                None => pending().await,
+            }
+        };
+        let joined =
+            cluster::join(nodes, clients, port, &self.env, &self.failure, dir, missed).await;
+        // A secured cluster may have refused the key of this node before the search has found it.
+        if let (Err(BootstrapError::Join { .. }), Some(search)) = (&joined, &search)
+            && search.finds_missed_cluster(&own).await
+        {
+            return Err(BootstrapError::MissedCluster);
+        }
+        joined
     }
 
     /// Opens the partitions and starts to serve. Returns the addresses for Kafka clients. After an error, the caller stops

@@ -52,7 +52,7 @@ async fn persist<T, F: Future<Output = Result<T, ControlError>>>(
             Err(ControlError::Unavailable(reason)) => {
                 tracing::warn!(
                     reason,
-                    "cannot join the cluster yet, retrying; check that --join names a running node"
+                    "cannot join the cluster yet, retrying; check that --join or --cluster names a running node"
                 );
                 logged = reason;
             }
@@ -80,7 +80,8 @@ impl Contact {
         persist(|| Self::first(contacts, cluster_id, trust)).await
     }
 
-    async fn first(
+    /// Asks all contacts once.
+    pub(super) async fn first(
         contacts: &[HostPort],
         cluster_id: Option<&str>,
         trust: &Arc<Trust>,

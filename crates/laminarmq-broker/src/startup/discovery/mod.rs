@@ -5,6 +5,7 @@
 
 mod address;
 mod contacts;
+mod missed;
 mod moved;
 
 use crate::base::env::Env;
@@ -12,7 +13,7 @@ use crate::base::node_id;
 use crate::cluster::control::Location;
 use crate::cluster::trust::{self, KeyFiles, Trust};
 use crate::cluster::{BootstrapError, Contacts, StartingNodes, cluster_id};
-use crate::config::{BrokerConfig, ClusterConfig, JoinConfig, Member};
+use crate::config::{BrokerConfig, ClusterConfig, HostPort, JoinConfig, Member};
 use crate::disk::data_dir::{
     DataDir, DataDirError, Owner, StoredCluster, cluster_id_of, is_recovered, save_nodes,
 };
@@ -22,9 +23,18 @@ use contacts::Contact;
 use laminarmq_core::cluster::AddressBook;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::limits::REPLICATION_DEFAULT;
+pub(crate) use missed::ClusterSearch;
 pub(crate) use moved::announce_during;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// Whether a new node may found a cluster if none of the nodes in `--cluster` reports one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Founding {
+    Allowed,
+    /// One of them has reported a cluster before.
+    RuledOut,
+}
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -32,6 +42,8 @@ pub(crate) struct Discovery {
     stored: StoredCluster,
     /// The node through which a new data directory joins.
     contact: Option<Contact>,
+    /// Set if a new data directory has found no cluster at its contacts.
+    pub(crate) search: Option<ClusterSearch>,
     /// Those of `--join`. `None`: the node has a list of nodes.
     contacts: Option<Contacts>,
     /// `None`: the cluster assigns it.
@@ -40,6 +52,32 @@ pub(crate) struct Discovery {
     trust: Arc<Trust>,
     /// Whether the data directory belongs to a cluster, or has the data of a single node.
     is_member: bool,
+}
+
+/// What `--cluster` and `--join` have in common.
+struct Settings {
+    node: Option<node_id::NodeId>,
+    cluster_id: Option<String>,
+    contacts: Vec<HostPort>,
+}
+
+impl Settings {
+    /// `None`: a single node.
+    fn of(config: &BrokerConfig) -> Option<Self> {
+        if let Some(cluster) = &config.cluster {
+            let others = cluster.members.iter().filter(|it| it.node != cluster.node);
+            return Some(Self {
+                node: Some(cluster.node),
+                cluster_id: cluster.cluster_id.clone(),
+                contacts: others.map(|it| it.peer.clone()).collect(),
+            });
+        }
+        config.join.as_ref().map(|join| Self {
+            node: join.node,
+            cluster_id: join.cluster_id.clone(),
+            contacts: join.contacts.clone(),
+        })
+    }
 }
 
 /// Reads the keys and the passes of this node.
@@ -75,18 +113,15 @@ impl Discovery {
     pub(crate) async fn begin(
         config: &mut BrokerConfig,
         env: &Env,
+        founding: Founding,
     ) -> Result<Option<Self>, StartError> {
-        let (given, wanted, contacts): (_, _, Vec<_>) = match (&config.cluster, &config.join) {
-            (Some(it), _) => {
-                let others = it.members.iter().filter(|member| member.node != it.node);
-                (
-                    Some(it.node),
-                    it.cluster_id.clone(),
-                    others.map(|it| it.peer.clone()).collect(),
-                )
-            }
-            (None, Some(it)) => (it.node, it.cluster_id.clone(), it.contacts.clone()),
-            (None, None) => return Ok(None),
+        let Some(Settings {
+            node: given,
+            cluster_id: wanted,
+            contacts,
+        }) = Settings::of(config)
+        else {
+            return Ok(None);
         };
         let stored = StoredCluster::read(&config.data_dir)?;
         let meta = stored.meta.as_ref();
@@ -108,10 +143,12 @@ impl Discovery {
             joined.check_cluster(&meta.cluster_id, &trust).await?;
         }
         // A token is of a cluster that exists.
-        let may_found =
-            config.join.is_none() && (trust.own_key().is_none() || trust.own_secret().is_some());
+        let may_found = founding == Founding::Allowed
+            && config.join.is_none()
+            && (trust.own_key().is_none() || trust.own_secret().is_some());
+        let is_looking = !is_member && !contacts.is_empty();
         let contact = match may_found {
-            _ if is_member || contacts.is_empty() => None,
+            _ if !is_looking => None,
             false => Some(Contact::wait_for(&contacts, wanted.as_deref(), &trust).await?),
             true => Contact::find(&contacts, wanted.as_deref(), &trust)
                 .await
@@ -127,6 +164,11 @@ impl Discovery {
             directory: meta
                 .and_then(|it| it.directory_id.clone())
                 .unwrap_or_else(|| cluster_id_of(env.next_bytes16())),
+            search: (is_looking && contact.is_none()).then(|| ClusterSearch {
+                contacts,
+                wanted: wanted.clone(),
+                trust: Arc::clone(&trust),
+            }),
             stored,
             contact,
             contacts: joined,

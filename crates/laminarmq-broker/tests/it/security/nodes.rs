@@ -7,7 +7,7 @@ use crate::common::{self, Client, in_time};
 use cluster::{Nodes, SECRET, With, host_port, refusal, try_produce};
 use laminarmq_broker::control::tokens::{Adoption, TokenInfo, TokenRequest};
 use laminarmq_broker::control::{self, ControlError, NodeState, Request};
-use laminarmq_broker::{Broker, BrokerConfig, Env, NodeId, RecoveryPlan, RecoveryTarget};
+use laminarmq_broker::{Broker, BrokerConfig, Env, Member, NodeId, RecoveryPlan, RecoveryTarget};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_security::node::{Greeting, NodeKey, Pass, Verdict};
 use laminarmq_security::{Secret, Stream};
@@ -214,6 +214,47 @@ async fn founders_need_the_same_secret_and_only_once() {
     nodes.start(&[1, 2, 3], With::NoPass).await;
     nodes.assert_linked("u").await;
     nodes.stop_all().await;
+}
+
+/// Node 3 has a list of three, and starts while the two founders are down.
+async fn join_cluster_that_is_down(with: With<'_>, cluster_id: impl Fn(&Nodes) -> Option<String>) {
+    let mut nodes = Nodes::founded(2, with).await;
+    nodes.assert_linked("t").await;
+    nodes.stop_all().await;
+
+    let mut config = nodes.config(3, with);
+    let mut list = nodes.config(1, with).cluster.unwrap();
+    list.node = NodeId::new(3).unwrap();
+    list.members.push(Member {
+        node: list.node,
+        peer: host_port(nodes.node_port(3)),
+    });
+    list.cluster_id = cluster_id(&nodes);
+    config.join = None;
+    config.cluster = Some(list);
+    let waiting = tokio::spawn(Broker::start(config));
+    in_time("the port of node 3", async {
+        while TcpStream::connect(nodes.node_port(3)).await.is_err() {
+            pause().await;
+        }
+    })
+    .await;
+
+    nodes.start(&[1, 2], with).await;
+    let joined = in_time("the start", waiting).await.unwrap().unwrap();
+    assert_eq!(joined.cluster_id(), nodes.cluster_id);
+    nodes.running.insert(3, joined);
+    nodes.assert_linked("u").await;
+    nodes.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_joins_a_cluster_that_was_down_at_its_start() {
+    tokio::join!(
+        join_cluster_that_is_down(With::Plaintext, |_| None),
+        join_cluster_that_is_down(With::Plaintext, |it| Some(it.cluster_id.clone())),
+        join_cluster_that_is_down(SECRET, |_| None),
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
