@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use laminarmq_client::{BrokerAddress, Client, ClientError, ClientOptions, Security, clock};
@@ -19,16 +18,6 @@ const LOCAL_BROKERS_SHOWN: usize = 5;
 /// The pause between two attempts of a command that waits for a cluster.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// How long Kafka's scripts try to reach a broker: the default of `default.api.timeout.ms`.
-const BROKER_WAIT: Duration = Duration::from_mins(1);
-
-static WAITS_FOR_BROKERS: AtomicBool = AtomicBool::new(false);
-
-/// Lets the commands of this process wait for a broker that has not started yet.
-pub(super) fn wait_for_brokers() {
-    WAITS_FOR_BROKERS.store(true, Ordering::Relaxed);
-}
-
 #[derive(Debug, Clone)]
 pub(super) struct Bootstrap {
     /// Never empty.
@@ -37,6 +26,8 @@ pub(super) struct Bootstrap {
     /// The login of a profile that has all of the addresses.
     pub(super) saved: Settings,
     pub(super) security: Security,
+    /// How long to wait for brokers that have not started yet.
+    pub(super) wait: Duration,
 }
 
 #[derive(Debug, Clone)]
@@ -58,6 +49,7 @@ impl Bootstrap {
             source,
             saved: Settings::default(),
             security: Security::default(),
+            wait: Duration::ZERO,
         }
     }
 
@@ -92,10 +84,10 @@ impl Bootstrap {
         let is_unreachable = |result: &Result<Client, ClientError>| {
             matches!(result, Err(ClientError::Unreachable { .. }))
         };
-        let deadline = clock::now() + BROKER_WAIT;
+        let deadline = clock::now() + self.wait;
         let mut connected = connect().await;
-        if is_unreachable(&connected) && WAITS_FOR_BROKERS.load(Ordering::Relaxed) {
-            let seconds = BROKER_WAIT.as_secs();
+        if is_unreachable(&connected) && !self.wait.is_zero() {
+            let seconds = self.wait.as_secs();
             output::note(format_args!("waiting up to {seconds}s for {self}"));
             while is_unreachable(&connected) && clock::now() < deadline {
                 clock::pause(RETRY_PAUSE).await;

@@ -61,9 +61,10 @@ impl BrokerArgs {
         }
         let of_flags = Layers::of(self.login.settings()?)?;
         let of_variables = Layers::of(Settings::of_environment()?)?;
-        let selected = self
+        let mut selected = self
             .select(&of_flags, &of_variables)?
             .secure(of_flags, of_variables)?;
+        selected.wait = crate::spellings::broker_wait();
         Ok(Bootstrap::clone(
             self.selected.get_or_init(|| Box::new(selected)),
         ))

@@ -23,6 +23,6 @@ pub mod sysctl;
 pub mod tokens;
 pub mod usage;
 
-pub use host_port::HostPort;
+pub use host_port::{HostPort, host_name};
 pub use local_brokers::{LocalBrokers, LocalName};
 pub use security_protocol::SecurityProtocol;

@@ -20,10 +20,6 @@ pub fn boot_id() -> Option<String> {
     text(c"kern.bootsessionuuid")
 }
 
-pub fn host_name() -> Option<String> {
-    text(c"kern.hostname")
-}
-
 fn text(name: &CStr) -> Option<String> {
     let value = String::from_utf8(read(name)?).ok()?;
     Some(value.trim_end_matches('\0').to_owned())

@@ -2,7 +2,6 @@
 
 use super::HostPort;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 /// Whether the HTTP port serves the API and the console, and to which pages of browsers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,13 +17,8 @@ pub struct HttpApiConfig {
 
 impl HttpApiConfig {
     pub(super) fn is_on(&self, http: &HostPort, has_logins: bool, knows_api: bool) -> bool {
-        let is_loopback = http.host.eq_ignore_ascii_case("localhost")
-            || http
-                .host
-                .parse()
-                .is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback());
         self.enabled
-            .unwrap_or(has_logins || is_loopback && knows_api)
+            .unwrap_or(has_logins || http.is_loopback() && knows_api)
     }
 }
 

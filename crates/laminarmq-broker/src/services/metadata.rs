@@ -8,7 +8,7 @@ use crate::net::is_neighbour;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_replica::{GroupId, Term};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -179,18 +179,12 @@ fn advertised(context: RequestContext<'_>) -> HostPort {
     };
     match &listener.advertise {
         // To another machine or container, `localhost` is itself.
-        Some(HostPort { host, .. })
-            if is_loopback(host) && is_neighbour(remote.ip(), local.ip()) =>
-        {
+        Some(address) if address.is_loopback() && is_neighbour(remote.ip(), local.ip()) => {
             as_dialled(local)
         }
         Some(address) => address.clone(),
         None => as_dialled(local),
     }
-}
-
-fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 /// The address that the client connected to.

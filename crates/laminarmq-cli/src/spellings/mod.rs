@@ -25,6 +25,7 @@ mod rpk;
 mod tables;
 
 use std::ffi::{OsStr, OsString};
+use std::time::Duration;
 
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output;
@@ -113,9 +114,6 @@ pub fn translate(arguments: impl IntoIterator<Item = OsString>) -> Result<Transl
         .first()
         .and_then(|program| kafka::script_of(program))
     {
-        if kafka::waits_for_broker(script) {
-            crate::bootstrap::wait_for_brokers();
-        }
         let command = ["laminarmq", script].map(OsString::from);
         arguments.splice(..1, command);
     }
@@ -124,6 +122,18 @@ pub fn translate(arguments: impl IntoIterator<Item = OsString>) -> Result<Transl
         output::note(format_args!("note: {note}"));
     }
     Ok(translated)
+}
+
+/// How long this program waits for a broker, which depends on the name under which it was started.
+pub(crate) fn broker_wait() -> Duration {
+    /// Kafka's default of `default.api.timeout.ms`.
+    const SCRIPT_WAIT: Duration = Duration::from_mins(1);
+
+    let program = std::env::args_os().next().unwrap_or_default();
+    match kafka::script_of(&program) {
+        Some(script) if kafka::waits_for_broker(script) => SCRIPT_WAIT,
+        _ => Duration::ZERO,
+    }
 }
 
 fn read(arguments: impl IntoIterator<Item = OsString>) -> Result<Translated, Failure> {

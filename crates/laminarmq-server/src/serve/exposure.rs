@@ -1,6 +1,6 @@
 //! Warns about what the settings leave unprotected.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use laminarmq_broker::{AclMode, BrokerConfig, HostPort, Running, SecurityProtocol};
 use laminarmq_text::output;
@@ -111,22 +111,15 @@ fn about_http(config: &BrokerConfig, broker: &Running) {
 
 /// The configured address, unless it is clearly loopback.
 fn open_node_port(config: &BrokerConfig, broker: &Running) -> Option<String> {
-    let is_loopback = |it: &HostPort| {
-        it.host == "localhost"
-            || it
-                .host
-                .parse()
-                .is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
-    };
     let listed = config.cluster.as_ref().and_then(|cluster| {
         let own = cluster.members.iter().find(|it| it.node == cluster.node);
         cluster.listen.as_ref().or(own.map(|it| &it.peer))
     });
     let join = config.join.as_ref();
     match listed.or(join.and_then(|it| it.listen.as_ref())) {
-        Some(address) => (!is_loopback(address)).then(|| address.to_string()),
+        Some(address) => (!address.is_loopback()).then(|| address.to_string()),
         // It listens on the address from which it reaches its contacts.
-        None => (!join?.contacts.iter().all(is_loopback))
+        None => (!join?.contacts.iter().all(HostPort::is_loopback))
             .then(|| format!("of node {}", broker.node_id())),
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::config::BrokerConfig;
 use crate::limits::security::certificates::{HOST_FILE_BYTES_MAX, MACHINE_HOSTS_MAX};
+use laminarmq_control::host_name;
 use laminarmq_security::tls::Authority;
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -33,11 +34,7 @@ pub(super) fn all(config: &BrokerConfig) -> Vec<String> {
 
 /// Asks no name server, which could hang, or make the node certify a name that is not its own.
 fn of_machine() -> Vec<String> {
-    #[cfg(target_os = "macos")]
-    let host_name = laminarmq_control::sysctl::host_name().unwrap_or_default();
-    #[cfg(not(target_os = "macos"))]
-    let host_name = read("/proc/sys/kernel/hostname");
-    let mut hosts = names(host_name.trim(), &read("/etc/hosts"));
+    let mut hosts = names(&host_name(), &read("/etc/hosts"));
     hosts.extend(ipv4_addresses(&read("/proc/self/net/fib_trie")));
     hosts.extend(ipv6_addresses(&read("/proc/self/net/if_inet6")));
     hosts.truncate(MACHINE_HOSTS_MAX);

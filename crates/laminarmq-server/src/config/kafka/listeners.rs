@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use laminarmq_broker::{HostPort, SecurityProtocol};
 use laminarmq_cli::values::{address, typed};
+use laminarmq_control::host_name;
 
 use super::given::{Given, Value};
 use super::translation::Translation;
@@ -134,13 +135,6 @@ impl Listener {
         }
         address
     }
-}
-
-pub(super) fn host_name() -> String {
-    rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned()
 }
 
 fn listening(given: &Given) -> Result<Vec<(String, HostPort)>, String> {

@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 
 use laminarmq_broker::{HostPort, SecurityProtocol};
 use laminarmq_cli::values::address;
+use laminarmq_control::host_name;
 
 use super::given::{Given, Value};
-use super::listeners::{Listeners, Size, host_name};
+use super::listeners::{Listeners, Size};
 use super::translation::Translation;
 
 const IDS: [&str; 2] = ["node.id", "broker.id"];
@@ -159,7 +160,7 @@ fn check_is_only_server(servers: &Value, listeners: &Listeners<'_>) -> Result<()
 }
 
 fn is_this_node(controller: &HostPort, listeners: &Listeners<'_>) -> bool {
-    let has_host = is_loopback(controller)
+    let has_host = controller.is_loopback()
         || controller.host == host_name()
         || listeners
             .addresses_for_others()
@@ -169,10 +170,6 @@ fn is_this_node(controller: &HostPort, listeners: &Listeners<'_>) -> bool {
             .for_controllers
             .iter()
             .any(|it| it.listen.port == controller.port)
-}
-
-fn is_loopback(address: &HostPort) -> bool {
-    ["localhost", "127.0.0.1", "::1"].contains(&address.host.as_str())
 }
 
 /// With ZooKeeper, the settings of brokers do not name each other.
@@ -203,14 +200,14 @@ fn sign_of_other_brokers(
     // Only one broker can have that address.
     if listeners
         .addresses_for_others()
-        .any(|it| is_loopback(&it) && it.port == address::KAFKA_PORT)
+        .any(|it| it.is_loopback() && it.port == address::KAFKA_PORT)
     {
         return Ok(None);
     }
     // Several brokers have numbered hosts, or other ports than 9092, 19092 and so on.
     let is_only_one = |it: HostPort| {
         !it.host.contains(|c: char| c.is_ascii_digit())
-            && !is_loopback(&it)
+            && !it.is_loopback()
             && it.port % 10_000 == address::KAFKA_PORT
     };
     let is_written = |it: &HostPort| {
