@@ -55,10 +55,12 @@ CONFIG_FILES = [
     "opt/kafka/config/server.properties",
     "opt/kafka/config/kraft/server.properties",
     "etc/kafka/kafka.properties",
+    "etc/kafka/docker/server.properties",
     "etc/kafka/server.properties",
     "etc/kafka/kraft/server.properties",
     "kafka/config/server.properties",
     "bitnami/kafka/config/server.properties",
+    "opt/bitnami/kafka/conf/server.properties",
     "opt/bitnami/kafka/config/server.properties",
 ]
 # Without a volume, the data is in the first.

@@ -92,9 +92,14 @@ def test_init_scripts_of_bitnami(engine):
     check_rejected(engine.run(mounts={"/docker-entrypoint-initdb.d/users.sh": engine.file("true")}), "init container")
 
 
-def test_two_different_files(engine):
+def test_init_script_of_wurstmeister(engine):
+    check_rejected(engine.run("CUSTOM_INIT_SCRIPT=true"), "CUSTOM_INIT_SCRIPT")
+
+
+@pytest.mark.parametrize("directory", ["/etc/kafka", "/etc/kafka/docker", "/opt/bitnami/kafka/conf"])
+def test_two_different_files(engine, directory):
     mounts = {
-        "/etc/kafka/server.properties": engine.file("log.retention.ms=-1"),
+        f"{directory}/server.properties": engine.file("log.retention.ms=-1"),
         "/mnt/shared/config/server.properties": engine.file("num.partitions=2"),
     }
     check_rejected(engine.run(mounts=mounts), "LAMINARMQ_KAFKA_CONFIG")
