@@ -178,6 +178,35 @@ def test_changed_defaults_delete_nothing_silently(tmp_path):
         assert 'count=1 topics="events"' in (node.directory / "log").read_text()
 
 
+def test_topics_that_delete_what_the_settings_would_keep_are_named(tmp_path):
+    node = Node(tmp_path / "node", [])
+    listener, log = f"LISTENERS=PLAINTEXT://{node.kafka}", node.directory / "log"
+    with serving(node, f"{listener} | CREATE_TOPICS=events"):
+        unlimited = ["--entity-type", "brokers", "--entity-default", "--add-config", "log.retention.ms=-1"]
+        assert "only to new topics" in node.ready().run("kafka-configs", "--alter", *unlimited).stderr
+        eventually("the warning", lambda: 'count=1 topics="events"' in log.read_text())
+    with serving(node, f"{listener} | CREATE_TOPICS=events:1:1:compact"):
+        eventually("the warning", lambda: 'topic="events" wanted="compact"' in log.read_text())
+
+
+@pytest.mark.parametrize("given", ["LOG_CLEANUP_POLICY=", "CLIENT_USERS=shop | CLIENT_PASSWORDS=hunter2"])
+def test_likely_mistakes_get_a_warning(given):
+    assert next(iter(variables(given))) in run(given, "config", "show", "--kafka-env").stderr
+
+
+@pytest.mark.parametrize("mark", ["meta.json", "meta.properties"])
+def test_data_in_a_later_directory_stops_the_start(tmp_path, mark):
+    (tmp_path / mark).touch()
+    assert "has data" in run(f"LOG_DIRS={tmp_path}/new, {tmp_path}", "config", "show", "--kafka-env", status=2).stderr
+
+
+def test_a_listener_on_the_port_for_nodes_is_named(tmp_path):
+    node = Node(tmp_path / "node", [])
+    given = f"LOG_DIRS={tmp_path}/data | LISTENERS=PLAINTEXT://{node.kafka}"
+    flags = ["--cluster", f"1@{node.kafka},2@{node.peer}", "--node-id", "1", "--http", "off"]
+    assert "another port for the nodes" in run(given, "serve", "--kafka-env", *flags, status=2).stderr
+
+
 def test_three_voters_become_one_cluster(tmp_path):
     nodes = [Node(tmp_path / str(number), []) for number in range(3)]
     voters = ",".join(f"{number}@{it.peer}" for number, it in enumerate(nodes))

@@ -5,7 +5,7 @@ import subprocess
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
-from brokers import BINARY, cluster, eventually
+from brokers import BINARY, cluster, eventually, fill, healthy, small_disk
 
 
 @pytest.fixture
@@ -66,6 +66,35 @@ def test_defaults_apply_to_existing_topics_and_clients_override_them(tmp_path):
         lower = ["--entity-type", "brokers", "--entity-default", "--add-config", "message.max.bytes=9000"]
         node.run("kafka-configs", "--alter", *lower)
         node.run("produce", "orders", status=1, **large)
+
+
+def test_a_full_disk_postpones_a_topic_but_not_the_start(tmp_path):
+    with small_disk(tmp_path) as disk, cluster(disk, flags=["--topic", "old"]) as [node]:
+        node.append("topics/old/records", [{"value": "kept"}])
+        filler = fill(disk)
+        node.stop()
+        node.flags = ["--topic", "old,new:3"]
+        assert node.start().ready().read("topics/old/records", offset="start")[0]["value"] == "kept"
+        assert node.send("GET", "/v1/topics/new").status == 404
+        filler.unlink()
+        eventually("the topic", lambda: node.send("GET", "/v1/topics/new").data.get("partitions") == 3)
+
+
+def test_the_first_use_creates_a_topic_as_the_settings_describe_it(tmp_path):
+    with cluster(tmp_path, flags=["--topic", "orders:3"]) as [node]:
+        node.call("DELETE", "topics/orders")
+        node.run("produce", "orders", input="v")
+        assert node.get("topics/orders")["partitions"] == 3
+
+
+def test_health_names_nodes_that_delete_by_other_rules(tmp_path):
+    with cluster(tmp_path, 3) as nodes:
+        assert nodes[0].get("cluster")["reminders"] == []
+        nodes[2].stop()
+        nodes[2].start("--topic-defaults", "cleanup.policy=compact").ready()
+        healthy(nodes)
+        said = nodes[0].run("cluster", "health", "--wait", "60s").stdout
+        assert said.count("differ") == 1 and 'log.cleanup.policy: "compact" on 3; "delete" on 1, 2' in said
 
 
 def test_a_registry_that_is_off_names_its_setting(tmp_path):

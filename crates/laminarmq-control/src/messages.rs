@@ -151,6 +151,9 @@ pub struct DiskReport {
     pub abandoned_backup: Option<String>,
     #[serde(default)]
     pub restored: backups::RestoredTopics,
+    /// The values of the settings that should be the same on all nodes.
+    #[serde(default)]
+    pub settings: BTreeMap<String, String>,
 }
 
 /// A share of the memory for state that clients leave behind.

@@ -25,6 +25,14 @@ impl ListenerConfig {
     }
 }
 
+/// Whether two addresses certainly cannot both be bound.
+fn overlap(one: &HostPort, other: &HostPort) -> bool {
+    let hosts = [&one.host, &other.host];
+    let has_ipv4_wildcard =
+        hosts.iter().any(|it| *it == "0.0.0.0") && hosts.iter().all(|it| !it.contains(':'));
+    one.port != 0 && one.port == other.port && (one.host == other.host || has_ipv4_wildcard)
+}
+
 impl BrokerConfig {
     /// All listeners for Kafka clients: the one of [`BrokerConfig::listen`], and [`BrokerConfig::more_listeners`].
     #[must_use]
@@ -73,8 +81,15 @@ impl BrokerConfig {
                     ));
                 }
             }
-            if self.cluster.is_some() {
+            if let Some(cluster) = &self.cluster {
                 listener.check_for_other_nodes()?;
+                if let Some(for_nodes) = cluster.listen.as_ref().or(cluster.own_address())
+                    && overlap(listen, for_nodes)
+                {
+                    return Err(format!(
+                        "the listener at {listen} has the port that `cluster` gives to the other nodes; choose another port for the nodes"
+                    ));
+                }
             }
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! The topics that a broker creates at its start, and the defaults of their configs.
 
 use crate::limits::{REPLICAS_MAX, TOPIC_PARTITIONS_MAX};
+use laminarmq_core::metadata::NewTopic;
 use laminarmq_core::topics::settings::{check_dynamic, default_of_topics};
 use laminarmq_core::topics::{NameError, TopicDefaults, TopicSettings, check_name, is_internal};
 use std::collections::BTreeMap;
@@ -56,6 +57,26 @@ impl InitialTopic {
     pub fn check(&self) -> Result<(), String> {
         self.check_values()
             .map_err(|why| format!("topic {:?}: {why}", self.name))
+    }
+
+    pub(crate) fn request(&self) -> NewTopic {
+        let configs = self.configs.clone().into_iter();
+        NewTopic {
+            name: self.name.clone(),
+            partitions: self.partitions.map(i32::from),
+            replication_factor: self.replicas.map(i16::from),
+            settings: configs.map(|(name, value)| (name, Some(value))).collect(),
+            ..NewTopic::default()
+        }
+    }
+
+    /// The `cleanup.policy` that the configs name, if `existing` has another one.
+    pub(crate) fn unmet_policy(&self, existing: &TopicSettings) -> Option<&String> {
+        let effect = |it: &TopicSettings| (it.cleanup.deletes(), it.cleanup.compacts());
+        let wanted = TopicSettings::resolve(&self.configs, TopicDefaults::default()).ok()?;
+        self.configs
+            .get("cleanup.policy")
+            .filter(|_| effect(&wanted) != effect(existing))
     }
 
     fn check_values(&self) -> Result<(), String> {

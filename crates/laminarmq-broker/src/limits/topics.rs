@@ -58,5 +58,8 @@ pub const RETENTION_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// Default interval of the retention check.
 pub const RETENTION_CHECK_DEFAULT: Duration = Duration::from_secs(30);
 
+/// The pause between attempts to create a topic of the settings on a full disk.
+pub const INITIAL_TOPIC_RETRY_WAIT: Duration = Duration::from_secs(2);
+
 /// A node of a cluster tries this long to create a topic that its settings name.
 pub const INITIAL_TOPIC_WAIT_MAX: Duration = Duration::from_secs(120);

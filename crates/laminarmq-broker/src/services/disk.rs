@@ -2,7 +2,7 @@
 
 use super::monitoring::queue_troubles::queue_troubles;
 use super::security::access::{Cluster, Permit, Topic, op};
-use super::{NodeContext, RequestContext, backups, health};
+use super::{NodeContext, RequestContext, backups, configs, health};
 use crate::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
 use crate::limits::DISK_REPORT_WAIT_MAX;
 use laminarmq_core::cluster::DiskState;
@@ -73,6 +73,7 @@ pub(crate) async fn report(
         backup: backups::report(context),
         abandoned_backup: backups::abandoned_location(node),
         restored: backups::restored_topics(context),
+        settings: configs::shared_settings(node),
     }
 }
 

@@ -98,7 +98,7 @@ pub(crate) enum NotCreated {
     Failed(CreateError),
 }
 
-/// Creates those of the named topics that are missing, with the defaults, if the configuration and the ACLs allow it. Returns the
+/// Creates those of the named topics that are missing, if the configuration and the ACLs allow it. Returns the
 /// names that failed.
 pub(crate) async fn create_missing(
     context: RequestContext<'_>,
@@ -124,10 +124,7 @@ pub(crate) async fn create_missing(
     if missing.is_empty() {
         return failed;
     }
-    let topics = missing.iter().map(|it| NewTopic {
-        name: it.name().to_owned(),
-        ..NewTopic::default()
-    });
+    let topics = missing.iter().map(|it| on_first_use(context, it.name()));
     let controller = &context.node.controller;
     let results = controller.create_topics(topics.collect(), false).await;
     let results =
@@ -141,6 +138,17 @@ pub(crate) async fn create_missing(
     failed
 }
 
+/// The topic as the settings describe it, or with the defaults.
+fn on_first_use(context: RequestContext<'_>, name: &str) -> NewTopic {
+    match context.node.config.topics.iter().find(|it| it.name == name) {
+        Some(topic) => topic.request(),
+        None => NewTopic {
+            name: name.to_owned(),
+            ..NewTopic::default()
+        },
+    }
+}
+
 /// The topic that [`create_missing`] would create, if any.
 pub(crate) async fn preview_missing(
     context: RequestContext<'_>,
@@ -149,10 +157,7 @@ pub(crate) async fn preview_missing(
     if !context.node.config.auto_create_topics || is_internal(name) {
         return None;
     }
-    let topic = NewTopic {
-        name: name.to_owned(),
-        ..NewTopic::default()
-    };
+    let topic = on_first_use(context, name);
     let planned = context.node.controller.create_topics(vec![topic], true);
     planned.await.ok()?.pop()?.ok()
 }

@@ -317,7 +317,7 @@ impl Start {
         background::start_periodic(tasks, &node, dir).map_err(StartError::Thread)?;
         background::start_membership(tasks, &node, &mut workers.cluster).await;
         security::prepare(tasks, &node, dir).await?;
-        topics::create_missing(&node).await?;
+        topics::create_missing(tasks, &node).await?;
         background::start_backup(tasks, &node, backup).map_err(StartError::Thread)?;
         let addresses = sockets.addresses().to_vec();
         background::start_listener(tasks, &node, sockets);

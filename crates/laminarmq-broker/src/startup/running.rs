@@ -10,6 +10,7 @@ use crate::disk::data_dir::DataDir;
 use crate::http::{Health, HttpServer, Phase};
 use crate::limits::FAILED_SYNC_MARK_WAIT_MAX;
 use crate::net::LocalName;
+use crate::services::configs::retention;
 use futures_util::future::BoxFuture;
 use laminarmq_core::metadata::Image;
 use std::net::SocketAddr;
@@ -120,16 +121,11 @@ impl Running {
         self.log_levels.clone()
     }
 
-    /// The names of the topics whose records expire before this age.
+    /// Logs the topics whose records expire before this age. `None`: all whose records expire.
     #[doc(hidden)]
-    #[must_use]
-    pub fn topics_expiring_before(&self, age: Duration) -> Vec<String> {
-        let image = self.image.borrow();
-        let expiring = image.topics().filter(|it| {
-            let limit = it.settings.retention_in_effect().age_ms;
-            limit.is_some_and(|it| Duration::from_millis(it) < age)
-        });
-        expiring.map(|it| it.topic.name.clone()).collect()
+    pub fn warn_of_earlier_expiry(&self, age: Option<Duration>) {
+        let image = Arc::clone(&self.image.borrow());
+        retention::warn_of_earlier_expiry(&image, age);
     }
 
     /// Waits until the broker fails. It acknowledges nothing from then on.

@@ -2,39 +2,81 @@
 
 use super::StartError;
 use crate::base::env::pause;
+use crate::base::supervisor::Supervisor;
 use crate::config::InitialTopic;
-use crate::limits::{INITIAL_TOPIC_WAIT_MAX, PROPOSE_RETRY_WAIT};
+use crate::limits::{INITIAL_TOPIC_RETRY_WAIT, INITIAL_TOPIC_WAIT_MAX, PROPOSE_RETRY_WAIT};
 use crate::services::NodeContext;
-use laminarmq_core::metadata::{CreateError, NewTopic};
+use laminarmq_core::metadata::CreateError;
+use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::SettingError;
+use std::sync::Arc;
 
-/// It comes before the first client, which would otherwise create them with the defaults.
-pub(super) async fn create_missing(node: &NodeContext) -> Result<(), StartError> {
+/// It comes before the first client. A full disk does not stop the start, because only a running broker can delete records.
+pub(super) async fn create_missing(
+    tasks: &mut Supervisor,
+    node: &Arc<NodeContext>,
+) -> Result<(), StartError> {
+    let mut postponed = Vec::new();
     for topic in &node.config.topics {
-        create(node, topic)
-            .await
-            .map_err(|error| StartError::Topic {
-                name: topic.name.clone(),
-                reason: error.to_string(),
-            })?;
+        match create(node, topic).await {
+            Ok(()) => warn_of_other_policy(node, topic),
+            Err(CreateError::Refused(error @ ShardError::NoRoom)) => {
+                tracing::warn!(topic = topic.name, %error, "a topic of the settings will be created when there is room");
+                postponed.push(topic.clone());
+            }
+            Err(error) => {
+                return Err(StartError::Topic {
+                    name: topic.name.clone(),
+                    reason: error.to_string(),
+                });
+            }
+        }
+    }
+    if !postponed.is_empty() {
+        tasks.spawn(
+            "topics of the settings",
+            create_later(Arc::clone(node), postponed),
+        );
     }
     Ok(())
 }
 
+async fn create_later(node: Arc<NodeContext>, topics: Vec<InitialTopic>) {
+    for topic in &topics {
+        let created = loop {
+            match create(&node, topic).await {
+                Err(CreateError::Refused(_)) => pause(INITIAL_TOPIC_RETRY_WAIT).await,
+                result => break result,
+            }
+        };
+        match created {
+            Ok(()) => warn_of_other_policy(&node, topic),
+            Err(error) => {
+                tracing::error!(topic = topic.name, %error, "cannot create a topic of the settings; correct them");
+            }
+        }
+    }
+}
+
+/// An existing topic is left as it is, and may delete what its entry would keep.
+fn warn_of_other_policy(node: &NodeContext, topic: &InitialTopic) {
+    if let Some(existing) = node.image().topic(&topic.name)
+        && let Some(wanted) = topic.unmet_policy(&existing.settings)
+    {
+        tracing::warn!(
+            topic = topic.name,
+            wanted,
+            "a topic has another cleanup.policy than the settings name; change it with `laminarmq topic alter-config`"
+        );
+    }
+}
+
 async fn create(node: &NodeContext, topic: &InitialTopic) -> Result<(), CreateError> {
-    let configs = topic.configs.clone().into_iter();
-    let request = NewTopic {
-        name: topic.name.clone(),
-        partitions: topic.partitions.map(i32::from),
-        replication_factor: topic.replicas.map(i16::from),
-        settings: configs.map(|(name, value)| (name, Some(value))).collect(),
-        ..NewTopic::default()
-    };
     let deadline = node.env.monotonic() + INITIAL_TOPIC_WAIT_MAX;
     while node.image().topic(&topic.name).is_none() {
         let results = node
             .controller
-            .create_topics(vec![request.clone()], false)
+            .create_topics(vec![topic.request()], false)
             .await;
         let result = results
             .map_err(CreateError::from)
@@ -53,11 +95,11 @@ async fn create(node: &NodeContext, topic: &InitialTopic) -> Result<(), CreateEr
 
 /// A new cluster has its feature level and its nodes only once all of them run.
 fn awaits_other_nodes(node: &NodeContext, error: &CreateError) -> bool {
-    let may_pass = matches!(
-        error,
-        CreateError::Refused(_)
-            | CreateError::ReplicationFactor { .. }
-            | CreateError::Setting(SettingError::Level { .. })
-    );
+    let may_pass = match error {
+        CreateError::Refused(error) => *error != ShardError::NoRoom,
+        CreateError::ReplicationFactor { .. }
+        | CreateError::Setting(SettingError::Level { .. }) => true,
+        _ => false,
+    };
     may_pass && node.config.cluster.is_some() && !node.failure.is_set()
 }

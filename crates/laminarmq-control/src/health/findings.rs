@@ -41,6 +41,8 @@ pub struct Findings {
     pub backups: BackupReports,
     /// They get only a reminder.
     pub restored: RestoredTopics,
+    /// For each setting that should be the same everywhere, the nodes that have each value.
+    pub settings: BTreeMap<String, BTreeMap<String, Vec<i32>>>,
 }
 
 impl Findings {
@@ -111,7 +113,12 @@ impl Findings {
             backup,
             abandoned_backup,
             restored,
+            settings,
         } = report;
+        for (name, value) in settings {
+            let values = self.settings.entry(name.clone()).or_default();
+            values.entry(value.clone()).or_default().push(*node);
+        }
         self.backups.by_node.insert(*node, backup.clone());
         self.backups.abandoned.clone_from(abandoned_backup);
         // It is from the metadata, which all nodes have.

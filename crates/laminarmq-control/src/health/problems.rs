@@ -34,6 +34,8 @@ pub enum Kind {
     UnfinishedRestore,
     /// Only a reminder.
     SuspendedExpiry,
+    /// Only a reminder, because a rolling restart that changes a setting waits for a healthy cluster.
+    DifferentSettings,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -117,6 +119,18 @@ impl Findings {
         if suspended.count > 0 {
             all.add(Kind::SuspendedExpiry, format!("topics in which nothing expires, because they have expiry.suspended: {suspended}"),
             "check their retention, and run `laminarmq backup resume-expiry` before the disks fill");
+        }
+        for (name, values) in self.settings.iter().filter(|(_, it)| it.len() > 1) {
+            let describe = |(value, nodes): (&String, &Vec<i32>)| {
+                let nodes = Vec::from_iter(nodes.iter().map(i32::to_string));
+                format!("{value:?} on {}", nodes.join(", "))
+            };
+            let values = Vec::from_iter(values.iter().map(describe)).join("; ");
+            all.add(
+                Kind::DifferentSettings,
+                format!("the nodes differ in {name}: {values}"),
+                "give all of them the same value",
+            );
         }
         all.0
     }

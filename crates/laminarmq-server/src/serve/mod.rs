@@ -12,7 +12,6 @@ pub(crate) mod local_login;
 mod logging;
 mod notify;
 mod open_files;
-mod retention;
 mod signals;
 mod threads;
 
@@ -116,7 +115,9 @@ async fn serve(settings: &ServeSettings, mut signals: Signals) -> Result<(), Fai
     tokio::spawn(logging::follow(broker.log_levels()));
     let _pointers = local_login::publish(&settings.broker, &broker);
     exposure::warn(settings, &broker);
-    retention::warn(settings, &broker);
+    if settings.has_retention_of_kafka {
+        broker.warn_of_earlier_expiry(settings.broker.default_retention);
+    }
     banner::print(settings, &broker);
     notify::send(notify::READY);
 

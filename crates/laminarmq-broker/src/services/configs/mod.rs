@@ -2,6 +2,8 @@
 
 mod dead_letters;
 mod node_settings;
+pub(crate) mod retention;
+mod shared;
 
 pub(crate) use dead_letters::{DeadLetterDenial, check_new_topic};
 
@@ -15,6 +17,7 @@ use laminarmq_core::metadata::{
     AlterError, Alteration, Image, ResourceAlteration, SettingsChange, TopicImage,
 };
 use laminarmq_core::topics::{Described, Resource, describe_loggers};
+pub(crate) use shared::shared_settings;
 use std::marker::PhantomData;
 
 /// Something that has configs.
@@ -141,11 +144,16 @@ async fn alter_resource(
     alteration: ResourceAlteration,
     validate_only: bool,
 ) -> Altered {
+    let old_retention = retention::of_new_topics(context.node);
     let altering = context
         .node
         .controller
         .alter_resource(alteration, validate_only);
     let altered = within(CHANGE_WAIT_MAX, ONGOING, altering).await;
+    let new_retention = retention::of_new_topics(context.node);
+    if new_retention != old_retention {
+        retention::warn_of_earlier_expiry(&context.node.image(), new_retention);
+    }
     altered
         .map_err(ConfigChangeError::Change)?
         .map_err(ConfigChangeError::Alter)

@@ -67,12 +67,20 @@ async fn set_passwords(node: &NodeContext) -> Result<(), StartError> {
     let configured = &node.config.security.users.0;
     for (name, password) in configured.clone() {
         let stored = users(node).get(&name).cloned();
+        let exists = stored.is_some();
         let deriving = blocking(move || {
             let is_current = stored.is_some_and(|it| matches(&it, &password));
             Ok((!is_current).then(|| credentials_of(&password)))
         });
         if let Some(credentials) = deriving.await? {
-            tracing::info!(user = name, "giving a user the password from the settings");
+            if exists {
+                tracing::warn!(
+                    user = name,
+                    "replacing the password of a user with the one in this node's settings; give all nodes the same one"
+                );
+            } else {
+                tracing::info!(user = name, "creating a user of the settings");
+            }
             let changes = credentials
                 .into_iter()
                 .map(|(mechanism, it)| (mechanism, Some(it)))

@@ -77,7 +77,7 @@ fn translate_quorum(
         if let Some(sign) = sign_of_other_brokers(given, listeners)? {
             return Err(zookeeper.problem(format_args!(
                 "brokers cannot find each other by ZooKeeper, and {sign}; for a single broker, remove this setting; \
-                 for a cluster, give all brokers LAMINARMQ_CLUSTER=1@HOST:9094,2@HOST:9094,... with their ids"
+                 for a cluster, give all brokers LAMINARMQ_CLUSTER=1@HOST:9394,2@HOST:9394,... with their ids"
             )));
         }
         out.warnings.push(zookeeper.problem("ZooKeeper is not used, and this broker runs alone; several brokers need LAMINARMQ_CLUSTER"));

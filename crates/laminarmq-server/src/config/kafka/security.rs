@@ -30,6 +30,11 @@ pub(super) fn translate(
     if has_sasl {
         translate_sasl(given, out)?;
         users::translate(given, listeners, out)?;
+    } else if let Some(users) = given.first_of(&["client.users", "sasl.jaas.config"]) {
+        out.warnings
+            .push(users.problem(
+                "these users are not created, because none of Kafka's listeners has SASL",
+            ));
     }
     let has_logins = has_sasl || has_certificates;
     let Some(authorizer) = given.get("authorizer.class.name") else {

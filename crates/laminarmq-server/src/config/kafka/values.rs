@@ -1,5 +1,7 @@
 //! Translates the settings that depend on no other one.
 
+use std::path::Path;
+
 use laminarmq_broker::limits::{BATCH_BYTES_MAX, RETENTION_MAX};
 use laminarmq_cli::values::typed;
 
@@ -8,6 +10,9 @@ use super::table::Conversion;
 use super::translation::Translation;
 use crate::config::setting::{Kind, NONE};
 use crate::config::settings::named;
+
+/// Each data directory of laminarmq or Kafka has one of these files.
+const DATA_MARKS: [&str; 2] = ["meta.json", "meta.properties"];
 
 pub(super) fn translate(
     name: &str,
@@ -30,13 +35,12 @@ pub(super) fn translate(
             Some(false) => NONE.to_owned(),
             None => return Err(value.problem("it is neither `true` nor `false`")),
         },
-        Conversion::FirstDirectory => {
-            let (first, others) = value.text.split_once(',').unwrap_or((&value.text, ""));
-            if !others.trim().is_empty() {
-                out.warnings
-                    .push(value.problem("only the first directory is used"));
-            }
-            first.to_owned()
+        Conversion::FirstDirectory => first_directory(value, out)?,
+        Conversion::TopicDefault if value.text.is_empty() => {
+            out.warnings.push(value.problem(
+                "it is empty, so topics keep all records, as in Kafka; for the default, remove it",
+            ));
+            format!("{name}=")
         }
         Conversion::TopicDefault if value.text.contains('=') => {
             return Err(value.problem("its value has an `=`; check for a missing line end"));
@@ -55,6 +59,29 @@ pub(super) fn translate(
     };
     out.set(ours, text, value);
     Ok(())
+}
+
+fn first_directory(value: &Value, out: &mut Translation) -> Result<String, String> {
+    let (first, others) = value.text.split_once(',').unwrap_or((&value.text, ""));
+    for other in others
+        .split(',')
+        .map(typed::clean)
+        .filter(|it| !it.is_empty())
+    {
+        if DATA_MARKS
+            .iter()
+            .any(|it| Path::new(other).join(it).exists())
+        {
+            return Err(value.problem(format_args!(
+                "{other:?} has data, but only the first directory is used; name only the one to use"
+            )));
+        }
+    }
+    if !others.trim().is_empty() {
+        out.warnings
+            .push(value.problem("only the first directory is used"));
+    }
+    Ok(first.to_owned())
 }
 
 fn milliseconds(name: &str, value: &Value) -> Result<i128, String> {
