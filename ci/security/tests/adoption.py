@@ -59,7 +59,8 @@ def main(directory):
     if OLD:
         cluster.restart_each([], lambda plain, _: plain, cluster.plain)
     common.eventually("the finalized level", lambda: common.succeeds(plain, "cluster", "finalize-upgrade"))
-    want(all(map(describes_cluster, cluster.node_ports)), "the check of the ports for nodes cannot fail")
+    # A node describes its cluster only once it has the registry of the nodes.
+    common.eventually("open ports for nodes", lambda: all(map(describes_cluster, cluster.node_ports)))
 
     token = write(directory / "token", secured.output_of(plain, "cluster", "token"))
     flags = ["--secure", "--security", "old=plaintext", "--acl-mode", "log", "--join-token-file", str(token)]
