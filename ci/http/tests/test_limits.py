@@ -1,6 +1,7 @@
 """Requests beyond the limits are refused, and the broker stays within its memory."""
 
 import contextlib
+import http.client
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
@@ -52,6 +53,14 @@ def test_large_and_deep_requests_are_refused(small):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("line", ["POST /v1/nothing", "POST /v1/topics/t/records?unknown=1", "GET /v1/topics", "POST /metrics"])
+def test_a_response_before_the_body_announces_the_end_of_the_connection(small, line):
+    for sent, expected in (b"", "close"), (b"{", "close"), (b"{}", None):
+        with begin(small, "Content-Length: 2\r\n", sent, line) as client, http.client.HTTPResponse(client) as response:
+            response.begin()
+            assert response.getheader("Connection") == expected
+
+
 def test_slow_senders_are_refused_and_the_probes_still_answer(small):
     clients = [begin(small, "Content-Length: 3000000\r\n", b"x" * (1_000_000 if it % 2 else 1)) for it in range(400)]
     assert [small.send("GET", path).status for path in ("/livez", "/metrics")] == [200, 200]

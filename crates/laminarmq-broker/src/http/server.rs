@@ -36,7 +36,7 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::{AbortHandle, JoinSet, yield_now};
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// Length of the listen backlog.
@@ -260,19 +260,26 @@ async fn serve_requests(
         // Boxed, so that a connection does not keep the state of its largest request.
         Box::pin(async move {
             let has_body = !request.body().is_end_stream();
-            match front::serve(&state, Arc::clone(&peer), request.map(Body::new)).await {
-                Ok(response) => {
-                    let is_unread = has_body
-                        && !response.status().is_success()
-                        && response.status() != StatusCode::REQUEST_TIMEOUT;
-                    peer.has_unread_body.store(is_unread, Ordering::Relaxed);
-                    Ok(response)
-                }
-                Err(mut request) => {
-                    request.extensions_mut().insert(peer);
-                    router.call(request).await
-                }
+            let response =
+                match front::serve(&state, Arc::clone(&peer), request.map(Body::new)).await {
+                    Ok(response) => {
+                        let is_unread = has_body
+                            && !response.status().is_success()
+                            && response.status() != StatusCode::REQUEST_TIMEOUT;
+                        peer.has_unread_body.store(is_unread, Ordering::Relaxed);
+                        Ok(response)
+                    }
+                    Err(mut request) => {
+                        request.extensions_mut().insert(peer);
+                        router.call(request).await
+                    }
+                };
+            // Hyper closes the connection if the rest of an unread body has not arrived. It must notice that before it writes the
+            // response, which would otherwise lack `Connection: close`, so that the client would lose its next request.
+            if has_body {
+                yield_now().await;
             }
+            response
         })
     });
     let connection = http1::Builder::new()
