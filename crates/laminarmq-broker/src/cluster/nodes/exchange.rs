@@ -38,8 +38,8 @@ pub(in crate::cluster) async fn run(
             let book = changes.borrow_and_update().clone();
             if saved.as_ref() != Some(&book) {
                 cluster.connect_to(&book);
-                let root = root.clone();
-                match blocking(move || save_nodes(&root, &book).map(|()| book)).await {
+                let (root, me) = (root.clone(), cluster.me);
+                match blocking(move || save_nodes(&root, me, &book).map(|()| book)).await {
                     Some(Ok(book)) => saved = Some(book),
                     Some(Err(error)) => {
                         tracing::warn!(%error, "cannot save the nodes of the cluster, retrying");

@@ -5,6 +5,7 @@ use super::meta::Meta;
 use super::names::RAFT_STATE;
 use super::{contents, files, json, partition};
 use laminarmq_core::cluster::AddressBook;
+use laminarmq_core::ids::NodeId;
 use std::path::Path;
 
 pub(super) const FILE: &str = "nodes.json";
@@ -47,9 +48,12 @@ impl StoredCluster {
     }
 }
 
-/// Writes the file, once the cluster has a registry.
-pub(crate) fn save_nodes(root: &Path, book: &AddressBook) -> Result<(), DataDirError> {
-    if !book.registry.is_founded() {
+/// Writes the file, once the cluster has a registry that knows this node. A new node with the id of the cluster can learn an earlier
+/// one, and would never join if its directory then counted as used.
+pub(crate) fn save_nodes(root: &Path, me: NodeId, book: &AddressBook) -> Result<(), DataDirError> {
+    let registry = &book.registry;
+    let has_joined = registry.nodes.contains_key(&me) || registry.removed.contains(&me);
+    if !registry.is_founded() || !has_joined {
         return Ok(());
     }
     json::write(root, FILE, book)

@@ -297,7 +297,7 @@ impl Discovery {
             .for_each(|it| book.list(it.node.0, it.peer.to_string()));
         if let Some(contact) = self.contact {
             book.learn(&contact.cluster.registry);
-            save_nodes(root, &book)?;
+            save_nodes(root, node, &book)?;
         }
         let starting = StartingNodes {
             me: node,
