@@ -56,7 +56,7 @@ pub fn check(input: &[u8]) {
 
 /// Decodes header and body. Encoding the result and decoding it again must give the same values.
 fn decode(frame: Bytes) {
-    let mut r = Reader::new(frame);
+    let mut r = Reader::new(frame.clone());
     let Ok(header) = RequestHeader::decode(&mut r) else {
         return;
     };
@@ -67,10 +67,13 @@ fn decode(frame: Bytes) {
     let mut again = Reader::new(w.finish().concat().into());
     assert_eq!(RequestHeader::decode(&mut again).as_ref(), Ok(&header));
     assert_eq!(again.remaining(), 0);
+    let body = frame.slice(frame.len() - r.remaining()..);
     if let Ok(request) = AnyRequest::decode(&header, &mut r) {
         assert_eq!(request.api_key(), header.api_key);
-        // One client is known to append three bytes to one kind of request.
-        assert!(matches!(r.remaining(), 0 | 3));
+        // Bytes after the end of a request are ignored, so it is also complete without them.
+        let mut exact = Reader::new(body.slice(..body.len() - r.remaining()));
+        assert!(AnyRequest::decode(&header, &mut exact).is_ok());
+        assert_eq!(exact.remaining(), 0);
     }
 }
 
