@@ -89,8 +89,8 @@ fn fnv1a(bytes: &[u8]) -> u128 {
     bytes.iter().fold(OFFSET_BASIS, step)
 }
 
-/// Connects to the other nodes. `clients` has the addresses of this node for Kafka clients, by listener. A node with a new data directory waits until it has reached all of them,
-/// or until `missed_cluster` completes.
+/// Connects to the other nodes. `clients` has the addresses of this node for Kafka clients, by listener. A node with a new
+/// data directory waits until it has reached all of them, or until `missed_cluster` completes.
 pub(crate) async fn join(
     starting: StartingNodes,
     clients: BTreeMap<String, HostPort>,

@@ -33,7 +33,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet, yield_now};
@@ -244,6 +244,8 @@ async fn serve(stream: Stream, peer: Peer, state: Arc<AppState>, router: Router)
 /// Closing a socket with unread bytes resets it, and a client that is still sending would then
 /// never see the response (RFC 9112, 9.6).
 async fn discard_input(mut stream: Watched<Stream>) {
+    // After its idle timeout, hyper leaves the socket open. The client would take it for usable, and lose its next request.
+    let _ = stream.shutdown().await;
     let mut buffer = vec![0; HTTP_BUFFER_BYTES];
     while let Ok(Ok(1..)) = timeout(BODY_PAUSE_MAX, stream.read(&mut buffer)).await {}
 }
@@ -425,6 +427,21 @@ mod tests {
             2
         );
         assert_eq!(victim_of(&[(1, true), (1, true), (2, false)]), 0);
+    }
+
+    #[tokio::test]
+    async fn a_client_sees_the_end_of_a_connection_whose_input_is_discarded() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let (socket, _) = listener.accept().await.unwrap();
+        let mut received = Vec::new();
+        tokio::select! {
+            biased;
+            length = client.read_to_end(&mut received) => assert_eq!(length.unwrap(), 0),
+            () = discard_input(Watched::new(Stream::Plain(socket))) => panic!("it looked open until the end"),
+        }
     }
 
     // The paused clock advances only when all tasks are idle, then jumps to the next deadline: these tests take no real
