@@ -164,6 +164,7 @@ def test_passwords_follow_the_settings_and_an_authorizer_enforces_acls(tmp_path)
         assert node.ready().send("GET", "/v1/topics/t").status == 401
         assert node.send("GET", "/v1/topics/t", login=("shop", "{new;}")).status == 403
         assert "can log in too" in (node.directory / "log").read_text()
+        assert "replacing the password" in (node.directory / "log").read_text()
 
 
 def test_changed_defaults_delete_nothing_silently(tmp_path):
