@@ -2,7 +2,7 @@
 single node too. Everything that was there before, and everything that is acknowledged meanwhile, must be there afterwards,
 once and in order.
 
-The data was written by the first released version (see crates/laminarmq-e2e/tests/it/released_data.rs). With OLD_BIN, a
+The data was written by the first released version (see crates/testing/laminarmq-e2e/tests/it/released_data.rs). With OLD_BIN, a
 binary of an earlier version, the nodes run it before the upgrade, return to it, and are upgraded again and finalized. With
 FINALIZE_OLD, they first finalize the feature level of that version, so that both versions use all that it has."""
 import json

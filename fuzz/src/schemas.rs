@@ -92,7 +92,7 @@ pub fn avro_seeds() -> Vec<Vec<u8>> {
         r#"["float", {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}]"#;
     let mut all = seeds(
         "AVRO",
-        include_str!("../../crates/laminarmq-schema/tables/avro.toml"),
+        include_str!("../../crates/shared/laminarmq-schema/tables/avro.toml"),
     );
     all.push(format!("{decimal}\0\0-1.01e1").into());
     all
@@ -102,7 +102,7 @@ pub fn avro_seeds() -> Vec<Vec<u8>> {
 pub fn protobuf_seeds() -> Vec<Vec<u8>> {
     seeds(
         "PROTOBUF",
-        include_str!("../../crates/laminarmq-schema/tables/protobuf.toml"),
+        include_str!("../../crates/shared/laminarmq-schema/tables/protobuf.toml"),
     )
 }
 
@@ -110,12 +110,12 @@ pub fn protobuf_seeds() -> Vec<Vec<u8>> {
 pub fn json_schema_seeds() -> Vec<Vec<u8>> {
     seeds(
         "JSON",
-        include_str!("../../crates/laminarmq-schema/tables/json.toml"),
+        include_str!("../../crates/shared/laminarmq-schema/tables/json.toml"),
     )
 }
 
 fn seeds(format: &str, changes: &str) -> Vec<Vec<u8>> {
-    let syntax = include_str!("../../crates/laminarmq-schema/tables/syntax.toml");
+    let syntax = include_str!("../../crates/shared/laminarmq-schema/tables/syntax.toml");
     let [changes, syntax] =
         [changes, syntax].map(|text| text.parse::<toml::Table>().expect("it is valid"));
     let syntax = syntax[format].as_table().expect("each format has rows");

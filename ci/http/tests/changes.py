@@ -7,7 +7,7 @@ from brokers import ROOT
 
 
 def table(name):
-    return tomllib.loads((ROOT / f"crates/laminarmq-schema/tables/{name}.toml").read_text())
+    return tomllib.loads((ROOT / f"crates/shared/laminarmq-schema/tables/{name}.toml").read_text())
 
 
 def changes(name, parse):

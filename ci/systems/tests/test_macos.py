@@ -30,7 +30,7 @@ def test_all_syncs_use_the_standard_library():
     """`File::sync_all` and `sync_data` use F_FULLFSYNC. Other calls and flags leave the data in the cache of a Mac's drive."""
     other_syncs = r"^[^/]*(\b(fsync|fdatasync|syncfs|msync|fs::sync)\(|::f(data)?sync\b|(\bO_|Flags::)D?SYNC\b)"
     # The test tools read traces of these calls.
-    sources = ["crates/*/src/*.rs", ":!crates/laminarmq-testkit", ":!crates/laminarmq-e2e"]
+    sources = ["crates/*/src/*.rs", ":!crates/testing/laminarmq-testkit", ":!crates/testing/laminarmq-e2e"]
     run("git", "grep", "--untracked", "-nE", other_syncs, "--", *sources, cwd=ROOT, status=1)
 
 

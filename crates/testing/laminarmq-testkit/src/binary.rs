@@ -12,8 +12,8 @@ const BINARY_VARIABLE: &str = "LAMINARMQ_BIN";
 pub fn workspace_root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .ancestors()
-        .nth(2)
-        .expect("this crate is two levels below the workspace root")
+        .nth(3)
+        .expect("this crate is three levels below the workspace root")
 }
 
 /// The `laminarmq` binary: `$LAMINARMQ_BIN`, or else the release build of this workspace, which is built
