@@ -38,7 +38,6 @@ mod metrics;
 mod net;
 mod services;
 mod startup;
-mod tasks;
 #[cfg(feature = "test-util")]
 pub mod test_util;
 

@@ -7,7 +7,5 @@ pub(crate) mod failure;
 pub(crate) mod log_levels;
 pub(crate) mod node_id;
 pub(crate) mod parallel;
-pub(crate) mod queue_reports;
-pub(crate) mod queue_signals;
 pub(crate) mod routing;
 pub(crate) mod supervisor;

@@ -10,10 +10,11 @@ use crate::disk::space::SpaceNumbers;
 use crate::engine::flusher::Flusher;
 use crate::limits::GROUP_METRICS_WAIT_MAX;
 use crate::metrics::exposition::{Exposition, Kind, Labels};
-use crate::metrics::{Reporter, backup, groups, partitions, peers, queues};
+use crate::metrics::{Reporter, groups, partitions, peers};
 use crate::services::metadata;
 use crate::services::monitoring::Behind;
 use crate::services::{self, NodeContext, RequestContext};
+use crate::services::{backup, queues};
 use laminarmq::OpenFiles;
 use laminarmq_core::cluster::DiskState;
 use laminarmq_core::groups::GroupLag;
@@ -54,9 +55,9 @@ impl Serving {
         self.storage(out);
         self.disk(out);
         self.disk_faults(out);
-        let report = services::backups::report(self.internal());
-        let abandoned = services::backups::abandoned_location(self.internal().node);
-        backup::write(report.as_ref(), abandoned.as_deref(), out);
+        let report = backup::report(self.internal());
+        let abandoned = backup::abandoned_location(self.internal().node);
+        backup::metrics::write(report.as_ref(), abandoned.as_deref(), out);
         let cluster = &self.context.cluster;
         let counts = cluster.peers.counts();
         peers::write(&counts, out);
@@ -71,7 +72,7 @@ impl Serving {
             cluster.leaders.offline.own_count(),
         );
         groups::write(groups, out);
-        queues::write(
+        queues::metrics::write(
             &self.context.queue_reports.latest(),
             self.context.env.now_ms(),
             out,

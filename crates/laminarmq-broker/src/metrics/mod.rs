@@ -8,7 +8,6 @@
 //!   from a client becomes a label only if it is the name of one of these.
 //! - Each metric is documented in `docs/metrics.md`. A test compares the names and types with the code.
 
-pub(crate) mod backup;
 mod compaction;
 mod connections;
 mod data;
@@ -19,7 +18,6 @@ mod memory;
 pub(crate) mod partitions;
 pub(crate) mod peers;
 mod process;
-pub(crate) mod queues;
 mod register;
 mod reporter;
 mod requests;

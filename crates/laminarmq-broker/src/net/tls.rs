@@ -3,7 +3,7 @@
 use crate::base::env::Env;
 use crate::config::{BrokerConfig, Certificates};
 use crate::disk::authority_files::AuthorityFiles;
-use crate::limits::security::certificates::{ALERT_DRAIN_BYTES_MAX, ALERT_WAIT_MAX};
+use crate::limits::security::logins::{ALERT_DRAIN_BYTES_MAX, ALERT_WAIT_MAX};
 use laminarmq_security::Stream;
 use laminarmq_security::tls::{
     Acceptor, Authority, ClientAuthorities, ClientCertificate, Clock, Content, Identity,

@@ -1,15 +1,14 @@
 //! What a service knows about its node, and about the request that it serves.
 
-use super::backup_state::Backup;
-use super::job_watchers::JobWatchers;
+use super::backup::Backup;
 use super::monitoring::Monitoring;
-use super::restore_state::TopicRestores;
-use super::schema_state::Schemas;
+use super::queues::watchers::JobWatchers;
+use super::schemas::Schemas;
 use super::security::Security;
+use super::topic_restore::TopicRestores;
 use crate::base::budget::LongFrames;
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
-use crate::base::queue_reports::QueueReports;
 use crate::base::routing::{Router, ShardInput};
 use crate::base::supervisor::blocking;
 use crate::cluster::{Cluster, RelayError};
@@ -24,6 +23,7 @@ use crate::engine::coordinators::GroupsHandle;
 use crate::metrics::Metrics;
 use crate::net::Admission;
 use crate::net::listeners::{Listener, Listeners};
+use crate::services::queues::reports::QueueReports;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_core::access::{Enforcement, Principal};

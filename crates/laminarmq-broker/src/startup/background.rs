@@ -11,12 +11,13 @@ use crate::kafka::connections::Listener;
 use crate::kafka::{forwarded_responder, relay};
 use crate::limits::DRAIN_WAIT_MAX;
 use crate::net::Sockets;
-
-use crate::services::transactions::delivery;
-use crate::services::{NodeContext, RequestContext, node_port, restore, schemas};
-use crate::tasks::{
-    backup, balancer, clock_checks, compaction, features, free_space, preferred_leaders, producers,
-    queues, restores, retention, scrub, watchdog,
+use crate::services::control::node_port;
+use crate::services::disks::{free_space, scrub, watchdog};
+use crate::services::membership::{balancer, feature_levels};
+use crate::services::transactions::{delivery, errands};
+use crate::services::{
+    NodeContext, RequestContext, backup, clock_checks, compaction, leaders, producers, queues,
+    reconciliation, retention, schemas, topic_restore,
 };
 use laminarmq_backup::Agent;
 use std::io;
@@ -70,16 +71,15 @@ pub(super) fn start_disk_checks(
 pub(super) fn start_transactions(
     tasks: &mut Supervisor,
     node: &Arc<NodeContext>,
-    errands: mpsc::Receiver<Errand>,
+    to_run: mpsc::Receiver<Errand>,
 ) {
     node.cluster
         .transaction_requests
         .set(delivery::responder(node));
-    node.cluster.restore_requests.set(restore::responder(node));
-    tasks.spawn(
-        "transactions",
-        crate::tasks::errands::run(Arc::clone(node), errands),
-    );
+    node.cluster
+        .restore_requests
+        .set(reconciliation::responder(node));
+    tasks.spawn("transactions", errands::run(Arc::clone(node), to_run));
 }
 
 /// Starts the periodic work, once the partitions are open.
@@ -91,15 +91,15 @@ pub(super) fn start_periodic(
     let (it, its_dir) = (|| Arc::clone(node), || Arc::clone(dir));
     node.router.disk.set_started();
     tasks.spawn_thread("compaction", compaction::run(it(), its_dir()))?;
-    tasks.spawn("producer state", producers::run(it()));
+    tasks.spawn("producer state", producers::task::run(it()));
     tasks.spawn("schemas", schemas::follow(it()));
     tasks.spawn("retention", retention::run(it()));
-    tasks.spawn("queue timers", queues::send_clocks(it()));
-    tasks.spawn("queue checks", queues::check(it()));
-    tasks.spawn("dead letters", queues::move_dead_letters(it()));
+    tasks.spawn("queue timers", queues::tasks::send_clocks(it()));
+    tasks.spawn("queue checks", queues::tasks::check(it()));
+    tasks.spawn("dead letters", queues::tasks::move_dead_letters(it()));
     tasks.spawn("scrub", scrub::run(it()));
-    tasks.spawn("preferred leaders", preferred_leaders::run(it()));
-    tasks.spawn("feature levels", features::run(it()));
+    tasks.spawn("preferred leaders", leaders::task::run(it()));
+    tasks.spawn("feature levels", feature_levels::run(it()));
     tasks.spawn("clock checks", clock_checks::run(it(), its_dir()));
     if dir.shutdown_state().was_unclean() {
         tasks.spawn(
@@ -161,14 +161,14 @@ pub(super) fn start_backup(
     node: &Arc<NodeContext>,
     agent: Option<Arc<Agent>>,
 ) -> io::Result<()> {
-    let restoring = restores::run(Arc::clone(node));
+    let restoring = topic_restore::task::run(Arc::clone(node));
     let Some(agent) = agent else {
         // It only reports that the node has no backup, which needs no thread.
         tasks.spawn("restores", restoring);
         return Ok(());
     };
     tasks.spawn_thread("restores", restoring)?;
-    tasks.spawn_thread("backup", backup::run(Arc::clone(node), agent))
+    tasks.spawn_thread("backup", backup::task::run(Arc::clone(node), agent))
 }
 
 /// Starts to accept Kafka clients, and the requests of the HTTP API of other nodes.

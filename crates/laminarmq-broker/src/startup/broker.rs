@@ -21,11 +21,12 @@ use crate::metrics::Metrics;
 use crate::net::listeners::Listeners;
 use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
-use crate::services::Schemas;
-use crate::services::backup_state::Backup;
-use crate::services::restore_state::TopicRestores;
+use crate::services::backup::Backup;
+use crate::services::queues::watchers::JobWatchers;
+use crate::services::schemas::Schemas;
 use crate::services::security::Security;
-use crate::services::{JobWatchers, NodeContext, restore};
+use crate::services::topic_restore::TopicRestores;
+use crate::services::{NodeContext, reconciliation};
 use futures_util::future::BoxFuture;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
@@ -300,7 +301,7 @@ impl Start {
         let node = self.context(dir, engine, image, cluster, listeners, tasks)?;
         background::start_transactions(&mut workers.carriers, &node, engine.take_errands());
         // Before any client can write, also over HTTP.
-        restore::reconcile(&node).await;
+        reconciliation::reconcile(&node).await;
         background::start_monitoring(tasks, &node);
         self.http.serve(Serving {
             context: Arc::clone(&node),
@@ -313,7 +314,7 @@ impl Start {
             descriptors: self.descriptors,
         });
 
-        let backup = crate::tasks::backup::prepare(&node, dir).await;
+        let backup = crate::services::backup::task::prepare(&node, dir).await;
         background::start_periodic(tasks, &node, dir).map_err(StartError::Thread)?;
         background::start_membership(tasks, &node, &mut workers.cluster).await;
         security::prepare(tasks, &node, dir).await?;

@@ -21,7 +21,7 @@ pub(crate) use proposals::{confirmed, propose_here};
 pub(crate) use watch::{PartitionWatch, Waiter};
 
 use super::disk_watch::DiskWatch;
-use super::queue_signals::QueueSignals;
+use crate::services::queues::signals::QueueSignals;
 use blocking::Blocking;
 use empty_runs::EmptyRuns;
 use laminarmq_core::shard::{PartitionStatus, ShardError};

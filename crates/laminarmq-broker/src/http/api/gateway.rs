@@ -6,7 +6,7 @@ use crate::cluster::RelayError;
 use crate::cluster::control::{self, ControlError};
 use crate::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
 use crate::services::metadata;
-use crate::services::shares::{leader_of, may_retry};
+use crate::services::queues::leaders::{leader_of, may_retry};
 
 use futures_util::future::join_all;
 

@@ -7,7 +7,7 @@ use super::transactions;
 use crate::cluster::control::usage::{NodeUsage, UsageRequest};
 use crate::cluster::control::{DiskReport, Request};
 use crate::limits::{FOUNDING_WAIT_MAX, TICK};
-use crate::services::health::{self, Visibility};
+use crate::services::monitoring::health::{self, Visibility};
 use crate::services::security::access::{Cluster, op};
 use crate::services::{NodeContext, metadata};
 use laminarmq_control::health::{Findings, Kind, LONG_TRANSACTION, Observation, TransactionView};

@@ -20,7 +20,7 @@ use crate::kafka::handlers::{
 use crate::limits::security::logins::DELETED_USER_DRAIN;
 use crate::net::{Activity, Opening};
 use crate::services::security::logins::{self, Ending, Identity};
-use crate::services::{Caller, NodeContext, Origin, RequestContext, membership};
+use crate::services::{Caller, NodeContext, Origin, RequestContext, respond_to_control};
 use bytes::Bytes;
 use laminarmq_core::access::Principal;
 use laminarmq_kafka::single_produce::SingleProduce;
@@ -246,7 +246,7 @@ async fn start_other(
 ) -> Result<(ApiKey, Work), CloseReason> {
     if frame.starts_with(control::MAGIC) {
         let context = RequestContext::new(context, &peer.caller);
-        let answer = Answer::from(vec![membership::respond(context, &frame).await]);
+        let answer = Answer::from(vec![respond_to_control(context, &frame).await]);
         // Not one of the APIs that the metrics count.
         return Ok((ApiKey::Envelope, Work::Other(Box::new(answer.into()))));
     }

@@ -3,9 +3,10 @@
 
 use super::shares::{PartitionError, RequestError};
 use crate::services::ChangeError;
-use crate::services::configs::{ConfigChangeError, DeadLetterDenial};
+use crate::services::configs::ConfigChangeError;
 use crate::services::groups::OffsetError;
 use crate::services::partitions::{ProduceError, TrimError};
+use crate::services::queues::dead_letter_rights::DeadLetterDenial;
 use crate::services::security::administration::AdminError;
 use laminarmq_core::access::Denied;
 use laminarmq_core::groups::GroupError;

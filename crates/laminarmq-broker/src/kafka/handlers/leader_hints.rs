@@ -4,8 +4,8 @@
 //! A leader that hands over rejects requests a moment before its successor is elected, so a response waits briefly for that.
 
 use super::Peer;
+use crate::services::metadata::redirection::{Misdirected, redirections};
 use crate::services::metadata::{Broker, brokers};
-use crate::services::redirection::{Misdirected, redirections};
 use crate::services::{RequestContext, TopicRef};
 use laminarmq_kafka::messages::{
     FetchResponse, ProduceResponse, ShareAcknowledgeResponse, ShareFetchResponse, fetch, produce,

@@ -4,7 +4,7 @@ use super::fetch::SessionSlot;
 use super::shares::ShareConnection;
 use crate::net::Activity;
 use crate::services::Caller;
-use crate::services::redirection::Patience;
+use crate::services::metadata::redirection::Patience;
 use crate::services::security::throttles::Meter;
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -7,7 +7,7 @@ use crate::base::supervisor::blocking;
 use crate::cluster::peer::AnswerFuture;
 use crate::cluster::{Forwarded, RelayError, control};
 use crate::net::Timer;
-use crate::services::{Caller, NodeContext, RequestContext, membership};
+use crate::services::{Caller, NodeContext, RequestContext, respond_to_control};
 use bytes::Bytes;
 use laminarmq_kafka::single_produce::SingleProduce;
 use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
@@ -60,7 +60,7 @@ async fn serve_other(
     frame: Bytes,
 ) -> Result<Bytes, RelayError> {
     if frame.starts_with(control::MAGIC) {
-        return Ok(membership::respond(RequestContext::new(node, &caller), &frame).await);
+        return Ok(respond_to_control(RequestContext::new(node, &caller), &frame).await);
     }
     let invalid = |error: laminarmq_kafka::DecodeError| RelayError::Invalid(error.to_string());
     let (length, mut reader) = (frame.len(), Reader::new(frame.clone()));

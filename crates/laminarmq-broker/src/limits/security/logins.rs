@@ -71,3 +71,9 @@ pub(crate) const KEYS_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Minimum time between two reads, however many tokens have unknown keys.
 pub(crate) const KEYS_PAUSE_MIN: Duration = Duration::from_secs(2);
+
+/// How long a rejected client has to read the alert and close its connection.
+pub(crate) const ALERT_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// What a rejected client may still send: the rest of its handshake, and its first request.
+pub(crate) const ALERT_DRAIN_BYTES_MAX: u64 = 64 << 10;

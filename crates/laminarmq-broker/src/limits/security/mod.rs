@@ -1,7 +1,4 @@
-//! Limits of logins, certificates, ACLs, quotas and the audit log.
+//! Limits of logins, of TLS, and of the trust between nodes.
 
-pub(crate) mod administration;
-pub(crate) mod certificates;
 pub(crate) mod logins;
 pub(crate) mod nodes;
-pub(crate) mod throttles;

@@ -1,11 +1,10 @@
 //! Describes and changes the configs of topics, brokers, loggers and groups.
 
-mod dead_letters;
 mod node_settings;
 pub(crate) mod retention;
 mod shared;
 
-pub(crate) use dead_letters::{DeadLetterDenial, check_new_topic};
+use crate::services::queues::dead_letter_rights::{self, DeadLetterDenial};
 
 use super::change::within;
 use super::security::access::{Cluster, Denied, Group, Permit, Topic, op};
@@ -111,9 +110,11 @@ pub(crate) async fn alter(
     let (mut results, mut topics) = (Vec::new(), Vec::new());
     for (ConfigPermit(resource, _), change) in changes {
         let allowed = match &resource {
-            ConfigResource::Topic(topic) => dead_letters::check_topic(context, topic, &change),
+            ConfigResource::Topic(topic) => {
+                dead_letter_rights::check_topic(context, topic, &change)
+            }
             ConfigResource::Other(Resource::Group(group)) => {
-                dead_letters::check_group(context, group, &change).await
+                dead_letter_rights::check_group(context, group, &change).await
             }
             ConfigResource::Other(Resource::Broker(_) | Resource::Loggers(_)) => Ok(()),
         };

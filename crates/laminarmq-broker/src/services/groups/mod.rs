@@ -3,28 +3,24 @@
 mod consumers;
 mod offsets;
 mod routing;
-mod shares;
 
 use super::RequestContext;
-use super::internal_topics;
 use super::metadata::leader;
 use super::monitoring::EndOffsets;
 use super::security::access::{Cluster, Group, Permit, op};
+use super::topics::internal;
+use crate::services::queues::groups::delete_share_group;
 pub(crate) use consumers::{HeartbeatError, describe_consumers, heartbeat};
 use laminarmq_core::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
 };
 use laminarmq_core::topics::GROUPS_TOPIC;
 pub(crate) use offsets::{
-    FetchedOffsets, OffsetCommit, OffsetError, PartitionCommit, Partitions, Stability,
+    ByPartition, FetchedOffsets, OffsetCommit, OffsetError, PartitionCommit, Partitions, Stability,
     commit_offsets, delete_offsets, fetch_offsets,
 };
-pub(crate) use routing::mismatch;
-use routing::{raft_group, send};
-pub(crate) use shares::{
-    ShareOffset, alter_share_offsets, delete_share_offsets, describe_share_group,
-    describe_share_offsets, share_heartbeat,
-};
+use routing::raft_group;
+pub(crate) use routing::{mismatch, send};
 
 /// The node that leads the partition that stores the group, if it is known.
 pub(crate) fn coordinator(
@@ -39,7 +35,7 @@ pub(crate) async fn create_topic(
     context: RequestContext<'_>,
     _: Permit<op::Describe, Group<&str>>,
 ) -> Result<(), String> {
-    internal_topics::create(context.node, GROUPS_TOPIC, GROUPS_PARTITIONS).await
+    internal::create(context.node, GROUPS_TOPIC, GROUPS_PARTITIONS).await
 }
 
 /// Sends the request of a member to the coordinator of its group. The response has the same kind as the request.
@@ -80,7 +76,7 @@ pub(crate) async fn delete(
     permit: Permit<op::Delete, Group<String>>,
 ) -> Result<(), GroupError> {
     match send(context, permit.clone(), Request::Delete).await {
-        Answer::Delete(Err(GroupError::Share)) => shares::delete_share_group(context, permit).await,
+        Answer::Delete(Err(GroupError::Share)) => delete_share_group(context, permit).await,
         Answer::Delete(result) => result,
         other => mismatch(&other),
     }

@@ -21,7 +21,7 @@ pub(crate) type Partitions = Vec<(String, Vec<i32>)>;
 pub(crate) type TopicOffsets = Vec<(String, Vec<(i32, Option<CommittedOffset>)>)>;
 
 /// One result for each partition of each topic of a request, in its order.
-pub(super) type ByPartition<T = ()> = Vec<(String, Vec<(i32, Result<T, OffsetError>)>)>;
+pub(crate) type ByPartition<T = ()> = Vec<(String, Vec<(i32, Result<T, OffsetError>)>)>;
 
 /// Why the offset of a partition was not changed or described.
 #[derive(Debug, Clone, thiserror::Error)]

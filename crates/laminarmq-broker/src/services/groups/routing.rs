@@ -12,7 +12,7 @@ pub(super) fn raft_group(context: RequestContext<'_>, group: &str) -> Option<Gro
     Some(partitions[partition_for(group, partitions.len())].group)
 }
 
-pub(super) async fn send<O>(
+pub(crate) async fn send<O>(
     context: RequestContext<'_>,
     permit: Permit<O, Group<String>>,
     request: Request,

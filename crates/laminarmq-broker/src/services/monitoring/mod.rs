@@ -1,10 +1,11 @@
 //! What the metrics and the probes need from other nodes. Background tasks collect it, so that neither waits for a node.
 
 mod catch_up;
+pub(crate) mod connections;
 mod end_offsets;
+pub(crate) mod health;
 mod history;
 mod in_sync;
-pub(super) mod queue_troubles;
 mod state;
 pub(crate) mod usage;
 

@@ -16,7 +16,6 @@ mod produce;
 mod read;
 mod schema_ids;
 mod service;
-mod shares;
 mod timestamps;
 mod trim;
 
@@ -25,6 +24,6 @@ pub(crate) use fetch::Fetch;
 pub(crate) use fetch_set::FetchSet;
 pub(crate) use plan::Target;
 pub(crate) use produce::{Appending, Wait, check_batch};
-pub(crate) use read::Batches;
+pub(crate) use read::{Batches, unreadable};
 pub(crate) use service::{PartitionService, Pending};
 pub(crate) use trim::Compacted;

@@ -152,7 +152,7 @@ fn read_now(plans: Vec<Plan>, image: &Image, router: &Router) -> Vec<Result<Batc
 }
 
 /// Logs a failed read, and has the log repaired.
-pub(super) fn unreadable(group: GroupId, error: &ReadError, router: &Router) -> ShardError {
+pub(crate) fn unreadable(group: GroupId, error: &ReadError, router: &Router) -> ShardError {
     tracing::error!(%group, %error, "cannot read a record batch from the log; see `laminarmq cluster health`, and check the disk");
     router.report_unreadable(group, error);
     ShardError::Unreadable(error.to_string())

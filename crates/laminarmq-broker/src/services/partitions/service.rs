@@ -15,9 +15,9 @@ use tokio::sync::oneshot;
 /// The partitions of one snapshot of the metadata, for one caller.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PartitionService<'a> {
-    pub(super) context: &'a NodeContext,
-    pub(super) image: &'a Image,
-    pub(super) caller: &'a Caller,
+    pub(crate) context: &'a NodeContext,
+    pub(crate) image: &'a Image,
+    pub(crate) caller: &'a Caller,
 }
 
 /// A request that a shard has received, or that was rejected before. Callers send all of their requests before they wait for
@@ -41,7 +41,7 @@ impl<'a> PartitionService<'a> {
     }
 
     /// Only the broker changes its own topics, whatever the ACLs allow.
-    pub(super) fn guard_internal(self, topic: &str) -> Result<(), ShardError> {
+    pub(crate) fn guard_internal(self, topic: &str) -> Result<(), ShardError> {
         match self.caller.principal {
             Principal::Broker => Ok(()),
             _ if is_internal(topic) => Err(ShardError::InternalTopic),
@@ -50,32 +50,32 @@ impl<'a> PartitionService<'a> {
     }
 
     /// Only its restore writes to an unfinished topic.
-    pub(super) fn guard_restoring(self, topic: &str) -> Result<(), ShardError> {
+    pub(crate) fn guard_restoring(self, topic: &str) -> Result<(), ShardError> {
         match self.image.topic(topic) {
             Some(it) if it.settings.restore.is_some() => Err(ShardError::RestoreInProgress),
             _ => Ok(()),
         }
     }
 
-    pub(super) fn group(self, topic: &str, partition: i32) -> Result<GroupId, ShardError> {
+    pub(crate) fn group(self, topic: &str, partition: i32) -> Result<GroupId, ShardError> {
         let found = self.image.partition(topic, partition);
         Ok(found.ok_or(ShardError::NoPartition)?.group)
     }
 
     /// A blocked shard counts as no leader, because other nodes take over its partitions.
-    pub(super) fn route(self, group: GroupId) -> Result<Arc<Route>, ShardError> {
+    pub(crate) fn route(self, group: GroupId) -> Result<Arc<Route>, ShardError> {
         let route = self.context.router.route(group);
         let route = route.filter(|it| !self.context.router.is_blocked(it.shard));
         route.ok_or_else(|| self.context.elsewhere())
     }
 
-    pub(super) fn shard_of(self, group: GroupId) -> Result<usize, ShardError> {
+    pub(crate) fn shard_of(self, group: GroupId) -> Result<usize, ShardError> {
         let shard = self.context.router.shard_of(group);
         let shard = shard.filter(|it| !self.context.router.is_blocked(*it));
         shard.ok_or_else(|| self.context.elsewhere())
     }
 
-    pub(super) async fn send<T>(
+    pub(crate) async fn send<T>(
         self,
         group: Result<GroupId, ShardError>,
         input: impl FnOnce(GroupId, oneshot::Sender<Result<T, ShardError>>) -> ShardInput,
@@ -91,7 +91,7 @@ impl<'a> PartitionService<'a> {
     }
 
     /// As [`Self::send`], once the handover is sent.
-    pub(super) fn add<T>(
+    pub(crate) fn add<T>(
         self,
         group: Result<GroupId, ShardError>,
         input: impl FnOnce(GroupId, oneshot::Sender<Result<T, ShardError>>) -> ShardInput,

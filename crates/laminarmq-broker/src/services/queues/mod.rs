@@ -1,22 +1,22 @@
-//! Declared queues, from any node, for the HTTP API and the command line. A queue is a topic and a share group of the same name,
-//! and most requests need a right on both.
+//! Share groups, and the queues that are built on them (`docs/adr/0041-queues.md`).
+//!
+//! | module | job |
+//! |---|---|
+//! | [`declared`] | The requests about declared queues, for the HTTP API and the command line. |
+//! | [`groups`] | The members and the offsets of share groups, through their coordinators. |
+//! | [`leaders`] | Takes a request about jobs to the leaders of partitions, on any node. |
+//! | `partitions` | Takes such a request to the shards of this node, and reads the jobs. |
+//! | [`tasks`] | Timers, periodic checks and dead letters. |
 
-mod acknowledge;
-mod control;
-mod describe;
-mod lifecycle;
-mod queue;
-mod receipt;
-mod receive;
-mod redrive;
-mod resend;
-mod watch;
-
-pub(crate) use acknowledge::acknowledge;
-pub(super) use control::{handle, name};
-pub(crate) use describe::{describe, list, peek};
-pub(crate) use lifecycle::{Pass, alter, create, delete, prepare_restore, purge};
-pub(crate) use queue::{Queue, find};
-pub(crate) use receive::receive;
-pub(crate) use redrive::redrive;
-pub(crate) use watch::wait;
+pub(crate) mod dead_letter_rights;
+pub(crate) mod declared;
+pub(crate) mod groups;
+pub(crate) mod leaders;
+pub(crate) mod limits;
+pub(crate) mod metrics;
+mod partitions;
+pub(crate) mod reports;
+pub(crate) mod signals;
+pub(crate) mod tasks;
+pub(crate) mod troubles;
+pub(crate) mod watchers;

@@ -6,7 +6,7 @@ use super::reading::{Unavailable, catch_up, job};
 use crate::base::env::pause;
 use crate::disk::data_dir::RestoreStep;
 use crate::limits::api::{LEADER_WAIT_MAX, RESPONSE_WAIT_MAX, RETRY_PAUSE};
-use crate::services::schema_state::Ticket;
+use crate::services::schemas::state::Ticket;
 use crate::services::{NodeContext, RequestContext};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_schema::limits::ENTRY_BYTES_MAX;

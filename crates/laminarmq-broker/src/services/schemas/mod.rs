@@ -5,7 +5,9 @@ mod change;
 mod follow;
 mod log;
 mod reading;
+mod state;
 
 pub(crate) use change::{ChangeError, change};
 pub(crate) use follow::follow;
 pub(crate) use reading::{Unavailable, catch_up, features, job, may_read, resource};
+pub(crate) use state::Schemas;

@@ -4,7 +4,8 @@ use super::log;
 use crate::base::env::pause;
 use crate::limits::api::RETRY_PAUSE;
 use crate::services::security::access::{Topic, op};
-use crate::services::{NodeContext, RequestContext, internal_topics};
+use crate::services::topics::internal;
+use crate::services::{NodeContext, RequestContext};
 use laminarmq_core::features::Feature;
 use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_kafka::ErrorCode;
@@ -41,10 +42,7 @@ pub(crate) async fn catch_up(node: &NodeContext, wait: Duration) -> Result<(), U
     let waiting = async {
         let end = loop {
             // Also for a read: only the leader of the metadata knows whether another node has just created it.
-            if internal_topics::create(node, SCHEMAS_TOPIC, 1)
-                .await
-                .is_err()
-            {
+            if internal::create(node, SCHEMAS_TOPIC, 1).await.is_err() {
                 pause(CREATE_PAUSE).await;
             }
             match log::confirmed_end(node).await {

@@ -8,7 +8,7 @@ mod validate;
 use super::access::{Cluster, Permit, op};
 use super::administration::{AdminError, Entry, catch_up, commit_all};
 use crate::base::supervisor::blocking;
-use crate::limits::security::administration::ACL_COMPARISONS_MAX;
+use crate::services::security::limits::administration::ACL_COMPARISONS_MAX;
 use crate::services::{ChangeError, RequestContext};
 use laminarmq_core::metadata::{
     ACLS_BYTES_MAX, ACLS_MAX, Acl, AclCommand, AclEntry, AclFilter, Acls, Permission,

@@ -2,10 +2,10 @@
 
 use super::access::Denied;
 use super::audit::{self, Event, Outcome};
-use crate::limits::security::administration::{
+use crate::services::change::within;
+use crate::services::security::limits::administration::{
     ADMIN_CHANGE_WAIT_MAX, ADMIN_COMMAND_BYTES, ADMIN_ENTRIES_MAX,
 };
-use crate::services::change::within;
 use crate::services::{ChangeError, RequestContext};
 use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::{Applied, Command, SecurityCommand, SecurityRejection, UserCommand};

@@ -12,7 +12,7 @@ use crate::base::supervisor::{blocking, propagate};
 use crate::cluster::control::authorities::{AuthorityRequest, AuthorityState, ListedAuthority};
 use crate::cluster::control::{ControlError, Request};
 use crate::disk::authority_files::{AuthorityFiles, certificate_of};
-use crate::limits::security::certificates::{
+use crate::services::security::limits::certificates::{
     AUTHORITY_CALL_WAIT_MAX, AUTHORITY_LIFETIME_SECONDS, DAY_SECONDS, FOLLOW_INTERVAL,
     FOLLOW_WAIT_MAX,
 };

@@ -4,7 +4,7 @@
 
 use super::access::{Cluster, Group, Topic, TransactionalId};
 use crate::limits::api::LEADER_WAIT_MAX;
-use crate::limits::security::administration::FLAWED_DENIALS_SHOWN_MAX;
+use crate::services::security::limits::administration::FLAWED_DENIALS_SHOWN_MAX;
 use crate::services::{NodeContext, RequestContext, schemas};
 use laminarmq_core::metadata::{
     Acl, AclEntry, Operation, PatternType, Permission, ResourcePattern, ResourceType,

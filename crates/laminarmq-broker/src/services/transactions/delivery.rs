@@ -4,7 +4,8 @@ use crate::cluster::peer::AnswerFuture;
 use crate::cluster::{LeaderRequest, Rpc};
 use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
 use crate::limits::RPC_WAIT_MAX;
-use crate::services::{NodeContext, internal_topics};
+use crate::services::NodeContext;
+use crate::services::topics::internal;
 use bytes::Bytes;
 use laminarmq_core::features::Feature;
 use laminarmq_core::groups;
@@ -30,7 +31,7 @@ pub(crate) async fn ask(
 ) -> Result<Verdict, TransactionError> {
     if matches!(question, Question::Resolve(_)) && node.image().level().has(Feature::Transactions) {
         // A backup may have the first transaction, and not yet the topic of its coordinator. After a failure, the partition asks again.
-        let _ = internal_topics::create(node, TRANSACTIONS_TOPIC, TRANSACTIONS_PARTITIONS).await;
+        let _ = internal::create(node, TRANSACTIONS_TOPIC, TRANSACTIONS_PARTITIONS).await;
     }
     let image = node.image();
     let partition = i32::try_from(question.coordinator()).ok();

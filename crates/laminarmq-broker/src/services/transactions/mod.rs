@@ -2,10 +2,12 @@
 
 pub(crate) mod admin;
 pub(crate) mod delivery;
+pub(crate) mod errands;
 
 use super::metadata::leader;
 use super::security::access::{Group, Permit, Topic, TransactionalId, op};
-use super::{NodeContext, RequestContext, internal_topics};
+use super::topics::internal;
+use super::{NodeContext, RequestContext};
 use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_core::features::Feature;
 use laminarmq_core::groups::{GROUPS_PARTITIONS, partition_for};
@@ -35,7 +37,7 @@ pub(crate) async fn create_topic(
     context: RequestContext<'_>,
     _: Permit<op::Describe, TransactionalId<&str>>,
 ) -> Result<(), String> {
-    internal_topics::create(context.node, TRANSACTIONS_TOPIC, TRANSACTIONS_PARTITIONS).await
+    internal::create(context.node, TRANSACTIONS_TOPIC, TRANSACTIONS_PARTITIONS).await
 }
 
 /// The node that leads the partition that stores the id, if it is known.
@@ -147,7 +149,7 @@ impl Transactional<'_> {
         permit: Permit<op::Read, Group<&str>>,
     ) -> Result<(), TransactionError> {
         // The client looks up the coordinator of the group only afterwards.
-        let created = internal_topics::create(node, GROUPS_TOPIC, GROUPS_PARTITIONS).await;
+        let created = internal::create(node, GROUPS_TOPIC, GROUPS_PARTITIONS).await;
         let participant = created
             .ok()
             .and_then(|()| offsets_of(&node.image(), permit.name()));

@@ -4,8 +4,8 @@ use crate::base::supervisor::Supervisor;
 use crate::config::Certificates;
 use crate::disk::data_dir::DataDir;
 use crate::services::NodeContext;
+use crate::services::security::certificates::{Managed, watch_files};
 use crate::startup::StartError;
-use crate::tasks::certificates::{Managed, watch_files};
 use std::sync::Arc;
 
 pub(super) async fn prepare(

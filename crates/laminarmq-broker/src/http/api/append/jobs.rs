@@ -7,7 +7,7 @@ use crate::http::api::call::Call;
 use crate::http::api::operation::Json;
 use crate::http::api::problem::Problem;
 use crate::http::api::seconds::Seconds;
-use crate::services::queues;
+use crate::services::queues::declared;
 use crate::services::security::access::{Topic, op};
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::queues::delay::{DUE_HEADER, InvalidDelay};
@@ -42,7 +42,7 @@ pub(in crate::http::api) async fn send(
     records: Records,
 ) -> Result<Json<Appended>, Problem> {
     call.context().permit(op::Write, Topic(&sending.queue))?;
-    let queue = queues::find(&call.node().image(), &sending.queue)?;
+    let queue = declared::find(&call.node().image(), &sending.queue)?;
     let due_ms = match (sending.delay.map(Seconds::millis), sending.due) {
         (Some(_), Some(_)) => return Err(Problem::invalid("send delay or due, not both")),
         (None | Some(0), due_ms) => due_ms,

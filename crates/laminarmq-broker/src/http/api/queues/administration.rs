@@ -7,7 +7,7 @@ use crate::http::api::operation::{Created, EmptyBody, Json, NoParameters};
 use crate::http::api::parameters::OfQueue;
 use crate::http::api::problem::Problem;
 use crate::http::api::seconds::Seconds;
-use crate::services::queues;
+use crate::services::queues::declared;
 use laminarmq_control::queues::{self as messages, DeadLetters, Order};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -72,7 +72,7 @@ pub(in crate::http::api) async fn create(
             .filter_map(|(name, value)| Some((name, value?)))
             .collect(),
     };
-    queues::create(call.checked_context()?, &new.name, &queue).await?;
+    declared::create(call.checked_context()?, &new.name, &queue).await?;
     Ok(Created(CreatedQueue { name: new.name }))
 }
 
@@ -92,7 +92,7 @@ pub(in crate::http::api) async fn delete(
         Some(true) => DeadLetters::Keep,
         Some(false) | None => DeadLetters::Delete,
     };
-    Ok(queues::delete(call.checked_context()?, &deletion.queue, dead_letters).await?)
+    Ok(declared::delete(call.checked_context()?, &deletion.queue, dead_letters).await?)
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -106,7 +106,7 @@ pub(in crate::http::api) async fn purge(
     OfQueue { queue }: OfQueue,
     _: EmptyBody,
 ) -> Result<Json<Purged>, Problem> {
-    let removed = queues::purge(call.checked_context()?, &queue).await?;
+    let removed = declared::purge(call.checked_context()?, &queue).await?;
     Ok(Json(Purged { removed }))
 }
 
@@ -134,7 +134,7 @@ pub(in crate::http::api) async fn redrive(
     Redrive { queue, cursor }: Redrive,
     _: EmptyBody,
 ) -> Result<Json<RedriveStep>, Problem> {
-    let step = queues::redrive(call.checked_context()?, &queue, cursor.as_deref()).await?;
+    let step = declared::redrive(call.checked_context()?, &queue, cursor.as_deref()).await?;
     Ok(Json(RedriveStep {
         moved: step.moved,
         skipped: step.skipped,

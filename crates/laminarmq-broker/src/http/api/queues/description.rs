@@ -5,7 +5,7 @@ use crate::http::api::operation::Json;
 use crate::http::api::parameters::OfQueue;
 use crate::http::api::problem::Problem;
 use crate::http::api::seconds::Seconds;
-use crate::services::queues;
+use crate::services::queues::declared;
 use laminarmq_control::queues::{Counts, Order, QueueDescription};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -130,7 +130,7 @@ pub(in crate::http::api) async fn list(
     listing: QueueListing,
     (): (),
 ) -> Result<Json<QueuePage>, Problem> {
-    let page = queues::list(
+    let page = declared::list(
         call.checked_context()?,
         &listing.search,
         listing.after.as_deref(),
@@ -148,7 +148,7 @@ pub(in crate::http::api) async fn describe(
     (): (),
 ) -> Result<Json<Queue>, Problem> {
     Ok(Json(
-        queues::describe(call.checked_context()?, &queue)
+        declared::describe(call.checked_context()?, &queue)
             .await?
             .into(),
     ))

@@ -7,8 +7,8 @@ use crate::http::api::problem::Problem;
 use crate::http::api::read::{Form, Read, RecordView};
 use crate::http::api::seconds::Seconds;
 use crate::limits::api::{POLL_WAIT_MAX, READ_MEMORY_BYTES, RETRY_PAUSE};
-use crate::limits::jobs::{JOB_BYTES_ESTIMATE, JOBS_BYTES_MAX, MISSES_WITHOUT_PAUSE};
-use crate::services::queues::{self, Queue};
+use crate::services::queues::declared::{self, Queue};
+use crate::services::queues::limits::{JOB_BYTES_ESTIMATE, JOBS_BYTES_MAX, MISSES_WITHOUT_PAUSE};
 use crate::services::security::access::op;
 use laminarmq_control::queues::{JobState, Outcome, Received};
 use laminarmq_core::metadata::QuotaKey;
@@ -89,7 +89,7 @@ pub(in crate::http::api) async fn receive(
             .await?;
         // The login and the rights may have ended during a wait.
         let queue = Queue::open(call.checked_context()?, op::Read, &receiving.queue)?;
-        let received = queues::receive(
+        let received = declared::receive(
             &queue,
             ready.take(),
             jobs_max,
@@ -114,7 +114,7 @@ pub(in crate::http::api) async fn receive(
         if misses > MISSES_WITHOUT_PAUSE {
             pause(RETRY_PAUSE).await;
         }
-        let partitions = call.wait_for(queues::wait(&queue, left)).await?;
+        let partitions = call.wait_for(declared::wait(&queue, left)).await?;
         ready = Some(partitions).filter(|partitions| !partitions.is_empty());
     }
 }
@@ -127,7 +127,7 @@ async fn give_back(queue: &Queue<'_, op::Read>, received: Received) {
             .map(|leased| (leased.receipt, Outcome::Undelivered)),
     );
     // If this fails, their leases end by themselves.
-    let _ = queues::acknowledge(queue, &outcomes).await;
+    let _ = declared::acknowledge(queue, &outcomes).await;
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -171,7 +171,7 @@ pub(in crate::http::api) async fn peek(
     quota.admit(0).await?;
     let share = call.shared.responses.take(READ_MEMORY_BYTES).await?;
     let queue = Queue::open(call.checked_context()?, op::Read, &peeking.queue)?;
-    let peeked = queues::peek(
+    let peeked = declared::peek(
         &queue,
         peeking
             .limit

@@ -1,4 +1,4 @@
-//! The operations on [queues](crate::services::queues). Sending is an [append](super::append::jobs).
+//! The operations on [queues](crate::services::queues::declared). Sending is an [append](super::append::jobs).
 
 mod administration;
 mod description;

@@ -5,7 +5,7 @@ use crate::http::api::operation::{Budgeted, EmptyBody, Json};
 use crate::http::api::parameters::OfQueue;
 use crate::http::api::problem::Problem;
 use crate::http::api::seconds::Seconds;
-use crate::services::queues::{self, Queue};
+use crate::services::queues::declared::{self, Queue};
 use crate::services::security::access::op;
 use laminarmq_control::queues::Outcome;
 use schemars::JsonSchema;
@@ -89,7 +89,7 @@ async fn acknowledge_one(
     outcome: Outcome,
 ) -> Result<(), Problem> {
     let queue = Queue::open(call.checked_context()?, op::Read, queue)?;
-    let mut results = queues::acknowledge(&queue, &[(receipt, outcome)]).await?;
+    let mut results = declared::acknowledge(&queue, &[(receipt, outcome)]).await?;
     Ok(results.pop().expect("one per receipt")?)
 }
 
@@ -171,7 +171,7 @@ pub(in crate::http::api) async fn acknowledge(
         .into_iter()
         .map(JobOutcome::into_pair)
         .collect::<Result<Vec<_>, _>>()?;
-    let results = queues::acknowledge(&queue, &outcomes).await?;
+    let results = declared::acknowledge(&queue, &outcomes).await?;
     let failures = outcomes
         .into_iter()
         .zip(results)

@@ -3,8 +3,9 @@
 use super::client_host;
 use super::consumer_group_heartbeat::{assignment, heartbeat_error, interval_ms, sorted};
 use crate::kafka::handlers::error_codes::denial;
+use crate::services::RequestContext;
+use crate::services::queues::groups;
 use crate::services::security::access::{Group, op};
-use crate::services::{RequestContext, groups};
 use laminarmq_core::groups::{Membership, ShareHeartbeat};
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};

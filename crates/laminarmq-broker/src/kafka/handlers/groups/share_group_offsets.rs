@@ -3,7 +3,8 @@
 use super::{group_code, offset_code};
 use crate::kafka::handlers::error_codes::denial;
 use crate::services::RequestContext;
-use crate::services::groups::{self, OffsetError, ShareOffset};
+use crate::services::groups::OffsetError;
+use crate::services::queues::groups::{self, ShareOffset};
 use crate::services::security::access::{Group, Topic, op};
 use laminarmq_core::groups::GroupError;
 use laminarmq_kafka::messages::alter_share_group_offsets::{

@@ -2,8 +2,9 @@
 
 use crate::cluster::{Quorum, QuorumMember};
 use crate::kafka::handlers::error_codes::{denied, shard_error_code};
+use crate::services::RequestContext;
+use crate::services::membership::quorum;
 use crate::services::security::access::{Cluster, op};
-use crate::services::{RequestContext, quorum};
 use laminarmq_core::ids::NodeId;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::messages::describe_quorum::{

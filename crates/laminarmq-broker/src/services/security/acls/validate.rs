@@ -1,10 +1,10 @@
 //! Rejects ACLs that could never match, because a denial that does not match would go unnoticed. Gives each host one spelling, so
 //! that any spelling finds its ACLs again.
 
-use crate::limits::security::administration::ACL_NAME_BYTES_MAX;
 use crate::services::NodeContext;
 use crate::services::security::administration::AdminError;
 use crate::services::security::denials;
+use crate::services::security::limits::administration::ACL_NAME_BYTES_MAX;
 use laminarmq_core::access::{Host, parse_host};
 use laminarmq_core::metadata::{Acl, AclFilter, CLUSTER_RESOURCE, ResourceType};
 

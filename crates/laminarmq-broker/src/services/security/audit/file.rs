@@ -4,7 +4,7 @@
 //!   deletes or truncates it, the next lines are in the file that has its name.
 //! - Anything else, such as a pipe or the output of the process, is only written to.
 
-use crate::limits::security::throttles::{AUDIT_FILE_BYTES_MAX, AUDIT_OLD_FILES};
+use crate::services::security::limits::throttles::{AUDIT_FILE_BYTES_MAX, AUDIT_OLD_FILES};
 use std::collections::VecDeque;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Write};

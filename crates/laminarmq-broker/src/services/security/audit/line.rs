@@ -1,7 +1,7 @@
 //! The text of audit lines. Whatever a client sends, a line is one JSON object of bounded size, and safe to print.
 
 use crate::base::env::Env;
-use crate::limits::security::throttles::{AUDIT_DETAIL_BYTES_MAX, AUDIT_FIELD_BYTES_MAX};
+use crate::services::security::limits::throttles::{AUDIT_DETAIL_BYTES_MAX, AUDIT_FIELD_BYTES_MAX};
 use std::fmt::Write;
 
 const DAY_MS: i64 = 86_400_000;

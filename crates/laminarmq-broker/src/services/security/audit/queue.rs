@@ -5,7 +5,7 @@
 //!   left. The summary has the counts of the rest. So a flood adds a bounded size per summary, and hides no other source.
 
 use super::line::{Fields, Stamp};
-use crate::limits::security::throttles::{
+use crate::services::security::limits::throttles::{
     AUDIT_CLASS_BYTES_MAX, AUDIT_QUEUE_BYTES_MAX, AUDIT_SOURCE_BYTES_MAX,
 };
 use std::collections::{BTreeMap, VecDeque};

@@ -5,9 +5,11 @@ use super::line::Stamp;
 use super::mailbox::{Mailbox, State};
 use crate::base::env::Env;
 use crate::base::supervisor::spawn_blocking_thread;
-use crate::limits::security::throttles::{AUDIT_SUMMARY_EVERY, AUDIT_TICK, AUDIT_WAIT_MAX};
 use crate::metrics::Metrics;
 use crate::services::NodeContext;
+use crate::services::security::limits::throttles::{
+    AUDIT_SUMMARY_EVERY, AUDIT_TICK, AUDIT_WAIT_MAX,
+};
 use std::collections::VecDeque;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;

@@ -8,7 +8,7 @@
 
 use super::is_on;
 use super::quota::{measure, sleep, user_of};
-use crate::limits::security::throttles::FETCH_QUOTA_TIME;
+use crate::services::security::limits::throttles::FETCH_QUOTA_TIME;
 use crate::services::{NodeContext, Origin, RequestContext};
 
 use laminarmq_core::metadata::{QuotaKey, Quotas};

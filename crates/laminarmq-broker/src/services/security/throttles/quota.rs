@@ -2,7 +2,7 @@
 //! either served after a short wait, or rejected before it has any effect.
 
 use super::is_on;
-use crate::limits::security::throttles::{FETCH_QUOTA_TIME, QUOTA_WAIT_MAX};
+use crate::services::security::limits::throttles::{FETCH_QUOTA_TIME, QUOTA_WAIT_MAX};
 use crate::services::{Caller, NodeContext, RequestContext};
 use laminarmq_core::access::Principal;
 use laminarmq_core::metadata::QuotaKey;

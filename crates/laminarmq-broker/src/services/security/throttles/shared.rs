@@ -1,7 +1,7 @@
 //! What the meters of all connections of a node share.
 
 use crate::limits::Limits;
-use crate::limits::security::throttles::HELD_BYTES_DIVISOR;
+use crate::services::security::limits::throttles::HELD_BYTES_DIVISOR;
 use laminarmq_core::throttle::Buckets;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};

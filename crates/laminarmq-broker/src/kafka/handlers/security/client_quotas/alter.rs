@@ -2,9 +2,9 @@
 
 use super::{CLIENT_ID, IP, Rejection, USER, invalid, quoted};
 use crate::kafka::handlers::error_codes;
-use crate::limits::security::throttles::{QUOTA_ALTERATIONS_MAX, QUOTA_CHANGE_WAIT_MAX};
 use crate::services::RequestContext;
 use crate::services::security::access::{Cluster, Permit, op};
+use crate::services::security::limits::throttles::{QUOTA_ALTERATIONS_MAX, QUOTA_CHANGE_WAIT_MAX};
 use crate::services::security::quotas::{self, Intent, QuotaError};
 use laminarmq_core::metadata::{
     QUOTA_CHANGES_MAX, QUOTA_NAME_BYTES_MAX, QuotaChanges, QuotaEntity, QuotaKey, QuotaName,
