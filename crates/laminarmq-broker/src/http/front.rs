@@ -181,9 +181,12 @@ async fn with_login(
     }
     let login = Login::begin(api.node(), Arc::clone(&peer), claim?).await?;
     peer.trust();
-    if timeout(SPACE_WAIT_MAX, peer.become_client(&api.node().admission))
-        .await
-        .is_err()
+    if timeout(
+        SPACE_WAIT_MAX,
+        peer.become_client(&api.node().clients.admission),
+    )
+    .await
+    .is_err()
     {
         return Ok((
             [(header::CONNECTION, "close")],

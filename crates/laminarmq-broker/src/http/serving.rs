@@ -73,7 +73,7 @@ impl Serving {
         );
         groups::write(groups, out);
         queues::metrics::write(
-            &self.context.queue_reports.latest(),
+            &self.context.queues.reports.latest(),
             self.context.env.now_ms(),
             out,
         );
@@ -118,7 +118,7 @@ impl Serving {
         gauge(
             "laminarmq_request_bytes_in_flight",
             "Bytes of requests in memory, until their responses are written.",
-            taken(&self.context.frame_bytes, limits.bytes_in_flight),
+            taken(&self.context.budgets.frame_bytes, limits.bytes_in_flight),
         );
         gauge(
             "laminarmq_request_bytes_in_flight_max",
@@ -128,7 +128,10 @@ impl Serving {
         gauge(
             "laminarmq_fetch_bytes_in_flight",
             "Bytes of fetch responses in memory, until they are written.",
-            taken(&self.context.fetch_bytes, limits.fetch_bytes_in_flight),
+            taken(
+                &self.context.budgets.fetch_bytes,
+                limits.fetch_bytes_in_flight,
+            ),
         );
         gauge(
             "laminarmq_fetch_bytes_in_flight_max",
@@ -192,7 +195,7 @@ impl Serving {
             measure,
             reserve,
             is_open,
-        } = self.context.space.numbers();
+        } = self.context.disk.space.numbers();
         let mut gauge = |name, help, value: u64| {
             out.family(name, Kind::Gauge, help)
                 .sample(&Labels::NONE, value);

@@ -2,11 +2,11 @@
 
 use super::backup::Backup;
 use super::monitoring::Monitoring;
-use super::queues::watchers::JobWatchers;
+use super::queues::Queues;
 use super::schemas::Schemas;
 use super::security::Security;
 use super::topic_restore::TopicRestores;
-use crate::base::budget::LongFrames;
+use crate::base::budget::{LongFrames, byte_budget};
 use crate::base::env::Env;
 use crate::base::failure::FailStop;
 use crate::base::routing::{Router, ShardInput};
@@ -20,15 +20,14 @@ use crate::disk::space::Space;
 use crate::disk::timekeeping::Timekeeper;
 use crate::engine::controller::{ControllerHandle, ProducerIds};
 use crate::engine::coordinators::GroupsHandle;
+use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::net::Admission;
 use crate::net::listeners::{Listener, Listeners};
-use crate::services::queues::reports::QueueReports;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_core::access::{Enforcement, Principal};
 use laminarmq_core::metadata::Image;
-use laminarmq_core::queues::QueueBudget;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::space::{DiskSpace, Level};
 use laminarmq_replica::{GroupId, ReplicaDescription};
@@ -44,7 +43,9 @@ pub(crate) type Serve =
 /// State that all connections, services and tasks of a node share.
 #[derive(Debug)]
 pub(crate) struct NodeContext {
+    // The node, and what all features use.
     pub(crate) config: BrokerConfig,
+    pub(crate) memory: Memory,
     pub(crate) env: Env,
     pub(crate) time: Arc<Timekeeper>,
     pub(crate) cluster_id: String,
@@ -53,19 +54,41 @@ pub(crate) struct NodeContext {
     pub(crate) image: watch::Receiver<Arc<Image>>,
     pub(crate) router: Arc<Router>,
     pub(crate) controller: ControllerHandle,
-    pub(crate) job_watchers: JobWatchers,
-    pub(crate) groups: GroupsHandle,
-    pub(crate) producer_ids: Arc<ProducerIds>,
-    pub(crate) restore: Arc<Restore>,
-    pub(crate) backup: Option<Arc<Backup>>,
-    pub(crate) topic_restores: TopicRestores,
     pub(crate) cluster: Cluster,
+    pub(crate) clients: Clients,
+    pub(crate) budgets: RequestBudgets,
+    pub(crate) disk: Disk,
+    /// Becomes true when the broker shuts down.
+    pub(crate) stopping: watch::Receiver<bool>,
+    pub(crate) failure: FailStop,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) serve: Serve,
+
+    // One field for each feature that has state.
+    pub(crate) backup: Option<Arc<Backup>>,
+    pub(crate) groups: GroupsHandle,
+    pub(crate) monitoring: Arc<Monitoring>,
+    pub(crate) producer_ids: Arc<ProducerIds>,
+    pub(crate) queues: Arc<Queues>,
+    /// The steps that remain after the data directory was restored.
+    pub(crate) reconciliation: Arc<Restore>,
+    pub(crate) schemas: Schemas,
+    pub(crate) security: Security,
+    pub(crate) topic_restores: TopicRestores,
+}
+
+/// Where clients connect, and their connections.
+#[derive(Debug)]
+pub(crate) struct Clients {
     pub(crate) listeners: Listeners,
     /// Where the HTTP API and the schema registry listen, if they are on.
     pub(crate) api_address: Option<SocketAddr>,
-    pub(crate) security: Security,
-    /// The connections of clients.
     pub(crate) admission: Arc<Admission>,
+}
+
+/// The memory that requests take while they are served. At a limit, they wait.
+#[derive(Debug)]
+pub(crate) struct RequestBudgets {
     /// The unused part of `limits.bytes_in_flight`.
     pub(crate) frame_bytes: Arc<Semaphore>,
     pub(crate) long_frames: LongFrames,
@@ -75,18 +98,26 @@ pub(crate) struct NodeContext {
     pub(crate) session_bytes: Arc<Semaphore>,
     /// Permits for jobs that take long and much memory: searches by timestamp, conversions to another codec, and patterns of topics.
     pub(crate) batch_jobs: Arc<Semaphore>,
-    pub(crate) memory: Memory,
-    /// Becomes true when the broker shuts down.
-    pub(crate) stopping: watch::Receiver<bool>,
-    pub(crate) failure: FailStop,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) monitoring: Arc<Monitoring>,
-    pub(crate) queue_reports: QueueReports,
-    pub(crate) queue_budget: Arc<QueueBudget>,
+}
+
+impl RequestBudgets {
+    pub(crate) fn new(limits: &Limits, memory: &Memory) -> Self {
+        Self {
+            frame_bytes: byte_budget(limits.bytes_in_flight),
+            long_frames: LongFrames::within(limits.bytes_in_flight),
+            fetch_bytes: byte_budget(limits.fetch_bytes_in_flight),
+            session_bytes: byte_budget(memory.session_bytes),
+            batch_jobs: Arc::new(Semaphore::new(memory.searches)),
+        }
+    }
+}
+
+/// The disk of the data directory.
+#[derive(Debug)]
+pub(crate) struct Disk {
     pub(crate) space: Arc<Space>,
-    pub(crate) disk_budget: Arc<DiskBudget>,
-    pub(crate) schemas: Schemas,
-    pub(crate) serve: Serve,
+    /// The time of the disk that background work may use.
+    pub(crate) budget: Arc<DiskBudget>,
 }
 
 impl NodeContext {
@@ -101,8 +132,11 @@ impl NodeContext {
 
     /// Whether queues reject jobs although the disk is not full, because its free space is needed to finish those that they have.
     pub(crate) fn is_disk_kept_for_jobs(&self) -> bool {
-        self.space.level() == Level::Open
-            && self.queue_budget.needs_all_of(self.space.spare_bytes())
+        self.disk.space.level() == Level::Open
+            && self
+                .queues
+                .budget
+                .needs_all_of(self.disk.space.spare_bytes())
     }
 
     /// Describes the local replica of a group.
@@ -133,7 +167,7 @@ impl NodeContext {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ShardError> {
-        let permit = Arc::clone(&self.batch_jobs).acquire_owned().await;
+        let permit = Arc::clone(&self.budgets.batch_jobs).acquire_owned().await;
         let running = blocking(move || {
             // The thread holds the permit, because it goes on if the client disconnects.
             let _permit = permit;
@@ -268,11 +302,11 @@ impl<'a> RequestContext<'a> {
     /// The listener whose addresses the caller gets: the one that it connected to, or else the first.
     pub(crate) fn listener(self) -> &'a Listener {
         match self.caller.origin {
-            Origin::Listener { local, .. } => self.node.listeners.of(local),
+            Origin::Listener { local, .. } => self.node.clients.listeners.of(local),
             Origin::NodePort { .. }
             | Origin::Http { .. }
             | Origin::Relayed { .. }
-            | Origin::Internal => &self.node.listeners.all()[0],
+            | Origin::Internal => &self.node.clients.listeners.all()[0],
         }
     }
 }

@@ -31,7 +31,9 @@ pub(crate) mod topics;
 pub(crate) mod transactions;
 
 pub(crate) use change::ChangeError;
-pub(crate) use context::{Caller, NodeContext, Origin, RequestContext};
+pub(crate) use context::{
+    Caller, Clients, Disk, NodeContext, Origin, RequestBudgets, RequestContext,
+};
 pub(crate) use control::respond as respond_to_control;
 pub(crate) use laminarmq_core::access::Principal;
 pub(crate) use topic_ref::TopicRef;

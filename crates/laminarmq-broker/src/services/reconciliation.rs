@@ -33,13 +33,17 @@ const _: () = assert!(12 + PARTITIONS_MAX * 28 <= PEER_CALL_BYTES_MAX);
 
 /// Performs the steps that are pending. One that fails is not left to a later start, where it would hit clients that have gone on.
 pub(crate) async fn reconcile(node: &NodeContext) {
-    let is_whole = node.restore.is_pending(RestoreStep::FenceProducers);
+    let is_whole = node.reconciliation.is_pending(RestoreStep::FenceProducers);
     if is_whole {
         ask_coordinators(node, TRANSACTIONS_TOPIC, EndOffsets::new()).await;
-        node.restore.has_fenced.store(true, Ordering::Relaxed);
-        node.restore.finish_async(RestoreStep::FenceProducers).await;
+        node.reconciliation
+            .has_fenced
+            .store(true, Ordering::Relaxed);
+        node.reconciliation
+            .finish_async(RestoreStep::FenceProducers)
+            .await;
     }
-    if node.restore.is_pending(RestoreStep::LowerOffsets) {
+    if node.reconciliation.is_pending(RestoreStep::LowerOffsets) {
         let ends = own_ends(node);
         if !ends.is_empty() {
             if !is_whole {
@@ -47,7 +51,9 @@ pub(crate) async fn reconcile(node: &NodeContext) {
             }
             ask_coordinators(node, GROUPS_TOPIC, ends).await;
         }
-        node.restore.finish_async(RestoreStep::LowerOffsets).await;
+        node.reconciliation
+            .finish_async(RestoreStep::LowerOffsets)
+            .await;
     }
 }
 
@@ -137,7 +143,7 @@ impl Reconcile<'_> {
     }
 
     async fn fence(&self, partition: u32) -> Option<()> {
-        if self.node.restore.has_fenced.load(Ordering::Relaxed) {
+        if self.node.reconciliation.has_fenced.load(Ordering::Relaxed) {
             return Some(());
         }
         let request =

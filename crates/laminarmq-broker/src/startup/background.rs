@@ -174,7 +174,10 @@ pub(super) fn start_backup(
 /// Starts to accept Kafka clients, and the requests of the HTTP API of other nodes.
 pub(super) fn start_listener(tasks: &mut Supervisor, node: &Arc<NodeContext>, sockets: Sockets) {
     node.cluster.relayed.set(relay::responder(node));
-    tasks.spawn("idle connections", Arc::clone(&node.admission).watch());
+    tasks.spawn(
+        "idle connections",
+        Arc::clone(&node.clients.admission).watch(),
+    );
     let listener = Listener::new(sockets, Arc::clone(node));
     tasks.spawn_graceful("Kafka port", listener.run(DRAIN_WAIT_MAX));
 }

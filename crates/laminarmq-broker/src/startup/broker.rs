@@ -6,7 +6,7 @@ use super::ports::Ports;
 use super::running::{Running, Workers, record_failure};
 use super::threads::{Engine, Joined, Started};
 use super::{StartError, background, secured, security, topics};
-use crate::base::budget::{Descriptors, LongFrames, byte_budget};
+use crate::base::budget::Descriptors;
 use crate::base::env::Env;
 use crate::base::failure::{BrokerFailure, FailStop};
 use crate::base::log_levels::LogLevels;
@@ -22,11 +22,10 @@ use crate::net::listeners::Listeners;
 use crate::net::tls::ServerTls;
 use crate::net::{Admission, ListenError, LocalName, Port, Sockets};
 use crate::services::backup::Backup;
-use crate::services::queues::watchers::JobWatchers;
 use crate::services::schemas::Schemas;
 use crate::services::security::Security;
 use crate::services::topic_restore::TopicRestores;
-use crate::services::{NodeContext, reconciliation};
+use crate::services::{Clients, Disk, NodeContext, RequestBudgets, reconciliation};
 use futures_util::future::BoxFuture;
 use laminarmq::OpenFiles;
 use laminarmq_core::metadata::Image;
@@ -36,7 +35,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 /// Maximum number of connections that the kernel queues until they are accepted.
 const LISTEN_BACKLOG: u32 = 1024;
@@ -362,11 +361,7 @@ impl Start {
         Ok(Arc::new(NodeContext {
             security: Security::new(&self.config, Arc::clone(&self.tls))
                 .map_err(StartError::Security)?,
-            frame_bytes: byte_budget(self.config.limits.bytes_in_flight),
-            long_frames: LongFrames::within(self.config.limits.bytes_in_flight),
-            fetch_bytes: byte_budget(self.config.limits.fetch_bytes_in_flight),
-            session_bytes: byte_budget(self.memory.session_bytes),
-            batch_jobs: Arc::new(Semaphore::new(self.memory.searches)),
+            budgets: RequestBudgets::new(&self.config.limits, &self.memory),
             memory: self.memory,
             config: self.config.clone(),
             env: self.env.clone(),
@@ -378,29 +373,31 @@ impl Start {
             controller: engine.controller(),
             groups: engine.groups(),
             producer_ids: engine.producer_ids(),
-            restore: Arc::clone(dir.restore()),
+            reconciliation: Arc::clone(dir.restore()),
             backup: self.backup.clone(),
             topic_restores: TopicRestores::default(),
             cluster,
-            listeners,
-            admission: Admission::with_lobby(
-                self.descriptors.connections,
-                self.descriptors.pending_logins,
-            ),
+            clients: Clients {
+                listeners,
+                api_address: self
+                    .http_address
+                    .filter(|_| self.config.has_http_api(dir.knows_http_api())),
+                admission: Admission::with_lobby(
+                    self.descriptors.connections,
+                    self.descriptors.pending_logins,
+                ),
+            },
             stopping: tasks.stopping(),
             failure: self.failure.clone(),
             metrics: Arc::clone(&self.metrics),
             monitoring: Arc::default(),
-            queue_reports: Default::default(),
-            queue_budget: engine.queue_budget(),
-            job_watchers: JobWatchers::new(),
+            queues: engine.queues(),
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
-            api_address: self
-                .http_address
-                .filter(|_| self.config.has_http_api(dir.knows_http_api())),
             serve: |node, caller, frame| Box::pin(relay::serve(node, caller, frame)),
-            space: Arc::clone(dir.space()),
-            disk_budget: Arc::clone(dir.budget()),
+            disk: Disk {
+                space: Arc::clone(dir.space()),
+                budget: Arc::clone(dir.budget()),
+            },
         }))
     }
 

@@ -23,6 +23,7 @@ use crate::limits::{
     APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
 };
 use crate::metrics::Metrics;
+use crate::services::queues::Queues;
 use crate::startup::error::StartError;
 use laminarmq::OpenFiles;
 use laminarmq_core::host::LogEvent;
@@ -139,8 +140,8 @@ impl Engine {
         Ok((engine, started))
     }
 
-    pub(crate) fn queue_budget(&self) -> Arc<QueueBudget> {
-        Arc::clone(&self.storage.queue_budget)
+    pub(crate) fn queues(&self) -> Arc<Queues> {
+        Arc::clone(&self.storage.queues)
     }
 
     pub(crate) fn router(&self) -> Arc<Router> {
@@ -227,7 +228,7 @@ impl SharedFiles {
 #[derive(Debug)]
 struct Storage {
     router: Arc<Router>,
-    queue_budget: Arc<QueueBudget>,
+    queues: Arc<Queues>,
     shards: Vec<ShardThread>,
     flush: FlushThreads,
     flusher: Flusher,
@@ -272,12 +273,12 @@ impl Storage {
         let (removals, jobs) = (Arc::clone(dir.removals()), DiskJobs::new());
         let (errands, errands_to_run) = Errands::channel();
         let job_threads = jobs.start(&router, failure)?;
-        let queue_budget = QueueBudget::new(Memory::of_queues(config));
+        let queues = Arc::new(Queues::new(QueueBudget::new(Memory::of_queues(config))));
         let shard = |(number, mailbox)| {
             ShardThread::spawn(ShardWiring {
                 number,
                 caches: Memory::caches_of_shard(config, router.shard_count()),
-                queue_budget: Arc::clone(&queue_budget),
+                queues: Arc::clone(&queues),
                 mailbox,
                 router: Arc::clone(&router),
                 flusher: flusher.clone(),
@@ -313,7 +314,7 @@ impl Storage {
             errands_to_run: Some(errands_to_run),
             jobs,
             job_threads,
-            queue_budget,
+            queues,
         };
         Ok((storage, Events::new(applied), events))
     }

@@ -21,7 +21,6 @@ pub(crate) use proposals::{confirmed, propose_here};
 pub(crate) use watch::{PartitionWatch, Waiter};
 
 use super::disk_watch::DiskWatch;
-use crate::services::queues::signals::QueueSignals;
 use blocking::Blocking;
 use empty_runs::EmptyRuns;
 use laminarmq_core::shard::{PartitionStatus, ShardError};
@@ -51,7 +50,6 @@ pub(crate) struct Router {
     blockings: tokio::sync::watch::Sender<u64>,
     /// What the shards and the threads that work for them do on the disk.
     pub(crate) disk: DiskWatch,
-    pub(crate) queue_signals: QueueSignals,
 }
 
 /// Why an input was not accepted by a mailbox.
@@ -90,7 +88,6 @@ impl Router {
             blocking: mailboxes.iter().map(|_| Blocking::default()).collect(),
             blockings: Default::default(),
             disk: DiskWatch::default(),
-            queue_signals: QueueSignals::default(),
             mailboxes,
             table: RwLock::new(Table {
                 routes: HashMap::new(),

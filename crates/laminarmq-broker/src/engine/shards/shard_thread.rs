@@ -14,11 +14,11 @@ use crate::disk::space::Space;
 use crate::engine::errands::{Errand, Errands};
 use crate::engine::flusher::{FlushJob, Flusher};
 use crate::limits::SHARD_BATCH_LEN;
+use crate::services::queues::Queues;
 use laminarmq_core::envelope::Envelope;
 use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
-use laminarmq_core::queues::QueueBudget;
 use laminarmq_core::shard::{CacheLimits, Output, QueueOutput, Shard};
 use laminarmq_replica::GroupId;
 use std::io;
@@ -31,7 +31,7 @@ pub(crate) struct ShardWiring {
     /// Index of the shard in the router's table.
     pub(crate) number: usize,
     pub(crate) caches: CacheLimits,
-    pub(crate) queue_budget: Arc<QueueBudget>,
+    pub(crate) queues: Arc<Queues>,
     pub(crate) mailbox: mpsc::Receiver<ShardInput>,
     pub(crate) router: Arc<Router>,
     pub(crate) flusher: Flusher,
@@ -82,7 +82,7 @@ impl Runner {
         Self {
             shard: Shard::on(wiring.space.clone())
                 .with_cache_limits(wiring.caches)
-                .with_queue_budget(Arc::clone(&wiring.queue_budget)),
+                .with_queue_budget(Arc::clone(&wiring.queues.budget)),
             wiring,
             inputs: Vec::with_capacity(SHARD_BATCH_LEN),
             outputs: Vec::new(),
@@ -148,7 +148,7 @@ impl Runner {
     }
 
     fn perform_for_queues(&self, group: GroupId, output: QueueOutput<BrokerTypeConfig>) {
-        let signals = &self.wiring.router.queue_signals;
+        let signals = &self.wiring.queues.signals;
         match output {
             QueueOutput::Reply(reply, result) => drop(reply.send(result)),
             QueueOutput::Read(job) => self.submit(group, Work::OfShareGroup(job)),
@@ -208,7 +208,7 @@ impl Runner {
                 let (term, node) = (status.epoch, status.leader.and_then(NodeId::of));
                 cluster.leaders.learn(group, PartitionLeader { term, node });
                 if status.has_share_groups {
-                    self.wiring.router.queue_signals.record_share_groups();
+                    self.wiring.queues.signals.record_share_groups();
                 }
                 if let Some(route) = self.wiring.router.route(group) {
                     route.watch.update(status);

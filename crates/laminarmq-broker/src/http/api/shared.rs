@@ -26,8 +26,14 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn new(node: Arc<NodeContext>) -> Self {
         Self {
-            requests: Budget::half_of(&node.frame_bytes, node.config.limits.bytes_in_flight),
-            responses: Budget::half_of(&node.fetch_bytes, node.config.limits.fetch_bytes_in_flight),
+            requests: Budget::half_of(
+                &node.budgets.frame_bytes,
+                node.config.limits.bytes_in_flight,
+            ),
+            responses: Budget::half_of(
+                &node.budgets.fetch_bytes,
+                node.config.limits.fetch_bytes_in_flight,
+            ),
             decompressions: Arc::new(Semaphore::new(node.memory.searches)),
             node,
             administration: Semaphore::new(ADMINISTRATION_MAX),

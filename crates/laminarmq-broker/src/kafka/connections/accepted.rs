@@ -31,11 +31,14 @@ pub(super) async fn enter(
     socket: &TcpStream,
     peer: SocketAddr,
 ) -> io::Result<Entry> {
-    let listener = node.listeners.of(socket.local_addr()?);
+    let listener = node.clients.listeners.of(socket.local_addr()?);
     socket.set_nodelay(true)?;
     Ok(match node.config.security.protocol_of(&listener.name) {
-        SecurityProtocol::Plaintext => Entry::Admitted(node.admission.enter().await),
-        protocol => Entry::Pending(node.admission.lobby.enter(peer.ip()).await, protocol),
+        SecurityProtocol::Plaintext => Entry::Admitted(node.clients.admission.enter().await),
+        protocol => Entry::Pending(
+            node.clients.admission.lobby.enter(peer.ip()).await,
+            protocol,
+        ),
     })
 }
 
@@ -93,7 +96,7 @@ impl Accepted {
             seat.waits(Waiting::ForBroker);
             Ok(Some((
                 established,
-                node.admission.enter_with(activity).await,
+                node.clients.admission.enter_with(activity).await,
             )))
         };
         let mut stopping = node.stopping.clone();

@@ -164,10 +164,10 @@ async fn read_requests(
     mut session: Option<Session>,
 ) -> Result<(), CloseReason> {
     let limits = &context.config.limits;
-    let in_flight = Arc::clone(&context.frame_bytes);
+    let in_flight = Arc::clone(&context.budgets.frame_bytes);
     let frames = FrameReader::new(socket, limits.frame_bytes, limits.idle, in_flight);
     let mut frames = frames
-        .taking_turns(context.long_frames.clone())
+        .taking_turns(context.budgets.long_frames.clone())
         .counting(Arc::clone(&peer.activity));
     let mut stopping = context.stopping.clone();
     let mut end = pin!(async {

@@ -116,7 +116,7 @@ impl Listener {
             );
         }
         // The process or the system may be out of file descriptors.
-        self.context.admission.make_room();
+        self.context.clients.admission.make_room();
         let mut stopping = self.context.stopping.clone();
         let _ = timeout(ACCEPT_RETRY, stopping.wait_for(|stop| *stop)).await;
     }

@@ -76,7 +76,7 @@ async fn respond(node: &NodeContext, forwarded: Forwarded) -> Option<Bytes> {
     };
     let request = AnyRequest::decode(&header, &mut reader).ok();
     let request = request.filter(is_forwarded)?;
-    let mut listeners = node.listeners.all().iter();
+    let mut listeners = node.clients.listeners.all().iter();
     let listener = listeners.find(|it| it.name == forwarded.listener)?;
     let origin = Origin::Listener {
         remote: forwarded.client,

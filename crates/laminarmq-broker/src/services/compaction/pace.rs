@@ -29,7 +29,7 @@ fn urgency_of(round: Duration, interval: Duration) -> Urgency {
 
 impl Pace {
     pub(super) fn new(context: Arc<NodeContext>, previous: Duration) -> Self {
-        let began = context.disk_budget.now();
+        let began = context.disk.budget.now();
         Self {
             context,
             began,
@@ -40,7 +40,7 @@ impl Pace {
     }
 
     pub(super) fn elapsed(&self) -> Duration {
-        self.context.disk_budget.now().saturating_sub(self.began)
+        self.context.disk.budget.now().saturating_sub(self.began)
     }
 
     /// Whether the broker neither stops nor has failed.
@@ -66,7 +66,7 @@ impl Pace {
 
     /// Pays for the work since the last pause.
     fn pause(&mut self) {
-        let budget = &self.context.disk_budget;
+        let budget = &self.context.disk.budget;
         budget.pause_after(self.since, self.urgency());
         (self.bytes, self.since) = (0, budget.now());
     }
@@ -77,11 +77,11 @@ impl Pace {
         while !is_ready() && self.urgency() == Urgency::Normal && self.goes_on() {
             std::thread::park_timeout(SPACE_RETRY_EVERY);
         }
-        self.since = self.context.disk_budget.now();
+        self.since = self.context.disk.budget.now();
     }
 
     fn urgency(&self) -> Urgency {
-        if self.context.space.is_filling() {
+        if self.context.disk.space.is_filling() {
             return Urgency::Critical;
         }
         urgency_of(

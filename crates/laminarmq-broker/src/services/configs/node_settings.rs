@@ -169,7 +169,7 @@ pub(super) fn describe(context: RequestContext<'_>) -> Vec<Described> {
     let built_in = BrokerConfig::default();
     let mut config = context.node.config.clone();
     // Replaces unspecified values by those that clients use.
-    let mut listeners = context.node.listeners.all().iter();
+    let mut listeners = context.node.clients.listeners.all().iter();
     let mut open = |listen: &mut HostPort, advertise: &mut Option<HostPort>| {
         let listener = listeners.next().expect("each listener is open");
         listen.port = listener.port;

@@ -141,7 +141,7 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
             let replicas = replicas.into();
             json!(membership::alter_replication(context, permit, &topic, replicas, dry_run).await?)
         }
-        Request::ApiAddress => json!(context.node.api_address),
+        Request::ApiAddress => json!(context.node.clients.api_address),
         Request::EndSession { expires_ms } => {
             sessions::end(context, expires_ms);
             Value::Null

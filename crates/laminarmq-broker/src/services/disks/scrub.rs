@@ -179,7 +179,7 @@ async fn segment(
 
 async fn verify(context: &NodeContext, mut scrub: SegmentScrub<FileEnv>) -> Result<(), ReadError> {
     loop {
-        let (before, began) = (scrub.bytes_verified(), context.disk_budget.now());
+        let (before, began) = (scrub.bytes_verified(), context.disk.budget.now());
         let reading = blocking(move || (scrub.step(SCRUB_STEP_BYTES), scrub));
         // The runtime is shutting down.
         let Some((step, rest)) = reading.await else {
@@ -189,7 +189,7 @@ async fn verify(context: &NodeContext, mut scrub: SegmentScrub<FileEnv>) -> Resu
         let bytes = scrub.bytes_verified() - before;
         context.metrics.scrub.verified(bytes);
         let micros = bytes.max(SCRUB_SEGMENT_BYTES_MIN) * 1_000_000 / context.config.scrub_rate;
-        let of_budget = context.disk_budget.charge(began, Urgency::Normal);
+        let of_budget = context.disk.budget.charge(began, Urgency::Normal);
         pause(of_budget.max(Duration::from_micros(micros))).await;
         if step? != ScrubStep::InProgress {
             return Ok(());

@@ -47,7 +47,7 @@ pub(crate) fn describe(context: &NodeContext) -> Option<Command> {
     let profile = NodeProfile {
         address: cluster.nodes.own_address.clone(),
         rack: context.config.placement.rack.clone().unwrap_or_default(),
-        disk_bytes: context.space.numbers().measure.total,
+        disk_bytes: context.disk.space.numbers().measure.total,
     };
     context
         .image()

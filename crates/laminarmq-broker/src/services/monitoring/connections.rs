@@ -15,7 +15,7 @@ pub(crate) fn list(
     _: Permit<op::Describe, Cluster>,
     before: Option<u64>,
 ) -> ConnectionPage {
-    let admission = &context.node.admission;
+    let admission = &context.node.clients.admission;
     let page = admission.newest(before.unwrap_or(u64::MAX), CONNECTIONS_PER_PAGE);
     let last = page.get(CONNECTIONS_PER_PAGE - 1);
     let describe = |(_, activity): &(u64, Arc<Activity>)| describe(context, activity);
@@ -33,7 +33,7 @@ fn describe(context: RequestContext<'_>, activity: &Activity) -> Option<ClientCo
         return None;
     }
     let age = context.node.env.monotonic().saturating_sub(opening.time);
-    let listener = &context.node.listeners.of(opening.local).name;
+    let listener = &context.node.clients.listeners.of(opening.local).name;
     let protocol = context.node.config.security.protocol_of(listener);
     let principal = client.login().unwrap_or(&Principal::Anonymous);
     let is_known = client.login().is_some() || protocol == SecurityProtocol::Plaintext;

@@ -68,7 +68,7 @@ pub(crate) fn matches(name: &str, search: &str) -> bool {
 }
 
 fn of_node(node: &NodeContext) -> NodeUsage {
-    let (space, image) = (node.space.numbers(), node.image());
+    let (space, image) = (node.disk.space.numbers(), node.image());
     let partitions = image.topics().flat_map(|it| &it.topic.partitions);
     let leads = Vec::from_iter(
         partitions.filter_map(|it| Some(node.router.route(it.group)?.watch.status().leads)),

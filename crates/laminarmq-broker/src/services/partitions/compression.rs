@@ -19,7 +19,9 @@ pub(super) async fn convert_and_append(
     (codec, level): (Compression, Option<i32>),
     limits: BatchLimits,
 ) -> Result<(), ProduceError> {
-    let permit = Arc::clone(&context.batch_jobs).acquire_owned().await;
+    let permit = Arc::clone(&context.budgets.batch_jobs)
+        .acquire_owned()
+        .await;
     let permit = permit.expect("the semaphore is never closed");
     let sent = append.batch;
     // The job owns the permit, because it continues if the connection is closed.

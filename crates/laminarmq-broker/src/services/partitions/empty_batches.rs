@@ -90,7 +90,7 @@ impl<'a> Search<'a> {
 
     /// Reads up to `bytes`. An error ends the search; the fetch reports it once it reads the same entries.
     async fn step(&self, target: &Target, query: FetchQuery, bytes: u32) -> Step {
-        let _share = self.context.fetch_bytes.acquire_many(bytes).await;
+        let _share = self.context.budgets.fetch_bytes.acquire_many(bytes).await;
         let target = Target {
             query: Some(query),
             ..target.clone()

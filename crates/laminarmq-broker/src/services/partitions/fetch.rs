@@ -273,7 +273,7 @@ async fn with_share(
     if bytes == 0 {
         return (plans, None);
     }
-    let fetch_bytes = Arc::clone(&context.fetch_bytes);
+    let fetch_bytes = Arc::clone(&context.budgets.fetch_bytes);
     if let Ok(share) = Arc::clone(&fetch_bytes).try_acquire_many_owned(bytes) {
         return (plans, Some(share));
     }

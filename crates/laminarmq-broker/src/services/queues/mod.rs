@@ -17,6 +17,9 @@ pub(crate) mod metrics;
 mod partitions;
 pub(crate) mod reports;
 pub(crate) mod signals;
+mod state;
 pub(crate) mod tasks;
 pub(crate) mod troubles;
-pub(crate) mod watchers;
+mod watchers;
+
+pub(crate) use state::Queues;

@@ -13,7 +13,7 @@ use std::cmp::Reverse;
 const NAMED_MAX: usize = 5;
 
 pub(crate) fn queue_troubles(caller: RequestContext<'_>) -> Vec<QueueTrouble> {
-    let reports = caller.node.queue_reports.latest();
+    let reports = caller.node.queues.reports.latest();
     let stalled = reports
         .iter()
         .filter_map(|it| Some((it, stall(caller, it)?)));

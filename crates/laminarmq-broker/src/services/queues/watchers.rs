@@ -14,19 +14,19 @@ use tokio::sync::{Mutex as FairMutex, Semaphore};
 /// The pending calls by their node. Each returns the partitions that may have a job.
 pub(super) type Watches = BTreeMap<i32, BoxFuture<'static, Vec<i32>>>;
 
-pub(crate) struct JobWatchers {
-    queues: Mutex<Queues>,
+pub(super) struct JobWatchers {
+    queues: Mutex<WatchedQueues>,
     pub(super) remote_watches: Arc<Semaphore>,
 }
 
 #[derive(Default)]
-struct Queues {
+struct WatchedQueues {
     by_topic: BTreeMap<Uuid, Arc<FairMutex<Watches>>>,
     next_cleanup: Duration,
 }
 
 impl JobWatchers {
-    pub(crate) fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             queues: Mutex::default(),
             remote_watches: Arc::new(Semaphore::new(REMOTE_WATCHES_MAX)),

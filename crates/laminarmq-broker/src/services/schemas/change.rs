@@ -103,7 +103,10 @@ impl Attempts<'_> {
                 ))
                 .into());
             }
-            self.node.restore.wait_for(RestoreStep::SkipSchemaIds).await;
+            self.node
+                .reconciliation
+                .wait_for(RestoreStep::SkipSchemaIds)
+                .await;
             self.audited.appending();
             if let Err(code) = log::append(self.node, &[entry]).await {
                 self.failed_append = Some(code);

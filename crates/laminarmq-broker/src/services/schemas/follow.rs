@@ -40,7 +40,7 @@ pub(crate) async fn follow(node: Arc<NodeContext>) {
 
 /// After a restore: skips the ids that may have been assigned since the backup. Changes on this node wait for it.
 async fn skip_ids(node: &NodeContext) {
-    if !node.restore.is_pending(RestoreStep::SkipSchemaIds) {
+    if !node.reconciliation.is_pending(RestoreStep::SkipSchemaIds) {
         return;
     }
     let cluster = &node.cluster_id;
@@ -49,7 +49,7 @@ async fn skip_ids(node: &NodeContext) {
         true => vec![Command::skip_ids(cluster, now_ms)],
         false => Command::skip_ids_as_recoveries(cluster, now_ms),
     };
-    let reserved = node.restore.last_schema_id.map(|last| Command {
+    let reserved = node.reconciliation.last_schema_id.map(|last| Command {
         token: 0,
         // It must not be stale.
         seen: i64::MAX,
@@ -68,7 +68,9 @@ async fn skip_ids(node: &NodeContext) {
     tracing::info!(
         "skipped the schema ids that may have been assigned since this data directory was copied"
     );
-    node.restore.finish_async(RestoreStep::SkipSchemaIds).await;
+    node.reconciliation
+        .finish_async(RestoreStep::SkipSchemaIds)
+        .await;
 }
 
 async fn apply_log(node: &NodeContext, is_due: &Notify) {

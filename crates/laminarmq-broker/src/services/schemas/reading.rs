@@ -70,7 +70,10 @@ pub(crate) async fn job<T: Send + 'static>(
 ) -> Result<T, Unavailable> {
     let permit = Arc::clone(&node.schemas.jobs).acquire_owned().await;
     let turn = match node.memory.has_single_job {
-        true => Arc::clone(&node.batch_jobs).acquire_owned().await.ok(),
+        true => Arc::clone(&node.budgets.batch_jobs)
+            .acquire_owned()
+            .await
+            .ok(),
         false => None,
     };
     let catalog = Arc::clone(&node.schemas.catalog);

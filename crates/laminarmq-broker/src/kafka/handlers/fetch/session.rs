@@ -138,13 +138,14 @@ fn reserve(node: &NodeContext, bytes: usize) -> Option<OwnedSemaphorePermit> {
     let for_share_sessions = (node.memory.session_bytes / SHARE_SESSIONS_RESERVE) as usize;
     if bytes
         > node
+            .budgets
             .session_bytes
             .available_permits()
             .saturating_sub(for_share_sessions)
     {
         return None;
     }
-    Arc::clone(&node.session_bytes)
+    Arc::clone(&node.budgets.session_bytes)
         .try_acquire_many_owned(u32::try_from(bytes).ok()?)
         .ok()
 }

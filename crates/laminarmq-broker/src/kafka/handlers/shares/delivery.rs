@@ -97,7 +97,7 @@ impl JobReader<'_> {
         let node = self.context.node;
         let most = node.config.limits.fetch_bytes_in_flight;
         let bytes = u32::try_from(bytes).unwrap_or(most).min(most);
-        let share = Arc::clone(&node.fetch_bytes).acquire_many_owned(bytes);
+        let share = Arc::clone(&node.budgets.fetch_bytes).acquire_many_owned(bytes);
         timeout(self.member.lock_duration(image) / 2, share)
             .await
             .ok()?

@@ -181,7 +181,7 @@ impl Turn<'_> {
         owner: &Arc<ShareConnection>,
     ) -> Result<(), RequestError> {
         self.close(node).await;
-        *self.session = Some(Session::new(&node.session_bytes)?);
+        *self.session = Some(Session::new(&node.budgets.session_bytes)?);
         owner.is_owner.store(true, Ordering::Relaxed);
         self.claim
             .with_entry(|it| it.owner = Some(Arc::downgrade(owner)));

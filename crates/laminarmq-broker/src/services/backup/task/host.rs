@@ -53,7 +53,7 @@ impl NodeHost {
         let planned = timeout(RPC_WAIT_MAX, planning)
             .await
             .map_err(|_| ShardError::NotAvailable)??;
-        let budget = &self.node.disk_budget;
+        let budget = &self.node.disk.budget;
         let began = budget.now();
         let entries = planned.entries.read().map_err(|error| {
             self.node.router.report_unreadable(group, &error);
@@ -170,9 +170,9 @@ impl Host for NodeHost {
     }
 
     fn is_short_of_space(&self) -> bool {
-        let disk = self.node.space.numbers().measure;
+        let disk = self.node.disk.space.numbers().measure;
         disk.free < HOLD_FREE_BYTES_MIN.min(disk.total / HOLD_FREE_PART_MIN)
-            || self.node.space.is_filling()
+            || self.node.disk.space.is_filling()
             || self.node.is_disk_kept_for_jobs()
     }
 }

@@ -26,7 +26,7 @@ pub(crate) async fn wait(queue: &Queue<'_, op::Read>, wait: Duration) -> Vec<i32
 
 async fn watch(queue: &Queue<'_, op::Read>) -> Vec<i32> {
     let node = queue.node;
-    let turn = node.job_watchers.of(queue.id(), node.env.monotonic());
+    let turn = node.queues.watchers.of(queue.id(), node.env.monotonic());
     let mut watches = turn.lock().await;
     let partitions = queue.partitions();
     loop {
@@ -71,7 +71,8 @@ fn watch_remote(
     leader: i32,
     partitions: Vec<i32>,
 ) -> BoxFuture<'static, Vec<i32>> {
-    let Ok(place) = Arc::clone(&queue.node.job_watchers.remote_watches).try_acquire_owned() else {
+    let Ok(place) = Arc::clone(&queue.node.queues.watchers.remote_watches).try_acquire_owned()
+    else {
         return Box::pin(async {
             pause(WATCH_WAIT).await;
             partitions

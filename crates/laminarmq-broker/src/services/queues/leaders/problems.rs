@@ -39,7 +39,7 @@ fn dead_letters(group: &LocalGroup<'_>, partition: i32, progress: &Progress) -> 
     if progress.failed == 0 {
         return None;
     }
-    let reports = group.node.queue_reports.latest();
+    let reports = group.node.queues.reports.latest();
     let key = (&*group.topic.topic.name, partition, &*group.name);
     let report = reports.iter().find(|report| report.key() == key)?;
     let error = report.dead_letter_error.as_ref()?;
@@ -72,7 +72,7 @@ fn other_group(group: &LocalGroup<'_>, partition: i32, progress: &Progress) -> O
     if progress.ready == 0 || progress.totals.delivered > 0 {
         return None;
     }
-    let reports = group.node.queue_reports.latest();
+    let reports = group.node.queues.reports.latest();
     let mut others = reports.iter().filter(|it| {
         it.partition == partition && it.topic == *group.name && it.group != group.name
     });

@@ -43,7 +43,7 @@ pub(super) async fn read(
     let reserved = u32::try_from(bytes)
         .unwrap_or(u32::MAX)
         .min(node.config.limits.fetch_bytes_in_flight / 2);
-    let _share = node.fetch_bytes.acquire_many(reserved).await;
+    let _share = node.budgets.fetch_bytes.acquire_many(reserved).await;
     let batches = group.service.read_jobs(reads).await.map_err(leader_error)?;
     if !batches.iter().any(is_compressed) {
         return extract(partition, &batches, &runs, used_bytes);

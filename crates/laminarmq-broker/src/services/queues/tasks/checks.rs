@@ -42,9 +42,9 @@ async fn check_all(node: &NodeContext, image: Arc<Image>) {
         .buffer_unordered(CHECKS_AT_ONCE)
         .concat()
         .await;
-    let before = node.queue_reports.latest();
-    node.queue_reports.publish(reports);
-    log_dropped(&before, &node.queue_reports.latest());
+    let before = node.queues.reports.latest();
+    node.queues.reports.publish(reports);
+    log_dropped(&before, &node.queues.reports.latest());
 }
 
 fn is_shared(partition: &LocalPartition<'_>) -> bool {
@@ -55,7 +55,7 @@ fn is_shared(partition: &LocalPartition<'_>) -> bool {
             .is_some_and(|it| it.watch.status().has_share_groups)
     };
     partition.topic.settings.queue.is_declared
-        || router.queue_signals.has_share_groups() && has_groups()
+        || partition.node.queues.signals.has_share_groups() && has_groups()
 }
 
 async fn check_partition(partition: LocalPartition<'_>) -> Vec<(SharedPartition, QueueReport)> {
@@ -92,8 +92,8 @@ async fn describe(partition: LocalPartition<'_>) -> Vec<(SharedPartition, QueueR
         if progress.failed > 0 {
             partition
                 .node
-                .router
-                .queue_signals
+                .queues
+                .signals
                 .report_failures(source.clone());
         }
         let report = QueueReport {

@@ -52,7 +52,7 @@ enum MoveError {
 
 /// Runs until the broker stops.
 pub(crate) async fn move_dead_letters(node: Arc<NodeContext>) {
-    let signals = &node.router.queue_signals;
+    let signals = &node.queues.signals;
     let (mut moves, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
     let mut last = (METADATA_GROUP, Arc::default());
     loop {
@@ -86,7 +86,8 @@ async fn attempt(node: &NodeContext, source: SharedPartition) -> SharedPartition
         Err(error) => Some(error.to_string()),
     };
     if let (None, Some(error)) = (
-        node.queue_reports
+        node.queues
+            .reports
             .set_dead_letter_error(&source, error.clone()),
         error,
     ) {
@@ -163,8 +164,8 @@ async fn move_some(
         from.ask(group, Request::Archive(letters.jobs)).await?;
         // There may be more.
         from.node
-            .router
-            .queue_signals
+            .queues
+            .signals
             .report_failures((from.id, Arc::clone(group)));
     }
     result

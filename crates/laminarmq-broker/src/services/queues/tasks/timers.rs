@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 /// Runs until the broker stops.
 pub(crate) async fn send_clocks(node: Arc<NodeContext>) {
-    let signals = &node.router.queue_signals;
+    let signals = &node.queues.signals;
     loop {
         let now = node.time.for_queues();
         while let Some(group) = signals.take_due_timer(now.steady) {

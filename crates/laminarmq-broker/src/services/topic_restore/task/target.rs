@@ -78,7 +78,7 @@ impl<'a> Target<'a> {
     pub(super) async fn flush(&mut self, bookmark: LogIndex) -> Result<(), ShardError> {
         let end = self.end();
         if !self.pending.is_empty() {
-            let budget = &self.node.disk_budget;
+            let budget = &self.node.disk.budget;
             let began = budget.now();
             let batches = std::mem::take(&mut self.pending);
             self.commit(ImportStep::Batches(batches, bookmark)).await?;

@@ -82,7 +82,7 @@ impl Endpoint {
                     .map(|it| config.security.protocol_of(&it.name));
                 Some((protocols.position(|it| it == protocol)?, protocol))
             })?;
-        let port = node.listeners.all()[at].port;
+        let port = node.clients.listeners.all()[at].port;
         let local = local_hosts(&listeners[at].listen.host).map(|host| HostPort { host, port });
         let mut endpoint = Self {
             address: local.clone().next().expect("one or more"),
@@ -96,7 +96,7 @@ impl Endpoint {
                 Some(Certificates::Files { .. })
             )
         {
-            endpoint.fit_certificate(node, &node.listeners.all()[at], local);
+            endpoint.fit_certificate(node, &node.clients.listeners.all()[at], local);
         }
         Some(endpoint)
     }
