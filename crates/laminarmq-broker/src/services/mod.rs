@@ -5,7 +5,7 @@
 
 pub(crate) mod backup;
 mod change;
-mod client;
+pub(crate) mod client;
 pub(crate) mod clock_checks;
 pub(crate) mod compaction;
 pub(crate) mod configs;

@@ -1,6 +1,7 @@
-//! Sends a request of Kafka's protocol to this node or another, on behalf of a caller.
+//! The internal client: sends a request of Kafka's protocol to this node or another, on behalf of a caller.
 
 mod forwarded;
+pub(crate) mod produce;
 
 use super::RequestContext;
 use crate::cluster::RelayError;

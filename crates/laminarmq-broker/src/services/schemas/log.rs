@@ -2,6 +2,7 @@
 
 use crate::cluster::RelayError;
 use crate::limits::api::{FETCH_BYTES, LEADER_WAIT_MAX, TAIL_WAIT};
+use crate::services::client::produce::{Append, AppendError};
 use crate::services::{Caller, NodeContext, RequestContext, metadata};
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -11,10 +12,7 @@ use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 use laminarmq_kafka::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic};
 use laminarmq_kafka::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
-use laminarmq_kafka::messages::produce::{PartitionProduceData, TopicProduceData};
-use laminarmq_kafka::messages::{
-    DeleteRecordsRequest, FetchRequest, ListOffsetsRequest, ProduceRequest,
-};
+use laminarmq_kafka::messages::{DeleteRecordsRequest, FetchRequest, ListOffsetsRequest};
 use laminarmq_kafka::{ErrorCode, Request};
 use std::time::Duration;
 
@@ -54,15 +52,21 @@ async fn ask_node<R: Request + Sync>(
     version: i16,
     request: &R,
 ) -> Result<R::Response, ErrorCode> {
-    let context = RequestContext::new(node, &Caller::RELAYED_BROKER)
-        .with_client_id(Some("laminarmq-schemas"));
-    context
+    client(node)
         .ask(to, version, request)
         .await
-        .map_err(|error| match error {
-            RelayError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
-            _ => ErrorCode::LEADER_NOT_AVAILABLE,
-        })
+        .map_err(|error| error_code(&error))
+}
+
+fn client(node: &NodeContext) -> RequestContext<'_> {
+    RequestContext::new(node, &Caller::RELAYED_BROKER).with_client_id(Some("laminarmq-schemas"))
+}
+
+fn error_code(error: &RelayError) -> ErrorCode {
+    match error {
+        RelayError::Unconfirmed => ErrorCode::REQUEST_TIMED_OUT,
+        _ => ErrorCode::LEADER_NOT_AVAILABLE,
+    }
 }
 
 /// Returns the only result of a response.
@@ -197,29 +201,21 @@ pub(super) async fn append(node: &NodeContext, entries: &[Vec<u8>]) -> Result<()
             })
             .map_err(|_| ErrorCode::MESSAGE_TOO_LARGE)?;
     }
-    let partition_data = vec![PartitionProduceData {
-        index: 0,
-        records: Some(batch.build()),
-    }];
-    let topic_data = vec![TopicProduceData {
-        name: SCHEMAS_TOPIC.to_owned(),
-        partition_data,
-        ..Default::default()
-    }];
-    let request = ProduceRequest {
-        acks: -1,
-        timeout_ms: millis(LEADER_WAIT_MAX),
-        topic_data,
-        ..Default::default()
+    let topic = node
+        .image()
+        .topic(SCHEMAS_TOPIC)
+        .map(|image| image.topic.id);
+    let append = Append {
+        topic: topic.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?,
+        batches: [(0, batch.build())],
+        wait: LEADER_WAIT_MAX,
     };
-    only(
-        ask(node, 9, &request)
-            .await?
-            .responses
-            .into_iter()
-            .flat_map(|it| it.partition_responses)
-            .map(|it| (it.error_code, ())),
-    )
+    let (leader, _) = leader_and_epoch(node)?;
+    let appended = client(node).append(leader, append).await;
+    appended.map_err(|error| match error {
+        AppendError::NoResponse(error) => error_code(&error),
+        AppendError::Rejected(rejection) => rejection.code,
+    })
 }
 
 pub(super) async fn trim(node: &NodeContext, offset: i64) -> Result<(), ErrorCode> {

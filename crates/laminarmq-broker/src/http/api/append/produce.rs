@@ -7,13 +7,12 @@ use laminarmq_control::queues::QueueError;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::shard::ShardError;
 use laminarmq_kafka::ErrorCode;
-use laminarmq_kafka::messages::produce::{
-    PartitionProduceData, PartitionProduceResponse, TopicProduceData,
-};
 use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
 
-use crate::http::api::gateway::{ByPartition, LeaderQuery, timeout_ms};
+use crate::http::api::gateway::{ByPartition, LeaderQuery};
 use crate::http::api::problem::{Problem, Retry};
+use crate::limits::api::LEADER_WAIT_MAX;
+use crate::services::client::produce::{self, Rejection};
 
 pub(super) struct Append {
     pub(super) batches: BTreeMap<i32, Bytes>,
@@ -23,47 +22,32 @@ pub(super) struct Append {
 impl LeaderQuery for Append {
     type Request = ProduceRequest;
     type Result = i64;
-    const VERSION: i16 = 13;
+    const VERSION: i16 = produce::VERSION;
 
     fn retries(&self) -> Retry {
         self.retries
     }
 
     fn request(&self, topic: &TopicImage, partitions: &[i32]) -> ProduceRequest {
-        let partition_data = partitions
-            .iter()
-            .map(|partition| PartitionProduceData {
-                index: *partition,
-                records: Some(self.batches[partition].clone()),
-            })
-            .collect();
-        let topic_data = vec![TopicProduceData {
-            topic_id: topic.topic.id,
-            partition_data,
-            ..Default::default()
-        }];
-        ProduceRequest {
-            acks: -1,
-            timeout_ms: timeout_ms(),
-            topic_data,
-            ..Default::default()
-        }
+        let batch = |partition: &i32| (*partition, self.batches[partition].clone());
+        let append = produce::Append {
+            topic: topic.topic.id,
+            batches: partitions.iter().map(batch),
+            wait: LEADER_WAIT_MAX,
+        };
+        append.into_request()
     }
 
     fn results(response: ProduceResponse) -> ByPartition<i64> {
-        response
-            .responses
-            .into_iter()
-            .flat_map(|topic| topic.partition_responses)
-            .map(|partition| (partition.index, base_offset(partition)))
+        produce::results(response)
+            .map(|(partition, result)| (partition, result.map_err(problem)))
             .collect()
     }
 }
 
-fn base_offset(response: PartitionProduceResponse) -> Result<i64, Problem> {
+fn problem(rejection: Rejection) -> Problem {
     let explained = |text: &str| Some(text.to_owned());
-    let (code, message) = match (response.error_code, response.error_message) {
-        (ErrorCode::NONE, _) => return Ok(response.base_offset),
+    let (code, message) = match (rejection.code, rejection.message) {
         // Kafka's protocol has one code for a node that does not lead, and for one that has stopped during the append.
         (_, Some(why)) if why == ShardError::Closing.to_string() => (
             ErrorCode::REQUEST_TIMED_OUT,
@@ -80,8 +64,8 @@ fn base_offset(response: PartitionProduceResponse) -> Result<i64, Problem> {
             explained("this sequence is stored with other records; continue with a higher one"),
         ),
         (code, Some(why)) if why == ShardError::RestoreInProgress.to_string() => (code, Some(why)),
-        (ErrorCode::POLICY_VIOLATION, Some(why)) => return Err(QueueError::Full(why).into()),
+        (ErrorCode::POLICY_VIOLATION, Some(why)) => return QueueError::Full(why).into(),
         other => other,
     };
-    Err(Problem::kafka(code, message))
+    Problem::kafka(code, message)
 }

@@ -3,6 +3,7 @@
 use crate::cluster::RelayError;
 use crate::limits::api::LEADER_WAIT_MAX;
 use crate::services::RequestContext;
+use crate::services::client::produce::{Append, AppendError};
 use crate::services::queues::leaders::{leader_of, may_retry};
 use bytes::Bytes;
 use laminarmq_control::queues::QueueError;
@@ -10,12 +11,7 @@ use laminarmq_control::shares::LeaderError;
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::queues::dead_letter::{HEADER_PREFIX, is_carried};
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, Record};
-use laminarmq_kafka::messages::ProduceRequest;
-use laminarmq_kafka::messages::produce::{PartitionProduceData, TopicProduceData};
 use laminarmq_kafka::{ErrorCode, partitioner};
-
-/// The first with topic ids.
-const PRODUCE_VERSION: i16 = 13;
 
 /// The partition to which a letter returns: the one that it came from, whatever partitioner its producer has. `None`: it has
 /// failed in another topic or group.
@@ -56,24 +52,16 @@ pub(super) async fn resend(
     partition: i32,
     letters: &[&Record],
 ) -> Result<(), QueueError> {
-    let records = Some(batch(queue, letters, context.node.env.now_ms())?);
-    let request = ProduceRequest {
-        acks: -1,
-        timeout_ms: i32::try_from(LEADER_WAIT_MAX.as_millis()).expect("some seconds"),
-        topic_data: vec![TopicProduceData {
-            topic_id: queue.topic.id,
-            partition_data: vec![PartitionProduceData {
-                index: partition,
-                records,
-            }],
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
+    let batch = batch(queue, letters, context.node.env.now_ms())?;
     let deadline = context.node.env.monotonic() + LEADER_WAIT_MAX;
     loop {
+        let append = Append {
+            topic: queue.topic.id,
+            batches: [(partition, batch.clone())],
+            wait: LEADER_WAIT_MAX,
+        };
         let result = match leader_of(context.node, queue, partition) {
-            Some(leader) => produce(context, leader, &request).await,
+            Some(leader) => context.append(leader, append).await.map_err(queue_error),
             None => Err(LeaderError::NoLeader.into()),
         };
         if !matches!(result, Err(QueueError::Unavailable(_)))
@@ -107,34 +95,20 @@ fn batch(queue: &TopicImage, letters: &[&Record], now_ms: i64) -> Result<Bytes, 
     Ok(batch.build())
 }
 
-async fn produce(
-    context: RequestContext<'_>,
-    leader: i32,
-    request: &ProduceRequest,
-) -> Result<(), QueueError> {
-    let response = context
-        .ask(leader, PRODUCE_VERSION, request)
-        .await
-        .map_err(|error| match error {
-            RelayError::NotServed => LeaderError::NoLeader,
-            _ => LeaderError::Unconfirmed,
-        })?;
-    let mut results = response
-        .responses
-        .into_iter()
-        .flat_map(|topic| topic.partition_responses);
-    let result = results.next().ok_or(LeaderError::Unconfirmed)?;
-    let reason = result
-        .error_message
-        .unwrap_or_else(|| result.error_code.to_string());
-    match result.error_code {
-        ErrorCode::NONE => Ok(()),
-        ErrorCode::POLICY_VIOLATION => Err(QueueError::Full(reason)),
-        ErrorCode::TOPIC_AUTHORIZATION_FAILED => Err(QueueError::Denied(reason)),
+fn queue_error(error: AppendError) -> QueueError {
+    let rejection = match error {
+        AppendError::NoResponse(RelayError::NotServed) => return LeaderError::NoLeader.into(),
+        AppendError::NoResponse(_) => return LeaderError::Unconfirmed.into(),
+        AppendError::Rejected(rejection) => rejection,
+    };
+    let reason = rejection.to_string();
+    match rejection.code {
+        ErrorCode::POLICY_VIOLATION => QueueError::Full(reason),
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED => QueueError::Denied(reason),
         ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND => {
-            Err(QueueError::Unconfirmed(reason))
+            QueueError::Unconfirmed(reason)
         }
-        code if code.retriable() => Err(QueueError::Unavailable(reason)),
-        _ => Err(QueueError::Invalid(reason)),
+        code if code.retriable() => QueueError::Unavailable(reason),
+        _ => QueueError::Invalid(reason),
     }
 }

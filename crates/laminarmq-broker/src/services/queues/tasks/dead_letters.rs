@@ -6,6 +6,7 @@
 use super::letter_batches;
 use super::local::LocalPartition;
 use crate::cluster::RelayError;
+use crate::services::client::produce::{Append, AppendError};
 use crate::services::queues::limits::{
     DEAD_LETTER_MOVES_MAX, DEAD_LETTER_WAIT_MAX, DEAD_LETTERS_PER_MOVE,
 };
@@ -20,13 +21,8 @@ use laminarmq_core::queues::dead_letter::Source;
 use laminarmq_core::queues::{Answer, Jobs, Kind, Listing, Request};
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::DeadLetterRoute;
-use laminarmq_kafka::messages::ProduceRequest;
-use laminarmq_kafka::messages::produce::{PartitionProduceData, TopicProduceData};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// A version of Produce with names of topics and with error messages.
-const PRODUCE_VERSION: i16 = 9;
 
 #[derive(Debug, thiserror::Error)]
 enum MoveError {
@@ -180,36 +176,25 @@ async fn append(from: LocalPartition<'_>, to: &TopicImage, batch: Bytes) -> Resu
     let number = from.number.unsigned_abs() as usize % partitions.len();
     let (leader, _) =
         metadata::leader(context, partitions[number].group).ok_or("its partition has no leader")?;
-    let request = ProduceRequest {
-        acks: -1,
-        timeout_ms: i32::try_from(DEAD_LETTER_WAIT_MAX.as_millis()).expect("some seconds"),
-        topic_data: vec![TopicProduceData {
-            name: to.topic.name.clone(),
-            partition_data: vec![PartitionProduceData {
-                index: i32::try_from(number).expect("at most that of the source"),
-                records: Some(batch),
-            }],
-            ..Default::default()
-        }],
-        ..Default::default()
+    let append = Append {
+        topic: to.topic.id,
+        batches: [(
+            i32::try_from(number).expect("at most that of the source"),
+            batch,
+        )],
+        wait: DEAD_LETTER_WAIT_MAX,
     };
-    let response = context
-        .ask(leader, PRODUCE_VERSION, &request)
-        .await
-        .map_err(|error| match error {
-RelayError::TooLarge => format!("a letter is too large for a request to node {leader}; give both partitions the same leader"),
-RelayError::Invalid(why) => why,
-RelayError::NotServed | RelayError::Unconfirmed | RelayError::Outdated => format!("its leader, node {leader}, does not respond"),
-})?;
-    let result = response
-        .responses
-        .into_iter()
-        .flat_map(|it| it.partition_responses)
-        .next();
-    match result.ok_or("its leader has sent an empty response")? {
-        result if result.error_code.is_none() => Ok(()),
-        result => Err(result
-            .error_message
-            .unwrap_or_else(|| result.error_code.to_string())),
+    let appended = context.append(leader, append).await;
+    appended.map_err(|error| explain(error, leader))
+}
+
+fn explain(error: AppendError, leader: i32) -> String {
+    match error {
+        AppendError::Rejected(rejection) => rejection.to_string(),
+        AppendError::NoResponse(RelayError::Invalid(why)) => why,
+        AppendError::NoResponse(RelayError::TooLarge) => format!(
+            "a letter is too large for a request to node {leader}; give both partitions the same leader"
+        ),
+        AppendError::NoResponse(_) => format!("its leader, node {leader}, does not respond"),
     }
 }
