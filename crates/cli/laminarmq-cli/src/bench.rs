@@ -6,8 +6,9 @@ use clap::{Args, ValueEnum};
 use laminarmq_client::Acks;
 use laminarmq_client::BrokerAddress;
 use laminarmq_load::{Check, Goal, Plan, Target};
+use laminarmq_text::development_build;
 use laminarmq_text::failure::Failure;
-use laminarmq_text::output::human;
+use laminarmq_text::output::{self, human};
 
 use super::produce::parse_acks;
 use super::{BrokerArgs, JsonArgs};
@@ -221,6 +222,9 @@ pub fn run(args: BenchArgs) -> Result<(), Failure> {
         json: args.json.json,
     };
     let bootstrap = args.brokers.bootstrap()?;
+    if let Some(notice) = development_build::NOTICE {
+        output::warn(notice);
+    }
     let options = bootstrap.options(&laminarmq_client::ClientOptions::default());
     laminarmq_load::run(&plan, &bootstrap.addresses, options)
         .map_err(|failure| bootstrap.explain(failure))

@@ -6,6 +6,7 @@
     reason = "an internal crate: only what a name does not say is documented"
 )]
 
+pub mod development_build;
 pub mod encoding;
 pub mod failure;
 pub mod output;

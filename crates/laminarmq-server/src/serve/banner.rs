@@ -9,7 +9,7 @@ use laminarmq_broker::{BrokerConfig, FlushMode, ListenerConfig, Running};
 use laminarmq_cli::backup::Location;
 use laminarmq_cli::values::address::KAFKA_PORT;
 use laminarmq_cli::values::quantity;
-use laminarmq_text::output;
+use laminarmq_text::{development_build, output};
 use serde_json::json;
 
 use crate::commands;
@@ -36,6 +36,7 @@ struct Facts<'a> {
     /// No profile or variable sends commands without `-b` to another cluster.
     is_default_selected: bool,
     security: Option<Secured>,
+    build_notice: Option<&'a str>,
 }
 
 /// Prints the banner or one JSON line. Errors are ignored: stdout may be closed.
@@ -56,6 +57,7 @@ pub(super) fn print(settings: &ServeSettings, broker: &Running) {
         program: std::env::args().next().unwrap_or_default(),
         is_default_selected: laminarmq_cli::uses_default_address(),
         security: Secured::of(&settings.broker),
+        build_notice: development_build::NOTICE,
     };
     let styled = output::styled(io::stdout().is_terminal());
     let text = match settings.log_format {
@@ -125,9 +127,14 @@ impl Facts<'_> {
         let Self { cluster, node, .. } = self;
         let (data, ready) = (self.data(), self.ready_line());
         let title = bold(&format!("laminarmq {}", commands::long_version()));
+        let notice = self
+            .build_notice
+            .map(|notice| format!("{notice}\n"))
+            .unwrap_or_default();
         let (produce, consume) = (bold(&self.produce()), bold(&self.consume()));
         format!(
             "{title}\n\
+             {notice}\
              \n  \
              listening  {listening} (Kafka protocol)\n  \
              {advertised}\
@@ -177,6 +184,9 @@ impl Facts<'_> {
         });
         if let Some(security) = &self.security {
             object["security"] = security.json();
+        }
+        if let Some(notice) = self.build_notice {
+            object["build_notice"] = notice.into();
         }
         format!("{object}\n")
     }
@@ -246,6 +256,7 @@ mod tests {
             program: program.to_owned(),
             is_default_selected: true,
             security: None,
+            build_notice: None,
         }
     }
 
