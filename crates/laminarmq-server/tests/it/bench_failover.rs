@@ -1,8 +1,8 @@
 //! The load generator continues when a node is killed.
 
-use crate::common::broker::Running;
-use crate::common::demo::Demo;
-use crate::common::laminarmq;
+use laminarmq_testkit::commands::broker::Running;
+use laminarmq_testkit::commands::demo::Demo;
+use laminarmq_testkit::commands::laminarmq;
 use rustix::process::Signal;
 use serde_json::Value;
 

@@ -3,17 +3,13 @@
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::broker::Broker;
-use crate::common::{Said, said};
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{Said, said, words};
 
 /// A broker, with commands that are split at spaces.
 struct Shell {
     broker: Broker,
     _dir: TempDir,
-}
-
-fn words(text: &str) -> Vec<&str> {
-    text.split(' ').collect()
 }
 
 impl Shell {

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Stdio;
 
-use crate::common::{laminarmq, run, said};
+use laminarmq_testkit::commands::{laminarmq, run, said};
 use tempfile::TempDir;
 
 fn directory() -> TempDir {
@@ -222,8 +222,9 @@ fn unreachable_broker_exits_with_1_and_a_hint() {
         let failed = run(dir.path(), &[command, &["-b", &brokers]].concat());
         assert_eq!(failed.code, Some(1), "{failed:?}");
         assert_eq!(failed.stdout, "");
+        let lines = failed.stderr.split_inclusive('\n');
         assert_eq!(
-            failed.stderr,
+            String::from_iter(lines.filter(|line| !line.contains("development build"))),
             format!(
                 "error: cannot reach {brokers}: is the broker running? \
                  start one with `laminarmq serve`\n"

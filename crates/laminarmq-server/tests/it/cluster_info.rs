@@ -7,7 +7,7 @@ use laminarmq_kafka::encode_request;
 use laminarmq_kafka::messages::ApiVersionsRequest;
 use serde_json::{Value, json};
 
-use crate::common::broker::Broker;
+use laminarmq_testkit::commands::broker::Broker;
 
 fn query(broker: &Broker, arguments: &[&str]) -> Value {
     serde_json::from_str(&broker.ok(&[arguments, &["--json"]].concat())).expect("JSON")
@@ -111,7 +111,7 @@ fn a_list_of_several_pages_has_each_connection_once() {
 fn health_names_advertised_addresses_if_only_the_bootstrap_broker_responds() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let closed = laminarmq_testkit::free_addresses(1)[0].to_string();
-    let mut serve = crate::common::laminarmq(dir.path());
+    let mut serve = laminarmq_testkit::commands::laminarmq(dir.path());
     let broker = Broker::start_with(serve.args(["serve", "--advertise", &closed]), "127.0.0.1:0");
     let error = broker.fails(&["cluster", "health"]);
     assert!(

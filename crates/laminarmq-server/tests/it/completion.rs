@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use crate::common::said;
+use laminarmq_testkit::commands::said;
 
 /// What bash suggests after `typed`.
 fn suggested(typed: &str) -> Vec<String> {
@@ -24,7 +24,7 @@ fn suggested(typed: &str) -> Vec<String> {
                 "--norc",
                 "-c",
                 script,
-                env!("CARGO_BIN_EXE_laminarmq"),
+                laminarmq_testkit::binary().to_str().expect("text"),
                 typed,
             ])
             .stdin(Stdio::null()),

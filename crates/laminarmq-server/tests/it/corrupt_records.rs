@@ -8,8 +8,8 @@ use std::thread;
 use laminarmq_testkit::{Deadline, eventually, free_port_block};
 use serde_json::Value;
 
-use crate::common::broker::Broker;
-use crate::common::{laminarmq, said};
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{laminarmq, said};
 
 /// Three of them fill a segment.
 const RECORD_BYTES: usize = 400_000;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::common::Said;
-use crate::common::demo::Demo;
+use laminarmq_testkit::commands::Said;
+use laminarmq_testkit::commands::demo::Demo;
 use rustix::process::Signal;
 
 #[test]

@@ -5,8 +5,8 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::thread;
 
-use crate::common::broker::Broker;
-use crate::common::{run, said};
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{run, said, words};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -14,10 +14,6 @@ fn broker() -> (TempDir, Broker) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let broker = Broker::start(dir.path());
     (dir, broker)
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
 }
 
 #[test]

@@ -4,8 +4,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::common::broker::Broker;
-use crate::common::{laminarmq, said};
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{laminarmq, said};
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -2,7 +2,8 @@
 
 use std::process::Stdio;
 
-use crate::common::broker::{Broker, Running};
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::group::{lines_of_both, wait_for_readers};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -163,37 +164,6 @@ fn record_interrupted_by_a_signal_is_committed_if_printed() {
     assert_eq!(offsets(&broker, "g"), ["t/0: 1 0"]);
 }
 
-/// Reads one line from each of two consumers that share two partitions, in any order.
-fn lines_of_both(broker: &Broker, readers: [&mut Running; 2], marks: [&str; 2]) {
-    for (partition, mark) in ["0", "1"].into_iter().zip(marks) {
-        broker.produce(&["t", "-p", partition], format!("{mark}\n").as_bytes());
-    }
-    let mut lines = readers.map(|reader| reader.line().expect("a line"));
-    lines.sort_unstable();
-    assert_eq!(lines, marks);
-}
-
-/// Waits until this number of group members have partitions.
-#[track_caller]
-fn wait_for_readers(broker: &Broker, count: usize) {
-    for _ in 0..600 {
-        // The group exists once its first member has joined.
-        let groups = json(&broker.ok(&["group", "list", "--json"]));
-        if groups.as_array().expect("a list").is_empty() {
-            std::thread::park_timeout(std::time::Duration::from_millis(100));
-            continue;
-        }
-        let described = json(&broker.ok(&["group", "describe", "g", "--json"]));
-        let members = described["members"].as_array().expect("a list");
-        let reads = |member: &&Value| !member["partitions"].as_object().expect("a map").is_empty();
-        if described["state"] == "Stable" && members.iter().filter(reads).count() == count {
-            return;
-        }
-        std::thread::park_timeout(std::time::Duration::from_millis(100));
-    }
-    panic!("the group does not come to {count} readers");
-}
-
 #[test]
 fn two_readers_share_the_partitions_and_one_takes_over() {
     let (_dir, broker) = broker();
@@ -223,36 +193,6 @@ fn two_readers_share_the_partitions_and_one_takes_over() {
         (Some(0), "", "")
     );
     assert_eq!(offsets(&broker, "g"), ["t/0: 2 0", "t/1: 2 0"]);
-}
-
-#[test]
-fn a_member_of_another_client_shares_too() {
-    if std::process::Command::new("kcat")
-        .arg("-V")
-        .output()
-        .is_err()
-    {
-        assert!(std::env::var_os("CI").is_none(), "kcat is not installed");
-        eprintln!("skipped: kcat is not installed");
-        return;
-    }
-    let (_dir, broker) = broker();
-    broker.ok(&["topic", "create", "t", "-p", "2"]);
-    let mut ours = Running::start(&mut broker.command(&["consume", "t", "-g", "g", "-o", "start"]));
-    wait_for_readers(&broker, 1);
-    let mut kcat = std::process::Command::new("kcat");
-    kcat.args(["-b", &broker.address, "-u", "-q", "-G", "g", "t"]);
-    kcat.stdin(Stdio::null());
-    let mut theirs = Running::start(&mut kcat);
-    wait_for_readers(&broker, 2);
-    lines_of_both(&broker, [&mut ours, &mut theirs], ["a", "b"]);
-    // Now kcat is the group leader, and our consumer is a follower.
-    ours.signal(Signal::INT);
-    assert_eq!(ours.end().0.code(), Some(0));
-    wait_for_readers(&broker, 1);
-    let mut ours = Running::start(&mut broker.command(&["consume", "t", "-g", "g", "-o", "start"]));
-    wait_for_readers(&broker, 2);
-    lines_of_both(&broker, [&mut ours, &mut theirs], ["c", "d"]);
 }
 
 #[test]

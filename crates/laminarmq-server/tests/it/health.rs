@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::common::broker::Broker;
-use crate::common::{laminarmq, said};
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{laminarmq, said};
 
 fn node(directory: &Path, arguments: &[&str]) -> Broker {
     let mut command = laminarmq(directory);

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use flate2::write::GzEncoder;
 
-use crate::common::broker::Broker;
-use crate::common::said;
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::said;
 
 fn write(dir: &Path, name: &str, bytes: &[u8]) -> String {
     let path = dir.join(name);

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::common::run;
 use laminarmq::{Append, Log, LogOptions, poll_ready};
+use laminarmq_testkit::commands::run;
 
 const RECORDS: u64 = 40;
 

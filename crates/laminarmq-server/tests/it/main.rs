@@ -1,7 +1,5 @@
 //! Integration tests of the `laminarmq` binary.
 
-mod common;
-
 mod bench_failover;
 mod bulk;
 mod cli;
@@ -9,14 +7,11 @@ mod cluster_info;
 mod completion;
 mod corrupt_records;
 mod demo;
+mod development_build;
 mod everyday;
-#[cfg(target_os = "linux")]
-mod failed_sync;
 mod files;
 mod groups;
 mod health;
-#[cfg(target_os = "linux")]
-mod hung_disk;
 mod input;
 mod log;
 mod messages;
@@ -30,6 +25,7 @@ mod search;
 mod security;
 mod serve;
 mod topics;
+mod tour;
 mod transactions;
 mod transfer;
 mod verbs;

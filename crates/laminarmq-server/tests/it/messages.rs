@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::common::broker::{Broker, Running};
-use crate::common::{laminarmq, run, said};
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::{laminarmq, run, said};
 
 /// Starts and stops a broker with `data-dir = "~/queue"`. Returns its log.
 fn serve(working: &Path, home: &Path) -> String {

@@ -12,8 +12,8 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::broker::{Broker, Running};
-use crate::common::{Said, said};
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::{Said, said};
 
 /// The resource type of brokers in the protocol.
 const BROKER: i8 = 4;

@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::thread;
 
-use crate::common::demo::Demo;
-use crate::common::{Said, run};
+use laminarmq_testkit::commands::demo::Demo;
+use laminarmq_testkit::commands::{Said, run};
 use rustix::process::Signal;
 use serde_json::Value;
 

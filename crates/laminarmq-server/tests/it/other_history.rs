@@ -14,8 +14,8 @@ use laminarmq_testkit::{Client, Deadline, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::broker::Broker;
-use crate::common::{laminarmq, said};
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{laminarmq, said};
 
 const GROUP: &str = "laminarmq-copy-t";
 

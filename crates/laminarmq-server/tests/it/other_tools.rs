@@ -2,12 +2,8 @@
 
 use serde_json::Value;
 
-use crate::common::broker::Broker;
-use crate::common::said;
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{said, words};
 
 /// A broker with the topics `a` (three records in partition 0, none in 1) and `b` (empty).
 fn broker() -> (tempfile::TempDir, Broker) {

@@ -9,8 +9,8 @@ use std::thread;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::broker::Broker;
-use crate::common::{Said, laminarmq, run, said};
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{Said, laminarmq, run, said};
 
 /// A home directory with its own profiles.
 struct User(TempDir);

@@ -1,7 +1,7 @@
 //! `consume` with filters.
 
-use crate::common::broker::Broker;
-use crate::common::said;
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::said;
 
 #[test]
 fn a_search_reads_the_whole_topic_and_commits_nothing() {

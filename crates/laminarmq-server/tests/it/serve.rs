@@ -6,12 +6,12 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
-use crate::common::broker::{Broker, Running};
-use crate::common::{laminarmq, run};
 use laminarmq_kafka::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use laminarmq_testkit::Client;
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::{laminarmq, run};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -156,7 +156,11 @@ fn the_soft_limit_of_open_files_is_raised() {
     let mut command = Command::new("sh");
     let script = "ulimit -Sn 128; exec \"$0\" serve \"$@\"";
     command
-        .args(["-c", script, env!("CARGO_BIN_EXE_laminarmq")])
+        .args([
+            "-c",
+            script,
+            laminarmq_testkit::binary().to_str().expect("text"),
+        ])
         .current_dir(dir.path());
     let broker = Broker::start_with(&mut command, "127.0.0.1:0");
     let limits = Path::new("/proc").join(broker.process.pid().to_string());

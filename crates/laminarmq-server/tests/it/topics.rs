@@ -1,6 +1,6 @@
 //! Commands that change topics, and those for the cluster, against a real broker.
 
-use crate::common::broker::Broker;
+use laminarmq_testkit::commands::broker::Broker;
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -4,15 +4,18 @@ use std::fs;
 use std::path::Path;
 
 use laminarmq_kafka::ErrorCode;
+use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use laminarmq_kafka::messages::add_partitions_to_txn::AddPartitionsToTxnTopic;
 use laminarmq_kafka::messages::find_coordinator::KEY_TYPE_TRANSACTION;
 use laminarmq_kafka::messages::{
     AddPartitionsToTxnRequest, EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest,
+    ProduceRequest,
 };
-use laminarmq_testkit::{Client, Deadline, eventually};
+use laminarmq_testkit::{Client, Deadline, eventually, produce_request};
 use serde_json::{Value, json};
 
-use crate::common::broker::Broker;
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::words;
 
 const ID: &str = "billing";
 
@@ -58,6 +61,29 @@ impl Transaction {
         }
     }
 
+    /// Writes the first record of this epoch of the producer.
+    fn write(&mut self, value: &str) {
+        let mut batch = BatchBuilder::new(Compression::None);
+        batch.set_producer(Some(ProducerStamp {
+            id: self.producer_id,
+            epoch: self.producer_epoch,
+            base_sequence: 0,
+        }));
+        let record = NewRecord {
+            timestamp: -1,
+            value: Some(value.as_bytes()),
+            ..NewRecord::default()
+        };
+        batch.push(&record).expect("a small record");
+        let request = ProduceRequest {
+            transactional_id: Some(ID.into()),
+            ..produce_request("t", 0, -1, batch.build_transactional())
+        };
+        let response = self.client.call(9, &request).expect("a response");
+        let result = &response.responses[0].partition_responses[0];
+        assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
+    }
+
     fn commit(mut self) -> ErrorCode {
         let request = EndTxnRequest {
             transactional_id: ID.into(),
@@ -82,6 +108,25 @@ fn start(directory: &Path) -> Broker {
 fn transaction(broker: &Broker, arguments: &[&str]) -> Value {
     let text = broker.ok(&[&["transaction"], arguments, &["--json"]].concat());
     serde_json::from_str(&text).expect("JSON")
+}
+
+#[test]
+fn only_committed_records_are_read_after_a_kill() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let broker = start(dir.path());
+    Transaction::begin(&broker).write("aborted");
+    // A new producer with the same id aborts the open transaction.
+    let mut second = Transaction::begin(&broker);
+    second.write("committed");
+    assert_eq!(second.commit(), ErrorCode::NONE);
+    drop(broker);
+
+    let broker = Broker::start(dir.path());
+    assert_eq!(broker.ok(&words("consume t -o start -n 1")), "committed\n");
+    let all = broker.ok(&words(
+        "consume t -o start -e --isolation-level read_uncommitted",
+    ));
+    assert_eq!(all, "aborted\ncommitted\n");
 }
 
 #[test]

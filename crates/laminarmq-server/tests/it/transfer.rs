@@ -8,8 +8,8 @@ use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
 
-use crate::common::broker::{Broker, Running};
-use crate::common::said;
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::said;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;

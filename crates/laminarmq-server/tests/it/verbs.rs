@@ -5,8 +5,8 @@ use std::fs;
 use std::io::Read as _;
 use std::process::Stdio;
 
-use crate::common;
-use crate::common::broker::{Broker, Running};
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::said;
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -121,7 +121,7 @@ fn offsets_choose_where_to_read() {
     assert_eq!(read(&["-o", "@-1h:end"]), range(0..20));
     assert_eq!(read(&["-o", "@9999-12-31T23:59:59Z", "-e"]), range(0..0));
 
-    let beyond = common::said(&mut broker.command(&["consume", "t", "-o", "99", "-e"]));
+    let beyond = said(&mut broker.command(&["consume", "t", "-o", "99", "-e"]));
     assert_eq!((beyond.code, beyond.stdout.as_str()), (Some(0), ""));
     assert!(
         beyond.stderr.contains("has offsets 0 to 19, not 99"),
@@ -302,6 +302,16 @@ fn benchmark_reads_back_all_records() {
         "100",
         "--json",
     ];
+    // It writes nothing else to stderr than the notice of a development build.
+    let bench = |flags: &[&str]| {
+        let run = said(broker.command(&["bench"]).args(flags));
+        let is_quiet = run
+            .stderr
+            .lines()
+            .all(|line| line.contains("development build"));
+        assert!(run.code == Some(0) && is_quiet, "{flags:?}: {run:?}");
+        run.stdout
+    };
     for flags in [
         &[][..],
         &[
@@ -318,7 +328,7 @@ fn benchmark_reads_back_all_records() {
         &["--rate", "100000"],
         &["--mode", "both", "--partitions", "2"],
     ] {
-        let report = json(&broker.ok(&[&["bench"], &small[..], flags].concat()));
+        let report = json(&bench(&[&small[..], flags].concat()));
         assert_eq!(report["produced"]["records"], 2500, "{flags:?}");
         assert_eq!(report["read_back"]["ok"], true, "{flags:?}: {report}");
         assert_eq!(report["read_back"]["found"], 2500, "{flags:?}");
@@ -328,7 +338,7 @@ fn benchmark_reads_back_all_records() {
             assert!(report["consumed"]["end_to_end_latency_us"]["p50"].is_u64());
         }
     }
-    let report = json(&broker.ok(&[&["bench", "--mode", "consume"], &small[..]].concat()));
+    let report = json(&bench(&[&["--mode", "consume"], &small[..]].concat()));
     assert_eq!(report["consumed"]["records"], 2500);
     assert_eq!(report["read_back"]["found"], 2500);
     // Topics that `bench` created itself are deleted, a topic that was named is retained.
@@ -336,16 +346,8 @@ fn benchmark_reads_back_all_records() {
         json(&broker.ok(&["topic", "list", "--json"])),
         Value::Array(Vec::new())
     );
-    broker.ok(&[&["bench", "--topic", "mine"], &small[..]].concat());
-    let text = broker.ok(&[
-        "bench",
-        "--topic",
-        "mine",
-        "--records",
-        "500",
-        "--batch-size",
-        "500",
-    ]);
+    bench(&[&["--topic", "mine"], &small[..]].concat());
+    let text = bench(&["--topic", "mine", "--records", "500", "--batch-size", "500"]);
     assert!(
         text.contains("read back  500 of 500 records, each once"),
         "{text}"

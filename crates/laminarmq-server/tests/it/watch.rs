@@ -7,8 +7,8 @@ use laminarmq_testkit::free_port_block;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::common::broker::{Broker, Running};
-use crate::common::laminarmq;
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::laminarmq;
 
 /// A minute of updates.
 const UPDATES_MAX: usize = 600;

@@ -1,10 +1,10 @@
-//! Locates the `laminarmq` binary under test, and builds it if needed.
+//! Locates the `laminarmq` binary under test.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::OnceLock;
 
-/// Names the binary to test. If it is not set, the release binary of this workspace is built and used.
+/// Names the binary to test. It takes precedence over the one that cargo has built.
 const BINARY_VARIABLE: &str = "LAMINARMQ_BIN";
 
 /// The root directory of this workspace.
@@ -16,26 +16,36 @@ pub fn workspace_root() -> &'static Path {
         .expect("this crate is three levels below the workspace root")
 }
 
-/// The `laminarmq` binary: `$LAMINARMQ_BIN`, or else the release build of this workspace, which is built
-/// first if it is missing or out of date.
+/// The `laminarmq` binary: `$LAMINARMQ_BIN`, or else the one of the same profile as the running program. Cargo builds that one
+/// before the tests of `laminarmq-server`, and `ci/test` before all others.
 ///
 /// # Panics
-/// If there is no binary and it cannot be built.
+/// If there is no binary.
 #[must_use]
 pub fn binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
-    BINARY.get_or_init(|| match std::env::var_os(BINARY_VARIABLE) {
-        Some(given) => {
-            let given = PathBuf::from(given);
-            assert!(
-                given.is_file(),
-                "{BINARY_VARIABLE}={} is not a file",
-                given.display()
-            );
-            given
-        }
-        None => build(),
+    BINARY.get_or_init(|| {
+        let named = [BINARY_VARIABLE, "CARGO_BIN_EXE_laminarmq"].into_iter().find_map(std::env::var_os);
+        let binary = named.map_or_else(
+            || beside(&std::env::current_exe().expect("the path of this program")),
+            PathBuf::from,
+        );
+        assert!(
+            binary.is_file(),
+            "there is no binary at {}; build it with `cargo build`, or name another in {BINARY_VARIABLE}",
+            binary.display()
+        );
+        binary
     })
+}
+
+/// Cargo puts binaries into the directory of their profile, and tests into its subdirectory `deps`.
+fn beside(program: &Path) -> PathBuf {
+    let mut directories = program.ancestors().skip(1);
+    let profile = directories.find(|directory| !directory.ends_with("deps"));
+    profile
+        .expect("a program is in a directory")
+        .join("laminarmq")
 }
 
 /// The `laminarmq` command, to which the caller adds arguments. The `LAMINARMQ_*` variables of the test's
@@ -57,67 +67,18 @@ pub(crate) fn remove_settings(command: &mut Command) {
     }
 }
 
-fn build() -> PathBuf {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let done = Command::new(cargo)
-        .args([
-            "build",
-            "--release",
-            "--package",
-            "laminarmq-server",
-            "--bin",
-            "laminarmq",
-        ])
-        .args(["--message-format", "json-render-diagnostics"])
-        .current_dir(workspace_root())
-        .stdin(Stdio::null())
-        .stderr(Stdio::inherit())
-        .output()
-        .expect("cargo can be started");
-    assert!(
-        done.status.success(),
-        "building the laminarmq binary failed: {}",
-        done.status
-    );
-    let messages = String::from_utf8(done.stdout).expect("cargo prints UTF-8");
-    executable(&messages).unwrap_or_else(|| panic!("cargo named no laminarmq binary:\n{messages}"))
-}
-
-/// The path of the binary, from cargo's JSON messages.
-fn executable(messages: &str) -> Option<PathBuf> {
-    messages.lines().rev().find_map(|line| {
-        let message: serde_json::Value = serde_json::from_str(line).ok()?;
-        let wanted =
-            message["reason"] == "compiler-artifact" && message["target"]["name"] == "laminarmq";
-        if wanted {
-            message["executable"].as_str().map(PathBuf::from)
-        } else {
-            None
-        }
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_executable_is_read_from_cargos_messages() {
-        let messages = concat!(
-            r#"{"reason":"compiler-artifact","target":{"name":"laminarmq"},"executable":null}"#,
-            "\n",
-            r#"{"reason":"compiler-artifact","target":{"name":"laminarmq"},"executable":"/t/release/laminarmq"}"#,
-            "\n",
-            r#"{"reason":"build-finished","success":true}"#,
-        );
-        assert_eq!(
-            executable(messages),
-            Some(PathBuf::from("/t/release/laminarmq"))
-        );
-        assert_eq!(
-            executable(r#"{"reason":"build-finished","success":true}"#),
-            None
-        );
+    fn the_binary_is_found_from_tests_and_from_programs() {
+        for program in ["/t/release/deps/it-1234", "/t/release/disk-drill"] {
+            assert_eq!(
+                beside(Path::new(program)),
+                Path::new("/t/release/laminarmq")
+            );
+        }
     }
 
     #[test]

@@ -419,7 +419,9 @@ fn is_led(partition: &MetadataResponsePartition) -> bool {
     partition.error_code == ErrorCode::NONE && partition.leader_id >= 0
 }
 
-fn produce_request(topic: &str, partition: i32, acks: i16, batch: Bytes) -> ProduceRequest {
+/// A Produce request with one batch.
+#[must_use]
+pub fn produce_request(topic: &str, partition: i32, acks: i16, batch: Bytes) -> ProduceRequest {
     let data = PartitionProduceData {
         index: partition,
         records: Some(batch),

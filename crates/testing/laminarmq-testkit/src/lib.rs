@@ -9,6 +9,7 @@ mod binary;
 mod broker;
 mod client;
 pub mod cluster;
+pub mod commands;
 mod fixtures;
 mod journal;
 mod kcat;
@@ -23,7 +24,7 @@ mod wire;
 
 pub use binary::{binary, laminarmq, workspace_root};
 pub use broker::{BrokerBuilder, BrokerProcess};
-pub use client::{Client, StoredBatch};
+pub use client::{Client, StoredBatch, produce_request};
 pub use fixtures::unpack_data_v1;
 pub use journal::{Entry, JournalReader, JournalWriter};
 pub use kcat::kcat;

@@ -6,8 +6,8 @@ mod work;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::common::broker::Broker;
-use crate::common::said;
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::{said, words};
 
 /// A broker with the queue `mails`.
 struct Mails {
@@ -72,8 +72,4 @@ impl Mails {
             .map(summary)
             .collect()
     }
-}
-
-fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace().collect()
 }

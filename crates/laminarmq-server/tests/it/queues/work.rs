@@ -10,9 +10,9 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
 use super::{Mails, words};
-use crate::common::broker::{Broker, Running};
-use crate::common::demo::Demo;
-use crate::common::{laminarmq, said};
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::demo::Demo;
+use laminarmq_testkit::commands::{laminarmq, said};
 
 /// Prints its job, and ends when the file `go` exists, or the directory of the test is gone.
 const UNTIL_GO: &str = r#"echo "$(cat)"; while [ ! -e go ] && [ -e data ]; do sleep 0.05; done"#;

@@ -3,31 +3,14 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::Command;
 
 use laminarmq_broker::control::tokens::TokenRequest;
 use laminarmq_broker::control::{ControlError, NodeId, NodeState, Request};
-use laminarmq_testkit::{Deadline, eventually, free_port_block};
+use laminarmq_testkit::free_port_block;
 use serde_json::Value;
 
-use super::common::{Machine, Secured};
-use crate::common::broker::Broker;
-use crate::common::{Said, said};
-
-fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace().collect()
-}
-
-#[track_caller]
-fn ok(command: &mut Command) -> String {
-    let Said {
-        code,
-        stdout,
-        stderr,
-    } = said(command);
-    assert_eq!(code, Some(0), "{command:?}: {stderr}");
-    stdout
-}
+use laminarmq_testkit::commands::secured::{Machine, Secured};
+use laminarmq_testkit::commands::{ok, said, words};
 
 #[test]
 fn everyday_commands_need_only_acls_for_topics_and_groups() {
@@ -101,80 +84,6 @@ fn secured_node_serves_plain_nodes_only_locate_and_describe() {
     for request in others {
         assert!(is_denied(&second_port, &request), "{request:?}");
     }
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn node_with_a_hung_disk_forwards_requests_for_their_users() {
-    use crate::hung_disk::{Fault, traced};
-
-    let machine = Machine::new();
-    let password = machine.write("password", "the password of both");
-    let node_port = format!("127.0.0.1:{}", free_port_block(1));
-    let flags = words("--security sasl_plaintext --flush-threads 1 --rebalance-delay none");
-    let mut serve = traced(machine.path(), "fdatasync");
-    serve.env("XDG_STATE_HOME", "/dev/null");
-    serve
-        .args(words("serve --http off --shards 2"))
-        .args(&flags);
-    serve.args([
-        "--cluster-listen",
-        &node_port,
-        "--admin-password-file",
-        &password,
-    ]);
-    let first = Broker::start_with(&mut serve, "127.0.0.1:0");
-    let _fault = Fault::of(&first);
-    let command = |user: &str, line: &str| {
-        let mut command = first.command(&words(line));
-        command.args(["--security", "sasl_plaintext", "--user", user]);
-        command.args(["--password-file", &password]);
-        command
-    };
-    let admin = |line| ok(&mut command("admin", line));
-    let token = machine.write("token", admin("cluster token"));
-    let joining = [
-        "--cluster-listen",
-        "127.0.0.1:0",
-        "--join",
-        &node_port,
-        "--join-token-file",
-        &token,
-    ];
-    let _others = [(); 2].map(|()| Machine::new().serve(&[&flags[..], &joining].concat()));
-    let health = || {
-        let output = said(&mut command("admin", "cluster health --json")).stdout;
-        serde_json::from_str::<Value>(&output).unwrap_or_default()
-    };
-    let until = |what, condition: &dyn Fn() -> bool| {
-        eventually(what, Deadline::seconds(90), || condition().then_some(()));
-    };
-    until("three voters", &|| health()["nodes_that_may_stop"][2] == 3);
-    ok(command("admin", "user create shop").args(["--new-password-file", &password]));
-    admin("acl create --principal shop --produce --topic mine --host 127.0.0.1");
-    admin("topic create t -p 1 -r 3");
-    let input = machine.write("input", "x\n");
-    until("the report", &|| {
-        said(command("admin", "produce t").stdin(File::open(&input).expect("written")));
-        health()["slow_disks"][0]["state"] == "hung"
-    });
-
-    until("a new topic", &|| {
-        said(&mut command("shop", "topic create mine -r 2"));
-        said(&mut command("shop", "topic list"))
-            .stdout
-            .contains("mine")
-    });
-    assert_eq!(
-        said(&mut command("shop", "topic create other")).code,
-        Some(1)
-    );
-    let count = |user| {
-        let topics: Value =
-            serde_json::from_str(&ok(&mut command(user, "topic list --json"))).expect("JSON");
-        topics.as_array().expect("a list").len()
-    };
-    assert_eq!((count("shop"), count("admin")), (1, 2));
 }
 
 #[test]

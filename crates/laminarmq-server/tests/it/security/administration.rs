@@ -5,12 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::{Value, json};
 
-use super::common::{Machine, Secured};
-use crate::common::{Said, said};
-
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
-}
+use laminarmq_testkit::commands::secured::{Machine, Secured};
+use laminarmq_testkit::commands::{Said, said, words};
 
 fn run(broker: &Secured, line: &str) -> Said {
     said(&mut broker.command(&words(line)))

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use laminarmq_security::tls::testing::{Ca, Issued};
 
-use super::common::{Machine, Secured};
-use crate::common::said;
+use laminarmq_testkit::commands::said;
+use laminarmq_testkit::commands::secured::{Machine, Secured};
 
 fn mode(path: impl AsRef<Path>) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o777

@@ -6,9 +6,9 @@ use std::process::Command;
 
 use laminarmq_security::tls::testing::Ca;
 
-use super::common::{Machine, Secured};
-use crate::common::broker::{Broker, Running};
-use crate::common::said;
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::secured::{Machine, Secured};
+use laminarmq_testkit::commands::{said, words};
 
 /// Returns stdout.
 #[track_caller]
@@ -28,10 +28,6 @@ fn fails(mut command: Command, says: &str) -> String {
         "{command:?}: {said:?}"
     );
     said.stderr
-}
-
-fn words(text: &str) -> Vec<&str> {
-    text.split(' ').collect()
 }
 
 /// Creates a user without rights, and returns the file with the password.

@@ -5,7 +5,6 @@
 mod access;
 mod administration;
 mod certificates;
-mod common;
 mod logins;
 mod nodes;
 mod quotas;

@@ -1,7 +1,7 @@
 //! `cluster token`, and a node that joins with its output.
 
-use super::common::{Machine, Secured};
-use crate::common::said;
+use laminarmq_testkit::commands::said;
+use laminarmq_testkit::commands::secured::{Machine, Secured};
 
 #[test]
 fn a_second_machine_joins_with_a_printed_token() {

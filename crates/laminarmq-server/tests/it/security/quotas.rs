@@ -2,11 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::common::Machine;
-
-fn words(line: &str) -> Vec<&str> {
-    line.split_whitespace().collect()
-}
+use laminarmq_testkit::commands::secured::Machine;
+use laminarmq_testkit::commands::words;
 
 #[test]
 fn quotas_are_set_listed_deleted_and_audited() {

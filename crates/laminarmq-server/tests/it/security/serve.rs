@@ -9,8 +9,8 @@ use std::path::Path;
 use laminarmq_security::tls::testing::Ca;
 use laminarmq_testkit::free_addresses;
 
-use super::common::{Machine, Secured};
-use crate::common::said;
+use laminarmq_testkit::commands::said;
+use laminarmq_testkit::commands::secured::{Machine, Secured};
 
 fn text(path: impl AsRef<Path>) -> String {
     fs::read_to_string(path).expect("a file")
@@ -118,7 +118,8 @@ fn a_listener_that_was_secured_needs_a_protocol() {
         "--security",
         "old=sasl_plaintext",
     ];
-    let refused = crate::common::broker::Running::start(machine.command(&flags).args(listen));
+    let refused =
+        laminarmq_testkit::commands::broker::Running::start(machine.command(&flags).args(listen));
     let (status, _, stderr) = refused.end();
     assert!(
         status.code() == Some(2) && stderr.contains("--security new=sasl_ssl"),

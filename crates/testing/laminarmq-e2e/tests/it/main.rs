@@ -2,12 +2,17 @@
 
 mod cluster_chaos;
 mod data_v1;
+#[cfg(target_os = "linux")]
+mod failed_sync;
 mod full_disk;
 mod graceful;
 mod group_stress;
 mod hostile_bytes;
+#[cfg(target_os = "linux")]
+mod hung_disk;
 mod idempotent;
 mod journal;
+mod kcat_group;
 mod kill_under_load;
 mod node_identity;
 mod power_cut;

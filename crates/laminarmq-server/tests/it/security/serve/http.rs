@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::text;
-use crate::security::common::{Machine, Secured};
+use laminarmq_testkit::commands::secured::{Machine, Secured};
 
 const HTTP: [&str; 2] = ["--http", "127.0.0.1:0"];
 

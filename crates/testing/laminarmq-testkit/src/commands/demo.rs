@@ -12,12 +12,12 @@ const PORTS: u16 = 24;
 
 /// A running `laminarmq cluster demo` that is ready.
 #[derive(Debug)]
-pub(crate) struct Demo {
-    pub(crate) process: Running,
+pub struct Demo {
+    pub process: Running,
     /// The addresses of its nodes, as `-b` expects them.
-    pub(crate) brokers: String,
+    pub brokers: String,
     /// The output before the cluster was ready.
-    pub(crate) text: String,
+    pub text: String,
     nodes: Nodes,
 }
 
@@ -39,8 +39,8 @@ impl Drop for Nodes {
 impl Demo {
     /// Starts the demo with its data in `directory/nodes`.
     #[track_caller]
-    pub(crate) fn start(directory: &Path) -> Self {
-        let port = laminarmq_testkit::free_port_block(PORTS);
+    pub fn start(directory: &Path) -> Self {
+        let port = crate::free_port_block(PORTS);
         let brokers = [0, 1, 2].map(|node| format!("127.0.0.1:{}", port + node));
         let mut command = laminarmq(directory);
         command.args(["cluster", "demo", "--data-dir", "nodes", "--port"]);
@@ -68,12 +68,12 @@ impl Demo {
     }
 
     /// Sends a signal to a node. The first node is 1.
-    pub(crate) fn signal(&self, node: usize, signal: Signal) {
+    pub fn signal(&self, node: usize, signal: Signal) {
         kill_process(self.nodes.0[node - 1], signal).expect("the node runs");
     }
 
     /// Runs a command that connects to these nodes.
-    pub(crate) fn run(&self, directory: &Path, arguments: &[&str]) -> Said {
+    pub fn run(&self, directory: &Path, arguments: &[&str]) -> Said {
         run(directory, &[arguments, &["-b", &self.brokers]].concat())
     }
 }

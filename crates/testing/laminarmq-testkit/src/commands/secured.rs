@@ -1,5 +1,4 @@
 //! A secured broker process with a home of its own, and commands as its user or as a stranger.
-#![allow(dead_code, reason = "each test uses a part")]
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,36 +6,37 @@ use std::process::Command;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::common::broker::Broker;
-use crate::common::{Said, laminarmq, said};
+use super::broker::{Broker, Running};
+use super::{Said, laminarmq, said};
 
 /// The home and working directory of a user. The data of its broker is in `data`.
 #[derive(Debug)]
-pub(crate) struct Machine(TempDir);
+pub struct Machine(TempDir);
 
 impl Machine {
-    pub(crate) fn new() -> Self {
+    #[expect(clippy::new_without_default, reason = "it creates a directory")]
+    pub fn new() -> Self {
         Self(tempfile::tempdir().expect("a directory"))
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         self.0.path()
     }
 
     /// A file in `data/security`, such as `ca.pem`.
-    pub(crate) fn security_file(&self, name: &str) -> PathBuf {
+    pub fn security_file(&self, name: &str) -> PathBuf {
         self.path().join("data/security").join(name)
     }
 
     /// Writes a file, and returns its path.
-    pub(crate) fn write(&self, name: &str, content: impl AsRef<[u8]>) -> String {
+    pub fn write(&self, name: &str, content: impl AsRef<[u8]>) -> String {
         let path = self.path().join(name);
         std::fs::write(&path, content).expect("written");
         path.display().to_string()
     }
 
     /// A command of this user.
-    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+    pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = laminarmq(self.path());
         command
             .env("HOME", self.path())
@@ -48,12 +48,12 @@ impl Machine {
 
     /// Runs `serve` with these flags on a free port, and waits until it is ready.
     #[track_caller]
-    pub(crate) fn serve(self, flags: &[&str]) -> Secured {
+    pub fn serve(self, flags: &[&str]) -> Secured {
         self.serve_at("127.0.0.1:0", flags)
     }
 
     #[track_caller]
-    pub(crate) fn serve_at(self, listen: &str, flags: &[&str]) -> Secured {
+    pub fn serve_at(self, listen: &str, flags: &[&str]) -> Secured {
         let mut command = self.command(&["serve", "--shards", "1"]);
         let broker = Broker::start_with(command.args(flags), listen);
         Secured {
@@ -65,9 +65,9 @@ impl Machine {
 
     /// Runs a `serve` that must exit by itself, and returns its output.
     #[track_caller]
-    pub(crate) fn refused(&self, flags: &[&str]) -> Said {
+    pub fn refused(&self, flags: &[&str]) -> Said {
         let mut command = self.command(&["serve", "--listen", "127.0.0.1:0", "--data-dir", "data"]);
-        let mut process = crate::common::broker::Running::start(command.args(flags));
+        let mut process = Running::start(command.args(flags));
         assert_eq!(process.line(), None, "it has started with {flags:?}");
         let (status, stdout, stderr) = process.end();
         Said {
@@ -80,30 +80,30 @@ impl Machine {
 
 /// Killed when dropped.
 #[derive(Debug)]
-pub(crate) struct Secured {
-    pub(crate) broker: Broker,
-    pub(crate) machine: Machine,
+pub struct Secured {
+    pub broker: Broker,
+    pub machine: Machine,
     stranger: Machine,
 }
 
 impl Secured {
     /// Runs `serve --secure` with further flags on a new machine.
     #[track_caller]
-    pub(crate) fn start(flags: &[&str]) -> Self {
+    pub fn start(flags: &[&str]) -> Self {
         Machine::new().serve(&[&["--secure"], flags].concat())
     }
 
-    pub(crate) fn address(&self) -> &str {
+    pub fn address(&self) -> &str {
         &self.broker.address
     }
 
     /// The path of `ca.pem`.
-    pub(crate) fn ca(&self) -> String {
+    pub fn ca(&self) -> String {
         self.machine.security_file("ca.pem").display().to_string()
     }
 
     /// The path of the generated password of `admin`.
-    pub(crate) fn admin_password_file(&self) -> String {
+    pub fn admin_password_file(&self) -> String {
         self.machine
             .security_file("admin.password")
             .display()
@@ -111,21 +111,21 @@ impl Secured {
     }
 
     /// A command of the user who started the broker. It knows only the address.
-    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+    pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = self.machine.command(arguments);
         command.env("LAMINARMQ_BROKERS", self.address());
         command
     }
 
     /// A command of another user, which knows only the address.
-    pub(crate) fn stranger(&self, arguments: &[&str]) -> Command {
+    pub fn stranger(&self, arguments: &[&str]) -> Command {
         let mut command = self.stranger.command(arguments);
         command.env("LAMINARMQ_BROKERS", self.address());
         command
     }
 
     /// A command of another user, which logs in with flags.
-    pub(crate) fn as_user(&self, user: &str, password_file: &str, arguments: &[&str]) -> Command {
+    pub fn as_user(&self, user: &str, password_file: &str, arguments: &[&str]) -> Command {
         let mut command = self.stranger(arguments);
         command.args([
             "--user",
@@ -140,7 +140,7 @@ impl Secured {
 
     /// Runs [`Self::command`], which must succeed. Returns its stdout.
     #[track_caller]
-    pub(crate) fn ok(&self, arguments: &[&str]) -> String {
+    pub fn ok(&self, arguments: &[&str]) -> String {
         let said = said(&mut self.command(arguments));
         assert_eq!(said.code, Some(0), "{arguments:?}: {said:?}");
         said.stdout
@@ -148,7 +148,7 @@ impl Secured {
 
     /// Runs [`Self::command`], which must fail. Returns its stderr.
     #[track_caller]
-    pub(crate) fn fails(&self, arguments: &[&str]) -> String {
+    pub fn fails(&self, arguments: &[&str]) -> String {
         let said = said(&mut self.command(arguments));
         assert!(matches!(said.code, Some(1 | 2)), "{arguments:?}: {said:?}");
         said.stderr
@@ -156,7 +156,7 @@ impl Secured {
 
     /// Stops the broker, which must shut down cleanly. Returns its machine and its log.
     #[track_caller]
-    pub(crate) fn stop(self) -> (Machine, String) {
+    pub fn stop(self) -> (Machine, String) {
         self.broker.process.signal(Signal::TERM);
         let (status, _, log) = self.broker.process.end();
         assert_eq!(status.code(), Some(0), "{log}");

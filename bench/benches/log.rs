@@ -1,7 +1,7 @@
 //! Benchmarks of the log on files in a temporary directory: nothing is synced, and reads come from the page
 //! cache.
 //!
-//! For a comparison with the limits of the machine see `log-compare` in `bench/`.
+//! For a comparison with the limits of the machine see `log-compare`.
 
 use std::hint::black_box;
 

@@ -1,8 +1,6 @@
 //! Under strace: the syncs or the writes of one node do not return.
 
-use std::fs;
-use std::io::{self, Write};
-use std::net::TcpStream;
+use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -10,14 +8,15 @@ use laminarmq_testkit::{Deadline, eventually, free_port_block};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::common::broker::Broker;
-use crate::common::{laminarmq, said};
+use laminarmq_testkit::commands::broker::Broker;
+use laminarmq_testkit::commands::secured::Machine;
+use laminarmq_testkit::commands::{http, laminarmq, ok, said, words};
 
 const SERVE: &str = "serve --cluster-listen 127.0.0.1:0 --shards 2 --flush-threads 1 \
                      --rebalance-delay none --leader-rebalance-delay 1s";
 
 /// Runs the binary so that these calls hang for the log of `t-0`, after the first few.
-pub(crate) fn traced(directory: &Path, calls: &str) -> Command {
+fn traced(directory: &Path, calls: &str) -> Command {
     let directory = directory.canonicalize().expect("it exists");
     let mut command = Command::new("strace");
     command.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e"]);
@@ -37,10 +36,10 @@ fn faulty(directory: &Path, calls: &str, http: u16) -> Broker {
 }
 
 /// The strace of a node. Dropping it ends the fault.
-pub(crate) struct Fault(Pid);
+struct Fault(Pid);
 
 impl Fault {
-    pub(crate) fn of(node: &Broker) -> Self {
+    fn of(node: &Broker) -> Self {
         let status = fs::read_to_string(format!("/proc/{}/status", node.process.pid()));
         let status = status.expect("the node runs");
         let tracer = status.lines().find_map(|it| it.strip_prefix("TracerPid:"));
@@ -58,13 +57,6 @@ impl Drop for Fault {
 fn json(node: &Broker, arguments: &[&str]) -> Value {
     let stdout = said(node.command(arguments).arg("--json")).stdout;
     serde_json::from_str(&stdout).unwrap_or_default()
-}
-
-fn get(port: u16, path: &str) -> String {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("the port is open");
-    let request = format!("GET {path} HTTP/1.0\r\n\r\n");
-    stream.write_all(request.as_bytes()).expect("it reads");
-    io::read_to_string(stream).expect("text")
 }
 
 fn until(what: &str, mut condition: impl FnMut() -> bool) {
@@ -99,8 +91,12 @@ fn cluster_continues_while_calls_hang(calls: &str, operation: &str) {
     assert_eq!(report["healthy"], false);
     assert_eq!(report["slow_disks"][0]["node"], 1);
     assert_eq!(report["slow_disks"][0]["operation"], operation);
-    assert!(get(http, "/livez").contains(" 200 "));
-    assert!(get(http, "/metrics").contains("\nlaminarmq_disk_slow 1\n"));
+    assert_eq!(http::send(http, "GET /livez", None).status, 200);
+    assert!(
+        http::send(http, "GET /metrics", None)
+            .body
+            .contains("\nlaminarmq_disk_slow 1\n")
+    );
     until("new leaders", || {
         [leader(), health()["controller"].clone()]
             .iter()
@@ -132,4 +128,72 @@ fn cluster_continues_while_syncs_of_a_node_hang() {
 #[test]
 fn cluster_continues_while_writes_of_a_node_hang() {
     cluster_continues_while_calls_hang("/write", "writing to a log");
+}
+
+#[test]
+fn node_with_a_hung_disk_forwards_requests_for_their_users() {
+    let machine = Machine::new();
+    let password = machine.write("password", "the password of both");
+    let node_port = format!("127.0.0.1:{}", free_port_block(1));
+    let flags = words("--security sasl_plaintext --flush-threads 1 --rebalance-delay none");
+    let mut serve = traced(machine.path(), "fdatasync");
+    serve.env("XDG_STATE_HOME", "/dev/null");
+    serve
+        .args(words("serve --http off --shards 2"))
+        .args(&flags);
+    serve.args([
+        "--cluster-listen",
+        &node_port,
+        "--admin-password-file",
+        &password,
+    ]);
+    let first = Broker::start_with(&mut serve, "127.0.0.1:0");
+    let _fault = Fault::of(&first);
+    let command = |user: &str, line: &str| {
+        let mut command = first.command(&words(line));
+        command.args(["--security", "sasl_plaintext", "--user", user]);
+        command.args(["--password-file", &password]);
+        command
+    };
+    let admin = |line| ok(&mut command("admin", line));
+    let token = machine.write("token", admin("cluster token"));
+    let joining = [
+        "--cluster-listen",
+        "127.0.0.1:0",
+        "--join",
+        &node_port,
+        "--join-token-file",
+        &token,
+    ];
+    let _others = [(); 2].map(|()| Machine::new().serve(&[&flags[..], &joining].concat()));
+    let health = || {
+        let output = said(&mut command("admin", "cluster health --json")).stdout;
+        serde_json::from_str::<Value>(&output).unwrap_or_default()
+    };
+    until("three voters", || health()["nodes_that_may_stop"][2] == 3);
+    ok(command("admin", "user create shop").args(["--new-password-file", &password]));
+    admin("acl create --principal shop --produce --topic mine --host 127.0.0.1");
+    admin("topic create t -p 1 -r 3");
+    let input = machine.write("input", "x\n");
+    until("the report", || {
+        said(command("admin", "produce t").stdin(File::open(&input).expect("written")));
+        health()["slow_disks"][0]["state"] == "hung"
+    });
+
+    until("a new topic", || {
+        said(&mut command("shop", "topic create mine -r 2"));
+        said(&mut command("shop", "topic list"))
+            .stdout
+            .contains("mine")
+    });
+    assert_eq!(
+        said(&mut command("shop", "topic create other")).code,
+        Some(1)
+    );
+    let count = |user| {
+        let topics: Value =
+            serde_json::from_str(&ok(&mut command(user, "topic list --json"))).expect("JSON");
+        topics.as_array().expect("a list").len()
+    };
+    assert_eq!((count("shop"), count("admin")), (1, 2));
 }

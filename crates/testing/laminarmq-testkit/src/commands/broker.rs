@@ -17,14 +17,14 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A process whose output is collected line by line.
 #[derive(Debug)]
-pub(crate) struct Running {
+pub struct Running {
     child: Child,
     lines: Receiver<String>,
     stderr: Option<thread::JoinHandle<String>>,
 }
 
 impl Running {
-    pub(crate) fn start(command: &mut Command) -> Self {
+    pub fn start(command: &mut Command) -> Self {
         let mut child = command
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -52,13 +52,13 @@ impl Running {
         }
     }
 
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
     /// Returns the next line of stdout, or `None` at its end.
     #[track_caller]
-    pub(crate) fn line(&mut self) -> Option<String> {
+    pub fn line(&mut self) -> Option<String> {
         match self.lines.recv_timeout(PATIENCE) {
             Ok(line) => Some(line),
             Err(RecvTimeoutError::Disconnected) => None,
@@ -67,14 +67,14 @@ impl Running {
     }
 
     /// Writes to the standard input, which must be a pipe.
-    pub(crate) fn write(&mut self, text: &str) {
+    pub fn write(&mut self, text: &str) {
         let stdin = self.child.stdin.as_mut().expect("piped");
         stdin.write_all(text.as_bytes()).expect("it reads");
     }
 
     /// Waits until the process has read all of its input.
     #[track_caller]
-    pub(crate) fn wait_until_read(&self) {
+    pub fn wait_until_read(&self) {
         let stdin = self.child.stdin.as_ref().expect("piped");
         let step = Duration::from_millis(1);
         for _ in 0..PATIENCE.as_millis() {
@@ -86,14 +86,14 @@ impl Running {
         panic!("not read within {PATIENCE:?}");
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         let pid = i32::try_from(self.child.id()).expect("a process id");
         let pid = Pid::from_raw(pid).expect("not 0");
         kill_process(pid, signal).expect("it runs");
     }
 
     /// Waits until the process exits. Returns the exit status, the rest of stdout, and stderr.
-    pub(crate) fn end(mut self) -> (ExitStatus, String, String) {
+    pub fn end(mut self) -> (ExitStatus, String, String) {
         let mut rest = String::new();
         while let Some(line) = self.line() {
             rest.push_str(&line);
@@ -114,23 +114,23 @@ impl Drop for Running {
 
 /// A broker on a free port.
 #[derive(Debug)]
-pub(crate) struct Broker {
-    pub(crate) process: Running,
-    pub(crate) address: String,
+pub struct Broker {
+    pub process: Running,
+    pub address: String,
     /// The output before the broker was ready.
-    pub(crate) banner: String,
+    pub banner: String,
 }
 
 impl Broker {
     /// Starts a broker with its data in `directory/data`.
     #[track_caller]
-    pub(crate) fn start(directory: &Path) -> Self {
+    pub fn start(directory: &Path) -> Self {
         Self::start_with(laminarmq(directory).arg("serve"), "127.0.0.1:0")
     }
 
     /// Runs a command that ends in `serve`, and waits until the broker is ready.
     #[track_caller]
-    pub(crate) fn start_with(command: &mut Command, listen: &str) -> Self {
+    pub fn start_with(command: &mut Command, listen: &str) -> Self {
         command.args(["--listen", listen, "--data-dir", "data"]);
         let mut process = Running::start(command);
         let mut banner = String::new();
@@ -153,14 +153,14 @@ impl Broker {
 
     /// Stops the broker with SIGTERM. It must shut down cleanly.
     #[track_caller]
-    pub(crate) fn stop(self) {
+    pub fn stop(self) {
         self.process.signal(Signal::TERM);
         let (status, _, stderr) = self.process.end();
         assert_eq!(status.code(), Some(0), "{stderr}");
     }
 
     /// Returns a command that connects to this broker.
-    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+    pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = laminarmq(Path::new("/"));
         command
             .args(arguments)
@@ -170,7 +170,7 @@ impl Broker {
 
     /// Runs a command, which must succeed without output on stderr. Returns its stdout.
     #[track_caller]
-    pub(crate) fn ok(&self, arguments: &[&str]) -> String {
+    pub fn ok(&self, arguments: &[&str]) -> String {
         let Said {
             code,
             stdout,
@@ -186,7 +186,7 @@ impl Broker {
 
     /// Runs a command, which must fail with exit code 1. Returns its stderr.
     #[track_caller]
-    pub(crate) fn fails(&self, arguments: &[&str]) -> String {
+    pub fn fails(&self, arguments: &[&str]) -> String {
         let failed = said(&mut self.command(arguments));
         assert_eq!(failed.code, Some(1), "{arguments:?}: {failed:?}");
         failed.stderr
@@ -194,7 +194,7 @@ impl Broker {
 
     /// Runs `produce` with this input. Returns its stdout.
     #[track_caller]
-    pub(crate) fn produce(&self, arguments: &[&str], input: &[u8]) -> String {
+    pub fn produce(&self, arguments: &[&str], input: &[u8]) -> String {
         let mut command = self.command(&[&["produce"], arguments].concat());
         command
             .stdin(Stdio::piped())
@@ -216,7 +216,7 @@ impl Broker {
 
     /// Returns all records of a topic, in this format.
     #[track_caller]
-    pub(crate) fn all(&self, topic: &str, format: &str) -> String {
+    pub fn all(&self, topic: &str, format: &str) -> String {
         self.ok(&["consume", topic, "-o", "start", "-e", "-f", format])
     }
 }

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::common::broker::{Broker, Running};
-use crate::common::{laminarmq, said};
+use laminarmq_testkit::commands::broker::{Broker, Running};
+use laminarmq_testkit::commands::{laminarmq, said};
 use laminarmq_testkit::strace::parse;
 
 /// Returns `laminarmq serve` under strace, which writes to the file `trace`. The broker itself is the child process.
