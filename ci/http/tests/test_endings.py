@@ -231,7 +231,7 @@ def test_no_way_outlasts_the_end_of_its_right(request, kind):
 def test_each_operation_has_its_row(node):
     paths = node.send("GET", "/openapi.json").data["paths"]
     of_api = {operation["operationId"] for methods in paths.values() for operation in methods.values()}
-    router = (ROOT / "crates/laminarmq-broker/src/http/api/registry/mod.rs").read_text()
+    router = (ROOT / "crates/broker/laminarmq-broker-http/src/api/registry/mod.rs").read_text()
     of_registry = set(re.findall(r"(\w+::\w+)\(\s*call\b", router))
     assert of_api | of_registry == {*ways.HTTP, *ways.REGISTRY, *ways.LISTINGS, *ways.ADMINISTRATION, *ways.SESSIONS}
     assert wire.Connection(node, None).apis() == {*ways.KAFKA, *ways.KAFKA_OTHERS}

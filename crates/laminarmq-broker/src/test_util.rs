@@ -9,11 +9,11 @@ use laminarmq_security::sasl::Mechanism;
 use tokio::io::AsyncRead;
 use tokio::sync::Semaphore;
 
-use crate::cluster::peer;
-use crate::http::Authorization;
-use crate::kafka::connections::frame::FrameReader;
-use crate::kafka::connections::login::exchange::{Exchange, Step};
-use crate::limits::{BYTES_IN_FLIGHT_DEFAULT, IDLE_DEFAULT};
+use laminarmq_broker_http::Authorization;
+use laminarmq_broker_kafka::connections::frame::FrameReader;
+use laminarmq_broker_kafka::connections::login::exchange::{Exchange, Step};
+use laminarmq_broker_node::cluster::peer;
+use laminarmq_broker_node::limits::{BYTES_IN_FLIGHT_DEFAULT, IDLE_DEFAULT};
 
 /// Reads request frames from a socket like a client connection.
 #[derive(Debug)]

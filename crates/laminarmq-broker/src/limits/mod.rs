@@ -1,154 +1,70 @@
-//! All limits of the broker, with compile-time checks of the relations between them.
+//! The limits of the broker.
 //!
 //! Limits that can be configured are fields of [`Limits`]; the constants here are their defaults and
-//! maximums. Everything that a client or another node can make grow has a limit here.
+//! maximums. Everything that a client or another node can make grow has a limit.
 
-pub(crate) mod api;
-mod background;
-pub(crate) mod backup;
-mod batches;
-mod cluster;
-mod disks;
-mod groups;
-mod http;
-pub(crate) mod journal;
-mod monitoring;
-mod peers;
-mod recovery;
 mod renamed;
-mod requests;
-mod resources;
-pub(crate) mod security;
-mod shared;
-mod topics;
 
-pub use background::*;
-pub use batches::*;
-pub use cluster::*;
-pub(crate) use disks::*;
-pub use groups::*;
-pub use http::*;
-pub(crate) use monitoring::*;
-pub use peers::*;
-pub(crate) use recovery::*;
+// Named one by one, because the other limits of that crate are internal.
+pub use laminarmq_broker_node::limits::{
+    ADMISSION_ROUND, APPLIED_QUEUE_LEN, BACKGROUND_PAUSE_MAX, BACKGROUND_PAUSES_PER_WORK,
+    BALANCE_INTERVAL, BATCH_BYTES_DEFAULT, BATCH_BYTES_MAX, BATCH_INFLATION_MAX,
+    BATCH_INFLATION_MIN_BYTES, BATCH_OVERHEAD_BYTES, BOOTSTRAP_LAST_NODES_WAIT,
+    BOOTSTRAP_LOG_ATTEMPTS, BOOTSTRAP_REPLY_WAIT, BOOTSTRAP_RETRY_WAIT, BYTES_IN_FLIGHT_DEFAULT,
+    CHANGE_WAIT_MAX, CHANGE_WAIT_MIN, CLOCK_ASK_WAIT_MAX, CLOCK_CHECK_INTERVAL, CLOCK_SAVE_EVERY,
+    CLOCK_SET_FROM_MS, CLUSTER_PORT_DEFAULT, COMMAND_BYTES_MAX, COMPACTION_BYTES_MAX,
+    COMPACTION_RESUMES_MAX, COMPACTION_STEP_BYTES, CONFIG_VALUE_BYTES_MAX,
+    CONNECTION_DESCRIPTORS_PERCENT, CONNECTION_MEMORY_BYTES, CONNECTIONS_DEFAULT,
+    CONTROL_REQUEST_BYTES_MAX, CONTROL_RESPONSE_BYTES_MAX, CONTROL_WAIT_MAX, CONTROLLER_QUEUE_LEN,
+    DELAYED_APPENDS_MAX, DELETED_PARTITIONS_MAX, DESCRIBED_PARTITIONS_MAX, DESCRIBED_PRODUCERS_MAX,
+    DESCRIPTORS_DEFAULT, DESCRIPTORS_FOR_USERS_MIN, DESCRIPTORS_RESERVED, DRAIN_WAIT_MAX,
+    ELECTION_TICKS, EPOCH_LENGTH, EPOCH_REPORT_RETRY, FEATURE_CHECK_EVERY,
+    FETCH_BYTES_IN_FLIGHT_DEFAULT, FETCH_BYTES_MAX, FETCH_WAIT_MAX, FILES_TEND_EVERY,
+    FINALIZE_AFTER, FIND_LEADERS_GROUPS_MAX, FLUSH_THREADS_DEFAULT, FLUSH_THREADS_MAX,
+    FRAME_AT_ONCE_BYTES, FRAME_BYTES_MAX, FRAME_BYTES_MIN, FRAME_RESERVE_BYTES, FRAME_WAIT_MAX,
+    FULL_DISK_REPORT_INTERVAL, FULL_DISK_REPORT_TICKS, GROUP_BYTES_MAX, GROUP_CHECKPOINT_BYTES_MIN,
+    GROUP_CHUNK_BYTES, GROUP_CLIENT_ID_BYTES_MAX, GROUP_COMMAND_BYTES_MAX, GROUP_EVENTS_LEN,
+    GROUP_EXPIRY_INTERVAL, GROUP_ID_BYTES_MAX, GROUP_INITIAL_DELAY_DEFAULT,
+    GROUP_INITIAL_DELAY_MAX, GROUP_MEMBERS_MAX, GROUP_METRICS_WAIT_MAX, GROUP_NAME_BYTES_MAX,
+    GROUP_NEW_MEMBER_WAIT_MAX, GROUP_OFFSETS_BYTES, GROUP_OUTBOX_LEN, GROUP_PROPOSED_BYTES_MAX,
+    GROUP_PROPOSED_MAX, GROUP_PROTOCOLS_MAX, GROUP_QUEUED_BYTES_MAX, GROUP_QUEUED_MAX,
+    GROUP_REQUESTS_LEN, GROUP_SEGMENT_BYTES, GROUP_SESSION_CEILING, GROUP_SESSION_MAX_DEFAULT,
+    GROUP_SESSION_MIN_DEFAULT, GROUP_STATE_BYTES_MAX, GROUP_STATE_BYTES_MIN,
+    GROUP_UNCOMMITTED_BYTES_MAX, GROUPS_PER_PARTITION_MAX, GROUPS_WITH_CONFIGS_MAX,
+    HEARTBEAT_TICKS, HOST_BYTES_MAX, HTTP_BUFFER_BYTES, HTTP_CONNECTION_LIFE_MAX,
+    HTTP_CONNECTIONS_MAX, HTTP_FINISH_MAX, HTTP_HEADERS_MAX, HTTP_IDLE_MAX, IDLE_DEFAULT,
+    IDLE_ROUNDS_MIN, INITIAL_TOPIC_RETRY_WAIT, INITIAL_TOPIC_WAIT_MAX, ISR_UPDATE_GROUPS_MAX,
+    ISR_UPDATE_INTERVAL, JOIN_RETRY_WAIT, JOINED_BYTES_KEPT, JOINED_BYTES_MAX,
+    JOINED_RESPONSE_BYTES_MAX, JOINED_RESPONSES_MAX, JOINED_SHARE_MAX,
+    LEADER_REBALANCE_DELAY_DEFAULT, LEADER_REBALANCE_EVERY, LEADER_TRANSFER_WAIT_MAX,
+    LEADER_TRANSFERS_MAX, LEADER_UPDATE_FULL_INTERVAL, LEADER_UPDATE_RETRY, LEADERS_WAIT_MAX,
+    LED_GROUPS_MAX, LISTENER_NAME_BYTES_MAX, LISTENERS_MAX, LOOKUP_INFLATION_BYTES_MAX, Limits,
+    MAILBOX_LEN, MEMORY_DEFAULT, MEMORY_FIXED_BYTES, MEMORY_MAX, MEMORY_MIN,
+    METADATA_CHECKPOINT_BYTES_MIN, MOVE_REPORTS_LEN, MOVES_PER_COMMAND_MAX, MOVES_PER_NODE_MAX,
+    NODE_TEXT_BYTES_MAX, NODE_TIMEOUT_DEFAULT, NODE_TIMEOUT_TICKS, NODES_EXCHANGE_INTERVAL,
+    NODES_EXPECTED, NODES_MAX, OFFSET_METADATA_BYTES_MAX, OFFSETS_RETENTION_DEFAULT,
+    OFFSETS_RETENTION_MAX, PAGE_WAIT_MAX, PAGES_MAX, PARTITION_BYTES, PARTITION_MEMORY_BYTES,
+    PARTITION_TAIL_BYTES_MAX, PARTITIONS_MAX, PEER_ADDRESSES_MAX, PEER_BACKOFF_MAX,
+    PEER_BACKOFF_MIN, PEER_BEATS_PER_FRAME_MAX, PEER_BULK_BYTES_PER_SECOND, PEER_BUSY_FOR,
+    PEER_CALL_BYTES_MAX, PEER_CALL_WAIT_MAX, PEER_CALLS_BYTES_MAX, PEER_CALLS_MAX,
+    PEER_CONNECT_WAIT_MAX, PEER_DELIVER_WAIT_MAX, PEER_DRAIN_BYTES, PEER_DRAIN_LEN,
+    PEER_FINISH_MAX, PEER_FORWARDS_MAX, PEER_FRAME_BYTES_MAX, PEER_GATHER_BYTES,
+    PEER_HANDSHAKES_MAX, PEER_HELLO_BYTES_MAX, PEER_HELLO_WAIT_MAX, PEER_IDLE_MAX, PEER_LINKS_MAX,
+    PEER_NODES_MAX, PEER_PACE_EVERY, PEER_PING_INTERVAL, PEER_PINGS_UNANSWERED_MAX,
+    PEER_QUEUE_BYTES, PEER_QUEUE_BYTES_MIN, PEER_QUEUE_LEN, PEER_SESSION_TIMEOUT, PEER_STALL_MAX,
+    PEER_UNCOUNTED_BYTES, PERMIT_STEP_BYTES, PRODUCE_WAIT_MAX, PRODUCER_ID_BLOCK,
+    PROPOSE_RETRY_WAIT, PROPOSE_WAIT_MAX, QUIESCE_TICKS, READ_AHEAD_BYTES, READS_PER_INPUT,
+    REBALANCE_DELAY_DEFAULT, RECORD_ERRORS_MAX, RECOVERED_PRODUCER_IDS, RECOVERED_TERMS,
+    REGISTER_RETRY_WAIT, REJECTED_CHECK_EVERY, REJECTED_WAIT_MAX, REPLACE_AFTER_ATTEMPTS,
+    REPLICAS_MAX, REQUESTS_IN_FLIGHT_DEFAULT, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN, RESERVE_PART,
+    RESOLVE_RETRY_WAIT, RESOLVE_WAIT_ALONE, RESOLVE_WARN_EVERY, RETENTION_CHECK_DEFAULT,
+    RETENTION_DEFAULT, RETENTION_MAX, RPC_WAIT_MAX, SCRUB_FIRST_DELAY, SCRUB_INTERVAL_DEFAULT,
+    SCRUB_RATE_DEFAULT, SCRUB_RATE_MAX, SCRUB_RATE_MIN, SCRUB_SEGMENT_BYTES_MIN, SCRUB_STEP_BYTES,
+    SEARCH_MEMORY_BYTES, SEARCHES_MAX, SEGMENT_AGE_DEFAULT_MS, SEGMENT_BYTES_DEFAULT,
+    SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SETTINGS_RESOURCES_MAX, SHARD_BATCH_LEN, SHARDS_MAX,
+    SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY, SPACE_WARNING_PART, TAIL_CACHE_BYTES_DEFAULT, TICK,
+    TIMESTAMP_AFTER_MAX_MS, TOPIC_CONFIGS_MAX, TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX,
+    TOPICS_PER_CHANGE_MAX, TRANSACTION_ERRANDS_MAX, TRANSACTION_PATTERN_BYTES_MAX,
+    TRANSACTION_STATE_BYTES_MIN, WRITE_STALL_MAX,
+};
 pub use renamed::*;
-pub use requests::*;
-pub use resources::*;
-pub use shared::*;
-pub use topics::*;
-
-use std::time::Duration;
-
-/// Configurable limits.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limits {
-    /// Maximum number of concurrent client connections. Default [`CONNECTIONS_DEFAULT`], at least 1.
-    pub connections: usize,
-    /// Maximum number of pending requests per connection. Default [`REQUESTS_IN_FLIGHT_DEFAULT`], at least
-    /// 1.
-    pub requests_in_flight: usize,
-    /// Maximum size of the request frames in memory, in bytes. Default [`BYTES_IN_FLIGHT_DEFAULT`], at
-    /// least `frame_bytes`.
-    pub bytes_in_flight: u32,
-    /// Maximum size of the fetch responses in memory, in bytes. Default [`FETCH_BYTES_IN_FLIGHT_DEFAULT`],
-    /// at least [`BATCH_BYTES_MAX`].
-    pub fetch_bytes_in_flight: u32,
-    /// Maximum size of a request frame, in bytes. Default and maximum [`FRAME_BYTES_MAX`].
-    pub frame_bytes: u32,
-    /// Idle timeout of a client connection. Default [`IDLE_DEFAULT`].
-    pub idle: Duration,
-    /// Size of the tail cache over all partitions, in bytes. Default [`TAIL_CACHE_BYTES_DEFAULT`].
-    pub tail_cache_bytes: u64,
-    /// Maximum number of partitions on this node. Default and maximum [`PARTITIONS_MAX`].
-    pub partitions: usize,
-    /// Maximum number of file descriptors of the process, for connections, files and directories. Default
-    /// [`DESCRIPTORS_DEFAULT`].
-    pub descriptors: usize,
-    /// Memory limit of the process, in bytes. All other limits are lowered to their share of it. Default
-    /// [`MEMORY_DEFAULT`], at least [`MEMORY_MIN`].
-    pub memory: u64,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            connections: CONNECTIONS_DEFAULT,
-            requests_in_flight: REQUESTS_IN_FLIGHT_DEFAULT,
-            bytes_in_flight: BYTES_IN_FLIGHT_DEFAULT,
-            fetch_bytes_in_flight: FETCH_BYTES_IN_FLIGHT_DEFAULT,
-            frame_bytes: FRAME_BYTES_MAX,
-            idle: IDLE_DEFAULT,
-            tail_cache_bytes: TAIL_CACHE_BYTES_DEFAULT,
-            partitions: PARTITIONS_MAX,
-            descriptors: DESCRIPTORS_DEFAULT,
-            memory: MEMORY_DEFAULT,
-        }
-    }
-}
-
-// A batch fits into a request frame with its envelope, and a fetch response can hold the largest batch.
-// Otherwise a batch could be accepted that no consumer can read.
-const _: () = assert!(BATCH_BYTES_DEFAULT <= BATCH_BYTES_MAX);
-const _: () = assert!(BATCH_BYTES_MAX < FRAME_BYTES_MAX);
-const _: () = assert!(BATCH_OVERHEAD_BYTES < BATCH_BYTES_DEFAULT);
-const _: () = assert!(BATCH_INFLATION_MIN_BYTES <= LOOKUP_INFLATION_BYTES_MAX);
-const _: () = assert!(FETCH_BYTES_MAX < FRAME_BYTES_MAX);
-// The largest frame, and a fetch response that exceeds its limit, can always get their share. No request
-// waits forever.
-const _: () = assert!(FRAME_BYTES_MAX <= BYTES_IN_FLIGHT_DEFAULT);
-const _: () = assert!(BATCH_BYTES_MAX <= FETCH_BYTES_IN_FLIGHT_DEFAULT);
-const _: () = assert!(FETCH_BYTES_MAX <= FETCH_BYTES_IN_FLIGHT_DEFAULT);
-// The read buffer belongs to a single small frame, or to the start of a large one.
-const _: () = assert!(READ_AHEAD_BYTES < FRAME_RESERVE_BYTES);
-const _: () = assert!(FRAME_BYTES_MIN as usize + 4 <= READ_AHEAD_BYTES);
-const _: () = assert!(JOINED_RESPONSE_BYTES_MAX <= JOINED_BYTES_MAX);
-const _: () = assert!(JOINED_BYTES_KEPT <= JOINED_BYTES_MAX);
-// The shares of batched responses are merged into one semaphore permit, which counts in u32.
-const _: () = assert!(JOINED_SHARE_MAX as u64 + FRAME_BYTES_MAX as u64 <= u32::MAX as u64);
-const _: () = assert!(TOPIC_CONFIGS_MAX * (CONFIG_VALUE_BYTES_MAX + 128) < COMMAND_BYTES_MAX);
-const _: () = assert!(SHARD_BATCH_LEN <= MAILBOX_LEN);
-const _: () = assert!(DESCRIBED_PRODUCERS_MAX >= laminarmq_replica::PRODUCERS_MAX);
-const _: () = assert!(TOPIC_PARTITIONS_MAX as usize <= PARTITIONS_MAX);
-const _: () = assert!(
-    SEGMENT_BYTES_MIN <= SEGMENT_BYTES_DEFAULT && SEGMENT_BYTES_DEFAULT <= SEGMENT_BYTES_MAX
-);
-// Every connection gets its page eventually, and the HTTP library requires this minimum buffer.
-const _: () = assert!(PAGES_MAX <= HTTP_CONNECTIONS_MAX);
-const _: () = assert!(HTTP_BUFFER_BYTES >= 8 << 10);
-const _: () = assert!(PARTITION_TAIL_BYTES_MAX <= TAIL_CACHE_BYTES_DEFAULT);
-// The largest possible state of a group fits into its record, with the names of the group, protocol and
-// leader. The record of a group, or a list of offsets, fits into a checkpoint chunk.
-const _: () = assert!(GROUP_BYTES_MAX + GROUP_CHUNK_BYTES < GROUP_COMMAND_BYTES_MAX as u64);
-const _: () = assert!(GROUP_OFFSETS_BYTES <= GROUP_CHUNK_BYTES);
-const _: () = assert!(
-    2 * (GROUP_PROPOSED_BYTES_MAX as u64 + GROUP_COMMAND_BYTES_MAX as u64)
-        <= GROUP_UNCOMMITTED_BYTES_MAX
-);
-const _: () = assert!(OFFSET_METADATA_BYTES_MAX <= u16::MAX as usize);
-const _: () =
-    assert!(GROUP_ID_BYTES_MAX <= u16::MAX as usize && GROUP_NAME_BYTES_MAX <= u16::MAX as usize);
-
-// Every batch that a log accepts, and every RPC, fits into a frame between nodes. The header of an append
-// is small.
-const _: () = assert!(BATCH_BYTES_MAX < PEER_FRAME_BYTES_MAX);
-const _: () = assert!(GROUP_COMMAND_BYTES_MAX < PEER_FRAME_BYTES_MAX);
-const _: () = assert!(COMMAND_BYTES_MAX < PEER_FRAME_BYTES_MAX as usize);
-const _: () = assert!(PEER_CALL_BYTES_MAX < PEER_FRAME_BYTES_MAX as usize - (1 << 10));
-const _: () = assert!(
-    laminarmq_replica::codec::MESSAGE_OVERHEAD_MAX + PEER_GATHER_BYTES
-        < (PEER_FRAME_BYTES_MAX - BATCH_BYTES_MAX) as usize
-);
-const _: () = assert!(
-    PEER_BEATS_PER_FRAME_MAX * laminarmq_replica::codec::HEARTBEAT_BYTES_MAX
-        < PEER_FRAME_BYTES_MAX as usize
-);
-// A single RPC always fits the limit, a write never exceeds the queue limit, and a connection is not idle
-// while it sends pings.
-const _: () = assert!(PEER_CALL_BYTES_MAX <= PEER_CALLS_BYTES_MAX);
-const _: () = assert!(PEER_CALLS_BYTES_MAX <= PEER_QUEUE_BYTES);
-const _: () = assert!(PEER_DRAIN_LEN <= PEER_QUEUE_LEN && PEER_DRAIN_BYTES <= PEER_QUEUE_BYTES);
-const _: () = assert!(PEER_PING_INTERVAL.as_millis() * 3 < PEER_IDLE_MAX.as_millis());
-const _: () = assert!(PEER_BACKOFF_MIN.as_millis() <= PEER_BACKOFF_MAX.as_millis());
-const _: () = assert!(PEER_PING_INTERVAL.as_millis() < PEER_SESSION_TIMEOUT.as_millis());
-// A host that restarted after a power loss is no longer rejected when the session of its previous process has expired.
-const _: () = assert!(PEER_SESSION_TIMEOUT.as_millis() < REJECTED_WAIT_MAX.as_millis());

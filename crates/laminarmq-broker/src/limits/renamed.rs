@@ -81,3 +81,7 @@ pub const COMPACTION_PAUSES_PER_WORK: u32 = super::BACKGROUND_PAUSES_PER_WORK;
 /// Former name of [`BACKGROUND_PAUSE_MAX`](super::BACKGROUND_PAUSE_MAX).
 #[deprecated(note = "renamed to `BACKGROUND_PAUSE_MAX`")]
 pub const COMPACTION_PAUSE_MAX: Duration = super::BACKGROUND_PAUSE_MAX;
+
+/// Not used: each message from another node is delivered when it is decoded.
+#[deprecated(note = "it has no effect")]
+pub const PEER_DELIVER_LEN: usize = 256;

@@ -1,25 +1,25 @@
 //! The list of the background tasks of a node, the same with and without other nodes. The [`Supervisor`] watches and stops them.
 
-use crate::base::failure::FailStop;
-use crate::base::routing::Router;
-use crate::base::supervisor::Supervisor;
-use crate::cluster::{self, Cluster, ClusterHandle};
-use crate::disk::data_dir::DataDir;
-use crate::engine::errands::Errand;
-use crate::http::Api;
-use crate::kafka::connections::Listener;
-use crate::kafka::{forwarded_responder, relay};
-use crate::limits::DRAIN_WAIT_MAX;
-use crate::net::Sockets;
-use crate::services::control::node_port;
-use crate::services::disks::{free_space, scrub, watchdog};
-use crate::services::membership::{balancer, feature_levels};
-use crate::services::transactions::{delivery, errands};
-use crate::services::{
+use laminarmq_backup::Agent;
+use laminarmq_broker_http::Api;
+use laminarmq_broker_kafka::connections::Listener;
+use laminarmq_broker_kafka::{forwarded_responder, relay};
+use laminarmq_broker_node::base::failure::FailStop;
+use laminarmq_broker_node::base::routing::Router;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::cluster::{self, Cluster, ClusterHandle};
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_node::limits::DRAIN_WAIT_MAX;
+use laminarmq_broker_node::net::Sockets;
+use laminarmq_broker_services::control::node_port;
+use laminarmq_broker_services::disks::{free_space, scrub, watchdog};
+use laminarmq_broker_services::engine::errands::Errand;
+use laminarmq_broker_services::membership::{balancer, feature_levels};
+use laminarmq_broker_services::transactions::{delivery, errands};
+use laminarmq_broker_services::{
     NodeContext, RequestContext, backup, clock_checks, compaction, leaders, producers, queues,
     reconciliation, retention, schemas, topic_restore,
 };
-use laminarmq_backup::Agent;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;

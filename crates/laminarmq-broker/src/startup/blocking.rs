@@ -1,8 +1,8 @@
 //! Runs the blocking steps of a start.
 
 use super::StartError;
-use crate::base::failure::BrokerFailure;
-use crate::base::supervisor;
+use laminarmq_broker_node::base::failure::BrokerFailure;
+use laminarmq_broker_node::base::supervisor;
 
 /// Runs disk I/O, or the hashing of a password, outside of the async tasks.
 pub(super) async fn blocking<T: Send + 'static>(

@@ -1,11 +1,11 @@
 //! The ports of a broker. They are bound before anything else, so that a port that is in use is reported
 //! before a long recovery.
 
-use crate::config::BrokerConfig;
-use crate::http::{AppState, HttpServer};
-use crate::limits::RESOLVE_WAIT_ALONE;
-use crate::net::{ListenError, Port};
 use crate::startup::error::StartError;
+use laminarmq_broker_http::{AppState, HttpServer};
+use laminarmq_broker_node::config::BrokerConfig;
+use laminarmq_broker_node::limits::RESOLVE_WAIT_ALONE;
+use laminarmq_broker_node::net::{ListenError, Port};
 use std::sync::Arc;
 use std::time::Duration;
 

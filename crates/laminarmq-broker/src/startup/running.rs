@@ -2,16 +2,16 @@
 
 use super::StartError;
 use super::threads::Engine;
-use crate::base::failure::{BrokerFailure, FailStop};
-use crate::base::log_levels::LogLevels;
-use crate::base::supervisor::{Supervisor, blocking};
-use crate::cluster::ClusterHandle;
-use crate::disk::data_dir::DataDir;
-use crate::http::{Health, HttpServer, Phase};
-use crate::limits::FAILED_SYNC_MARK_WAIT_MAX;
-use crate::net::LocalName;
-use crate::services::configs::retention;
 use futures_util::future::BoxFuture;
+use laminarmq_broker_http::{Health, HttpServer, Phase};
+use laminarmq_broker_node::base::failure::{BrokerFailure, FailStop};
+use laminarmq_broker_node::base::log_levels::LogLevels;
+use laminarmq_broker_node::base::supervisor::{Supervisor, blocking};
+use laminarmq_broker_node::cluster::ClusterHandle;
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_node::limits::FAILED_SYNC_MARK_WAIT_MAX;
+use laminarmq_broker_node::net::LocalName;
+use laminarmq_broker_services::configs::retention;
 use laminarmq_core::metadata::Image;
 use std::net::SocketAddr;
 use std::path::Path;

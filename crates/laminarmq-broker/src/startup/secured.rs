@@ -1,13 +1,13 @@
 //! A data directory remembers that it was secured, so that a forgotten flag does not open it to everybody.
 
 use super::blocking::blocking;
-use crate::base::supervisor::{self, Supervisor};
-use crate::config::{
+use crate::startup::StartError;
+use laminarmq_broker_node::base::supervisor::{self, Supervisor};
+use laminarmq_broker_node::config::{
     AclMode, BrokerConfig, Certificates, ConfigError, SecurityConfig, SecurityProtocol,
 };
-use crate::disk::data_dir::{DataDir, DataDirError, FirstStart, Secured};
-use crate::services::NodeContext;
-use crate::startup::StartError;
+use laminarmq_broker_node::disk::data_dir::{DataDir, DataDirError, FirstStart, Secured};
+use laminarmq_broker_services::NodeContext;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::Image;
 use laminarmq_security::Secret;

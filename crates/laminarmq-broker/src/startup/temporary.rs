@@ -1,8 +1,8 @@
 //! A broker for a test.
 
 use super::{Broker, StartError};
-use crate::config::BrokerConfig;
-use crate::disk::data_dir::DataDirError;
+use laminarmq_broker_node::config::BrokerConfig;
+use laminarmq_broker_node::disk::data_dir::DataDirError;
 use std::fs::Permissions;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;

@@ -1,31 +1,31 @@
 //! The threads of a broker below the network layer: shards, flusher, controller and group coordinator.
 
-use crate::base::disk_watch::Probe;
-use crate::base::env::Env;
-use crate::base::failure::FailStop;
-use crate::base::routing::Router;
-use crate::base::supervisor::spawn_thread;
-use crate::cluster::Cluster;
-use crate::config::{BrokerConfig, HostPort, Memory};
-use crate::disk::data_dir::{DataDir, JournalDir};
-use crate::engine::controller::{
+use crate::startup::error::StartError;
+use laminarmq::OpenFiles;
+use laminarmq_broker_node::base::disk_watch::Probe;
+use laminarmq_broker_node::base::env::Env;
+use laminarmq_broker_node::base::failure::FailStop;
+use laminarmq_broker_node::base::routing::Router;
+use laminarmq_broker_node::base::supervisor::spawn_thread;
+use laminarmq_broker_node::cluster::Cluster;
+use laminarmq_broker_node::config::{BrokerConfig, HostPort, Memory};
+use laminarmq_broker_node::disk::data_dir::{DataDir, JournalDir};
+use laminarmq_broker_node::limits::journal::{COPY_BYTES_MAX, EARLY_SYNC_BYTES, part_bytes};
+use laminarmq_broker_node::limits::{
+    APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
+};
+use laminarmq_broker_node::metrics::Metrics;
+use laminarmq_broker_services::engine::controller::{
     Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
     Opener, ProducerIds, Request,
 };
-use crate::engine::coordinators::{
+use laminarmq_broker_services::engine::coordinators::{
     CoordinatorService, CoordinatorWiring, GroupsHandle, ServiceRequest,
 };
-use crate::engine::errands::{Errand, Errands};
-use crate::engine::flusher::{FlushThreads, Flusher, NodeJournal};
-use crate::engine::shards::{DiskJobs, ShardThread, ShardWiring};
-use crate::limits::journal::{COPY_BYTES_MAX, EARLY_SYNC_BYTES, part_bytes};
-use crate::limits::{
-    APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
-};
-use crate::metrics::Metrics;
-use crate::services::queues::Queues;
-use crate::startup::error::StartError;
-use laminarmq::OpenFiles;
+use laminarmq_broker_services::engine::errands::{Errand, Errands};
+use laminarmq_broker_services::engine::flusher::{FlushThreads, Flusher, NodeJournal};
+use laminarmq_broker_services::engine::shards::{DiskJobs, ShardThread, ShardWiring};
+use laminarmq_broker_services::queues::Queues;
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::metadata::{CreatePolicy, Image, MetadataState, Registry};
 use laminarmq_core::queues::QueueBudget;

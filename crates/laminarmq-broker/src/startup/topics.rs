@@ -1,11 +1,13 @@
 //! Creates the topics that the settings name.
 
 use super::StartError;
-use crate::base::env::pause;
-use crate::base::supervisor::Supervisor;
-use crate::config::InitialTopic;
-use crate::limits::{INITIAL_TOPIC_RETRY_WAIT, INITIAL_TOPIC_WAIT_MAX, PROPOSE_RETRY_WAIT};
-use crate::services::NodeContext;
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::config::InitialTopic;
+use laminarmq_broker_node::limits::{
+    INITIAL_TOPIC_RETRY_WAIT, INITIAL_TOPIC_WAIT_MAX, PROPOSE_RETRY_WAIT,
+};
+use laminarmq_broker_services::NodeContext;
 use laminarmq_core::metadata::CreateError;
 use laminarmq_core::shard::ShardError;
 use laminarmq_core::topics::SettingError;

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 
+use super::log_names::modules_of;
+
 const ROOT: &str = "root";
 
 const LEVELS: [(&str, LevelFilter); 6] = [
@@ -20,38 +22,6 @@ const LEVELS: [(&str, LevelFilter); 6] = [
     ("info", LevelFilter::INFO),
     ("debug", LevelFilter::DEBUG),
     ("trace", LevelFilter::TRACE),
-];
-
-/// Names of modules of the broker without their layer. Released versions logged under them, so filters keep using them.
-const SHORT_NAMES: [(&str, &str); 28] = [
-    ("broker", "startup::broker"),
-    ("broker", "startup::running"),
-    ("clock_checks", "tasks::clock_checks"),
-    ("compaction", "tasks::compaction"),
-    ("controller", "engine::controller"),
-    ("data_dir", "disk::data_dir"),
-    ("discovery", "startup::discovery"),
-    ("failure", "base::failure"),
-    ("features", "tasks::features"),
-    ("flusher", "engine::flusher"),
-    ("groups", "engine::groups"),
-    ("handlers", "kafka::handlers"),
-    ("handlers", "services::groups"),
-    ("membership", "services::membership"),
-    ("membership", "tasks::balancer"),
-    ("net", "kafka::connections"),
-    ("parallel", "base::parallel"),
-    ("partitions", "services::partitions"),
-    ("peer", "cluster::peer"),
-    ("preferred_leaders", "tasks::preferred_leaders"),
-    ("recover", "disk::recover"),
-    ("retention", "tasks::retention"),
-    ("routing", "base::routing"),
-    ("runtime", "engine::shards"),
-    ("scrub", "tasks::scrub"),
-    ("sockets", "net"),
-    ("space", "disk::space"),
-    ("timekeeping", "disk::timekeeping"),
 ];
 
 /// A parsed filter and its source text.
@@ -132,28 +102,6 @@ impl LogFilter {
     }
 }
 
-/// The modules that the level of a name applies to.
-fn modules_of(name: &str) -> Vec<String> {
-    let mut modules = vec![name.to_owned()];
-    let Some(path) = name.strip_prefix("laminarmq_broker") else {
-        return modules;
-    };
-    for (short, in_layer) in SHORT_NAMES {
-        let rest = path
-            .strip_prefix("::")
-            .and_then(|it| it.strip_prefix(short));
-        if let Some(rest) = rest.filter(|it| it.is_empty() || it.starts_with("::")) {
-            modules.push(format!("laminarmq_broker::{in_layer}{rest}"));
-        }
-    }
-    // The decisions of a module are in the internal crate.
-    let in_core = path
-        .replace("::engine::", "::")
-        .replace("::controller", "::metadata");
-    modules.push(format!("laminarmq_core{in_core}"));
-    modules
-}
-
 fn parse_level(text: &str) -> Result<LevelFilter, String> {
     let level = LEVELS
         .iter()
@@ -185,6 +133,8 @@ mod tests {
         assert!(!targets.would_enable("hyper", &Level::INFO));
         assert!(targets.would_enable("laminarmq_broker::broker", &Level::DEBUG));
         assert!(!targets.would_enable("laminarmq_broker::broker", &Level::TRACE));
+        assert!(targets.would_enable("laminarmq_broker_services::retention", &Level::DEBUG));
+        assert!(!targets.would_enable("laminarmq_broker_node::net::listen", &Level::ERROR));
         assert!(!targets.would_enable("laminarmq_broker::net::listener", &Level::ERROR));
         let parts_only = LogFilter::parse("laminarmq=trace").expect("a good filter");
         assert!(parts_only.targets().would_enable("hyper", &Level::INFO));
@@ -197,20 +147,31 @@ mod tests {
         for (name, module) in [
             (
                 "controller",
-                "laminarmq_broker::engine::controller::service",
+                "laminarmq_broker_services::engine::controller::service",
             ),
             ("controller", "laminarmq_core::metadata"),
             ("engine::controller", "laminarmq_core::metadata"),
             (
                 "net::listener",
-                "laminarmq_broker::kafka::connections::listener",
+                "laminarmq_broker_kafka::connections::listener",
             ),
             ("broker", "laminarmq_broker::startup::running"),
+            ("peer", "laminarmq_broker_node::cluster::peer::dial"),
+            ("kafka", "laminarmq_broker_kafka::handlers::produce"),
+            ("disk", "laminarmq_broker_recover::write"),
+            (
+                "tasks::queues::checks",
+                "laminarmq_broker_services::queues::tasks::checks",
+            ),
+            (
+                "compaction",
+                "laminarmq_broker_services::compaction::partition",
+            ),
         ] {
             let filter = LogFilter::parse(&format!("off,laminarmq_broker::{name}=info"));
             let targets = filter.expect("a good filter").targets();
             assert!(targets.would_enable(module, &Level::INFO), "{name}");
-            assert!(!targets.would_enable("laminarmq_broker::tasks::scrub", &Level::INFO));
+            assert!(!targets.would_enable("laminarmq_broker_services::disks::scrub", &Level::INFO));
         }
     }
 

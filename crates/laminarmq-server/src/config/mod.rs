@@ -12,6 +12,7 @@ mod kafka;
 pub(crate) mod layers;
 mod listeners;
 pub(crate) mod log_filter;
+mod log_names;
 mod origins;
 pub(crate) mod reference;
 mod secret_path;

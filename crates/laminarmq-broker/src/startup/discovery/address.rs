@@ -1,9 +1,9 @@
 //! Chooses the addresses of a node that is in no list of nodes.
 
 use super::contacts::Contact;
-use crate::config::{BrokerConfig, HostPort, JoinConfig};
-use crate::limits::CLUSTER_PORT_DEFAULT;
-use crate::net::resolve;
+use laminarmq_broker_node::config::{BrokerConfig, HostPort, JoinConfig};
+use laminarmq_broker_node::limits::CLUSTER_PORT_DEFAULT;
+use laminarmq_broker_node::net::resolve;
 use laminarmq_core::cluster::AddressBook;
 use laminarmq_core::ids::NodeId;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};

@@ -1,10 +1,10 @@
 //! Asks running nodes about their cluster, and joins it.
 
-use crate::cluster::BootstrapError;
-use crate::cluster::control::{ControlError, Description, Request};
-use crate::cluster::trust::{KnownKeys, NodeRequest, Trust};
-use crate::config::HostPort;
-use crate::limits::JOIN_RETRY_WAIT;
+use laminarmq_broker_node::cluster::BootstrapError;
+use laminarmq_broker_node::cluster::control::{ControlError, Description, Request};
+use laminarmq_broker_node::cluster::trust::{KnownKeys, NodeRequest, Trust};
+use laminarmq_broker_node::config::HostPort;
+use laminarmq_broker_node::limits::JOIN_RETRY_WAIT;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::Registry;
 use std::net::IpAddr;

@@ -4,11 +4,11 @@
 //! and keeps asking.
 
 use super::contacts::Contact;
-use crate::base::env::pause;
-use crate::cluster::trust::Trust;
-use crate::config::HostPort;
-use crate::disk::data_dir::Meta;
-use crate::limits::JOIN_RETRY_WAIT;
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::cluster::trust::Trust;
+use laminarmq_broker_node::config::HostPort;
+use laminarmq_broker_node::disk::data_dir::Meta;
+use laminarmq_broker_node::limits::JOIN_RETRY_WAIT;
 use std::sync::Arc;
 
 /// See the module's documentation.

@@ -8,18 +8,18 @@ mod contacts;
 mod missed;
 mod moved;
 
-use crate::base::env::Env;
-use crate::base::node_id;
-use crate::cluster::control::Location;
-use crate::cluster::trust::{self, KeyFiles, Trust};
-use crate::cluster::{BootstrapError, Contacts, StartingNodes, cluster_id};
-use crate::config::{BrokerConfig, ClusterConfig, HostPort, JoinConfig, Member};
-use crate::disk::data_dir::{
-    DataDir, DataDirError, Owner, StoredCluster, cluster_id_of, is_recovered, save_nodes,
-};
 use crate::startup::blocking::blocking;
 use crate::startup::error::StartError;
 use contacts::Contact;
+use laminarmq_broker_node::base::env::Env;
+use laminarmq_broker_node::base::node_id;
+use laminarmq_broker_node::cluster::control::Location;
+use laminarmq_broker_node::cluster::trust::{self, KeyFiles, Trust};
+use laminarmq_broker_node::cluster::{BootstrapError, Contacts, StartingNodes, cluster_id};
+use laminarmq_broker_node::config::{BrokerConfig, ClusterConfig, HostPort, JoinConfig, Member};
+use laminarmq_broker_node::disk::data_dir::{
+    DataDir, DataDirError, Owner, StoredCluster, cluster_id_of, is_recovered, save_nodes,
+};
 use laminarmq_core::cluster::AddressBook;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::limits::REPLICATION_DEFAULT;

@@ -3,9 +3,9 @@
 //! That port is closed until the node has a quorum, which it never gets if all nodes have moved. So such a node responds there to
 //! [`Request::Locate`] while it waits for the others. It closes the connections of clients at once, so that they try another node.
 
-use crate::cluster::control::{self, ControlError, Location, Request};
-use crate::limits::JOIN_RETRY_WAIT;
-use crate::net::{OpenForNow, Port};
+use laminarmq_broker_node::cluster::control::{self, ControlError, Location, Request};
+use laminarmq_broker_node::limits::JOIN_RETRY_WAIT;
+use laminarmq_broker_node::net::{OpenForNow, Port};
 use std::convert::Infallible;
 use std::future::pending;
 use std::io;

@@ -1,10 +1,10 @@
 //! Starts what watches clients: the writer of the audit log, and the measuring for quotas.
 
-use crate::base::supervisor::Supervisor;
-use crate::disk::data_dir::DataDir;
-use crate::services::NodeContext;
-use crate::services::security::{audit, throttles};
 use crate::startup::StartError;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::{audit, throttles};
 use std::sync::Arc;
 
 pub(super) async fn prepare(

@@ -1,11 +1,11 @@
 //! Gets the certificate for clients, and keeps it current.
 
-use crate::base::supervisor::Supervisor;
-use crate::config::Certificates;
-use crate::disk::data_dir::DataDir;
-use crate::services::NodeContext;
-use crate::services::security::certificates::{Managed, watch_files};
 use crate::startup::StartError;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::config::Certificates;
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::certificates::{Managed, watch_files};
 use std::sync::Arc;
 
 pub(super) async fn prepare(

@@ -5,15 +5,15 @@
 
 mod operator;
 
-use crate::base::env::pause;
-use crate::base::supervisor::Supervisor;
-use crate::disk::data_dir::DataDir;
-use crate::limits::REGISTER_RETRY_WAIT;
-use crate::services::NodeContext;
-use crate::services::security::logins::{credentials_of, hash_of};
 use crate::startup::StartError;
 use crate::startup::blocking::blocking;
 use crate::startup::secured::{is_pipe, read_admin_password};
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_node::limits::REGISTER_RETRY_WAIT;
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::logins::{credentials_of, hash_of};
 use laminarmq_core::metadata::{
     ADMIN, Applied, Command, Credentials, SecurityCommand, SecurityRejection, UserCommand, Users,
 };

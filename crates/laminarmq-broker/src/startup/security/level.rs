@@ -3,15 +3,15 @@
 //! Only a new cluster is finalized here. Any other one could no longer return to its previous version, which is for the operator
 //! to decide.
 
-use crate::base::env::pause;
-use crate::base::supervisor::Supervisor;
-use crate::config::{BrokerConfig, Certificates};
-use crate::disk::data_dir::{DataDir, FirstStart};
-use crate::engine::controller::{LevelError, LevelRequest};
-use crate::limits::{FEATURE_CHECK_EVERY, PROPOSE_RETRY_WAIT};
-use crate::services::NodeContext;
 use crate::startup::blocking::blocking;
 use crate::startup::{StartError, secured};
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::config::{BrokerConfig, Certificates};
+use laminarmq_broker_node::disk::data_dir::{DataDir, FirstStart};
+use laminarmq_broker_node::limits::{FEATURE_CHECK_EVERY, PROPOSE_RETRY_WAIT};
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::engine::controller::{LevelError, LevelRequest};
 use laminarmq_core::features::{Feature, FeatureLevel};
 use std::sync::Arc;
 use std::time::Duration;

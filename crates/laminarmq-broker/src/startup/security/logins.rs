@@ -1,10 +1,10 @@
 //! Starts the background work of logins.
 
-use crate::base::supervisor::Supervisor;
-use crate::disk::data_dir::DataDir;
-use crate::services::NodeContext;
-use crate::services::security::{denials, logins};
 use crate::startup::StartError;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::{denials, logins};
 use std::sync::Arc;
 
 pub(super) async fn prepare(

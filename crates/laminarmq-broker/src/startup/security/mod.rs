@@ -8,9 +8,9 @@ mod logins;
 mod node_key;
 
 use super::StartError;
-use crate::base::supervisor::Supervisor;
-use crate::disk::data_dir::DataDir;
-use crate::services::NodeContext;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_services::NodeContext;
 use std::sync::Arc;
 
 /// Runs on every node; each step does nothing if its feature is off.

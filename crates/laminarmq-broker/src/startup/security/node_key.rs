@@ -1,16 +1,16 @@
 //! Waits until the key of this node is registered. The leader of the metadata registers its own key here; each other node asks
 //! the leader, in the background.
 
-use crate::base::env::pause;
-use crate::base::supervisor::Supervisor;
-use crate::cluster::control::ControlError;
-use crate::cluster::trust::Standing;
-use crate::cluster::{Cluster, check_membership};
-use crate::disk::data_dir::DataDir;
-use crate::limits::PROPOSE_RETRY_WAIT;
-use crate::services::NodeContext;
-use crate::services::security::tokens::{commit, registers_keys};
 use crate::startup::StartError;
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::cluster::control::ControlError;
+use laminarmq_broker_node::cluster::trust::Standing;
+use laminarmq_broker_node::cluster::{Cluster, check_membership};
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_node::limits::PROPOSE_RETRY_WAIT;
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::tokens::{commit, registers_keys};
 use laminarmq_core::metadata::{NodeKeyCommand, PublicKey};
 use std::sync::Arc;
 

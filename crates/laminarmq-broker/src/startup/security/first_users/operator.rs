@@ -4,14 +4,14 @@
 //! start.
 
 use super::{commit, matches, save, users};
-use crate::config::{Certificates, HostPort, SecurityProtocol};
-use crate::disk::authority_files::AuthorityFiles;
-use crate::net::listeners::Listener;
-use crate::net::tls;
-use crate::services::NodeContext;
-use crate::services::security::logins::credentials_of;
 use crate::startup::StartError;
 use crate::startup::blocking::blocking;
+use laminarmq_broker_node::config::{Certificates, HostPort, SecurityProtocol};
+use laminarmq_broker_node::disk::authority_files::AuthorityFiles;
+use laminarmq_broker_node::net::listeners::Listener;
+use laminarmq_broker_node::net::tls;
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::logins::credentials_of;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{OPERATOR_PREFIX, UserCommand};
 use laminarmq_security::Secret;

@@ -1,0 +1,232 @@
+//! Sorts the records of an append into one batch for each partition.
+
+use super::draft::{Draft, Headers, blame};
+use crate::api::call::{Call, check_partition};
+use crate::api::problem::Problem;
+use bytes::Bytes;
+use laminarmq_broker_node::limits::api::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::topics::TimestampType;
+use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
+use laminarmq_kafka::partitioner;
+use laminarmq_query::is_in_seconds;
+use siphasher::sip::SipHasher24;
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+/// A producer id of Kafka's protocol stands for this many sequences, as a power of 2.
+const EPOCH_BITS: u32 = 14;
+/// The ids of Kafka's producers count up from 0, and never have this bit.
+const HTTP_PRODUCER: i64 = 1 << 62;
+
+/// One request of a named producer. Partitions see it as the first batch of an epoch, which may follow any earlier one, so the
+/// client need not count for each partition. All nodes and versions must derive the same stamp.
+#[derive(Clone, Copy)]
+pub(super) struct Sequence(ProducerStamp);
+
+impl Sequence {
+    pub(super) fn of(
+        call: &Call,
+        producer: Option<String>,
+        sequence: Option<u64>,
+    ) -> Result<Option<Self>, Problem> {
+        match (producer, sequence) {
+            (Some(producer), Some(sequence)) => Ok(Some(Self::new(
+                &call.caller.principal.to_string(),
+                &producer,
+                sequence,
+            ))),
+            (None, None) => Ok(None),
+            _ => Err(Problem::invalid(
+                "producer and sequence belong together; send both or neither",
+            )),
+        }
+    }
+
+    fn new(principal: &str, producer: &str, sequence: u64) -> Self {
+        let identity = [
+            principal.as_bytes(),
+            &[0],
+            producer.as_bytes(),
+            &(sequence >> EPOCH_BITS).to_le_bytes(),
+        ]
+        .concat();
+        let id = (SipHasher24::new().hash(&identity) >> 2).cast_signed() | HTTP_PRODUCER;
+        Self(ProducerStamp {
+            id,
+            epoch: i16::try_from(sequence % (1 << EPOCH_BITS)).expect("14 bits"),
+            base_sequence: 0,
+        })
+    }
+
+    /// The same for a repetition, and the next for the next request.
+    fn turn(self) -> usize {
+        usize::from(self.0.epoch.unsigned_abs()) + usize::from(self.0.id.to_le_bytes()[0])
+    }
+}
+
+pub(super) struct Sorted {
+    /// The partition of each record, and its number in that batch.
+    pub(super) places: Vec<(i32, i64)>,
+    pub(super) batches: BTreeMap<i32, Bytes>,
+}
+
+pub(super) struct Batches<'a> {
+    topic: &'a TopicImage,
+    sequence: Option<Sequence>,
+    /// Selects the partition of the records without a key.
+    turn: usize,
+    builders: BTreeMap<i32, BatchBuilder>,
+    /// The partition of each record, and its number in that batch.
+    places: Vec<(i32, i64)>,
+    bytes: usize,
+    now_ms: i64,
+}
+
+impl<'a> Batches<'a> {
+    pub(super) fn new(call: &Call, topic: &'a TopicImage, sequence: Option<Sequence>) -> Self {
+        let turn = sequence.map_or_else(|| turn_with_leader(call, topic), Sequence::turn);
+        Self {
+            topic,
+            sequence,
+            turn,
+            builders: BTreeMap::new(),
+            places: Vec::new(),
+            bytes: 0,
+            now_ms: call.node().env.now_ms(),
+        }
+    }
+
+    /// Each record gets `shared` before its own headers.
+    pub(super) fn push_all(
+        &mut self,
+        drafts: &[Draft<'_>],
+        shared: &Headers,
+    ) -> Result<(), Problem> {
+        let mut headers = Vec::new();
+        for draft in drafts {
+            let pairs = shared
+                .iter()
+                .chain(&draft.headers)
+                .map(|(name, value)| (name.as_str(), value.as_deref()));
+            headers.clear();
+            headers.extend(pairs);
+            let record = NewRecord {
+                timestamp: draft.timestamp,
+                key: draft.key.as_deref(),
+                value: draft.value.as_deref(),
+                headers: &headers,
+            };
+            self.push(draft.partition, &record)
+                .map_err(|problem| blame(draft.number, problem))?;
+        }
+        Ok(())
+    }
+
+    fn check_timestamp(&self, timestamp: i64) -> Result<(), Problem> {
+        let settings = &self.topic.settings;
+        let is_kept = settings.timestamp_type != TimestampType::LogAppend;
+        let is_expired = || {
+            settings.cleanup.deletes()
+                && settings
+                    .retention
+                    .age_ms
+                    .is_some_and(|age_ms| age_ms < self.now_ms.abs_diff(timestamp))
+        };
+        let flaw = if timestamp < 0 {
+            "is negative"
+        } else if is_kept && is_in_seconds(timestamp) && is_expired() {
+            "looks like seconds, and retention would delete the record at once"
+        } else {
+            return Ok(());
+        };
+        Err(Problem::invalid(format!(
+            "the timestamp {timestamp} {flaw}; use milliseconds since 1970"
+        )))
+    }
+
+    fn push(&mut self, partition: Option<i32>, record: &NewRecord<'_>) -> Result<(), Problem> {
+        let count = self.topic.topic.partitions.len();
+        let chosen = || {
+            i32::try_from(
+                record
+                    .key
+                    .map_or(self.turn % count, |key| partitioner::by_key(key, count)),
+            )
+            .expect("a partition")
+        };
+        let partition = partition.unwrap_or_else(chosen);
+        check_partition(self.topic, partition)?;
+        self.check_timestamp(record.timestamp)?;
+        let builder = self
+            .builders
+            .entry(partition)
+            .or_insert_with(|| BatchBuilder::new(Compression::None));
+        let size = builder.estimated_size_with(record);
+        let size_max = self.topic.settings.max_message_bytes;
+        if size > size_max as usize {
+            return Err(Problem::too_large(format!(
+                "the records for partition {partition} need more than the {size_max} bytes of max.message.bytes; send less, or raise that config"
+            )));
+        }
+        // A key in the URL is repeated in each record.
+        self.bytes += size - builder.estimated_size();
+        if self.places.len() == APPEND_RECORDS_MAX || self.bytes > APPEND_BYTES_MAX {
+            return Err(Problem::too_large(format!(
+                "an append has at most {APPEND_RECORDS_MAX} records and {APPEND_BYTES_MAX} bytes; send less"
+            )));
+        }
+        self.places.push((
+            partition,
+            i64::try_from(builder.record_count()).expect("limited above"),
+        ));
+        builder
+            .push(record)
+            .map_err(|error| Problem::invalid(error.to_string()))
+    }
+
+    pub(super) fn finish(self) -> Sorted {
+        let stamp = self.sequence.map(|sequence| sequence.0);
+        let batches = self
+            .builders
+            .into_iter()
+            .map(|(partition, mut builder)| (partition, builder.set_producer(stamp).build()));
+        Sorted {
+            places: self.places,
+            batches: batches.collect(),
+        }
+    }
+}
+
+/// The next of the partitions that have a leader. A repeatable request cannot choose in this way.
+fn turn_with_leader(call: &Call, topic: &TopicImage) -> usize {
+    let count = topic.topic.partitions.len();
+    let turn = call.shared.turn.fetch_add(1, Ordering::Relaxed);
+    let has_leader = |index: &usize| {
+        i32::try_from(*index).is_ok_and(|partition| call.leader(topic, partition).is_some())
+    };
+    if has_leader(&(turn % count)) {
+        return turn;
+    }
+    let led = Vec::from_iter((0..count).filter(has_leader));
+    (turn / count)
+        .checked_rem(led.len())
+        .map_or(turn, |index| led[index])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stamp_of_a_request_never_changes() {
+        let stamp = |user, sequence| {
+            let Sequence(it) = Sequence::new(user, "billing", sequence);
+            (it.id, it.epoch)
+        };
+        assert_eq!(stamp("User:a", 16_383), (7_094_545_574_209_691_310, 16_383));
+        assert_eq!(stamp("User:a", 0).0, stamp("User:a", 16_383).0);
+        assert_ne!(stamp("User:a", 0), stamp("User:a", 16_384));
+        assert_ne!(stamp("User:a", 0), stamp("User:b", 0));
+    }
+}

@@ -1,0 +1,257 @@
+//! Appends records. All records of a request for one partition are one batch, so they are stored together or not at all.
+
+mod batches;
+mod draft;
+mod encoding;
+mod formats;
+mod headers;
+pub(super) mod jobs;
+mod lines;
+mod produce;
+
+use self::batches::{Batches, Sequence, Sorted};
+use self::draft::{Common, Headers};
+use self::encoding::Encoded;
+use self::formats::Format;
+use self::produce::Append;
+use super::body::{self, Received};
+use super::call::Call;
+use super::gateway::ByPartition;
+use super::operation::{Input, Json};
+use super::parameters::either;
+use super::problem::{Problem, Retry};
+use axum::extract::Request;
+use axum::http::HeaderMap;
+use bytes::Bytes;
+use laminarmq_broker_node::limits::api::APPEND_BYTES_MAX;
+use laminarmq_broker_services::partitions;
+use laminarmq_broker_services::security::access::{Topic, op};
+use laminarmq_broker_services::topics::{NotCreated, create_missing, preview_missing};
+use laminarmq_core::metadata::{QuotaKey, TopicImage};
+use laminarmq_query::field_path::FieldPath;
+use schemars::{JsonSchema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Parameters {
+    topic: String,
+    /// Without it, the key decides, as in Kafka's Java client.
+    partition: Option<i32>,
+    /// The key of the record, or of the lines that have none.
+    key: Option<String>,
+    key_base64: Option<String>,
+    /// Without it, the time of the broker.
+    timestamp: Option<i64>,
+    /// A name of the sender's choice. With `sequence`, a repeated request is stored once.
+    producer: Option<String>,
+    /// Higher with each new request of the producer.
+    sequence: Option<u64>,
+    format: Option<Format>,
+    /// Takes the key from this field of each JSON value that has it, such as `customer.id`.
+    key_field: Option<String>,
+    /// The headers of the request that each record gets, with commas: names, prefixes with `*`, or `cloudevents`.
+    headers: Option<String>,
+    encode: Option<Encoded>,
+    /// The message of the values, for Protobuf; by default the first of the schema.
+    schema_message: Option<String>,
+}
+
+impl Parameters {
+    fn common(&self, now_ms: i64) -> Result<Common, String> {
+        let key = self.key.clone().map(String::into_bytes);
+        let key_field = self.key_field.as_deref().map(|path| {
+            FieldPath::parse_bare(path.trim())
+                .ok_or("key_field names no field; write it as in customer.id")
+        });
+        Ok(Common {
+            partition: self.partition,
+            timestamp: self.timestamp.unwrap_or(now_ms),
+            key: either("key", key, self.key_base64.as_deref())?,
+            key_field: key_field.transpose()?,
+        })
+    }
+}
+
+pub(super) struct Records {
+    body: Received,
+    headers: HeaderMap,
+}
+
+impl Input for Records {
+    const IS_BUDGETED: bool = true;
+
+    fn describe(operation: &mut Value, generator: &mut SchemaGenerator) {
+        let line = generator.subschema_for::<lines::Line<'_>>();
+        operation["requestBody"] = json!({
+            "description": "Without `format`, JSON Lines are records, and any other body is one value.",
+            "content": {
+                "application/octet-stream": {},
+                "application/jsonl": { "x-itemSchema": line },
+            },
+        });
+    }
+
+    async fn read(call: &Call, request: Request) -> Result<Self, Problem> {
+        let (head, body) = request.into_parts();
+        Ok(Self {
+            body: body::receive_decoded(call, &head.headers, body, APPEND_BYTES_MAX).await?,
+            headers: head.headers,
+        })
+    }
+}
+
+#[derive(Clone, Copy, Serialize, JsonSchema)]
+pub(super) struct Place {
+    partition: i32,
+    offset: i64,
+}
+
+/// The records are on disk on a quorum.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+pub(super) enum Appended {
+    One(Place),
+    /// In the order of the lines.
+    Lines {
+        records: Vec<Place>,
+    },
+}
+
+pub(super) async fn handle(
+    call: Call,
+    parameters: Parameters,
+    records: Records,
+) -> Result<Json<Appended>, Problem> {
+    append(call, parameters, records, None, Headers::new()).await
+}
+
+/// Without `topic`, it is found by its name, or created. Each record gets `shared_headers`.
+async fn append(
+    call: Call,
+    parameters: Parameters,
+    Records { body, headers }: Records,
+    topic: Option<Arc<TopicImage>>,
+    mut shared_headers: Headers,
+) -> Result<Json<Appended>, Problem> {
+    let sequence = Sequence::of(&call, parameters.producer.clone(), parameters.sequence)?;
+    let common = parameters
+        .common(call.node().env.now_ms())
+        .map_err(Problem::invalid)?;
+    call.quota(QuotaKey::Produce)
+        .admit(body.bytes.len())
+        .await?;
+    let name = &parameters.topic;
+    call.context().permit(op::Write, Topic(name))?;
+
+    let format = parameters
+        .format
+        .unwrap_or_else(|| Format::detect(&headers, &body));
+    let mut drafts = format.split(&body, &common)?;
+    if drafts.is_empty() {
+        return Ok(Json(Appended::Lines {
+            records: Vec::new(),
+        }));
+    }
+    if let Some(chosen) = &parameters.headers {
+        shared_headers.extend(headers::select(chosen, &headers)?);
+    }
+    if let Some(encoded) = parameters.encode {
+        let message = parameters.schema_message.as_deref();
+        Box::pin(encoding::encode(&call, name, encoded, message, &mut drafts)).await?;
+    }
+    let sort = |topic: &TopicImage| {
+        let mut batches = Batches::new(&call, topic, sequence);
+        batches.push_all(&drafts, &shared_headers)?;
+        Ok(batches.finish())
+    };
+    let known = topic.or_else(|| call.node().image().topic(name).cloned());
+    let topic = match known {
+        Some(topic) => topic,
+        None => Box::pin(create_topic(&call, name, sort)).await?,
+    };
+    let sorted = sort(&topic)?;
+    drop(drafts);
+
+    let retries = if sequence.is_some() {
+        Retry::IfIdempotent
+    } else {
+        Retry::Always
+    };
+    let places = store(&call, &topic, sorted, retries, body.bytes.len()).await?;
+    Ok(Json(match format {
+        Format::Value => Appended::One(places[0]),
+        _ => Appended::Lines { records: places },
+    }))
+}
+
+async fn store(
+    call: &Call,
+    topic: &TopicImage,
+    Sorted { places, batches }: Sorted,
+    retries: Retry,
+    body_bytes: usize,
+) -> Result<Vec<Place>, Problem> {
+    // The key and the headers of the request are repeated in each record, and schemas add defaults.
+    let batch_bytes: usize = batches.values().map(Bytes::len).sum();
+    let added_bytes = batch_bytes.saturating_sub(body_bytes);
+    let _share = match batch_bytes.saturating_sub(body::COPIES * body_bytes) {
+        0 => None,
+        uncovered => Some(call.shared.requests.try_take(uncovered)?),
+    };
+    call.quota(QuotaKey::Produce).charge(added_bytes);
+    let partitions = batches.keys().copied().collect();
+    let results = call
+        .ask_leaders(topic, partitions, &Append { batches, retries })
+        .await;
+    stored_places(&places, &results)
+}
+
+/// `places` has the partition of each record and its number in that batch, and `results` the first offset of each batch.
+fn stored_places(places: &[(i32, i64)], results: &ByPartition<i64>) -> Result<Vec<Place>, Problem> {
+    let offsets = places.iter().map(|(partition, at)| {
+        results[partition]
+            .as_ref()
+            .ok()
+            .map(|base| base.saturating_add(*at))
+    });
+    if let Some((partition, Err(problem))) = results.iter().find(|(_, result)| result.is_err()) {
+        let mut problem = problem.clone().about(format_args!("partition {partition}"));
+        problem.offsets = offsets
+            .filter(|_| results.values().any(Result::is_ok))
+            .collect();
+        return Err(problem);
+    }
+    let stored = places.iter().zip(offsets.flatten());
+    Ok(stored
+        .map(|(&(partition, _), offset)| Place { partition, offset })
+        .collect())
+}
+
+/// Creates a missing topic where a Kafka producer would, unless it would reject the records.
+async fn create_topic(
+    call: &Call,
+    name: &str,
+    sort: impl Fn(&TopicImage) -> Result<Sorted, Problem>,
+) -> Result<Arc<TopicImage>, Problem> {
+    laminarmq_core::topics::check_name(name)
+        .map_err(|error| Problem::invalid(error.to_string()))?;
+    if let Some(planned) = preview_missing(call.context(), name).await {
+        for batch in sort(&planned)?.batches.into_values() {
+            partitions::check_batch(call.node(), &planned.settings, batch)
+                .map_err(Problem::invalid)?;
+        }
+    }
+    match create_missing(call.context(), [name].into())
+        .await
+        .remove(name)
+    {
+        Some(NotCreated::Denied(denied)) => Err(denied.into()),
+        Some(NotCreated::Failed(error)) => Err(Problem::unavailable(format!(
+            "cannot create the topic: {error}"
+        ))),
+        None => call.topic_for(op::Write, name),
+    }
+}

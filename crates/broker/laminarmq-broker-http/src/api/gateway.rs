@@ -1,0 +1,262 @@
+//! Sends requests to this node or another on behalf of the caller, and repeats them while leaders and coordinators change.
+
+use super::call::Call;
+use super::problem::{Problem, Retry};
+use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_broker_node::cluster::control::{self, ControlError};
+use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
+use laminarmq_broker_services::metadata;
+use laminarmq_broker_services::queues::leaders::{leader_of, may_retry};
+
+use futures_util::future::join_all;
+
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_kafka::messages::FindCoordinatorRequest;
+use laminarmq_kafka::{ErrorCode, Request};
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
+
+pub(super) type ByPartition<T> = BTreeMap<i32, Result<T, Problem>>;
+
+/// A request about partitions of one topic, which only their leaders serve.
+pub(super) trait LeaderQuery: Sync {
+    type Request: Request<Response: Send> + Send + Sync;
+    type Result: Send;
+    const VERSION: i16;
+
+    /// The last kind of error after which it is sent again.
+    fn retries(&self) -> Retry {
+        Retry::IfIdempotent
+    }
+
+    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> Self::Request;
+
+    fn results(response: <Self::Request as Request>::Response) -> ByPartition<Self::Result>;
+}
+
+/// The only element of a response about one thing.
+pub(super) fn only<T>(items: Vec<T>) -> Result<T, Problem> {
+    items
+        .into_iter()
+        .next()
+        .ok_or_else(|| RelayError::Unconfirmed.into())
+}
+
+/// The results if all partitions have one, or else the first error.
+pub(super) fn all<T>(results: ByPartition<T>) -> Result<BTreeMap<i32, T>, Problem> {
+    results
+        .into_iter()
+        .map(|(partition, result)| {
+            Ok((
+                partition,
+                result.map_err(|error| error.about(format_args!("partition {partition}")))?,
+            ))
+        })
+        .collect()
+}
+
+pub(super) fn timeout_ms() -> i32 {
+    i32::try_from(LEADER_WAIT_MAX.as_millis()).expect("some seconds")
+}
+
+impl Call {
+    pub(super) async fn ask_node<R: Request + Sync>(
+        &self,
+        node: i32,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Problem> {
+        self.check_login()?;
+        Ok(self.context().ask(node, version, request).await?)
+    }
+
+    /// For a request that any node serves.
+    pub(super) async fn ask<R: Request + Sync>(
+        &self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Problem> {
+        self.ask_node(self.node().node_id, version, request).await
+    }
+
+    pub(super) async fn control<T: DeserializeOwned>(
+        &self,
+        node: i32,
+        request: &control::Request,
+    ) -> Result<T, Problem> {
+        self.check_login()?;
+        let response = self.context().exchange(node, request.encode()).await?;
+        let response: Result<T, ControlError> =
+            serde_json::from_slice(&response).map_err(|_| RelayError::Unconfirmed)?;
+        Ok(response?)
+    }
+
+    /// Runs a query for all nodes at once. It does not wait long for any of them.
+    pub(super) async fn on_all_nodes<T, F: Future<Output = Result<T, Problem>>>(
+        &self,
+        query: impl Fn(i32) -> F,
+    ) -> BTreeMap<i32, Result<T, Problem>> {
+        let nodes = Vec::from_iter(
+            metadata::brokers(self.context())
+                .into_iter()
+                .map(|broker| broker.id),
+        );
+        let results = join_all(Vec::from_iter(
+            nodes
+                .iter()
+                .map(|node| timeout(NODE_WAIT_MAX, query(*node))),
+        ))
+        .await;
+        nodes
+            .into_iter()
+            .zip(results)
+            .map(|(node, result)| {
+                (
+                    node,
+                    result.unwrap_or_else(|_| Err(RelayError::NotServed.into())),
+                )
+            })
+            .collect()
+    }
+
+    pub(super) async fn control_all<T: DeserializeOwned>(
+        &self,
+        request: control::Request,
+    ) -> BTreeMap<i32, Result<T, Problem>> {
+        self.on_all_nodes(|node| self.control(node, &request)).await
+    }
+
+    pub(super) fn leader(&self, topic: &TopicImage, partition: i32) -> Option<i32> {
+        leader_of(self.node(), topic, partition)
+    }
+
+    /// Waits for leaders for a limited time.
+    pub(super) async fn ask_leaders<Q: LeaderQuery>(
+        &self,
+        topic: &TopicImage,
+        partitions: Vec<i32>,
+        query: &Q,
+    ) -> ByPartition<Q::Result> {
+        let deadline = self.deadline();
+        let mut results = ByPartition::new();
+        let mut pending = partitions;
+        loop {
+            for (partition, result) in self.ask_leaders_once(topic, &pending, query).await {
+                // A later rejection does not say that an earlier attempt has had no effect.
+                let earlier = results
+                    .get(&partition)
+                    .and_then(|result| result.as_ref().err());
+                let was_unconfirmed =
+                    earlier.is_some_and(|problem| problem.retry == Retry::IfIdempotent);
+                if !(was_unconfirmed
+                    && result
+                        .as_ref()
+                        .is_err_and(|problem| problem.retry == Retry::Always))
+                {
+                    results.insert(partition, result);
+                }
+            }
+            pending.retain(|partition| {
+                results[partition]
+                    .as_ref()
+                    .is_err_and(|problem| problem.retry <= query.retries())
+            });
+            if pending.is_empty()
+                || self.node().image().topic_by_id(topic.topic.id).is_none()
+                || !may_retry(self.node(), deadline).await
+            {
+                return results;
+            }
+        }
+    }
+
+    /// Returns a result for each partition.
+    pub(super) async fn ask_leaders_once<Q: LeaderQuery>(
+        &self,
+        topic: &TopicImage,
+        partitions: &[i32],
+        query: &Q,
+    ) -> ByPartition<Q::Result> {
+        if let [only] = partitions {
+            return self
+                .ask_leader(topic, self.leader(topic, *only), partitions, query)
+                .await;
+        }
+        let mut by_leader = BTreeMap::<_, Vec<_>>::new();
+        for partition in partitions {
+            by_leader
+                .entry(self.leader(topic, *partition))
+                .or_default()
+                .push(*partition);
+        }
+        let asking = by_leader
+            .iter()
+            .map(|(leader, partitions)| self.ask_leader(topic, *leader, partitions, query));
+        join_all(Vec::from_iter(asking))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    async fn ask_leader<Q: LeaderQuery>(
+        &self,
+        topic: &TopicImage,
+        leader: Option<i32>,
+        partitions: &[i32],
+        query: &Q,
+    ) -> ByPartition<Q::Result> {
+        let response = match leader {
+            Some(node) => {
+                self.ask_node(node, Q::VERSION, &query.request(topic, partitions))
+                    .await
+            }
+            None => Err(Problem::kafka(ErrorCode::LEADER_NOT_AVAILABLE, None)),
+        };
+        let (mut results, missing) = match response {
+            Ok(response) => (Q::results(response), None),
+            Err(problem) => (ByPartition::new(), Some(problem)),
+        };
+        for partition in partitions {
+            results.entry(*partition).or_insert_with(|| {
+                Err(missing
+                    .clone()
+                    .unwrap_or_else(|| RelayError::Unconfirmed.into()))
+            });
+        }
+        results
+    }
+
+    /// Runs an idempotent query with the node that coordinates a group.
+    pub(super) async fn at_coordinator<T, F: Future<Output = Result<T, Problem>>>(
+        &self,
+        group: &str,
+        query: impl Fn(i32) -> F,
+    ) -> Result<T, Problem> {
+        let deadline = self.deadline();
+        let request = FindCoordinatorRequest {
+            key: group.to_owned(),
+            ..Default::default()
+        };
+        loop {
+            let found = self.ask(3, &request).await?;
+            let result = match Problem::check(found.error_code, found.error_message) {
+                Ok(()) => query(found.node_id).await,
+                Err(problem) => Err(problem),
+            };
+            if !result
+                .as_ref()
+                .is_err_and(|problem| problem.retry != Retry::Never)
+                || !may_retry(self.node(), deadline).await
+            {
+                return result;
+            }
+        }
+    }
+
+    fn deadline(&self) -> Duration {
+        self.node().env.monotonic() + self.leader_wait
+    }
+}

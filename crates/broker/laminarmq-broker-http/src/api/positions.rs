@@ -1,0 +1,309 @@
+//! Places in partitions as clients write them, and their offsets.
+
+use super::call::Call;
+use super::gateway::{ByPartition, LeaderQuery};
+use super::isolation::Isolation;
+use super::problem::Problem;
+use super::read::fetch::{Scan, Source};
+use laminarmq_broker_node::limits::api::READ_MEMORY_BYTES;
+use laminarmq_broker_services::security::access::{Topic, op};
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_kafka::messages::list_offsets::{
+    EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsTopic,
+};
+use laminarmq_kafka::messages::{ListOffsetsRequest, ListOffsetsResponse};
+use laminarmq_query::merge::{first_at_time, start_of_last};
+use laminarmq_query::{Bounds, Lookups, Mistake, Position};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Any number with this many digits fits into 64 bits.
+const DIGITS_MAX: usize = 18;
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(try_from = "String")]
+pub(super) struct GivenPosition(pub(super) Position);
+
+impl TryFrom<String> for GivenPosition {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        // In a URL, a plus sign would be a space.
+        let is_described =
+            !text.starts_with('+') && text.trim_start_matches(['-', '@']).len() <= DIGITS_MAX;
+        Position::from_plain(&text)
+            .filter(|_| is_described)
+            .map(Self)
+            .ok_or(
+                "write start, end, an offset, -N for the last N, or @ and milliseconds since 1970",
+            )
+    }
+}
+
+impl JsonSchema for GivenPosition {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "Position".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": "string", "pattern": "^(start|end|[-@]?[0-9]{1,18})$" })
+    }
+}
+
+/// Asks for the first offset at a time, or for one of Kafka's special timestamps. The result is -1 if there is none.
+pub(super) struct OffsetAt(pub(super) i64, pub(super) Isolation);
+
+impl OffsetAt {
+    pub(super) const START: Self = Self(EARLIEST_TIMESTAMP, Isolation::ReadUncommitted);
+    pub(super) const END: Self = Self(LATEST_TIMESTAMP, Isolation::ReadUncommitted);
+}
+
+impl LeaderQuery for OffsetAt {
+    type Request = ListOffsetsRequest;
+    type Result = i64;
+    const VERSION: i16 = 7;
+
+    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> ListOffsetsRequest {
+        let partitions = partitions
+            .iter()
+            .map(|partition| ListOffsetsPartition {
+                partition_index: *partition,
+                timestamp: self.0,
+                ..Default::default()
+            })
+            .collect();
+        ListOffsetsRequest {
+            replica_id: -1,
+            isolation_level: self.1 as i8,
+            topics: vec![ListOffsetsTopic {
+                name: topic.topic.name.clone(),
+                partitions,
+            }],
+            ..Default::default()
+        }
+    }
+
+    fn results(response: ListOffsetsResponse) -> ByPartition<i64> {
+        let partitions = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
+        partitions
+            .map(|result| {
+                (
+                    result.partition_index,
+                    Problem::check(result.error_code, None).map(|()| result.offset),
+                )
+            })
+            .collect()
+    }
+}
+
+impl Call {
+    /// Waits for leaders for a limited time.
+    pub(super) async fn bounds(
+        &self,
+        topic: &TopicImage,
+        partitions: &[i32],
+        isolation: Isolation,
+    ) -> ByPartition<Bounds> {
+        let end = OffsetAt(LATEST_TIMESTAMP, isolation);
+        let (starts, ends) = tokio::join!(
+            self.ask_leaders(topic, partitions.to_vec(), &OffsetAt::START),
+            self.ask_leaders(topic, partitions.to_vec(), &end)
+        );
+        zip_bounds(starts, ends)
+    }
+
+    /// The start and the end of the partitions whose leaders respond now.
+    pub(super) async fn known_bounds(
+        &self,
+        topic: &TopicImage,
+        partitions: &[i32],
+    ) -> BTreeMap<i32, Bounds> {
+        let starts = self
+            .ask_leaders_once(topic, partitions, &OffsetAt::START)
+            .await;
+        let ends = self
+            .ask_leaders_once(topic, partitions, &OffsetAt::END)
+            .await;
+        available(&zip_bounds(starts, ends))
+    }
+
+    /// A position outside of a log stands for its nearest end.
+    pub(super) async fn resolve(
+        &self,
+        topic: &Arc<TopicImage>,
+        partitions: &[i32],
+        position: Position,
+        isolation: Isolation,
+    ) -> ByPartition<Place> {
+        let all_bounds = self.bounds(topic, partitions, isolation).await;
+        let available = available(&all_bounds);
+        let mut offsets = match position {
+            Position::Time(time) => {
+                self.ask_leaders(
+                    topic,
+                    available.into_keys().collect(),
+                    &OffsetAt(time, isolation),
+                )
+                .await
+            }
+            Position::BeforeEnd(count) => {
+                let source = Source {
+                    topic: Arc::clone(topic),
+                    isolation,
+                    decodes: false,
+                };
+                Box::pin(self.starts_of_last(&source, &available, count)).await
+            }
+            _ => ByPartition::new(),
+        };
+        let mut place = |partition, bounds: Result<Bounds, Problem>| {
+            let bounds = bounds?;
+            let offset = offsets
+                .remove(&partition)
+                .transpose()?
+                .filter(|offset| *offset >= 0);
+            let found = Lookups::from_iter(offset.map(|offset| (position, offset)));
+            Ok(Place {
+                offset: position.resolve(bounds, &found),
+                bounds,
+                mistake: position
+                    .check(bounds, &found, self.node().env.now_ms())
+                    .err(),
+            })
+        };
+        all_bounds
+            .into_iter()
+            .map(|(partition, bounds)| (partition, place(partition, bounds)))
+            .collect()
+    }
+
+    /// Like [`Self::resolve`], and a time stands for a record that the reader gets.
+    pub(super) async fn resolve_to_read(
+        &self,
+        source: &Source,
+        partitions: &[i32],
+        position: Position,
+    ) -> Result<ByPartition<Place>, Problem> {
+        let mut places = self
+            .resolve(&source.topic, partitions, position, source.isolation)
+            .await;
+        let Position::Time(time) = position else {
+            return Ok(places);
+        };
+        let source = &Source {
+            decodes: false,
+            ..source.clone()
+        };
+        let scan = Scan {
+            call: self,
+            source,
+            filter: &Arc::default(),
+        };
+        let _share = self.shared.responses.take(READ_MEMORY_BYTES).await?;
+        for (&partition, place) in &mut places {
+            let Ok(place) = place else { continue };
+            let offsets = place.offset..place.bounds.end;
+            place.offset = first_at_time(&scan, partition, offsets, time, partitions.len()).await?;
+        }
+        Ok(places)
+    }
+
+    /// For a caller who may not read the records, there is no result, so offsets count.
+    async fn starts_of_last(
+        &self,
+        source: &Source,
+        partitions: &BTreeMap<i32, Bounds>,
+        count: i64,
+    ) -> ByPartition<i64> {
+        let mut starts = ByPartition::new();
+        if self
+            .context()
+            .may(op::Read, Topic(&source.topic.topic.name))
+            .is_none()
+        {
+            return starts;
+        }
+        let scan = Scan {
+            call: self,
+            source,
+            filter: &Arc::default(),
+        };
+        let share = self.shared.responses.take(READ_MEMORY_BYTES).await;
+        for (&partition, &bounds) in partitions {
+            let start = match &share {
+                Ok(_) => start_of_last(&scan, partition, bounds, count, partitions.len()).await,
+                Err(busy) => Err(busy.clone()),
+            };
+            starts.insert(partition, start);
+        }
+        starts
+    }
+}
+
+/// A position in one partition.
+pub(super) struct Place {
+    pub(super) offset: i64,
+    pub(super) bounds: Bounds,
+    mistake: Option<Mistake>,
+}
+
+/// Both have the same partitions.
+fn zip_bounds(starts: ByPartition<i64>, ends: ByPartition<i64>) -> ByPartition<Bounds> {
+    let combine = |start: Result<i64, Problem>, end: Result<i64, Problem>| {
+        let start = start?;
+        Ok(Bounds {
+            start,
+            end: end?.max(start),
+        })
+    };
+    starts
+        .into_iter()
+        .zip(ends.into_values())
+        .map(|((partition, start), end)| (partition, combine(start, end)))
+        .collect()
+}
+
+fn available(results: &ByPartition<Bounds>) -> BTreeMap<i32, Bounds> {
+    results
+        .iter()
+        .filter_map(|(partition, bounds)| Some((*partition, *bounds.as_ref().ok()?)))
+        .collect()
+}
+
+pub(super) fn offsets_of(places: &BTreeMap<i32, Place>) -> BTreeMap<i32, i64> {
+    places
+        .iter()
+        .map(|(partition, place)| (*partition, place.offset))
+        .collect()
+}
+
+/// For each partition in which the position was probably not meant.
+pub(super) fn mistakes(places: &BTreeMap<i32, Place>) -> impl Iterator<Item = Problem> {
+    places.iter().filter_map(|(partition, place)| {
+        let mistake = place.mistake.as_ref()?;
+        let hint = match mistake {
+            Mistake::BeyondEnd(..) => "; name an offset that is there, `end`, or a time with @",
+            _ => "",
+        };
+        Some(Problem::invalid(format!(
+            "partition {partition} {mistake}{hint}"
+        )))
+    })
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct OffsetChange {
+    pub(super) partition: i32,
+    pub(super) from: Option<i64>,
+    pub(super) to: i64,
+}

@@ -1,0 +1,140 @@
+//! Creates, purges, redrives and deletes queues.
+
+use super::description::JobOrder;
+use crate::api::call::Call;
+use crate::api::configs::Configs;
+use crate::api::operation::{Created, EmptyBody, Json, NoParameters};
+use crate::api::parameters::OfQueue;
+use crate::api::problem::Problem;
+use crate::api::seconds::Seconds;
+use laminarmq_broker_services::queues::declared;
+use laminarmq_control::queues::{self as messages, DeadLetters, Order};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
+
+/// Durations are seconds.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct NewQueue {
+    name: String,
+    partitions: Option<NonZeroU16>,
+    replication_factor: Option<NonZeroU16>,
+    /// The number of deliveries after which a job moves to the dead letters; by default 5.
+    max_deliveries: Option<NonZeroU32>,
+    /// The wait before the second delivery, by default 1. It doubles with each further one.
+    backoff: Option<Seconds>,
+    /// Where that doubling ends; by default 900.
+    max_backoff: Option<Seconds>,
+    /// How long a worker holds a job, unless it asks for another time; by default 30.
+    lease: Option<Seconds>,
+    order: Option<JobOrder>,
+    /// By default seven days, and 0 with an order.
+    max_delay: Option<Seconds>,
+    /// The size of a partition from which it rejects new jobs.
+    max_bytes: Option<NonZeroU64>,
+    /// Further configs of its topic.
+    #[serde(default)]
+    configs: Configs,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api) struct CreatedQueue {
+    name: String,
+}
+
+pub(in crate::api) async fn create(
+    call: Call,
+    _: NoParameters,
+    Json(new): Json<NewQueue>,
+) -> Result<Created<CreatedQueue>, Problem> {
+    let options = messages::QueueOptions {
+        deliveries_max: new.max_deliveries.map(NonZeroU32::get),
+        backoff_ms: new.backoff.map(Seconds::millis),
+        backoff_max_ms: new.max_backoff.map(Seconds::millis),
+        lease_ms: new.lease.map(Seconds::millis),
+        delay_max_ms: new.max_delay.map(Seconds::millis),
+        bytes_max: new.max_bytes.map(NonZeroU64::get),
+    };
+    let queue = messages::NewQueue {
+        partitions: new.partitions.map(|count| count.get().into()),
+        replicas: new
+            .replication_factor
+            .map(|count| count.get().try_into().unwrap_or(i16::MAX)),
+        order: match new.order {
+            None | Some(JobOrder::None) => Order::None,
+            Some(JobOrder::Key) => Order::Key,
+        },
+        options,
+        configs: new
+            .configs
+            .texts()
+            .filter_map(|(name, value)| Some((name, value?)))
+            .collect(),
+    };
+    declared::create(call.checked_context()?, &new.name, &queue).await?;
+    Ok(Created(CreatedQueue { name: new.name }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Deletion {
+    queue: String,
+    keep_dead_letters: Option<bool>,
+}
+
+pub(in crate::api) async fn delete(call: Call, deletion: Deletion, (): ()) -> Result<(), Problem> {
+    let dead_letters = match deletion.keep_dead_letters {
+        Some(true) => DeadLetters::Keep,
+        Some(false) | None => DeadLetters::Delete,
+    };
+    Ok(declared::delete(call.checked_context()?, &deletion.queue, dead_letters).await?)
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api) struct Purged {
+    /// The number of jobs that were unfinished just before.
+    removed: u64,
+}
+
+pub(in crate::api) async fn purge(
+    call: Call,
+    OfQueue { queue }: OfQueue,
+    _: EmptyBody,
+) -> Result<Json<Purged>, Problem> {
+    let removed = declared::purge(call.checked_context()?, &queue).await?;
+    Ok(Json(Purged { removed }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Redrive {
+    queue: String,
+    /// The field `next` of the previous step.
+    cursor: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api) struct RedriveStep {
+    moved: u64,
+    /// Letters that stay, because they are of another topic, or the queue rejects them.
+    skipped: u64,
+    /// Why the last of those stays.
+    skip_reason: Option<String>,
+    /// Null after the last step.
+    next: Option<String>,
+}
+
+pub(in crate::api) async fn redrive(
+    call: Call,
+    Redrive { queue, cursor }: Redrive,
+    _: EmptyBody,
+) -> Result<Json<RedriveStep>, Problem> {
+    let step = declared::redrive(call.checked_context()?, &queue, cursor.as_deref()).await?;
+    Ok(Json(RedriveStep {
+        moved: step.moved,
+        skipped: step.skipped,
+        skip_reason: step.skip_reason,
+        next: step.next,
+    }))
+}

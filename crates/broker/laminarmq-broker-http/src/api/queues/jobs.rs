@@ -1,0 +1,198 @@
+//! Receives and shows jobs. A long poll holds neither memory nor a job while it waits.
+
+use crate::api::call::Call;
+use crate::api::operation::{Budgeted, EmptyBody, JSON, encode, json_response};
+use crate::api::problem::Problem;
+use crate::api::read::{Form, Read, RecordView};
+use crate::api::seconds::Seconds;
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::limits::api::{POLL_WAIT_MAX, READ_MEMORY_BYTES, RETRY_PAUSE};
+use laminarmq_broker_services::queues::declared::{self, Queue};
+use laminarmq_broker_services::queues::limits::{
+    JOB_BYTES_ESTIMATE, JOBS_BYTES_MAX, MISSES_WITHOUT_PAUSE,
+};
+use laminarmq_broker_services::security::access::op;
+use laminarmq_control::queues::{JobState, Outcome, Received};
+use laminarmq_core::metadata::QuotaKey;
+use schemars::{JsonSchema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::num::NonZeroU32;
+
+const PEEK_LIMIT_DEFAULT: usize = 10;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Receiving {
+    queue: String,
+    /// The most jobs: by default 1, and never more than 500.
+    limit: Option<NonZeroU32>,
+    /// Seconds to wait for a first job, up to 60.
+    wait: Option<Seconds>,
+    /// Seconds for which no other worker gets the jobs: 1 to 43,200. The queue has the default.
+    lease: Option<Seconds>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api) struct ReceivedJobs<'a> {
+    /// There may be fewer than are ready.
+    jobs: Vec<LeasedJob<'a>>,
+    /// In seconds.
+    lease: Seconds,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LeasedJob<'a> {
+    /// Stands for this delivery, on any node. It needs no escaping in a URL.
+    receipt: &'a str,
+    /// Including this one.
+    deliveries: u16,
+    #[serde(flatten)]
+    record: RecordView<'a>,
+}
+
+impl<'a> ReceivedJobs<'a> {
+    fn of(received: &'a Received) -> Self {
+        let jobs = received.jobs.iter().map(|leased| LeasedJob {
+            receipt: &leased.receipt,
+            deliveries: leased.job.deliveries,
+            record: RecordView::plain(leased.job.partition, &leased.job.record),
+        });
+        Self {
+            jobs: jobs.collect(),
+            lease: Seconds::from_millis(received.lease_ms),
+        }
+    }
+}
+
+impl Form for ReceivedJobs<'static> {
+    fn describe(generator: &mut SchemaGenerator) -> Value {
+        json!({ "200": json_response::<Self>(generator) })
+    }
+}
+
+pub(in crate::api) async fn receive(
+    call: Call,
+    receiving: Receiving,
+    _: Budgeted<EmptyBody>,
+) -> Result<Read<ReceivedJobs<'static>>, Problem> {
+    let clock = &call.node().env;
+    let deadline = clock.monotonic() + receiving.wait.unwrap_or_default().0.min(POLL_WAIT_MAX);
+    let jobs_max = receiving.limit.map_or(1, |limit| limit.get() as usize);
+    let quota = call.quota(QuotaKey::Consume);
+    quota.admit(0).await?;
+    let mut ready = None;
+    let mut misses = 0;
+    loop {
+        let share = call
+            .shared
+            .responses
+            .take(JOBS_BYTES_MAX.min(jobs_max.saturating_mul(JOB_BYTES_ESTIMATE)))
+            .await?;
+        // The login and the rights may have ended during a wait.
+        let queue = Queue::open(call.checked_context()?, op::Read, &receiving.queue)?;
+        let received = declared::receive(
+            &queue,
+            ready.take(),
+            jobs_max,
+            receiving.lease.map(Seconds::millis),
+        )
+        .await?;
+        let left = deadline.saturating_sub(clock.monotonic());
+        if !received.jobs.is_empty() || left.is_zero() {
+            let body = call
+                .shared
+                .responses
+                .hold(encode(&ReceivedJobs::of(&received)), Some(share))
+                .await;
+            match &body {
+                Ok(body) => quota.charge(body.len()),
+                Err(_) => give_back(&queue, received).await,
+            }
+            return Ok(Read::new(JSON, body?));
+        }
+        drop(share);
+        misses += 1;
+        if misses > MISSES_WITHOUT_PAUSE {
+            pause(RETRY_PAUSE).await;
+        }
+        let partitions = call.wait_for(declared::wait(&queue, left)).await?;
+        ready = Some(partitions).filter(|partitions| !partitions.is_empty());
+    }
+}
+
+async fn give_back(queue: &Queue<'_, op::Read>, received: Received) {
+    let outcomes = Vec::from_iter(
+        received
+            .jobs
+            .into_iter()
+            .map(|leased| (leased.receipt, Outcome::Undelivered)),
+    );
+    // If this fails, their leases end by themselves.
+    let _ = declared::acknowledge(queue, &outcomes).await;
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Peeking {
+    queue: String,
+    /// The most jobs: by default 10, and never more than 500.
+    limit: Option<NonZeroU32>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api) struct PeekedJobs<'a> {
+    /// Oldest first. Where thousands are delayed, most of those are left out.
+    jobs: Vec<PeekedJob<'a>>,
+    /// Their leaders have not responded.
+    unavailable_partitions: &'a [i32],
+}
+
+#[derive(Serialize, JsonSchema)]
+struct PeekedJob<'a> {
+    /// `ready`, `held`, `delayed`, or `failed` while it moves to the dead letters.
+    #[schemars(with = "String")]
+    state: JobState,
+    deliveries: u16,
+    #[serde(flatten)]
+    record: RecordView<'a>,
+}
+
+impl Form for PeekedJobs<'static> {
+    fn describe(generator: &mut SchemaGenerator) -> Value {
+        json!({ "200": json_response::<Self>(generator) })
+    }
+}
+
+pub(in crate::api) async fn peek(
+    call: Call,
+    peeking: Peeking,
+    (): (),
+) -> Result<Read<PeekedJobs<'static>>, Problem> {
+    let quota = call.quota(QuotaKey::Consume);
+    quota.admit(0).await?;
+    let share = call.shared.responses.take(READ_MEMORY_BYTES).await?;
+    let queue = Queue::open(call.checked_context()?, op::Read, &peeking.queue)?;
+    let peeked = declared::peek(
+        &queue,
+        peeking
+            .limit
+            .map_or(PEEK_LIMIT_DEFAULT, |limit| limit.get() as usize),
+    )
+    .await;
+    call.check_login()?;
+    let jobs = peeked.jobs.iter().map(|job| PeekedJob {
+        state: job.state,
+        deliveries: job.deliveries,
+        record: RecordView::plain(job.partition, &job.record),
+    });
+    let body = encode(&PeekedJobs {
+        jobs: jobs.collect(),
+        unavailable_partitions: &peeked.unavailable_partitions,
+    });
+    quota.charge(body.len());
+    Ok(Read::new(
+        JSON,
+        call.shared.responses.hold(body, Some(share)).await?,
+    ))
+}

@@ -1,0 +1,187 @@
+//! Accepts, releases and rejects jobs, and extends their leases. A success means that the outcome is committed.
+
+use crate::api::call::Call;
+use crate::api::operation::{Budgeted, EmptyBody, Json};
+use crate::api::parameters::OfQueue;
+use crate::api::problem::Problem;
+use crate::api::seconds::Seconds;
+use laminarmq_broker_services::queues::declared::{self, Queue};
+use laminarmq_broker_services::security::access::op;
+use laminarmq_control::queues::Outcome;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct OfLease {
+    queue: String,
+    receipt: String,
+}
+
+pub(in crate::api) async fn accept(
+    call: Call,
+    OfLease { queue, receipt }: OfLease,
+    _: Budgeted<EmptyBody>,
+) -> Result<(), Problem> {
+    acknowledge_one(&call, &queue, receipt, Outcome::Accept).await
+}
+
+pub(in crate::api) async fn reject(
+    call: Call,
+    OfLease { queue, receipt }: OfLease,
+    _: Budgeted<EmptyBody>,
+) -> Result<(), Problem> {
+    acknowledge_one(&call, &queue, receipt, Outcome::Reject).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Release {
+    queue: String,
+    receipt: String,
+    /// Seconds until the next delivery; by default the backoff of the queue.
+    delay: Option<Seconds>,
+}
+
+pub(in crate::api) async fn release(
+    call: Call,
+    release: Release,
+    _: Budgeted<EmptyBody>,
+) -> Result<(), Problem> {
+    let delay_ms = release.delay.map(Seconds::millis);
+    acknowledge_one(
+        &call,
+        &release.queue,
+        release.receipt,
+        Outcome::Release { delay_ms },
+    )
+    .await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Extension {
+    queue: String,
+    receipt: String,
+    /// Seconds from now until the lease ends: 1 to 43,200. The queue has the default.
+    lease: Option<Seconds>,
+}
+
+pub(in crate::api) async fn extend(
+    call: Call,
+    extension: Extension,
+    _: Budgeted<EmptyBody>,
+) -> Result<(), Problem> {
+    let lease_ms = extension.lease.map(Seconds::millis);
+    acknowledge_one(
+        &call,
+        &extension.queue,
+        extension.receipt,
+        Outcome::Extend { lease_ms },
+    )
+    .await
+}
+
+async fn acknowledge_one(
+    call: &Call,
+    queue: &str,
+    receipt: String,
+    outcome: Outcome,
+) -> Result<(), Problem> {
+    let queue = Queue::open(call.checked_context()?, op::Read, queue)?;
+    let mut results = declared::acknowledge(&queue, &[(receipt, outcome)]).await?;
+    Ok(results.pop().expect("one per receipt")?)
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(in crate::api) struct Outcomes {
+    /// At most 500.
+    outcomes: Vec<JobOutcome>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct JobOutcome {
+    receipt: String,
+    outcome: OutcomeName,
+    /// Only for `release`.
+    delay: Option<Seconds>,
+    /// Only for `extend`.
+    lease: Option<Seconds>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+enum OutcomeName {
+    Accept,
+    Release,
+    Reject,
+    Extend,
+}
+
+impl JobOutcome {
+    fn into_pair(self) -> Result<(String, Outcome), Problem> {
+        let outcome = match (
+            self.outcome,
+            self.delay.map(Seconds::millis),
+            self.lease.map(Seconds::millis),
+        ) {
+            (OutcomeName::Accept, None, None) => Outcome::Accept,
+            (OutcomeName::Reject, None, None) => Outcome::Reject,
+            (OutcomeName::Release, delay_ms, None) => Outcome::Release { delay_ms },
+            (OutcomeName::Extend, None, lease_ms) => Outcome::Extend { lease_ms },
+            _ => {
+                return Err(Problem::invalid(
+                    "only release has a delay, and only extend a lease",
+                ));
+            }
+        };
+        Ok((self.receipt, outcome))
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(in crate::api) struct Acknowledged {
+    /// The other outcomes are committed.
+    failures: Vec<FailedOutcome>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct FailedOutcome {
+    receipt: String,
+    #[serde(flatten)]
+    problem: Problem,
+}
+
+pub(in crate::api) async fn acknowledge(
+    call: Call,
+    OfQueue { queue }: OfQueue,
+    Budgeted(Json(body)): Budgeted<Json<Outcomes>>,
+) -> Result<Json<Acknowledged>, Problem> {
+    let queue = Queue::open(call.checked_context()?, op::Read, &queue)?;
+    let bytes = body
+        .outcomes
+        .iter()
+        .map(|outcome| size_of_val(outcome) + outcome.receipt.len());
+    let _share = call.shared.requests.try_take(bytes.sum())?;
+    let outcomes = body
+        .outcomes
+        .into_iter()
+        .map(JobOutcome::into_pair)
+        .collect::<Result<Vec<_>, _>>()?;
+    let results = declared::acknowledge(&queue, &outcomes).await?;
+    let failures = outcomes
+        .into_iter()
+        .zip(results)
+        .filter_map(|((receipt, _), result)| {
+            Some(FailedOutcome {
+                receipt,
+                problem: result.err()?.into(),
+            })
+        });
+    Ok(Json(Acknowledged {
+        failures: failures.collect(),
+    }))
+}

@@ -1,0 +1,322 @@
+//! Fetches batches of one partition, and takes the records that a consumer would get from them.
+
+use super::decoding::Decoder;
+use super::record::{Found, size};
+use crate::api::call::Call;
+use crate::api::gateway::{ByPartition, LeaderQuery, all, only};
+use crate::api::isolation::Isolation;
+use crate::api::problem::Problem;
+use axum::http::StatusCode;
+use laminarmq_broker_node::limits::LOOKUP_INFLATION_BYTES_MAX;
+use laminarmq_broker_node::limits::api::{DECODE_WAIT_MAX, FETCH_BYTES, PAGE_BYTES};
+use laminarmq_broker_services::queues::leaders::detach;
+use laminarmq_broker_services::schemas::{catch_up, job};
+use laminarmq_core::metadata::{QuotaKey, TopicImage};
+use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_kafka::batch::{AbortFilter, BatchError, BatchLimits, Compression, Record, batches};
+use laminarmq_kafka::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
+use laminarmq_kafka::messages::{FetchRequest, FetchResponse};
+use laminarmq_query::merge::{Entry, Log, Run};
+use laminarmq_query::{Decoded, Filter};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Accepts every batch that was valid at its append.
+const LIMITS: BatchLimits = BatchLimits {
+    batch_bytes_max: usize::MAX,
+    decompressed_bytes_max: LOOKUP_INFLATION_BYTES_MAX,
+};
+
+#[derive(Clone)]
+pub(in crate::api) struct Source {
+    pub(in crate::api) topic: Arc<TopicImage>,
+    pub(in crate::api) isolation: Isolation,
+    pub(in crate::api) decodes: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct Wanted {
+    offsets: Range<i64>,
+    filter: Arc<Filter>,
+    /// The size of the batches to fetch.
+    bytes: usize,
+    /// The records end once they have this size.
+    kept_bytes: usize,
+    pub(super) limit: usize,
+    /// For a first record.
+    pub(super) wait: Duration,
+}
+
+impl Wanted {
+    pub(super) fn range(offsets: Range<i64>, filter: &Arc<Filter>) -> Self {
+        Self {
+            offsets,
+            filter: Arc::clone(filter),
+            bytes: FETCH_BYTES,
+            kept_bytes: PAGE_BYTES,
+            limit: usize::MAX,
+            wait: Duration::ZERO,
+        }
+    }
+}
+
+/// The result of one fetch.
+pub(super) struct Chunk {
+    pub(super) run: Run<Found>,
+    /// Whether the log or the range ends with the run.
+    pub(super) is_last: bool,
+    /// Whether the log continues with an open transaction, which the reader must wait for.
+    pub(super) is_held_back: bool,
+    count: usize,
+    /// The size of the records that were kept, and of those that the filter has left out.
+    kept_bytes: usize,
+    skipped_bytes: usize,
+}
+
+impl Chunk {
+    fn add(&mut self, record: Record, filter: &Filter, decoder: Option<&mut Decoder>) {
+        let decoded = decoder.map(|decoder| decoder.decode(&record, &mut self.run.scanned_bytes));
+        let found = Found {
+            record,
+            decoded: decoded.unwrap_or_default(),
+        };
+        let bytes = size(&found);
+        if !found.matches(filter) {
+            self.skipped_bytes += bytes;
+            return self.run.push_hidden(found.timestamp);
+        }
+        self.count += 1;
+        self.kept_bytes += bytes;
+        self.run.push(Entry {
+            offset: found.offset,
+            timestamp: found.timestamp,
+            bytes,
+            record: Found {
+                record: detach(&found),
+                ..found
+            },
+        });
+    }
+}
+
+/// A topic as the log of a merge.
+pub(in crate::api) struct Scan<'a> {
+    pub(in crate::api) call: &'a Call,
+    pub(in crate::api) source: &'a Source,
+    pub(in crate::api) filter: &'a Arc<Filter>,
+}
+
+impl Log for Scan<'_> {
+    type Record = Found;
+    type Error = Problem;
+
+    async fn read(
+        &self,
+        partition: i32,
+        offsets: Range<i64>,
+        bytes: usize,
+    ) -> Result<Run<Found>, Problem> {
+        let wanted = Wanted {
+            bytes,
+            kept_bytes: bytes,
+            ..Wanted::range(offsets.clone(), self.filter)
+        };
+        let Chunk { run, .. } = self.source.read(self.call, partition, wanted).await?;
+        if run.next == offsets.start {
+            return Err(Problem::unavailable(format!(
+                "partition {partition}: its leader cannot serve the records now; try again"
+            )));
+        }
+        Ok(run)
+    }
+}
+
+struct Fetch {
+    bytes: usize,
+    offset: i64,
+    wait: Duration,
+    isolation: Isolation,
+}
+
+impl LeaderQuery for Fetch {
+    type Request = FetchRequest;
+    type Result = PartitionData;
+    const VERSION: i16 = 13;
+
+    fn request(&self, topic: &TopicImage, partitions: &[i32]) -> FetchRequest {
+        let max_bytes = i32::try_from(self.bytes).expect("less than a MiB");
+        let partitions = partitions.iter().map(|partition| FetchPartition {
+            partition: *partition,
+            fetch_offset: self.offset,
+            partition_max_bytes: max_bytes,
+            ..Default::default()
+        });
+        FetchRequest {
+            max_wait_ms: i32::try_from(self.wait.as_millis()).expect("some seconds"),
+            min_bytes: 1,
+            max_bytes,
+            isolation_level: self.isolation as i8,
+            topics: vec![FetchTopic {
+                topic_id: topic.topic.id,
+                partitions: partitions.collect(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }
+    }
+
+    fn results(response: FetchResponse) -> ByPartition<PartitionData> {
+        let partitions = response
+            .responses
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
+        partitions
+            .map(|data| {
+                (
+                    data.partition_index,
+                    Problem::check(data.error_code, None).map(|()| data),
+                )
+            })
+            .collect()
+    }
+}
+
+impl Source {
+    pub(super) async fn read(
+        &self,
+        call: &Call,
+        partition: i32,
+        wanted: Wanted,
+    ) -> Result<Chunk, Problem> {
+        let fetch = Fetch {
+            bytes: wanted.bytes,
+            offset: wanted.offsets.start,
+            wait: wanted.wait,
+            isolation: self.isolation,
+        };
+        let data = only(
+            all(call.ask_leaders(&self.topic, vec![partition], &fetch).await)?
+                .into_values()
+                .collect(),
+        )?;
+        let end = match self.isolation {
+            Isolation::ReadCommitted => data.last_stable_offset,
+            Isolation::ReadUncommitted => data.high_watermark,
+        };
+        let is_compressed = batches(data.records.clone().into_bytes())
+            .flatten()
+            .any(|batch| batch.header().attributes.codec() != Ok(Compression::None));
+        let decoded = match is_compressed {
+            _ if self.decodes && call.node().image().topic(SCHEMAS_TOPIC).is_some() => {
+                Some(Box::pin(with_schemas(call, data, end, wanted)).await?)
+            }
+            // A search in JSON may read each record several times.
+            false if wanted.filter.fields.is_empty() => Some(decode(data, end, &wanted, None)),
+            _ => {
+                let job = move || decode(data, end, &wanted, None);
+                call.node().run_batch_job(job).await.ok()
+            }
+        };
+        let decoded = decoded.ok_or_else(|| Problem::unavailable("the node is stopping"))?;
+        let chunk = decoded.map_err(|error| corrupt(partition, fetch.offset, &error))?;
+        // The others are charged if they are sent.
+        call.quota(QuotaKey::Consume).charge(chunk.skipped_bytes);
+        Ok(chunk)
+    }
+}
+
+fn corrupt(partition: i32, offset: i64, error: &BatchError) -> Problem {
+    let detail = format!(
+        "partition {partition}: cannot read the batch at offset {offset}: {error}; see /v1/cluster"
+    );
+    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "corrupt_message", detail)
+}
+
+async fn with_schemas(
+    call: &Call,
+    data: PartitionData,
+    end: i64,
+    wanted: Wanted,
+) -> Result<Result<Chunk, BatchError>, Problem> {
+    let attempt = async || {
+        let mut decoder = Decoder::new(Arc::clone(&call.shared.node), call.caller.clone());
+        let data = data.clone();
+        let wanted = wanted.clone();
+        job(call.node(), move |_| {
+            (
+                decode(data, end, &wanted, Some(&mut decoder)),
+                decoder.has_unknown_id,
+            )
+        })
+        .await
+        .map_err(|error| Problem::unavailable(error.to_string()))
+    };
+    let known = call.node().schemas.catalog.read().position();
+    let (chunk, has_unknown_id) = attempt().await?;
+    let has_learned = has_unknown_id
+        && catch_up(call.node(), DECODE_WAIT_MAX).await.is_ok()
+        && call.node().schemas.catalog.read().position() != known;
+    Ok(if has_learned {
+        attempt().await?.0
+    } else {
+        chunk
+    })
+}
+
+fn decode(
+    data: PartitionData,
+    end: i64,
+    wanted: &Wanted,
+    mut decoder: Option<&mut Decoder>,
+) -> Result<Chunk, BatchError> {
+    let mut aborts = AbortFilter::new(data.aborted_transactions.unwrap_or_default());
+    let Range { start, end: until } = wanted.offsets.clone();
+    let mut chunk = Chunk {
+        run: Run::ending_at(start),
+        is_last: false,
+        is_held_back: false,
+        count: 0,
+        kept_bytes: 0,
+        skipped_bytes: 0,
+    };
+    // The work up to the first wanted offset, which the next read of this batch would repeat.
+    let mut passed_bytes = 0;
+    'batches: for batch in batches(data.records.into_bytes()) {
+        let batch = batch?;
+        chunk.run.scanned_bytes += batch.bytes().len();
+        let records = if aborts.admits(&batch)? {
+            Some(batch.verify().and_then(|()| batch.records(&LIMITS))?)
+        } else {
+            None
+        };
+        for record in records.into_iter().flatten() {
+            let record = record?;
+            chunk.run.scanned_bytes += Decoded::default().size_with(&record);
+            if record.offset < start {
+                chunk.run.passed_records += 1;
+                passed_bytes = chunk.run.scanned_bytes;
+                continue;
+            }
+            let is_full = chunk.count >= wanted.limit || chunk.kept_bytes >= wanted.kept_bytes;
+            let has_decoded_enough = decoder.is_some()
+                && chunk.run.scanned_bytes - passed_bytes >= 8 * PAGE_BYTES
+                && record.offset > start;
+            if record.offset >= until || is_full || has_decoded_enough {
+                chunk.run.next = record.offset;
+                break 'batches;
+            }
+            chunk.add(record, &wanted.filter, decoder.as_deref_mut());
+        }
+        chunk.run.next = chunk.run.next.max(batch.header().next_offset());
+        // A few compressed batches can have a lot of records.
+        let has_scanned_enough =
+            chunk.run.scanned_bytes >= 4 * PAGE_BYTES && chunk.run.next > start;
+        if has_scanned_enough || chunk.run.next >= until {
+            break;
+        }
+    }
+    chunk.is_last = chunk.run.next >= end.min(until) || chunk.run.next == start;
+    chunk.is_held_back = end < data.high_watermark;
+    Ok(chunk)
+}

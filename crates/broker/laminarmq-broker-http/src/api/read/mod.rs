@@ -1,0 +1,230 @@
+//! Reads records: as a page, as a stream of events, or one by its offset.
+
+mod cursor;
+mod decoding;
+pub(super) mod fetch;
+mod ordered;
+mod page;
+mod parameters;
+mod reader;
+pub(super) mod recent;
+mod record;
+mod stream;
+mod tails;
+
+pub(super) use self::record::RecordView;
+pub(crate) use self::stream::{keep_reconnecting, wants_events};
+
+use self::fetch::{Source, Wanted};
+use self::page::{Format, Page, RecordPage};
+use self::parameters::Parameters;
+use self::reader::Reader;
+use self::record::{Found, size};
+use self::stream::EVENTS;
+use super::call::{Call, check_partition};
+use super::isolation::Isolation;
+use super::operation::{Input, JSON, Output, Reply, encode, json_response};
+use super::problem::Problem;
+use axum::extract::Request;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use laminarmq_broker_node::limits::api::READ_MEMORY_BYTES;
+use laminarmq_broker_services::security::access::op;
+use laminarmq_core::metadata::QuotaKey;
+use laminarmq_query::merge::Order;
+
+use schemars::{JsonSchema, SchemaGenerator};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+const BYTES: &str = "application/octet-stream";
+
+pub(super) struct Headers {
+    wants_events: bool,
+    last_event: Option<String>,
+}
+
+impl Input for Headers {
+    const IS_BUDGETED: bool = true;
+
+    async fn read(_: &Call, request: Request) -> Result<Self, Problem> {
+        let last_event = request
+            .headers()
+            .get("last-event-id")
+            .filter(|id| !id.is_empty());
+        Ok(Self {
+            wants_events: wants_events(request.headers()),
+            last_event: last_event.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned()),
+        })
+    }
+}
+
+/// A response whose form is described by `T`.
+pub(super) struct Read<T>(Response, PhantomData<T>);
+
+impl<T> Read<T> {
+    pub(super) fn new(media_type: &'static str, body: impl IntoResponse) -> Self {
+        Self(
+            ([(header::CONTENT_TYPE, media_type)], body).into_response(),
+            PhantomData,
+        )
+    }
+}
+
+pub(super) trait Form: Send + 'static {
+    fn describe(generator: &mut SchemaGenerator) -> Value;
+}
+
+impl<T: Form> Output for Read<T> {
+    fn describe(generator: &mut SchemaGenerator) -> Value {
+        T::describe(generator)
+    }
+
+    fn respond(self) -> Reply {
+        Reply::Complete(self.0)
+    }
+}
+
+impl Form for RecordPage {
+    fn describe(generator: &mut SchemaGenerator) -> Value {
+        let mut response = json_response::<Self>(generator);
+        response["description"] = json!(
+            "A page. With `Accept: text/event-stream`, an event for each record, whose id is a cursor for `Last-Event-ID`."
+        );
+        response["content"][EVENTS] = json!({});
+        json!({ "200": response })
+    }
+}
+
+impl Form for RecordView<'static> {
+    fn describe(generator: &mut SchemaGenerator) -> Value {
+        json!({ "200": json_response::<Self>(generator) })
+    }
+}
+
+impl Form for Vec<u8> {
+    fn describe(_: &mut SchemaGenerator) -> Value {
+        json!({ "200": { "description": "The value", "content": { BYTES: {} } }, "204": { "description": "The value is null" } })
+    }
+}
+
+pub(super) async fn records(
+    mut call: Call,
+    parameters: Parameters,
+    headers: Headers,
+) -> Result<Read<RecordPage>, Problem> {
+    let topic = call.topic_for(op::Read, &parameters.topic)?;
+    if headers.wants_events && !parameters.can_follow() {
+        return Err(Problem::invalid(
+            "a stream cannot have order=newest or until; use offset=-N, or read pages",
+        ));
+    }
+    if !headers.wants_events {
+        call.quota(QuotaKey::Consume).admit(0).await?;
+    }
+    call.leader_wait = parameters.leader_wait();
+    let cursor = parameters.cursor(&topic, headers.last_event.as_deref())?;
+    let source = parameters.source(topic);
+    let filter = parameters.filter().map_err(Problem::invalid)?;
+    let reader = Reader::open(call, source, cursor, filter, parameters.beginning()).await?;
+    if headers.wants_events {
+        return Ok(Read(stream::events(reader), PhantomData));
+    }
+    page(reader, &parameters).await
+}
+
+async fn page(mut reader: Reader, parameters: &Parameters) -> Result<Read<RecordPage>, Problem> {
+    let mut page = Page::new(&reader.call, Format::Json, parameters.limit());
+    let wait = parameters.wait();
+    let mut is_at_end = match parameters.order() {
+        Some(order) => {
+            Box::pin(ordered::fill(
+                &mut reader,
+                &mut page,
+                order,
+                parameters.until(),
+            ))
+            .await?
+        }
+        None => reader.poll(&mut page, wait).await?,
+    };
+    // New records come as they arrive.
+    let waits = parameters.order() == Some(Order::OldestFirst)
+        && parameters.can_follow()
+        && !wait.is_zero();
+    if waits && is_at_end && page.is_empty() {
+        reader.status.remaining = None;
+        is_at_end = reader.poll(&mut page, wait).await?;
+    }
+    reader.status.end = is_at_end && reader.status.unavailable_partitions.is_empty();
+    let bytes = page.finish(&reader.call, &reader.cursor, &reader.status);
+    Ok(Read::new(JSON, bytes.await?))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RecordParameters {
+    topic: String,
+    partition: i32,
+    offset: i64,
+    isolation: Option<Isolation>,
+    decode: Option<bool>,
+}
+
+async fn find(call: &Call, at: RecordParameters) -> Result<Found, Problem> {
+    let topic = call.topic_for(op::Read, &at.topic)?;
+    check_partition(&topic, at.partition)?;
+    let quota = call.quota(QuotaKey::Consume);
+    quota.admit(0).await?;
+    let source = Source {
+        topic,
+        isolation: at.isolation.unwrap_or_default(),
+        decodes: at.decode == Some(true),
+    };
+    let _share = call.shared.responses.take(READ_MEMORY_BYTES).await?;
+    let found = match source
+        .read(
+            call,
+            at.partition,
+            Wanted::range(at.offset..at.offset.saturating_add(1), &Arc::default()),
+        )
+        .await
+    {
+        Err(problem) if problem.status() == StatusCode::GONE => None,
+        chunk => chunk?.run.into_records().next(),
+    };
+    call.check_login()?;
+    quota.charge(found.as_ref().map_or(0, size));
+    found.ok_or_else(|| {
+        Problem::new(
+            StatusCode::NOT_FOUND,
+            "unknown_record",
+            "there is no record at this offset: it is not written or committed yet, or was deleted",
+        )
+    })
+}
+
+pub(super) async fn record(
+    call: Call,
+    at: RecordParameters,
+    (): (),
+) -> Result<Read<RecordView<'static>>, Problem> {
+    let json = encode(&RecordView::of(at.partition, &find(&call, at).await?));
+    Ok(Read::new(
+        JSON,
+        call.shared.responses.hold(json, None).await?,
+    ))
+}
+
+pub(super) async fn value(
+    call: Call,
+    at: RecordParameters,
+    (): (),
+) -> Result<Read<Vec<u8>>, Problem> {
+    Ok(match find(&call, at).await?.record.value {
+        Some(value) => Read::new(BYTES, call.shared.responses.hold(value.into(), None).await?),
+        None => Read(StatusCode::NO_CONTENT.into_response(), PhantomData),
+    })
+}

@@ -1,0 +1,166 @@
+//! The records of one response, or of one write to a stream.
+
+use super::cursor::Cursor;
+use super::record::RecordView;
+use crate::api::budget::Share;
+use crate::api::call::Call;
+use crate::api::operation::encode;
+use crate::api::problem::Problem;
+use bytes::Bytes;
+use laminarmq_broker_node::limits::api::{PAGE_BYTES, READ_MEMORY_BYTES, SCAN_BYTES};
+use laminarmq_core::metadata::QuotaKey;
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::BTreeSet;
+use std::io::Write as _;
+
+/// The form of [`Format::Json`].
+#[derive(JsonSchema)]
+#[schemars(description = "The records of each partition are in offset order.")]
+#[expect(dead_code, reason = "the records are encoded one by one")]
+pub(in crate::api) struct RecordPage {
+    records: Vec<RecordView<'static>>,
+    /// Continues after these records, and after all that the filter has left out.
+    cursor: String,
+    #[serde(flatten)]
+    status: Status,
+}
+
+/// How far a read has come.
+#[derive(Default, Serialize, JsonSchema)]
+pub(super) struct Status {
+    /// Whether there were no further records. A page may be short or empty without that, because its scan is bounded.
+    pub(super) end: bool,
+    /// In the order of time: the number of offsets that are left in the available partitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) remaining: Option<u64>,
+    /// The partitions without a leader. The cursor keeps their place.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) unavailable_partitions: BTreeSet<i32>,
+    /// The partitions whose latest records wait for the end of an open transaction.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) held_back_partitions: BTreeSet<i32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    Json,
+    Events,
+}
+
+pub(super) struct Page {
+    format: Format,
+    bytes: Vec<u8>,
+    count: usize,
+    limit: usize,
+    /// What the quota of the caller allows for one page.
+    quota_bytes: usize,
+    pub(super) scanned_bytes: usize,
+    share: Option<Share>,
+}
+
+impl Page {
+    pub(super) fn new(call: &Call, format: Format, limit: usize) -> Self {
+        let bytes = match format {
+            Format::Json => br#"{"records":["#.to_vec(),
+            Format::Events => Vec::new(),
+        };
+        Self {
+            format,
+            bytes,
+            count: 0,
+            limit,
+            quota_bytes: call.quota(QuotaKey::Consume).read_bytes_max(),
+            scanned_bytes: 0,
+            share: None,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// The number of records that may still be added.
+    pub(super) fn space(&self) -> usize {
+        if self.bytes.len() >= self.bytes_max() && !self.is_empty() {
+            0
+        } else {
+            self.limit - self.count
+        }
+    }
+
+    /// The page ends with the record that reaches this size.
+    pub(super) fn bytes_max(&self) -> usize {
+        // A stream holds its page for as long as its client is slow.
+        self.quota_bytes.min(match self.format {
+            Format::Json => PAGE_BYTES,
+            Format::Events => PAGE_BYTES / 16,
+        })
+    }
+
+    pub(super) fn scan_bytes_max(&self) -> usize {
+        self.quota_bytes.min(SCAN_BYTES)
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.space() == 0 || self.scanned_bytes >= self.scan_bytes_max()
+    }
+
+    /// Must precede a fetch.
+    pub(super) async fn reserve(&mut self, call: &Call) -> Result<(), Problem> {
+        if self.share.is_none() {
+            self.share = Some(call.shared.responses.take(READ_MEMORY_BYTES).await?);
+        }
+        Ok(())
+    }
+
+    /// Must precede a wait for records.
+    pub(super) fn release(&mut self) {
+        self.share = None;
+    }
+
+    /// The cursor is behind the record.
+    pub(super) fn push(&mut self, record: &[u8], cursor: &Cursor) {
+        // With a short cursor, an event then needs one allocation.
+        self.bytes.reserve(record.len() + 64);
+        match self.format {
+            Format::Json => self.bytes.extend((self.count > 0).then_some(b',')),
+            Format::Events => _ = write!(self.bytes, "id: {cursor}\ndata: "),
+        }
+        self.bytes.extend_from_slice(record);
+        if self.format == Format::Events {
+            self.bytes.extend_from_slice(b"\n\n");
+        }
+        self.count += 1;
+    }
+
+    /// Adds an event that names the partitions without a leader.
+    pub(super) fn announce(&mut self, unavailable: &BTreeSet<i32>) {
+        let data = serde_json::json!({ "unavailable_partitions": unavailable });
+        _ = write!(self.bytes, "event: availability\ndata: {data}\n\n");
+    }
+
+    pub(super) async fn finish(
+        mut self,
+        call: &Call,
+        cursor: &Cursor,
+        status: &Status,
+    ) -> Result<Bytes, Problem> {
+        call.check_login()?;
+        if !self.is_empty() {
+            call.quota(QuotaKey::Consume).charge(self.bytes.len());
+        }
+        match self.format {
+            Format::Json => {
+                _ = write!(self.bytes, r#"],"cursor":"{cursor}","#);
+                // Without its opening brace, the status continues the object.
+                self.bytes.extend_from_slice(&encode(status)[1..]);
+                self.bytes.push(b'\n');
+            }
+            // An event without data only tells the client where to resume.
+            Format::Events if self.is_empty() => _ = write!(self.bytes, "id: {cursor}\n\n"),
+            Format::Events => {}
+        }
+        call.shared.responses.hold(self.bytes, self.share).await
+    }
+}

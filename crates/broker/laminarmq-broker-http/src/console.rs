@@ -1,0 +1,98 @@
+//! The files of the console. They contain no data, so they need no login.
+
+use super::rejection::Logins;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
+                      form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+
+macro_rules! files {
+    ($($name:literal),+) => {
+        &[$(($name, include_str!(concat!("../console/", $name)))),+]
+    };
+}
+
+const FILES: &[(&str, &str)] = files![
+    "index.html",
+    "icon.svg",
+    "style.css",
+    "access.js",
+    "acls.js",
+    "api.js",
+    "chart.js",
+    "configs.js",
+    "content.js",
+    "diff.js",
+    "dom.js",
+    "export.js",
+    "files.js",
+    "format.js",
+    "forms.js",
+    "groups.js",
+    "import.js",
+    "json.js",
+    "live.js",
+    "login.js",
+    "main.js",
+    "nodes.js",
+    "offsets.js",
+    "overview.js",
+    "position.js",
+    "queue.js",
+    "queues.js",
+    "reading.js",
+    "record.js",
+    "records.js",
+    "register.js",
+    "schemas.js",
+    "topic.js",
+    "topics.js",
+    "units.js",
+    "write.js"
+];
+
+/// What the page must know before its first request.
+#[derive(Clone, Copy)]
+pub(super) struct Visitor {
+    pub(super) logins: Logins,
+    /// Whether the browser has the cookie, which the page cannot see.
+    pub(super) has_session: bool,
+}
+
+pub(super) fn file(
+    path: &str,
+    Visitor {
+        logins,
+        has_session,
+    }: Visitor,
+) -> Option<Response> {
+    let name = if path == "/" {
+        "index.html"
+    } else {
+        path.strip_prefix("/console/")?
+    };
+    let content = match (name, logins) {
+        ("has-session.json", _) if has_session => "true",
+        ("has-session.json", _) => "false",
+        ("logins.json", Logins::None | Logins::Certificates) => "[]",
+        ("logins.json", Logins::Passwords) => r#"["password"]"#,
+        ("logins.json", Logins::PasswordsAndTokens) => r#"["password","token"]"#,
+        _ => FILES.iter().find(|it| it.0 == name)?.1,
+    };
+    let media_type = match name.rsplit('.').next() {
+        Some("html") => "text/html; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("json") => "application/json",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    };
+    let headers = [
+        (header::CONTENT_TYPE, media_type),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::CACHE_CONTROL, "no-cache"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "no-referrer"),
+    ];
+    Some((headers, content).into_response())
+}

@@ -1,0 +1,96 @@
+//! A connection to the HTTP port, and its share of the limits.
+
+use laminarmq_broker_node::net::{Activity, Admission, Place};
+use laminarmq_core::access::Principal;
+use laminarmq_security::tls::ClientCertificate;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit};
+
+/// How a client has connected.
+#[derive(Debug)]
+pub(super) enum Transport {
+    Plain,
+    Tls(Option<ClientCertificate>),
+}
+
+/// What the task that accepts connections knows about one.
+#[derive(Debug, Default)]
+pub(super) struct Standing {
+    /// Set by its first permitted request that needed a login.
+    pub(super) is_trusted: AtomicBool,
+    /// Set once it counts as one of the clients.
+    pub(super) is_client: AtomicBool,
+}
+
+#[derive(Debug)]
+pub(super) struct Peer {
+    pub(super) remote: SocketAddr,
+    pub(super) transport: Transport,
+    pub(super) standing: Arc<Standing>,
+    pub(super) activity: Arc<Activity>,
+    /// Whether its last request was rejected, maybe before the end of its body.
+    pub(super) has_unread_body: AtomicBool,
+    /// One of the port's own connections, until it has a place among the clients.
+    slot: Mutex<Option<OwnedSemaphorePermit>>,
+    place: OnceCell<Place>,
+    /// The user and the method of its last request.
+    last_login: Mutex<Option<(Principal, &'static str)>>,
+}
+
+impl Peer {
+    pub(super) fn new(
+        remote: SocketAddr,
+        transport: Transport,
+        standing: Arc<Standing>,
+        slot: OwnedSemaphorePermit,
+    ) -> Self {
+        Self {
+            remote,
+            transport,
+            standing,
+            activity: Arc::default(),
+            has_unread_body: AtomicBool::new(false),
+            slot: Mutex::new(Some(slot)),
+            place: OnceCell::new(),
+            last_login: Mutex::default(),
+        }
+    }
+
+    /// Waits for a place among the clients, and leaves its slot to the probes.
+    pub(super) async fn become_client(&self, admission: &Arc<Admission>) {
+        self.place
+            .get_or_init(|| admission.enter_with(Arc::clone(&self.activity)))
+            .await;
+        self.standing.is_client.store(true, Ordering::Relaxed);
+        self.slot.lock().expect("no holder panics").take();
+    }
+
+    pub(super) fn is_client(&self) -> bool {
+        self.place.initialized()
+    }
+
+    /// Strangers lose their connections before this one.
+    pub(super) fn trust(&self) {
+        self.standing.is_trusted.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn certificate(&self) -> Option<&ClientCertificate> {
+        match &self.transport {
+            Transport::Plain => None,
+            Transport::Tls(certificate) => certificate.as_ref(),
+        }
+    }
+
+    /// Each request has credentials. They count as a login only if the previous request of the connection had others.
+    pub(super) fn begins_login(&self, principal: &Principal, method: &'static str) -> bool {
+        let current = (principal.clone(), method);
+        let previous = self
+            .last_login
+            .lock()
+            .expect("no holder panics")
+            .replace(current.clone());
+        previous != Some(current)
+    }
+}

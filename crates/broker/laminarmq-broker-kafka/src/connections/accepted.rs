@@ -1,0 +1,163 @@
+//! The life of an accepted connection: its login if the listener asks for one, its requests, and the report of its end.
+
+use super::connection::{self, CloseReason};
+use super::frame::FrameError;
+use super::login::LoginEnd;
+use super::login::pending::{self, Established};
+use crate::handlers::ShareSessions;
+use laminarmq_broker_node::config::SecurityProtocol;
+use laminarmq_broker_node::limits::security::logins::LOGIN_WAIT_MAX;
+use laminarmq_broker_node::net::{Activity, Counted, Place, Seat, Waiting};
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::logins::LogLimit;
+use laminarmq_security::Stream;
+use prometheus::IntGauge;
+use std::fmt::Display;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// A new connection's share of the limits.
+pub(super) enum Entry {
+    Admitted(Place),
+    /// It must first finish what this protocol asks for.
+    Pending(Seat, SecurityProtocol),
+}
+
+pub(super) async fn enter(
+    node: &NodeContext,
+    socket: &TcpStream,
+    peer: SocketAddr,
+) -> io::Result<Entry> {
+    let listener = node.clients.listeners.of(socket.local_addr()?);
+    socket.set_nodelay(true)?;
+    Ok(match node.config.security.protocol_of(&listener.name) {
+        SecurityProtocol::Plaintext => Entry::Admitted(node.clients.admission.enter().await),
+        protocol => Entry::Pending(
+            node.clients.admission.lobby.enter(peer.ip()).await,
+            protocol,
+        ),
+    })
+}
+
+pub(super) struct Accepted {
+    pub(super) peer: SocketAddr,
+    pub(super) context: Arc<NodeContext>,
+    pub(super) log: Arc<LogLimit>,
+    pub(super) share_sessions: Arc<ShareSessions>,
+    pub(super) _counted: Counted,
+}
+
+impl Accepted {
+    pub(super) async fn serve(self, socket: TcpStream, entry: Entry) {
+        let (peer, metrics) = (self.peer, &self.context.metrics.connections);
+        tracing::debug!(%peer, "connected");
+        let _open = metrics.opened();
+        let admitted = match entry {
+            Entry::Admitted(place) => {
+                let (stream, proof) = (Stream::Plain(socket), None);
+                Some((Established { stream, proof }, place))
+            }
+            // Boxed, so that a connection does not keep the state of its login.
+            Entry::Pending(seat, protocol) => Box::pin(self.admit(socket, seat, protocol)).await,
+        };
+        let Some((established, place)) = admitted else {
+            return;
+        };
+        let (context, activity) = (Arc::clone(&self.context), Arc::clone(&place.activity));
+        let shares = self.share_sessions.connect();
+        tokio::select! {
+            served = connection::serve(established, context, activity, shares) => self.closed(served, false),
+            () = place.activity.must_leave() => {
+                metrics.closed("no_room");
+                tracing::debug!(%peer, "closed an idle connection to accept another client");
+            }
+        }
+    }
+
+    /// Keeps the seat until the connection has a place. `None`: it was closed.
+    async fn admit(
+        &self,
+        socket: TcpStream,
+        seat: Seat,
+        protocol: SecurityProtocol,
+    ) -> Option<(Established, Place)> {
+        let node = &*self.context;
+        let _pending = Raised::new(&node.metrics.security.pending_logins);
+        let admitting = async {
+            let activity = Arc::new(Activity::default());
+            let establishing = pending::establish(node, socket, protocol, &activity.client, &seat);
+            let established = timeout(LOGIN_WAIT_MAX, establishing).await;
+            let Some(established) = established.map_err(|_| LoginEnd::Slow)?? else {
+                return Ok(None);
+            };
+            seat.waits(Waiting::ForBroker);
+            Ok(Some((
+                established,
+                node.clients.admission.enter_with(activity).await,
+            )))
+        };
+        let mut stopping = node.stopping.clone();
+        let admitted = tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stop| *stop) => Ok(None),
+            admitted = admitting => admitted,
+            () = seat.must_leave() => {
+                node.metrics.connections.closed("no_login_seat");
+                let reason = "too many connections have not logged in";
+                log_limited(node, &self.log, self.peer, &reason);
+                return None;
+            }
+        };
+        if let Ok(Some(admitted)) = admitted {
+            return Some(admitted);
+        }
+        self.closed(admitted.map(drop), true);
+        None
+    }
+
+    fn closed(&self, result: Result<(), CloseReason>, is_pending: bool) {
+        let (node, peer) = (&*self.context, self.peer);
+        let word = result.as_ref().map_or_else(CloseReason::word, |()| "done");
+        node.metrics.connections.closed(word);
+        match result {
+            Ok(()) | Err(CloseReason::Login(LoginEnd::Failed)) => {
+                tracing::debug!(%peer, "disconnected");
+            }
+            Err(reason) if is_pending || matches!(reason, CloseReason::Frame(FrameError::Tls)) => {
+                log_limited(node, &self.log, peer, &reason);
+            }
+            Err(reason) => tracing::info!(%peer, %reason, "closed the connection"),
+        }
+    }
+}
+
+/// For what anyone who reaches the port can cause.
+pub(super) fn log_limited(
+    node: &NodeContext,
+    limit: &LogLimit,
+    peer: SocketAddr,
+    reason: &dyn Display,
+) {
+    if let Some(suppressed) = limit.admit(node.env.monotonic()) {
+        tracing::info!(%peer, %reason, suppressed, "closed the connection");
+    }
+}
+
+/// Raises a gauge until it is dropped.
+struct Raised<'a>(&'a IntGauge);
+
+impl<'a> Raised<'a> {
+    fn new(gauge: &'a IntGauge) -> Self {
+        gauge.inc();
+        Self(gauge)
+    }
+}
+
+impl Drop for Raised<'_> {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}

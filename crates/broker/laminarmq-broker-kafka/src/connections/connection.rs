@@ -1,0 +1,305 @@
+//! A client connection. One task reads, decodes and starts the requests in order; another one writes the responses in
+//! the same order.
+//!
+//! - At most `requests_in_flight` requests are pending. At the limit, no more are read.
+//! - The bytes of a request count as in flight until its response is written.
+//! - An invalid request closes its connection, after the responses to earlier requests were written.
+
+use super::frame::{FrameError, FrameReader};
+use super::login::LoginEnd;
+use super::login::pending::Established;
+use super::login::session::Session;
+use super::outgoing::Received;
+use super::writer::{self, Queued, Work, WriteError};
+use crate::handlers::{
+    self, Answer, HeaderCheck, Peer, ShareConnection, Started, forwarding, produce_single,
+};
+use bytes::Bytes;
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::supervisor::propagate;
+use laminarmq_broker_node::cluster::control;
+use laminarmq_broker_node::limits::security::logins::DELETED_USER_DRAIN;
+use laminarmq_broker_node::net::{Activity, Opening};
+use laminarmq_broker_services::security::logins::{self, Ending, Identity};
+use laminarmq_broker_services::{Caller, NodeContext, Origin, RequestContext, respond_to_control};
+use laminarmq_core::access::Principal;
+use laminarmq_kafka::single_produce::SingleProduce;
+use laminarmq_kafka::{AnyRequest, ApiKey, DecodeError, Reader, RequestHeader};
+use laminarmq_security::ReadHalf;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::sync::{mpsc, watch};
+use tokio::task::{AbortHandle, JoinError};
+
+/// Why the broker closed a connection.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CloseReason {
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("invalid request: {0}")]
+    Request(#[from] DecodeError),
+    #[error("unsupported version {version} of {api}")]
+    Version { api: ApiKey, version: i16 },
+    #[error("cannot use the socket: {0}")]
+    Socket(#[from] io::Error),
+    #[error(transparent)]
+    Answer(#[from] WriteError),
+    #[error(transparent)]
+    Login(#[from] LoginEnd),
+}
+
+impl CloseReason {
+    /// The `reason` label of `laminarmq_connections_closed_total`.
+    pub(super) fn word(&self) -> &'static str {
+        match self {
+            Self::Frame(error) => error.word(),
+            Self::Request(_) => "bad_request",
+            Self::Version { .. } => "unsupported_version",
+            Self::Socket(_) => "socket",
+            Self::Answer(error) => error.word(),
+            Self::Login(end) => end.word(),
+        }
+    }
+
+    fn ending(&self) -> Option<Ending> {
+        match self {
+            Self::Login(LoginEnd::Ended(it))
+            | Self::Answer(WriteError::Login(LoginEnd::Ended(it))) => Some(*it),
+            _ => None,
+        }
+    }
+}
+
+pub(super) async fn serve(
+    Established { stream, proof }: Established,
+    context: Arc<NodeContext>,
+    activity: Arc<Activity>,
+    shares: Arc<ShareConnection>,
+) -> Result<(), CloseReason> {
+    let (remote, local) = (stream.socket().peer_addr()?, stream.socket().local_addr()?);
+    let time = context.env.monotonic();
+    activity.client.record_opening(Opening {
+        remote,
+        local,
+        time,
+    });
+    let (read, write) = stream.into_split();
+    let (queue, queued) = mpsc::channel(context.config.limits.requests_in_flight);
+    let (hangup, gone) = watch::channel(false);
+    let (request_pending, is_pending) = watch::channel(false);
+    let session = proof.as_ref().and_then(Session::of);
+    let identity = proof.as_ref().map(|it| &it.identity);
+    let peer = Peer {
+        caller: Caller {
+            principal: identity.map_or(Principal::Anonymous, |it| it.principal.clone()),
+            origin: Origin::Listener { remote, local },
+        },
+        gone,
+        request_pending: is_pending,
+        meter: Arc::default(),
+        fetch_session: Arc::default(),
+        shares: Some(shares),
+        leader_patience: Arc::default(),
+        activity,
+    };
+    let writer = tokio::spawn(writer::run(
+        write,
+        queued,
+        Arc::clone(&context),
+        peer.clone(),
+        request_pending,
+        session.as_ref().map(Session::end),
+    ));
+    let _writer = AbortOnDrop(writer.abort_handle());
+    let serving = async {
+        let reading = read_requests(read, queue, &context, &peer, identity, session).await;
+        // Cancels fetches that wait for data on behalf of this client.
+        let _ = hangup.send(true);
+        let writing = outcome(writer.await);
+        reading?;
+        Ok(writing?)
+    };
+    // The reader stops by itself, so that a user who deletes itself gets the response. But it may be waiting for the client.
+    let overdue = async {
+        deleted(&context, identity).await;
+        pause(DELETED_USER_DRAIN).await;
+    };
+    let served = tokio::select! { biased; () = overdue => Err(LoginEnd::from(Ending::Deleted).into()),
+    served = serving => served, };
+    if let Some(ending) = served.as_ref().err().and_then(CloseReason::ending) {
+        ending.report(&context, &peer.caller);
+    }
+    served
+}
+
+async fn deleted(node: &NodeContext, identity: Option<&Identity>) {
+    match identity {
+        Some(identity) => logins::deleted(node, identity).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Ends the writer, which has one half of the socket, when the connection is cancelled.
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Returns the result of the writer task, which a runtime that shuts down may have cancelled. Its panic is propagated.
+fn outcome(joined: Result<Result<(), WriteError>, JoinError>) -> Result<(), WriteError> {
+    propagate(joined).unwrap_or(Ok(()))
+}
+
+/// Reads requests until the client disconnects or sends invalid data, or the broker stops.
+async fn read_requests(
+    socket: ReadHalf,
+    queue: mpsc::Sender<Queued>,
+    context: &Arc<NodeContext>,
+    peer: &Peer,
+    identity: Option<&Identity>,
+    mut session: Option<Session>,
+) -> Result<(), CloseReason> {
+    let limits = &context.config.limits;
+    let in_flight = Arc::clone(&context.budgets.frame_bytes);
+    let frames = FrameReader::new(socket, limits.frame_bytes, limits.idle, in_flight);
+    let mut frames = frames
+        .taking_turns(context.budgets.long_frames.clone())
+        .counting(Arc::clone(&peer.activity));
+    let mut stopping = context.stopping.clone();
+    let mut end = pin!(async {
+        tokio::select! {
+            _ = stopping.wait_for(|stop| *stop) => Ok(()),
+            () = queue.closed() => Ok(()),
+            () = deleted(context, identity) => Err(LoginEnd::from(Ending::Deleted).into()),
+        }
+    });
+    // Checks for shutdown and reads the clock once per read from the socket, not once per frame.
+    loop {
+        let mut next = tokio::select! {
+            biased;
+            end = &mut end => return end,
+            frame = frames.next() => frame?,
+        };
+        if next.is_none() {
+            return Ok(());
+        }
+        let arrived = context.metrics.now();
+        while let Some(frame) = next {
+            let (api, work) = match &mut session {
+                Some(session) if session.takes(&frame.bytes)? => {
+                    let (api, response) =
+                        Box::pin(session.renew(context, peer, frame.bytes)).await?;
+                    (api, Work::Other(Box::new(Answer::from(response).into())))
+                }
+                _ => start(context, peer, frame.bytes).await?,
+            };
+            let request = Received {
+                api,
+                arrived,
+                share: frame.share,
+            };
+            let place = match queue.try_reserve() {
+                Ok(place) => Ok(place),
+                Err(_) => queue.reserve().await,
+            };
+            let Ok(place) = place else { return Ok(()) };
+            place.send(Queued { work, request });
+            session.as_mut().map_or(Ok(()), Session::check)?;
+            peer.meter.pause(context).await;
+            next = frames.ready();
+        }
+    }
+}
+
+/// Decodes a request and starts it, which fixes its position in the order of execution.
+async fn start(
+    context: &NodeContext,
+    peer: &Peer,
+    frame: Bytes,
+) -> Result<(ApiKey, Work), CloseReason> {
+    let frame_length = frame.len();
+    let client = &peer.activity.client;
+    client.record_received((size_of::<i32>() + frame_length) as u64);
+    if let Some(request) = SingleProduce::parse(&frame) {
+        context.metrics.requests.received(ApiKey::Produce);
+        let client_id = SingleProduce::client_id(&frame);
+        client.record_id(client_id);
+        let context = RequestContext::new(context, &peer.caller).with_client_id(client_id);
+        let admitted = peer.meter.admit(context, ApiKey::Produce, frame_length);
+        admitted.await.map_err(WriteError::Refused)?;
+        let starting = pin!(produce_single::start(context, request, frame_length));
+        let started = peer.meter.timed(context, ApiKey::Produce, starting).await;
+        return Ok((ApiKey::Produce, Work::SingleProduce(started)));
+    }
+    // Boxed, because each small produce request would otherwise copy the state of the largest handler.
+    Box::pin(start_other(context, peer, frame)).await
+}
+
+async fn start_other(
+    context: &NodeContext,
+    peer: &Peer,
+    frame: Bytes,
+) -> Result<(ApiKey, Work), CloseReason> {
+    if frame.starts_with(control::MAGIC) {
+        let context = RequestContext::new(context, &peer.caller);
+        let answer = Answer::from(vec![respond_to_control(context, &frame).await]);
+        // Not one of the APIs that the metrics count.
+        return Ok((ApiKey::Envelope, Work::Other(Box::new(answer.into()))));
+    }
+    let frame_length = frame.len();
+    let mut reader = Reader::new(frame.clone());
+    let header = RequestHeader::decode(&mut reader)?;
+    peer.activity.client.record_id(header.client_id.as_deref());
+    let api = header.api_key;
+    context.metrics.requests.received(api);
+    let named =
+        RequestContext::new(context, &peer.caller).with_client_id(header.client_id.as_deref());
+    let admitted = peer.meter.admit(named, api, frame_length);
+    admitted.await.map_err(WriteError::Refused)?;
+    let started = match handlers::check_header(&header, &reader) {
+        HeaderCheck::Served => {
+            let request = AnyRequest::decode(&header, &mut reader)?;
+            let of_client = RequestContext::new(context, &peer.caller);
+            match forwarding::forward(of_client, &request, frame).await {
+                Some(answer) => Started::from(answer),
+                None => handlers::start(context, peer, header, request, frame_length).await,
+            }
+        }
+        HeaderCheck::Answer(answer) => Started::from(answer),
+        HeaderCheck::Close => return Err(not_served(&header)),
+    };
+    Ok((api, Work::Other(Box::new(started))))
+}
+
+fn not_served(header: &RequestHeader) -> CloseReason {
+    CloseReason::Version {
+        api: header.api_key,
+        version: header.api_version,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn cancelled_writer_is_no_error() {
+        let writer = tokio::spawn(std::future::pending());
+        writer.abort();
+        let joined = writer.await;
+        assert!(joined.is_err());
+        assert!(outcome(joined).is_ok());
+        let failed = outcome(Ok(Err(WriteError::Stalled)));
+        assert!(matches!(failed, Err(WriteError::Stalled)));
+    }
+
+    #[tokio::test]
+    #[should_panic(expected = "as it was")]
+    async fn writer_panic_is_propagated() {
+        let _ = outcome(tokio::spawn(async { panic!("as it was") }).await);
+    }
+}

@@ -1,0 +1,230 @@
+//! Buffers the responses of one connection until they are written.
+//!
+//! Small responses are copied into one buffer and sent with one write: when the buffer is full, and always before the
+//! connection waits for anything. A large response is not copied; it is sent immediately, in one vectored write with
+//! the small responses before it.
+
+use super::send_file::{SendFile, read_into};
+use super::writer::WriteError;
+use bytes::{Buf, Bytes};
+use laminarmq::FileSlice;
+use laminarmq_broker_node::limits::security::logins::TLS_CHUNK_BYTES;
+use laminarmq_broker_node::limits::{
+    JOINED_BYTES_KEPT, JOINED_BYTES_MAX, JOINED_RESPONSE_BYTES_MAX, JOINED_RESPONSES_MAX,
+    JOINED_SHARE_MAX, WRITE_STALL_MAX,
+};
+use laminarmq_broker_node::metrics::{Metrics, Moment};
+use laminarmq_broker_node::net::{Activity, BufList, Timer};
+use laminarmq_kafka::ApiKey;
+use laminarmq_replica::Sendable;
+use std::io;
+use std::sync::Arc;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The part of a request that is needed until its response is written.
+#[derive(Debug)]
+pub(super) struct Received {
+    pub(super) api: ApiKey,
+    /// When the last byte of the request was received.
+    pub(super) arrived: Moment,
+    /// The frame's reservation of the bytes in flight.
+    pub(super) share: OwnedSemaphorePermit,
+}
+
+/// The socket, and the responses that are not written yet.
+pub(super) struct Outgoing<W> {
+    socket: W,
+    /// Timeout of the writes.
+    timer: Timer,
+    metrics: Arc<Metrics>,
+    /// Counts bytes before they are written, so it includes every response that the client has received.
+    activity: Arc<Activity>,
+    /// Small responses, in order.
+    joined: Vec<u8>,
+    /// The requests whose responses are in `joined`, and requests without a response.
+    answered: Vec<(ApiKey, Moment)>,
+    /// The bytes in flight of these requests.
+    share: Option<OwnedSemaphorePermit>,
+}
+
+impl<W: AsyncWrite + Unpin> Outgoing<W> {
+    pub(super) fn new(socket: W, metrics: Arc<Metrics>, activity: Arc<Activity>) -> Self {
+        Self {
+            socket,
+            timer: Timer::default(),
+            metrics,
+            activity,
+            joined: Vec::new(),
+            answered: Vec::new(),
+            share: None,
+        }
+    }
+
+    /// Returns the buffer to append a small response to. [`Self::answered`] must follow.
+    pub(super) fn joined(&mut self) -> &mut Vec<u8> {
+        &mut self.joined
+    }
+
+    /// Adds a response that consists of several buffers. [`Self::answered`] must follow.
+    pub(super) async fn push(&mut self, pieces: Vec<Bytes>) -> Result<(), WriteError> {
+        let length: usize = pieces.iter().map(Bytes::len).sum();
+        if length > JOINED_RESPONSE_BYTES_MAX {
+            self.write_now(pieces).await?;
+        } else {
+            for piece in &pieces {
+                self.joined.extend_from_slice(piece);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a response that is partly in files. It is sent immediately. [`Self::answered`] must follow.
+    pub(super) async fn push_mixed(&mut self, parts: Vec<Sendable>) -> Result<(), WriteError>
+    where
+        W: SendFile,
+    {
+        if !self.socket.sends_files() {
+            // Boxed, so that other connections do not hold its state.
+            return Box::pin(self.push_in_chunks(parts)).await;
+        }
+        let mut pieces = Vec::new();
+        for part in parts {
+            let slice = match part {
+                Sendable::Memory(bytes) => {
+                    pieces.push(bytes);
+                    continue;
+                }
+                Sendable::File(slice) => slice,
+            };
+            self.write_now(std::mem::take(&mut pieces)).await?;
+            self.activity.client.record_sent(slice.len());
+            send(&mut self.socket, &mut self.timer, &slice).await?;
+        }
+        self.write_now(pieces).await
+    }
+
+    /// Gathers the parts in one buffer that stays in the cache of the CPU, so that each TLS record and each write is full.
+    async fn push_in_chunks(&mut self, parts: Vec<Sendable>) -> Result<(), WriteError> {
+        self.write_now(Vec::new()).await?;
+        let (mut chunk, mut filled) = (vec![0; TLS_CHUNK_BYTES], 0);
+        for part in parts {
+            let length = match &part {
+                Sendable::Memory(bytes) => bytes.len(),
+                Sendable::File(slice) => usize::try_from(slice.len()).expect("it is one batch"),
+            };
+            self.activity.client.record_sent(length as u64);
+            let mut done = 0;
+            while done < length {
+                let count = (length - done).min(TLS_CHUNK_BYTES - filled);
+                let into = filled..filled + count;
+                match &part {
+                    Sendable::Memory(bytes) => chunk[into].copy_from_slice(&bytes[done..][..count]),
+                    Sendable::File(it) => chunk = read_into(chunk, into, it, done as u64).await?,
+                }
+                (done, filled) = (done + count, (filled + count) % TLS_CHUNK_BYTES);
+                if filled == 0 {
+                    write(&mut self.socket, &mut self.timer, &chunk[..]).await?;
+                }
+            }
+        }
+        write(&mut self.socket, &mut self.timer, &chunk[..filled]).await
+    }
+
+    /// Writes the buffered responses, and `pieces` after them.
+    async fn write_now(&mut self, pieces: Vec<Bytes>) -> Result<(), WriteError> {
+        let all = self.joined.as_slice().chain(BufList::new(pieces));
+        self.activity.client.record_sent(all.remaining() as u64);
+        write(&mut self.socket, &mut self.timer, all).await?;
+        self.joined.clear();
+        Ok(())
+    }
+
+    /// Records that the response to this request was added, or that the client expects none.
+    pub(super) async fn answered(&mut self, request: Received) -> Result<(), WriteError> {
+        self.answered.push((request.api, request.arrived));
+        let mut share = request.share;
+        if let Some(earlier) = self.share.take() {
+            share.merge(earlier);
+        }
+        let held = share.num_permits();
+        self.share = Some(share);
+        if self.joined.is_empty()
+            || self.joined.len() >= JOINED_BYTES_MAX
+            || self.answered.len() >= JOINED_RESPONSES_MAX
+            || held >= JOINED_SHARE_MAX
+        {
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// Writes all buffered responses.
+    pub(super) async fn flush(&mut self) -> Result<(), WriteError> {
+        if !self.joined.is_empty() {
+            self.activity.client.record_sent(self.joined.len() as u64);
+            write(&mut self.socket, &mut self.timer, self.joined.as_slice()).await?;
+            self.joined.clear();
+            self.joined.shrink_to(JOINED_BYTES_KEPT);
+        }
+        drop(self.share.take());
+        if !self.answered.is_empty() {
+            let now = self.metrics.now();
+            for (api, arrived) in self.answered.drain(..) {
+                let requests = &self.metrics.requests;
+                requests.answered(api, now.duration_since(arrived));
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes all buffered responses and shuts down the socket.
+    pub(super) async fn close(mut self) -> Result<(), WriteError> {
+        self.flush().await?;
+        let _ = (self.timer)
+            .limit(WRITE_STALL_MAX, self.socket.shutdown())
+            .await;
+        Ok(())
+    }
+}
+
+async fn write<W: AsyncWrite + Unpin, B: Buf>(
+    socket: &mut W,
+    timer: &mut Timer,
+    mut bytes: B,
+) -> Result<(), WriteError> {
+    while bytes.has_remaining() {
+        let written = timer
+            .limit(WRITE_STALL_MAX, socket.write_buf(&mut bytes))
+            .await
+            .map_err(|_| WriteError::Stalled)??;
+        if written == 0 {
+            return Err(io::Error::from(io::ErrorKind::WriteZero).into());
+        }
+    }
+    // TLS keeps what the socket has not accepted yet.
+    let flushed = timer.limit(WRITE_STALL_MAX, socket.flush()).await;
+    Ok(flushed.map_err(|_| WriteError::Stalled)??)
+}
+
+async fn send<W: SendFile>(
+    socket: &mut W,
+    timer: &mut Timer,
+    slice: &FileSlice,
+) -> Result<(), WriteError> {
+    let mut sent = 0;
+    while sent < slice.len() {
+        let sending = timer.limit(WRITE_STALL_MAX, socket.send_file(slice, sent));
+        match sending.await.map_err(|_| WriteError::Stalled)? {
+            // The response has promised more bytes than there are.
+            Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+            Ok(more) => sent += more,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

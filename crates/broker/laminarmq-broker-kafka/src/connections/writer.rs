@@ -1,0 +1,215 @@
+//! Writes the responses of one connection, in request order.
+//!
+//! - Responses that are ready are written together. All of them are written before the connection waits for anything.
+//! - A fetch that waits for records (long poll) ends early when another request, other than a fetch, is queued after
+//!   it. So a request that a client sends over the same connection as its fetches does not wait for their
+//!   `max_wait_ms`.
+
+use super::login::LoginEnd;
+use super::login::session::SessionEnd;
+use super::outgoing::{Outgoing, Received};
+use super::send_file::SendFile;
+use crate::handlers::{self, Answer, Frame, Peer, Started, produce_single};
+use laminarmq_broker_node::net::Timer;
+use laminarmq_broker_services::NodeContext;
+use laminarmq_broker_services::security::logins::Ending;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::Poll;
+use tokio::io::AsyncWrite;
+use tokio::sync::{mpsc, watch};
+
+/// A request whose response is pending.
+#[derive(Debug)]
+pub(super) struct Queued {
+    pub(super) work: Work,
+    pub(super) request: Received,
+}
+
+/// A request that was started, so its position in the order of execution is fixed.
+#[derive(Debug)]
+pub(super) enum Work {
+    SingleProduce(produce_single::Started),
+    Other(Box<Started>),
+}
+
+impl Work {
+    /// Whether this is a fetch that may wait for records.
+    fn waits_for_records(&self) -> bool {
+        matches!(self, Self::Other(started) if started.waits_for_records())
+    }
+}
+
+/// Why no further responses can be written.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WriteError {
+    #[error("write timeout: the client does not read its responses")]
+    Stalled,
+    #[error("cannot write to the socket: {0}")]
+    Socket(#[from] io::Error),
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Login(LoginEnd),
+}
+
+impl WriteError {
+    /// The `reason` label of `laminarmq_connections_closed_total`.
+    pub(super) fn word(&self) -> &'static str {
+        match self {
+            Self::Stalled => "stalled",
+            Self::Socket(_) => "socket",
+            Self::Refused(_) => "refused",
+            Self::Login(end) => end.word(),
+        }
+    }
+}
+
+/// Writes responses until there are no more requests. Dropping `queue` makes the reader stop. `request_pending`
+/// notifies the fetches of this client that another request is queued.
+pub(super) async fn run<W: AsyncWrite + SendFile + Unpin>(
+    socket: W,
+    mut queue: mpsc::Receiver<Queued>,
+    context: Arc<NodeContext>,
+    peer: Peer,
+    request_pending: watch::Sender<bool>,
+    mut session: Option<SessionEnd>,
+) -> Result<(), WriteError> {
+    let mut out = Outgoing::new(
+        socket,
+        Arc::clone(&context.metrics),
+        Arc::clone(&peer.activity),
+    );
+    let mut timer = Timer::default();
+    let mut next = None;
+    loop {
+        let queued = match next.take().or_else(|| queue.try_recv().ok()) {
+            Some(queued) => queued,
+            None => match wait(&mut out, queue.recv()).await? {
+                Some(queued) => queued,
+                None => break,
+            },
+        };
+        let Queued { work, request } = queued;
+        let may_wait = work.waits_for_records();
+        let added = match work {
+            Work::SingleProduce(started) => {
+                finish_single(started, &mut out, &context, &peer, &mut timer).await?
+            }
+            Work::Other(started) => {
+                let finishing = pin!(handlers::finish(&context, &peer, *started, &mut timer));
+                let answer = if may_wait {
+                    let finishing = within(session.as_mut(), &request_pending, finishing);
+                    out.flush().await?;
+                    let (answer, found) =
+                        watch_next_request(&mut queue, &request_pending, finishing).await;
+                    next = found;
+                    answer?
+                } else {
+                    wait(&mut out, finishing).await?
+                };
+                match answer {
+                    Ok(Some(Answer { frame, share })) => {
+                        match frame {
+                            Frame::Memory(pieces) => out.push(pieces).await?,
+                            Frame::Mixed(parts) => out.push_mixed(parts).await?,
+                        }
+                        // The response was written or copied.
+                        drop(share);
+                        Ok(())
+                    }
+                    Ok(None) => Ok(()),
+                    Err(reason) => Err(reason),
+                }
+            }
+        };
+        if let Err(reason) = added {
+            out.flush().await?;
+            return Err(WriteError::Refused(reason));
+        }
+        out.answered(request).await?;
+        peer.activity.end();
+    }
+    out.close().await
+}
+
+/// Adds the response to a produce request with one batch. The inner error is the reason to close the connection.
+#[inline]
+async fn finish_single<W: AsyncWrite + Unpin>(
+    mut started: produce_single::Started,
+    out: &mut Outgoing<W>,
+    context: &NodeContext,
+    peer: &Peer,
+    timer: &mut Timer,
+) -> Result<Result<(), String>, WriteError> {
+    if !started.is_ready() {
+        wait(out, started.ready(timer)).await?;
+    }
+    Ok(match started.finish(context) {
+        Ok(Some(finished)) if finished.needs_leader_hint() => {
+            let hinted = wait(out, Box::pin(finished.with_leader_hint(context, peer))).await?;
+            hinted.map(|pieces| out.joined().extend(pieces.concat()))
+        }
+        Ok(Some(finished)) => finished.put_for(context, peer, out.joined()),
+        Ok(None) => Ok(()),
+        Err(reason) => Err(reason),
+    })
+}
+
+/// Waits for a future. If it is not ready, the buffered responses are written first.
+async fn wait<T, W: AsyncWrite + Unpin>(
+    out: &mut Outgoing<W>,
+    future: impl Future<Output = T>,
+) -> Result<T, WriteError> {
+    let mut future = pin!(future);
+    let polled = poll_fn(|task| Poll::Ready(future.as_mut().poll(task))).await;
+    if let Poll::Ready(done) = polled {
+        return Ok(done);
+    }
+    out.flush().await?;
+    Ok(future.await)
+}
+
+/// Finishes a fetch that may wait for records, and ends its wait when the session ends. It does not begin after that.
+async fn within<F: Future>(
+    session: Option<&mut SessionEnd>,
+    request_pending: &watch::Sender<bool>,
+    mut finishing: Pin<&mut F>,
+) -> Result<F::Output, WriteError> {
+    if let Some(session) = session {
+        if session.has_passed() {
+            return Err(WriteError::Login(Ending::Expired.into()));
+        }
+        tokio::select! {
+            biased;
+            answer = &mut finishing => return Ok(answer),
+            () = session.passed() => request_pending.send_replace(true),
+        };
+    }
+    Ok(finishing.await)
+}
+
+/// Finishes a fetch that may wait for records, and notifies it when a request other than a fetch arrives. Also returns
+/// the next request, if one arrived.
+async fn watch_next_request<T>(
+    queue: &mut mpsc::Receiver<Queued>,
+    request_pending: &watch::Sender<bool>,
+    finishing: impl Future<Output = T>,
+) -> (T, Option<Queued>) {
+    request_pending.send_replace(false);
+    let mut finishing = pin!(finishing);
+    let next = tokio::select! {
+        biased;
+        answer = &mut finishing => return (answer, None),
+        next = queue.recv() => next,
+    };
+    if next
+        .as_ref()
+        .is_some_and(|next| !next.work.waits_for_records())
+    {
+        request_pending.send_replace(true);
+    }
+    (finishing.await, next)
+}

@@ -1,0 +1,197 @@
+//! Builds and encodes the response to a fetch.
+
+use super::wanted::WantedPartitions;
+use crate::handlers::error_codes::shard_error_code;
+use crate::handlers::response::{self, Answer, Respond, Response};
+use crate::handlers::{Frame, Peer};
+use laminarmq_broker_services::partitions::Batches;
+use laminarmq_broker_services::{NodeContext, RequestContext, TopicRef};
+use laminarmq_core::shard::ShardError;
+use laminarmq_kafka::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+use laminarmq_kafka::{
+    EncodeError, ErrorCode, FramePart, Records, RequestHeader, encode_response_around,
+};
+use laminarmq_replica::{Isolation, Sendable};
+use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The result for one partition.
+pub(super) enum Outcome {
+    Read(Batches),
+    /// To a follower.
+    Redirected(Box<PartitionData>),
+    Failed(ErrorCode),
+}
+
+impl From<Result<Batches, ShardError>> for Outcome {
+    fn from(result: Result<Batches, ShardError>) -> Self {
+        result.map_or_else(|error| Self::Failed(shard_error_code(&error)), Self::Read)
+    }
+}
+
+/// The result of a fetch.
+#[derive(Default)]
+pub(in crate::handlers) struct Fetched {
+    pub(super) response: FetchResponse,
+    /// The batches of the partitions whose records are not in the response, see [`Records::elsewhere`].
+    records: Vec<Vec<Sendable>>,
+    /// The share of the fetch response bytes in flight.
+    share: Option<OwnedSemaphorePermit>,
+}
+
+impl Fetched {
+    pub(super) fn failed(error_code: ErrorCode) -> Self {
+        let response = FetchResponse {
+            error_code,
+            ..FetchResponse::default()
+        };
+        Self {
+            response,
+            ..Self::default()
+        }
+    }
+
+    /// Leaves out the partitions about which the client would learn nothing new. The others are in the order of a full request.
+    pub(super) fn new(
+        session_id: i32,
+        wanted: &mut WantedPartitions,
+        mut outcomes: Vec<(usize, Outcome)>,
+        isolation: Isolation,
+        share: Option<OwnedSemaphorePermit>,
+    ) -> Self {
+        outcomes.sort_unstable_by_key(|(slot, _)| *slot);
+        let (mut topics, mut records) = (Vec::<(Arc<TopicRef>, Vec<_>)>::new(), Vec::new());
+        for (slot, outcome) in outcomes {
+            let wanted = wanted.get_mut(slot);
+            let has_only_offsets = matches!(&outcome, Outcome::Read(it) if it.records.is_empty());
+            let data = PartitionData {
+                partition_index: wanted.partition.partition,
+                ..partition_data(outcome, isolation, &mut records)
+            };
+            let offsets = [
+                data.high_watermark,
+                data.last_stable_offset,
+                data.log_start_offset,
+            ];
+            if wanted.reported.replace(offsets) == Some(offsets) && has_only_offsets {
+                continue;
+            }
+            match topics.last_mut() {
+                Some((topic, all))
+                    if Arc::ptr_eq(topic, &wanted.topic) || *topic == wanted.topic =>
+                {
+                    all.push(data);
+                }
+                _ => topics.push((Arc::clone(&wanted.topic), vec![data])),
+            }
+        }
+        let responses = topics.into_iter().map(|(topic, partitions)| {
+            let (topic, topic_id) = Arc::unwrap_or_clone(topic).into_fields();
+            FetchableTopicResponse {
+                topic,
+                topic_id,
+                partitions,
+            }
+        });
+        let response = FetchResponse {
+            session_id,
+            responses: responses.collect(),
+            ..FetchResponse::default()
+        };
+        Self {
+            response,
+            records,
+            share,
+        }
+    }
+
+    pub(super) fn record_bytes(&self) -> u64 {
+        let partitions = self
+            .response
+            .responses
+            .iter()
+            .flat_map(|topic| &topic.partitions);
+        partitions.map(|it| it.records.len() as u64).sum()
+    }
+}
+
+impl Respond for Fetched {
+    fn throttled(
+        mut self,
+        context: RequestContext<'_>,
+        peer: &Peer,
+        header: &RequestHeader,
+    ) -> Self {
+        self.response = self.response.throttled(context, peer, header);
+        self
+    }
+
+    fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
+        let share = self.share;
+        let frame = encode(context.node, header, &self.response, self.records);
+        Response::Ready(frame.map(|frame| Answer { frame, share }))
+    }
+}
+
+/// Encodes a response, and adds the records that it does not contain.
+fn encode(
+    node: &NodeContext,
+    header: &RequestHeader,
+    response: &FetchResponse,
+    records: Vec<Vec<Sendable>>,
+) -> Result<Frame, EncodeError> {
+    if records.is_empty() {
+        return response::encode(node, header, response).map(Frame::Memory);
+    }
+    response::count_errors(node, header, response);
+    let mut records = records.into_iter();
+    let mut frame = Vec::new();
+    for part in encode_response_around(header, response)? {
+        match part {
+            FramePart::Bytes(bytes) => frame.push(Sendable::Memory(bytes)),
+            FramePart::Elsewhere(_) => {
+                frame.extend(records.next().expect("one list for each gap"));
+            }
+        }
+    }
+    Ok(Frame::Mixed(frame))
+}
+
+fn partition_data(
+    outcome: Outcome,
+    isolation: Isolation,
+    elsewhere: &mut Vec<Vec<Sendable>>,
+) -> PartitionData {
+    match outcome {
+        Outcome::Read(batches) => PartitionData {
+            high_watermark: batches.high_watermark.0.cast_signed(),
+            last_stable_offset: batches.last_stable_offset.0.cast_signed(),
+            log_start_offset: batches.start_offset.0.cast_signed(),
+            aborted_transactions: (isolation == Isolation::ReadCommitted)
+                .then_some(batches.aborted),
+            records: records_of(batches.records, elsewhere),
+            ..PartitionData::default()
+        },
+        Outcome::Redirected(data) => *data,
+        Outcome::Failed(error_code) => PartitionData {
+            error_code,
+            high_watermark: -1,
+            ..PartitionData::default()
+        },
+    }
+}
+
+/// Returns the records of a partition. If some are sent from a file, adds all of them to `elsewhere`.
+fn records_of(found: Vec<Sendable>, elsewhere: &mut Vec<Vec<Sendable>>) -> Records {
+    if found.iter().any(|part| matches!(part, Sendable::File(_))) {
+        let length: u64 = found.iter().map(Sendable::len).sum();
+        elsewhere.push(found);
+        // A longer response cannot be encoded.
+        return Records::elsewhere(usize::try_from(length).unwrap_or(usize::MAX));
+    }
+    let in_memory = found.into_iter().filter_map(|part| match part {
+        Sendable::Memory(bytes) => Some(bytes),
+        Sendable::File(_) => None,
+    });
+    Records::from(in_memory.collect::<Vec<_>>())
+}

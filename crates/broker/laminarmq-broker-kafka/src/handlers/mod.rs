@@ -1,0 +1,166 @@
+//! Request handlers, one file per API.
+//!
+//! A request has two steps: [`start`] runs in the order of the requests, and [`finish`] in the order of the responses. The
+//! [`table`] says in which of them its handler runs. So a request sees the effects of all earlier ones, and a slow request does
+//! not delay later appends.
+
+mod admin;
+mod api_versions;
+mod create_topics;
+mod delete_topics;
+mod each_topic;
+mod error_codes;
+mod fetch;
+mod find_coordinator;
+pub(crate) mod forwarding;
+mod groups;
+mod init_producer_id;
+mod leader_hints;
+mod list_offsets;
+mod metadata;
+mod operations;
+mod peer;
+mod produce;
+mod produce_legacy;
+pub(crate) mod produce_single;
+
+pub mod relay;
+mod replicas;
+mod response;
+mod security;
+mod shares;
+mod table;
+mod timeouts;
+mod transactions;
+
+pub(crate) use api_versions::answer as api_versions_response;
+use laminarmq_broker_node::net::Timer;
+use laminarmq_broker_services::{NodeContext, RequestContext};
+use laminarmq_core::features::FeatureLevel;
+use laminarmq_kafka::api::supported_range;
+use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
+pub(crate) use peer::Peer;
+pub(crate) use response::{Answer, Frame};
+use response::{Response, encode, unwritable};
+pub(crate) use shares::{ShareConnection, ShareSessions};
+use std::pin::Pin;
+use table::Turn;
+use timeouts::{change_wait_of, wait_of};
+
+/// The result of checking a request header.
+#[derive(Debug)]
+pub(crate) enum HeaderCheck {
+    /// The API and its version are supported.
+    Served,
+    /// They are not supported, and this is the response.
+    Answer(Answer),
+    /// They are not supported, and no response is possible: the connection is closed.
+    Close,
+}
+
+/// Checks a request header. `body` is the rest of the request.
+pub(crate) fn check_header(header: &RequestHeader, body: &Reader) -> HeaderCheck {
+    if supported_range(header.api_key).is_some_and(|range| range.serves(header.api_version)) {
+        return HeaderCheck::Served;
+    }
+    let pieces = match header.api_key {
+        ApiKey::ApiVersions => api_versions::answer(header, FeatureLevel::FIRST).ok(),
+        ApiKey::Produce => produce_legacy::answer(header, body),
+        _ => None,
+    };
+    pieces.map_or(HeaderCheck::Close, |it| HeaderCheck::Answer(it.into()))
+}
+
+/// A request after its first step.
+#[derive(Debug)]
+pub(crate) enum Started {
+    Handled(Response),
+    /// It runs in the order of the responses. The number is the length of its frame.
+    Deferred(RequestHeader, AnyRequest, usize),
+}
+
+impl Started {
+    /// Whether this is a fetch that may wait for new records.
+    pub(crate) fn waits_for_records(&self) -> bool {
+        match self {
+            Self::Deferred(_, AnyRequest::Fetch(request), _) => {
+                !request.topics.is_empty() || request.session_epoch > 0
+            }
+            Self::Deferred(_, AnyRequest::ShareFetch(request), _) => {
+                shares::fetch::may_wait(request)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl From<Answer> for Started {
+    fn from(answer: Answer) -> Self {
+        Self::Handled(Response::Ready(Ok(answer)))
+    }
+}
+
+/// Runs the first step of a request.
+pub(crate) async fn start(
+    node: &NodeContext,
+    peer: &Peer,
+    header: RequestHeader,
+    request: AnyRequest,
+    frame_length: usize,
+) -> Started {
+    match table::turn(&request) {
+        Turn::Request => Started::Handled(run(node, peer, &header, request, frame_length).await),
+        Turn::Response => Started::Deferred(header, request, frame_length),
+    }
+}
+
+/// Runs the second step of a request and returns the response, or `None` if the client expects none. An
+/// error closes the connection. `timer` is the connection's timer for responses.
+pub(crate) async fn finish(
+    node: &NodeContext,
+    peer: &Peer,
+    started: Started,
+    timer: &mut Timer,
+) -> Result<Option<Answer>, String> {
+    let response = match started {
+        Started::Handled(response) => response,
+        Started::Deferred(header, request, frame_length) => {
+            run(node, peer, &header, request, frame_length).await
+        }
+    };
+    let answer = match response {
+        Response::Ready(answer) => answer,
+        Response::AfterAppends(header, started) => {
+            let Some(mut response) = produce::finish(&node.metrics, started, timer).await? else {
+                return Ok(None);
+            };
+            if header.api_version >= leader_hints::PRODUCE_FROM {
+                leader_hints::add_to_produce(
+                    RequestContext::new(node, &peer.caller),
+                    peer,
+                    &mut response,
+                )
+                .await;
+            }
+            response.throttle_time_ms = peer.meter.throttle_time_ms(node, ApiKey::Produce);
+            encode(node, &header, &response).map(Answer::from)
+        }
+    };
+    answer.map(Some).map_err(|error| unwritable(&error))
+}
+
+/// The handler is boxed, so an idle connection does not hold its state.
+async fn run(
+    node: &NodeContext,
+    peer: &Peer,
+    header: &RequestHeader,
+    request: AnyRequest,
+    frame_length: usize,
+) -> Response {
+    let context =
+        RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
+    let mut handler = table::run(context, peer, header, request, frame_length);
+    peer.meter
+        .timed(context, header.api_key, Pin::new(&mut handler))
+        .await
+}

@@ -1,0 +1,22 @@
+//! The authorized operations that several responses contain, as bit fields of Kafka's operation codes.
+
+use laminarmq_broker_services::RequestContext;
+use laminarmq_broker_services::security::access::{Cluster, op};
+use laminarmq_core::access::Resource;
+
+const NOT_REQUESTED: i32 = i32::MIN;
+
+pub(super) fn operations(context: RequestContext<'_>, asked: bool, of: &impl Resource) -> i32 {
+    match asked {
+        true => context.operations(of),
+        false => NOT_REQUESTED,
+    }
+}
+
+/// A caller that may not describe the cluster learns of no operation on it, as in Kafka.
+pub(super) fn cluster_operations(context: RequestContext<'_>, asked: bool) -> i32 {
+    match asked && context.may(op::Describe, Cluster).is_none() {
+        true => 0,
+        false => operations(context, asked, &Cluster),
+    }
+}

@@ -1,0 +1,353 @@
+//! Produce: validates batches on the connection's task and hands them to their partitions, in the order of the
+//! requests. The response is sent when the requested acknowledgement is reached:
+//!
+//! | acks | acknowledged when |
+//! |---|---|
+//! | 0 | never; an error closes the connection, because there is no other way to report it to the client |
+//! | 1 | the batch is in the leader's log, in the page cache |
+//! | -1 | the batch is committed: synced to disk on a quorum (with `flush=os`: in the page cache), and persisted on at least `min.insync.replicas` replicas |
+//!
+//! Each partition of a request has its own result.
+
+use super::change_wait_of;
+use super::error_codes::produce_code;
+use super::transactions;
+use bytes::Bytes;
+use laminarmq_broker_node::base::routing::Handover;
+use laminarmq_broker_node::limits::PRODUCE_WAIT_MAX;
+use laminarmq_broker_node::metrics::{Amount, Metrics};
+use laminarmq_broker_node::net::Timer;
+use laminarmq_broker_services::partitions::{Appending, PartitionService, ProduceError, Wait};
+use laminarmq_broker_services::security::access::{Permit, Topic, op};
+use laminarmq_broker_services::transactions::Transactional;
+use laminarmq_broker_services::{RequestContext, TopicRef};
+use laminarmq_core::features::Feature;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::shard::{Appended, ShardError};
+use laminarmq_kafka::messages::produce::{
+    PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
+    TopicProduceData, TopicProduceResponse,
+};
+use std::time::Duration;
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+/// First version that adds its partitions to the transaction.
+const TRANSACTIONS_2_FROM: i16 = 12;
+
+/// A request whose batches were handed to their partitions.
+#[derive(Debug)]
+pub(crate) struct Started {
+    wants_answer: bool,
+    wait: Duration,
+    topics: Vec<StartedTopic>,
+}
+
+#[derive(Debug)]
+struct StartedTopic {
+    topic: TopicRef,
+    partitions: Vec<StartedPartition>,
+}
+
+#[derive(Debug)]
+pub(super) struct StartedPartition {
+    index: i32,
+    /// The log append time, or -1 if the topic uses the timestamps of the producer.
+    append_time_ms: i64,
+    /// Number and size of the records, for the metrics.
+    amount: Amount,
+    result: Pending,
+}
+
+#[derive(Debug)]
+enum Pending {
+    Appending(oneshot::Receiver<Result<Appended, ShardError>>),
+    Known(Result<Appended, ProduceError>),
+}
+
+pub(super) async fn start(
+    context: RequestContext<'_>,
+    request: ProduceRequest,
+    version: i16,
+    frame_length: usize,
+) -> Started {
+    let image = context.node.image();
+    let transactional = request
+        .transactional_id
+        .as_deref()
+        .map(|id| transactional(context, id, version));
+    let mut topics = Vec::with_capacity(request.topic_data.len());
+    let mut handover = Handover::default();
+    for TopicProduceData {
+        name,
+        topic_id,
+        partition_data,
+    } in request.topic_data
+    {
+        let mut partitions = Vec::with_capacity(partition_data.len());
+        let topic = TopicRef::new(name, topic_id);
+        let permit = permit_to_write(context, &image, topic.name_in(&image));
+        for data in partition_data {
+            let wait = match &transactional {
+                None => Wait::of(request.acks),
+                Some(None) => Err(ProduceError::TransactionDenied),
+                Some(_) if !image.level().has(Feature::Transactions) => {
+                    Err(ProduceError::TransactionsDisabled)
+                }
+                Some(_) if request.acks != -1 => Err(ProduceError::TransactionAcks),
+                Some(Some(it)) => Ok(Wait::Transaction(it)),
+            };
+            partitions.push(
+                StartedPartition::start(
+                    context,
+                    &image,
+                    permit,
+                    data,
+                    wait,
+                    frame_length,
+                    Some(&mut handover),
+                )
+                .await,
+            );
+        }
+        topics.push(StartedTopic { topic, partitions });
+    }
+    handover.send(&context.node.router).await;
+    Started {
+        wants_answer: request.acks != 0,
+        wait: wait_max(request.acks, request.timeout_ms),
+        topics,
+    }
+}
+
+pub(super) type MayWrite<'a> = Result<Permit<op::Write, Topic<&'a str>>, NoPermit>;
+
+#[derive(Clone, Copy)]
+pub(super) enum NoPermit {
+    Denied,
+    UnknownId,
+}
+
+/// Without a name, the request has an unknown topic id.
+#[inline]
+pub(super) fn permit_to_write<'a>(
+    context: RequestContext<'_>,
+    image: &Image,
+    name: Option<&'a str>,
+) -> MayWrite<'a> {
+    let permit = context.permit_in(image, op::Write, Topic(name.ok_or(NoPermit::UnknownId)?));
+    permit.map_err(|_| NoPermit::Denied)
+}
+
+/// `None`: the caller lacks the right.
+fn transactional<'a>(
+    context: RequestContext<'_>,
+    id: &'a str,
+    version: i16,
+) -> Option<Transactional<'a>> {
+    let protocol = transactions::protocol(version, TRANSACTIONS_2_FROM);
+    transactions::permit(context, id, protocol).ok()
+}
+
+/// Maximum time to wait for the batches of a request.
+pub(super) fn wait_max(acks: i16, timeout_ms: i32) -> Duration {
+    // Only `acks=all` waits for other replicas, so the client's timeout applies only to it.
+    match acks {
+        -1 => change_wait_of(timeout_ms, PRODUCE_WAIT_MAX),
+        _ => PRODUCE_WAIT_MAX,
+    }
+}
+
+impl StartedPartition {
+    /// Validates a batch and hands it to its partition, unless `wait` is an error or there is no permit.
+    pub(super) async fn start(
+        context: RequestContext<'_>,
+        image: &Image,
+        permit: MayWrite<'_>,
+        data: PartitionProduceData,
+        wait: Result<Wait<'_>, ProduceError>,
+        frame_length: usize,
+        handover: Option<&mut Handover>,
+    ) -> Self {
+        let service = PartitionService::new(context, image);
+        let (index, records) = (
+            data.index,
+            detach(data.records.unwrap_or_default(), frame_length),
+        );
+        let appending = match (wait, permit) {
+            (Ok(wait), Ok(permit)) => {
+                service
+                    .produce(permit, index, records, wait, handover)
+                    .await
+            }
+            (Ok(_), Err(NoPermit::Denied)) => Err(ProduceError::Denied),
+            (Ok(_), Err(NoPermit::UnknownId)) => Err(ProduceError::UnknownTopicId),
+            (Err(error), _) => Err(error),
+        };
+        match appending {
+            Ok(Appending {
+                append_time_ms,
+                amount,
+                result,
+            }) => Self {
+                index,
+                append_time_ms: append_time_ms.unwrap_or(-1),
+                amount,
+                result: Pending::Appending(result),
+            },
+            Err(error) => Self {
+                index,
+                append_time_ms: -1,
+                amount: Amount::default(),
+                result: Pending::Known(Err(error)),
+            },
+        }
+    }
+}
+
+/// A batch that shares the buffer of its frame keeps the whole frame in memory, for example while it is in
+/// the tail cache. Copies a batch if its frame has much more than it and the headers of a request.
+fn detach(records: Bytes, frame_length: usize) -> Bytes {
+    const HEADERS_BYTES: usize = 192;
+    if frame_length > records.len() + records.len() / 8 + HEADERS_BYTES {
+        Bytes::copy_from_slice(&records)
+    } else {
+        records
+    }
+}
+
+/// Waits for the batches, at most for the client's timeout. Returns `None` if the client expects no
+/// response. An error closes the connection.
+pub(super) async fn finish(
+    metrics: &Metrics,
+    started: Started,
+    timer: &mut Timer,
+) -> Result<Option<ProduceResponse>, String> {
+    let Started {
+        wants_answer,
+        wait,
+        mut topics,
+    } = started;
+    let mut results = Vec::new();
+    let all = async {
+        for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            // Cancel-safe: after the timeout, the result is still taken below.
+            partition.ready().await;
+            results.push(partition.take());
+        }
+    };
+    let _ = timer.limit(wait, all).await;
+    let waited = results.len();
+    let rest = topics
+        .iter_mut()
+        .flat_map(|topic| &mut topic.partitions)
+        .skip(waited);
+    results.extend(rest.map(StartedPartition::take));
+    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    for (partition, result) in partitions.zip(&results) {
+        partition.count(metrics, result);
+    }
+    let mut results = results.into_iter();
+    let mut next = || results.next().expect("one result per partition");
+    if !wants_answer {
+        let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+        return match (0..partitions).find_map(|_| next().err()) {
+            Some(error) => Err(failed_silently(&error)),
+            None => Ok(None),
+        };
+    }
+    let responses = topics
+        .into_iter()
+        .map(|StartedTopic { topic, partitions }| {
+            let (name, topic_id) = topic.into_fields();
+            TopicProduceResponse {
+                partition_responses: partitions.iter().map(|p| p.answer(next())).collect(),
+                name,
+                topic_id,
+            }
+        })
+        .collect();
+    Ok(Some(ProduceResponse {
+        responses,
+        ..ProduceResponse::default()
+    }))
+}
+
+/// The reason for closing the connection of a client that expects no response.
+pub(super) fn failed_silently(error: &ProduceError) -> String {
+    format!("a produce request with acks=0 failed: {error}")
+}
+
+impl StartedPartition {
+    /// Whether the result is known.
+    pub(super) fn is_ready(&self) -> bool {
+        !matches!(&self.result, Pending::Appending(appended) if appended.is_empty())
+    }
+
+    /// Waits for the result.
+    pub(super) async fn ready(&mut self) {
+        if let Pending::Appending(appended) = &mut self.result {
+            let result = match appended.await {
+                Ok(result) => result.map_err(ProduceError::from),
+                // The shard has stopped. It is unknown whether the batch was appended.
+                Err(_) => Err(ShardError::Unconfirmed.into()),
+            };
+            self.result = Pending::Known(result);
+        }
+    }
+
+    /// Returns the result, or [`ProduceError::TimedOut`] if there is none yet.
+    pub(super) fn take(&mut self) -> Result<Appended, ProduceError> {
+        let taken = Pending::Known(Err(ProduceError::TimedOut));
+        match std::mem::replace(&mut self.result, taken) {
+            Pending::Known(result) => result,
+            Pending::Appending(mut appended) => match appended.try_recv() {
+                Ok(result) => Ok(result?),
+                Err(TryRecvError::Empty) => Err(ProduceError::TimedOut),
+                Err(TryRecvError::Closed) => Err(ShardError::Unconfirmed.into()),
+            },
+        }
+    }
+
+    pub(super) fn count(&self, metrics: &Metrics, result: &Result<Appended, ProduceError>) {
+        // Duplicates are not appended again, so they are not counted.
+        if matches!(result, Ok(appended) if appended.repeated.is_none()) {
+            metrics.data.produced(self.amount);
+        }
+    }
+
+    pub(super) fn answer(
+        &self,
+        result: Result<Appended, ProduceError>,
+    ) -> PartitionProduceResponse {
+        match result {
+            Ok(appended) => PartitionProduceResponse {
+                index: self.index,
+                base_offset: appended.base_offset.0.cast_signed(),
+                // For a duplicate, the log append time is that of the original.
+                log_append_time_ms: match appended.repeated {
+                    Some(first) if self.append_time_ms >= 0 => first,
+                    _ => self.append_time_ms,
+                },
+                log_start_offset: appended.start_offset.0.cast_signed(),
+                ..PartitionProduceResponse::default()
+            },
+            Err(error) => PartitionProduceResponse {
+                index: self.index,
+                error_code: produce_code(&error),
+                base_offset: -1,
+                error_message: Some(error.to_string()),
+                record_errors: match &error {
+                    ProduceError::Timestamps(error) => error.records(),
+                    ProduceError::Keys(error) => error.records(),
+                    ProduceError::Delay(error) => error.records(),
+                    ProduceError::SchemaIds(error) => error.records(),
+                    _ => Vec::new(),
+                },
+                ..PartitionProduceResponse::default()
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

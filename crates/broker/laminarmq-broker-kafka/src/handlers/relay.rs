@@ -1,0 +1,143 @@
+//! Serves single requests without a connection: those that the HTTP API of this node or of another makes for its clients.
+
+use super::{
+    Answer, Frame, HeaderCheck, Peer, check_header, finish, forwarding, produce_single, start,
+};
+use bytes::Bytes;
+use laminarmq_broker_node::base::supervisor::blocking;
+use laminarmq_broker_node::cluster::peer::AnswerFuture;
+use laminarmq_broker_node::cluster::{Forwarded, RelayError, control};
+use laminarmq_broker_node::net::Timer;
+use laminarmq_broker_services::{Caller, NodeContext, RequestContext, respond_to_control};
+use laminarmq_kafka::single_produce::SingleProduce;
+use laminarmq_kafka::{AnyRequest, ApiKey, Reader, RequestHeader};
+use laminarmq_replica::Sendable;
+use std::os::unix::fs::FileExt;
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Takes a request without its length, and returns the response with it.
+pub async fn serve(node: &NodeContext, caller: Caller, frame: Bytes) -> Result<Bytes, RelayError> {
+    if *node.stopping.borrow() {
+        return Err(RelayError::NotServed);
+    }
+    match SingleProduce::parse(&frame) {
+        Some(request) => append(node, caller, &frame, request).await,
+        // Boxed, because each append would otherwise copy the state of the largest handler.
+        None => Box::pin(serve_other(node, caller, frame)).await,
+    }
+}
+
+async fn append(
+    node: &NodeContext,
+    caller: Caller,
+    frame: &Bytes,
+    request: SingleProduce,
+) -> Result<Bytes, RelayError> {
+    let (peer, _open) = Peer::for_one_request(caller);
+    let context =
+        RequestContext::new(node, &peer.caller).with_client_id(SingleProduce::client_id(frame));
+    node.metrics.requests.received(ApiKey::Produce);
+    peer.meter.admit_request(context).await;
+    let starting = pin!(produce_single::start(context, request, frame.len()));
+    let mut started = peer.meter.timed(context, ApiKey::Produce, starting).await;
+    started.ready(&mut Timer::default()).await;
+    let (finished, mut response) = (started.finish(node).ok().flatten(), Vec::new());
+    finished
+        .and_then(|it| it.put_for(node, &peer, &mut response).ok())
+        .ok_or(RelayError::Unconfirmed)?;
+    Ok(response.into())
+}
+
+async fn serve_other(
+    node: &NodeContext,
+    caller: Caller,
+    frame: Bytes,
+) -> Result<Bytes, RelayError> {
+    if frame.starts_with(control::MAGIC) {
+        return Ok(respond_to_control(RequestContext::new(node, &caller), &frame).await);
+    }
+    let invalid = |error: laminarmq_kafka::DecodeError| RelayError::Invalid(error.to_string());
+    let (length, mut reader) = (frame.len(), Reader::new(frame.clone()));
+    let header = RequestHeader::decode(&mut reader).map_err(invalid)?;
+    let HeaderCheck::Served = check_header(&header, &reader) else {
+        return Err(RelayError::Outdated);
+    };
+    let request = AnyRequest::decode(&header, &mut reader).map_err(invalid)?;
+    let (peer, _open) = Peer::for_one_request(caller);
+    let context =
+        RequestContext::new(node, &peer.caller).with_client_id(header.client_id.as_deref());
+    node.metrics.requests.received(header.api_key);
+    peer.meter.admit_request(context).await;
+    let started = match forwarding::forward(context, &request, frame).await {
+        Some(answer) => answer.into(),
+        None => start(node, &peer, header, request, length).await,
+    };
+    let answer = finish(node, &peer, started, &mut Timer::default()).await;
+    join(answer.ok().flatten().ok_or(RelayError::Unconfirmed)?)
+        .await
+        .ok_or(RelayError::Unconfirmed)
+}
+
+/// A response, which keeps its share of the memory for fetches.
+struct Joined {
+    bytes: Vec<u8>,
+    _share: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Joined {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+async fn join(Answer { frame, share }: Answer) -> Option<Bytes> {
+    let bytes = match frame {
+        Frame::Memory(pieces) => pieces.concat(),
+        Frame::Mixed(pieces) => blocking(move || read(&pieces)).await??,
+    };
+    Some(Bytes::from_owner(Joined {
+        bytes,
+        _share: share,
+    }))
+}
+
+fn read(pieces: &[Sendable]) -> Option<Vec<u8>> {
+    let mut bytes =
+        Vec::with_capacity(usize::try_from(pieces.iter().map(Sendable::len).sum::<u64>()).ok()?);
+    for piece in pieces {
+        match piece {
+            Sendable::Memory(piece) => bytes.extend_from_slice(piece),
+            Sendable::File(slice) => {
+                let start = bytes.len();
+                bytes.resize(start + usize::try_from(slice.len()).ok()?, 0);
+                slice
+                    .file()
+                    .read_exact_at(&mut bytes[start..], slice.position())
+                    .ok()?;
+            }
+        }
+    }
+    Some(bytes)
+}
+
+/// Returns the handler of the requests of other nodes. It returns `None` once the node has stopped.
+pub fn responder(
+    node: &Arc<NodeContext>,
+) -> impl Fn(Forwarded) -> Option<AnswerFuture> + Send + Sync + use<> {
+    // The context owns the connections, which own the handler.
+    let node = Arc::downgrade(node);
+    move |request| {
+        let node = node.upgrade()?;
+        let caller = node.relayed_caller(&request)?;
+        Some(Box::pin(async move {
+            match serve(&node, caller, request.frame).await {
+                Ok(response) => response,
+                // An empty response would say that the request has had no effect. This one is invalid.
+                Err(RelayError::Unconfirmed) => Bytes::from_static(&[0]),
+                Err(_) => Bytes::new(),
+            }
+        }))
+    }
+}

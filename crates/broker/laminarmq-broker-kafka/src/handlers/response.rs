@@ -1,0 +1,100 @@
+//! Encodes responses.
+
+use super::{Peer, produce};
+use bytes::Bytes;
+use laminarmq_broker_services::{NodeContext, RequestContext};
+use laminarmq_kafka::{EncodeError, Message, RequestHeader, encode_response};
+use laminarmq_replica::Sendable;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// An encoded response.
+#[derive(Debug)]
+pub(crate) struct Answer {
+    /// The frame, starting with its length prefix.
+    pub(crate) frame: Frame,
+    /// Its share of the fetch response bytes in flight. Released on drop.
+    pub(crate) share: Option<OwnedSemaphorePermit>,
+}
+
+impl From<Vec<Bytes>> for Answer {
+    fn from(pieces: Vec<Bytes>) -> Self {
+        Self {
+            frame: Frame::Memory(pieces),
+            share: None,
+        }
+    }
+}
+
+/// What a handler leaves for its connection.
+#[derive(Debug)]
+pub(crate) enum Response {
+    /// An error closes the connection.
+    Ready(Result<Answer, EncodeError>),
+    /// It depends on batches that the partitions are still writing.
+    AfterAppends(RequestHeader, produce::Started),
+}
+
+/// The result of a handler.
+pub(super) trait Respond: Sized {
+    /// Sets the throttle time, if the response is complete.
+    fn throttled(self, _: RequestContext<'_>, _: &Peer, _: &RequestHeader) -> Self {
+        self
+    }
+
+    fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response;
+}
+
+impl<M: Message> Respond for M {
+    fn throttled(
+        mut self,
+        context: RequestContext<'_>,
+        peer: &Peer,
+        header: &RequestHeader,
+    ) -> Self {
+        self.set_throttle_time_ms(peer.meter.throttle_time_ms(context.node, header.api_key));
+        self
+    }
+
+    fn respond(self, context: RequestContext<'_>, header: &RequestHeader) -> Response {
+        Response::Ready(encode(context.node, header, &self).map(Answer::from))
+    }
+}
+
+impl Respond for produce::Started {
+    fn respond(self, _: RequestContext<'_>, header: &RequestHeader) -> Response {
+        // Without the client id, which would be copied.
+        let header = RequestHeader {
+            client_id: None,
+            ..*header
+        };
+        Response::AfterAppends(header, self)
+    }
+}
+
+/// An encoded frame.
+#[derive(Debug)]
+pub(crate) enum Frame {
+    /// It is in memory.
+    Memory(Vec<Bytes>),
+    /// Some of its record batches are sent from files.
+    Mixed(Vec<Sendable>),
+}
+
+pub(super) fn unwritable(error: &EncodeError) -> String {
+    format!("cannot encode the response: {error}")
+}
+
+/// Encodes a response, and counts its error codes in the metrics.
+pub(super) fn encode<M: Message>(
+    node: &NodeContext,
+    header: &RequestHeader,
+    response: &M,
+) -> Result<Vec<Bytes>, EncodeError> {
+    count_errors(node, header, response);
+    encode_response(header, response)
+}
+
+pub(super) fn count_errors<M: Message>(node: &NodeContext, header: &RequestHeader, response: &M) {
+    let requests = &node.metrics.requests;
+    response.error_codes(&mut |code| requests.code(header.api_key, code));
+}

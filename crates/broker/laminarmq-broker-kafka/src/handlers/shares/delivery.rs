@@ -1,0 +1,154 @@
+//! Reads the records of acquired jobs. Jobs that do not get into the response go back to their partition, and their delivery does not
+//! count.
+
+use super::acquire::{Acquired, bytes_of};
+use super::error::PartitionError;
+use super::member::Member;
+use super::selection::{self, Selection};
+use laminarmq::FileEnv;
+use laminarmq_broker_node::base::routing::Handover;
+use laminarmq_broker_services::RequestContext;
+use laminarmq_broker_services::partitions::PartitionService;
+use laminarmq_core::groups::OffsetKey;
+use laminarmq_core::metadata::Image;
+use laminarmq_core::queues::{Acknowledgement, Atomicity, Outcome, Request, Run};
+use laminarmq_core::shard::ShardError;
+use laminarmq_replica::{FetchPlan, Offset, Sendable};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
+
+#[derive(Default)]
+pub(super) struct Delivery {
+    pub(super) selections: Vec<(OffsetKey, Selection)>,
+    pub(super) failures: BTreeMap<OffsetKey, PartitionError>,
+    /// The share of the fetch response bytes in flight.
+    pub(super) share: Option<OwnedSemaphorePermit>,
+}
+
+impl Delivery {
+    pub(super) fn record_bytes(&self) -> u64 {
+        let pieces = self.selections.iter().flat_map(|(_, it)| &it.pieces);
+        pieces.map(|it| it.len() as u64).sum()
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct JobReader<'a> {
+    pub(super) context: RequestContext<'a>,
+    pub(super) member: &'a Member,
+}
+
+impl JobReader<'_> {
+    /// Only the jobs of the first partition may exceed `bytes_max`.
+    pub(super) async fn read(
+        self,
+        Acquired { jobs, failures }: Acquired,
+        bytes_max: u64,
+    ) -> Delivery {
+        let mut delivery = Delivery {
+            failures,
+            ..Delivery::default()
+        };
+        let (mut fitting, mut bytes) = (Vec::new(), 0);
+        for (key, jobs) in jobs {
+            if fitting.is_empty() || bytes + bytes_of(&jobs) <= bytes_max {
+                bytes += bytes_of(&jobs);
+                fitting.push((key, jobs));
+            } else {
+                self.give_back(key, jobs.runs).await;
+            }
+        }
+        if fitting.is_empty() {
+            return delivery;
+        }
+        let image = self.context.node.image();
+        delivery.share = self.reserve(&image, bytes).await;
+        for (key, jobs) in fitting {
+            if delivery.share.is_none() {
+                self.give_back(key, jobs.runs).await;
+                continue;
+            }
+            match self.select(&image, jobs.reads, &jobs.runs).await {
+                Ok(mut selection) => {
+                    self.report(key, std::mem::take(&mut selection.gaps), Outcome::Gap)
+                        .await;
+                    let pieces = selection.pieces.iter().cloned().map(Sendable::Memory);
+                    self.context
+                        .node
+                        .metrics
+                        .data
+                        .fetched(&Vec::from_iter(pieces));
+                    delivery.selections.push((key, selection));
+                }
+                Err(error) => {
+                    self.give_back(key, jobs.runs).await;
+                    delivery.failures.insert(key, error.into());
+                }
+            }
+        }
+        delivery
+    }
+
+    /// Waits for memory, but leaves the worker at least half of the time of its locks.
+    async fn reserve(self, image: &Image, bytes: u64) -> Option<OwnedSemaphorePermit> {
+        let node = self.context.node;
+        let most = node.config.limits.fetch_bytes_in_flight;
+        let bytes = u32::try_from(bytes).unwrap_or(most).min(most);
+        let share = Arc::clone(&node.budgets.fetch_bytes).acquire_many_owned(bytes);
+        timeout(self.member.lock_duration(image) / 2, share)
+            .await
+            .ok()?
+            .ok()
+    }
+
+    async fn select(
+        self,
+        image: &Image,
+        reads: Vec<FetchPlan<FileEnv>>,
+        runs: &[Run],
+    ) -> Result<Selection, ShardError> {
+        let batches = PartitionService::new(self.context, image)
+            .read_jobs_in_parts(reads)
+            .await?;
+        let selection = if selection::is_slow(&batches, runs) {
+            let runs = runs.to_vec();
+            let job = move || selection::select(batches, &runs);
+            self.context.node.run_batch_job(job).await?
+        } else {
+            selection::select(batches, runs)
+        };
+        selection.map_err(|error| ShardError::Unreadable(error.to_string()))
+    }
+
+    pub(super) async fn give_back(self, key: OffsetKey, runs: Vec<Run>) {
+        let offsets = runs.into_iter().map(|it| it.offsets).collect();
+        self.report(key, offsets, Outcome::Undelivered).await;
+    }
+
+    /// After a failure, the locks expire or have ended with their leader.
+    async fn report(self, key: OffsetKey, offsets: Vec<Range<Offset>>, outcome: Outcome) {
+        if offsets.is_empty() {
+            return;
+        }
+        let (node, holder) = (self.context.node, self.member.holder);
+        let acknowledgement = |offsets| Acknowledgement {
+            holder,
+            offsets,
+            outcome,
+        };
+        let request = Request::Acknowledge(
+            offsets.into_iter().map(acknowledgement).collect(),
+            Atomicity::Each,
+        );
+        let context = RequestContext::internal(node);
+        let mut handover = Handover::default();
+        drop(
+            self.member
+                .ask(context, &node.image(), key, request, &mut handover),
+        );
+        handover.send(&node.router).await;
+    }
+}

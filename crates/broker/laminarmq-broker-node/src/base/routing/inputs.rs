@@ -1,0 +1,83 @@
+//! The inputs of shards in the broker: real files, and channels for the responses.
+
+use laminarmq::FileEnv;
+use laminarmq_core::host::{self, ProposalToken};
+use laminarmq_core::participant::Join;
+use laminarmq_core::queues::Answer;
+use laminarmq_core::shard::{
+    Append, Appended, Input, ShardError, ShardTypeConfig, TransactionInput,
+};
+use laminarmq_replica::{FetchPlan, GroupId, LogIndex, Offset, OffsetAnswer, TrimTo};
+use tokio::sync::{mpsc, oneshot};
+
+/// Runs shards on real files, with tokio channels for the responses.
+#[derive(Debug)]
+pub struct BrokerTypeConfig;
+
+impl ShardTypeConfig for BrokerTypeConfig {
+    type Env = FileEnv;
+    type AppendReply = oneshot::Sender<Result<Appended, ShardError>>;
+    type ReadReply = oneshot::Sender<Vec<Result<FetchPlan<FileEnv>, ShardError>>>;
+    type LookupReply = oneshot::Sender<Result<OffsetAnswer<FileEnv>, ShardError>>;
+    type MeasureReply = oneshot::Sender<Vec<Result<u64, ShardError>>>;
+    type CommandReply = CommandReply;
+    type TrimReply = oneshot::Sender<Result<Offset, ShardError>>;
+    type ChangeReply = oneshot::Sender<Result<(), ShardError>>;
+    type QueueReply = oneshot::Sender<Result<Answer<FileEnv>, ShardError>>;
+}
+
+pub type ShardInput = Input<BrokerTypeConfig>;
+
+pub(crate) type Mailbox = mpsc::Sender<ShardInput>;
+
+/// Where to send the result of a proposed command.
+#[derive(Debug)]
+pub enum CommandReply {
+    /// A caller that waits for the result only.
+    Once(oneshot::Sender<Result<LogIndex, ShardError>>),
+    /// The state machine of this partition. It receives the result after the command itself.
+    Host {
+        group: GroupId,
+        token: ProposalToken,
+    },
+}
+
+/// The input for a batch; `join` is set if it is of a transaction.
+#[inline]
+pub fn append_input(append: Append<BrokerTypeConfig>, join: Option<Box<Join>>) -> ShardInput {
+    match join {
+        None => Input::Append(append),
+        Some(join) => Input::Transaction(
+            append.group,
+            Box::new(TransactionInput::Append(append, *join)),
+        ),
+    }
+}
+
+/// Converts an output of a state machine to an input for its shard, or passes it to `respond`.
+pub fn host_input<R, A>(
+    group: GroupId,
+    output: host::Output<R, A>,
+    respond: impl FnOnce(R, A),
+) -> Option<ShardInput> {
+    match output {
+        host::Output::Reply { reply, answer } => {
+            respond(reply, answer);
+            None
+        }
+        host::Output::Propose { token, command } => Some(Input::Command {
+            group,
+            command,
+            reply: CommandReply::Host { group, token },
+        }),
+        host::Output::Trim { first_kept } => {
+            // The result is ignored: if the truncation fails, the next one covers it.
+            let (reply, _) = oneshot::channel();
+            Some(Input::Trim {
+                group,
+                to: TrimTo::Index(first_kept),
+                reply,
+            })
+        }
+    }
+}

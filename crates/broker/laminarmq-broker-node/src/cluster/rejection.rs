@@ -1,0 +1,80 @@
+//! Stops this process if another node rejects it permanently: it was removed, its version is too old, or another process is running with the
+//! same node id, for example because a service file was copied.
+//!
+//! The other nodes accept one process per node id (see `peer::sessions`). The rejected one stops: a starting process before
+//! it takes part in any group, a running one only if the rejecting node has never accepted it. So the process that came first
+//! continues.
+
+use super::{BootstrapError, Cluster};
+use crate::base::failure::FailStop;
+use crate::base::node_id::NodeId;
+use crate::cluster::peer::Rejection;
+use crate::cluster::trust::Standing;
+use crate::limits::{REJECTED_CHECK_EVERY, REJECTED_WAIT_MAX};
+use tokio::time::interval;
+
+/// Returns whether a node rejects this starting process. This is an error after [`REJECTED_WAIT_MAX`]: until
+/// then, the node may not have noticed that the previous process of this node has ended.
+pub(super) fn is_rejected(cluster: &Cluster) -> Result<bool, BootstrapError> {
+    check_membership(cluster)?;
+    let rejections = cluster.peers.rejections();
+    match rejections.iter().find(|it| it.lasted >= REJECTED_WAIT_MAX) {
+        Some(rejection) => Err(error(cluster, rejection)),
+        None => Ok(!rejections.is_empty()),
+    }
+}
+
+/// Keeps a node from beginning a cluster by itself at the address of a member of another one. It would acknowledge records of that
+/// cluster's clients, which are gone when its data directory returns.
+pub(super) fn check_not_expected(cluster: &Cluster) -> Result<(), BootstrapError> {
+    match cluster.peers.other_cluster() {
+        Some((by, host)) if cluster.others().len() == 0 => Err(BootstrapError::Expected {
+            by: NodeId(by),
+            host,
+        }),
+        _ => Ok(()),
+    }
+}
+
+/// Fails if this node was removed, or cannot register its key.
+pub fn check_membership(cluster: &Cluster) -> Result<(), BootstrapError> {
+    if cluster.nodes.was_removed(cluster.me) || cluster.trust.standing() == Standing::Removed {
+        return Err(BootstrapError::Removed {
+            node: NodeId(cluster.me),
+        });
+    }
+    match cluster.trust.failure() {
+        Some(reason) => Err(BootstrapError::Join {
+            reason: reason.to_owned(),
+        }),
+        None => Ok(()),
+    }
+}
+
+fn error(cluster: &Cluster, rejection: &Rejection) -> BootstrapError {
+    BootstrapError::Rejected {
+        node: NodeId(cluster.me),
+        by: NodeId(rejection.by),
+        reason: rejection.reason.clone(),
+    }
+}
+
+/// Stops this process if another node has rejected it since its start.
+pub async fn run(cluster: Cluster, failure: FailStop) {
+    if !cluster.has_port {
+        return;
+    }
+    let mut pace = interval(REJECTED_CHECK_EVERY);
+    loop {
+        pace.tick().await;
+        if let Err(error) = check_membership(&cluster) {
+            return failure.set(&error.to_string());
+        }
+        let rejections = cluster.peers.rejections();
+        let is_second = |it: &&Rejection| !it.was_accepted && it.lasted >= REJECTED_WAIT_MAX;
+        if let Some(rejection) = rejections.iter().find(is_second) {
+            failure.set(&error(&cluster, rejection).to_string());
+            return;
+        }
+    }
+}

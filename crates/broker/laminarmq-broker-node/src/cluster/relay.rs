@@ -1,0 +1,62 @@
+//! Takes a request of the HTTP API to the node that can serve it.
+
+use super::peer::{CallError, RequestKind};
+use super::{Cluster, Forwarded, Rpc};
+use crate::limits::TICK;
+use bytes::Bytes;
+use laminarmq_core::features::Feature;
+use laminarmq_core::ids::NodeId;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Why a relayed request has no response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RelayError {
+    /// The request has had no effect, and may succeed later.
+    NotServed,
+    /// It is unknown whether the request has taken effect.
+    Unconfirmed,
+    /// The node runs a version without this request.
+    Outdated,
+    /// The request or its response does not fit into a call between nodes.
+    TooLarge,
+    Invalid(String),
+}
+
+impl Cluster {
+    /// Returns the response with its length. Stops waiting once the node is unreachable.
+    pub async fn relay(
+        &self,
+        node: NodeId,
+        request: &Forwarded,
+        wait: Duration,
+    ) -> Result<Bytes, RelayError> {
+        let is_unreachable = || self.liveness.unreachable_nodes().contains(&node);
+        if self.peers.feature_level(node).is_none() || is_unreachable() {
+            return Err(RelayError::NotServed);
+        }
+        if !self.supports(node, Feature::Relay) {
+            return Err(RelayError::Outdated);
+        }
+        let bytes = request.encode().ok_or(RelayError::NotServed)?;
+        let mut call = pin!(
+            self.peers
+                .forward(node, RequestKind(Rpc::Relay as u8), bytes, wait)
+        );
+        loop {
+            return match timeout(TICK, &mut call).await {
+                Ok(Ok(response)) if response.is_empty() => Err(RelayError::NotServed),
+                Ok(Ok(response)) => Ok(response),
+                Ok(Err(CallError::TooLarge)) => Err(RelayError::TooLarge),
+                Ok(Err(CallError::UnknownNode | CallError::NotConnected | CallError::Busy)) => {
+                    Err(RelayError::NotServed)
+                }
+                Err(_) if !is_unreachable() => continue,
+                Ok(Err(CallError::Lost | CallError::TimedOut)) | Err(_) => {
+                    Err(RelayError::Unconfirmed)
+                }
+            };
+        }
+    }
+}

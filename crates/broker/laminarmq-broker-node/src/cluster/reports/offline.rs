@@ -1,0 +1,45 @@
+//! Tells the other nodes about the offline replicas of this one.
+
+use super::{Next, Recipient, Report, Scope, change_of, to_each_node};
+use crate::cluster::offline::encode;
+use crate::cluster::{Cluster, Rpc};
+use crate::limits::{LEADER_UPDATE_FULL_INTERVAL, LEADER_UPDATE_RETRY};
+use laminarmq_core::features::Feature;
+use laminarmq_replica::GroupId;
+use std::collections::BTreeSet;
+use tokio::sync::watch;
+
+pub async fn report(cluster: Cluster) {
+    let own = &cluster.leaders.offline.own;
+    to_each_node(&cluster, |to| OwnReplicas {
+        to,
+        groups: own.subscribe(),
+    })
+    .await;
+}
+
+struct OwnReplicas {
+    to: Recipient,
+    groups: watch::Receiver<Option<BTreeSet<GroupId>>>,
+}
+
+impl Report for OwnReplicas {
+    async fn send(&mut self, _: Scope) -> Next {
+        let Some(groups) = self.groups.borrow_and_update().clone() else {
+            return Next::AtChange;
+        };
+        if !self.to.supports(Feature::OfflineReplicas)
+            || !self.to.update(Rpc::OfflineReplicas, encode(&groups)).await
+        {
+            Next::Within(LEADER_UPDATE_RETRY)
+        } else if groups.is_empty() {
+            Next::AtChange
+        } else {
+            Next::Within(LEADER_UPDATE_FULL_INTERVAL)
+        }
+    }
+
+    async fn changed(&mut self) {
+        change_of(&mut self.groups).await;
+    }
+}

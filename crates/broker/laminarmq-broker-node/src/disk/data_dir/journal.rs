@@ -1,0 +1,174 @@
+//! The files of the journal, and its replay at a start.
+
+use super::names::{TOPICS, segment_paths};
+use super::{DataDir, DataDirError, PartitionName};
+use crate::base::parallel::in_parallel;
+use crate::disk::space::Space;
+use bytes::Bytes;
+use laminarmq::{ReadAt, sync_directory};
+use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_replica::journal::{JournalContents, JournalFile, JournalFs, JournaledLog, Replayed};
+use laminarmq_replica::{RaftStateFile, StateDir};
+use std::collections::BTreeSet;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A data directory as the place of a journal.
+#[derive(Debug)]
+pub struct JournalDir {
+    root: PathBuf,
+    /// `None`: it is only read.
+    space: Option<Arc<Space>>,
+}
+
+#[derive(Debug)]
+pub struct DiskFile(Arc<File>);
+
+impl JournalDir {
+    pub fn new(root: &Path, space: Arc<Space>) -> Self {
+        Self {
+            root: root.to_owned(),
+            space: Some(space),
+        }
+    }
+}
+
+impl DiskFile {
+    /// `None`: the file does not exist.
+    pub(super) fn open(path: &Path, options: &mut OpenOptions) -> io::Result<Option<Self>> {
+        match options.read(true).open(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            opened => Ok(Some(Self(Arc::new(opened?)))),
+        }
+    }
+}
+
+impl ReadAt for DiskFile {
+    fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        ReadAt::read_at(&self.0, position, length)
+    }
+}
+
+impl JournalFile for DiskFile {
+    fn length(&self) -> io::Result<u64> {
+        Ok(self.0.metadata()?.len())
+    }
+
+    fn write_at(&mut self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all_at(bytes, position)
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        self.0.sync_data().map_err(not_synced)
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn not_synced(error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("cannot sync the file: {error}"))
+}
+
+impl JournalFs for JournalDir {
+    type File = DiskFile;
+
+    fn open(&self, name: &str) -> io::Result<Option<DiskFile>> {
+        DiskFile::open(&self.root.join(name), &mut File::options())
+    }
+
+    fn create(&mut self, name: &str) -> io::Result<Option<DiskFile>> {
+        let opened =
+            File::open(&self.root).and_then(|root| Ok((root, File::create(self.root.join(name))?)));
+        // The logs are synced instead, and report a disk that has failed.
+        let Ok((root, file)) = opened else {
+            return Ok(None);
+        };
+        sync_directory(&root).map_err(not_synced)?;
+        Ok(Some(DiskFile(Arc::new(file))))
+    }
+
+    fn remove(&mut self, name: &str) -> io::Result<()> {
+        match fs::remove_file(self.root.join(name)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            _ => sync_directory(&File::open(&self.root)?).map_err(not_synced),
+        }
+    }
+
+    fn has_room(&self, bytes: u64) -> bool {
+        self.space
+            .as_ref()
+            .is_some_and(|space| space.takes_spare(bytes))
+    }
+}
+
+pub(super) fn read(root: &Path) -> Result<JournalContents<DiskFile>, DataDirError> {
+    let dir = JournalDir {
+        root: root.to_owned(),
+        space: None,
+    };
+    JournalContents::read(&dir)
+        .map_err(|error| DataDirError::io("read the journal in", root, error))
+}
+
+/// The file in the directory of a partition that the copies of its log belong to.
+pub(super) fn store_path(folder: &Path, log: &JournaledLog) -> PathBuf {
+    let [store, _] = segment_paths(folder, log.segment);
+    store
+}
+
+impl DataDir {
+    /// Completes the segments from the journal of the last process, and removes it. No log may be open.
+    pub fn replay_journal(&self, states: &mut RaftStateFile<StateDir>) -> Result<(), DataDirError> {
+        let journal = read(&self.root)?;
+        let logs: Vec<_> = journal.logs().collect();
+        self.space.make_room(logs.len());
+        let mut incomplete = BTreeSet::new();
+        for (log, replayed) in logs
+            .iter()
+            .zip(in_parallel(&logs, |log| self.replay_log(&journal, log)))
+        {
+            if replayed? == Replayed::Incomplete {
+                tracing::warn!(
+                    partition = ?log.name,
+                    "the journal has records that do not continue the segment: the replica compares its log with the others; if there \
+                     are none, check it with `laminarmq log verify`"
+                );
+                incomplete.insert(log.group);
+            }
+        }
+        if let Some(reason) = journal.corruption() {
+            tracing::error!(
+                reason,
+                "the journal is corrupt: replicas copy their latest records from other nodes; after a crash of the host, partitions \
+                 without another replica may have lost them; check the disk"
+            );
+        } else if !logs.is_empty() {
+            tracing::info!(partitions = logs.len(), "replayed the journal");
+        }
+        let is_corrupt = journal.corruption().is_some();
+        let may_lack =
+            |group| (is_corrupt && group != METADATA_GROUP) || incomplete.contains(&group);
+        let mut dir = JournalDir::new(&self.root, Arc::clone(&self.space));
+        journal
+            .finish(&mut dir, states, may_lack)
+            .map_err(|error| DataDirError::io("empty the journal in", &self.root, error))
+    }
+
+    fn replay_log(
+        &self,
+        journal: &JournalContents<DiskFile>,
+        log: &JournaledLog,
+    ) -> Result<Replayed, DataDirError> {
+        if log.name.contains('/') || PartitionName::parse(&log.name).is_none() {
+            return Ok(Replayed::Incomplete);
+        }
+        let path = store_path(&self.root.join(TOPICS).join(&log.name), log);
+        let replay = || match DiskFile::open(&path, File::options().write(true))? {
+            Some(mut store) => journal.replay(log, &mut store),
+            None => Ok(Replayed::Incomplete),
+        };
+        replay().map_err(|error| DataDirError::io("replay the journal into", &path, error))
+    }
+}

@@ -1,0 +1,49 @@
+//! The names of the files in a data directory.
+
+use std::path::{Path, PathBuf};
+
+use laminarmq_replica::journal::JOURNAL_FILES;
+
+/// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
+pub(super) const OWN: [&str; 18] = [
+    "LOCK",
+    "boot.json",
+    "clock.json",
+    "epoch.json",
+    HTTP_API,
+    HTTP_API_TWIN,
+    JOURNAL_FILES[0],
+    JOURNAL_FILES[1],
+    "meta.json",
+    META_COPY,
+    "nodes.json",
+    RAFT_STATE,
+    RAFT_STATE_ASIDE,
+    "reserve",
+    RESTORE,
+    RESTORED,
+    "scrub.json",
+    TOPICS,
+];
+
+/// The logs that the recovery of a cluster has downloaded from a backup.
+pub(super) const DOWNLOAD: &str = "recovery.download";
+/// An empty file in each directory that a version with the HTTP API has created.
+pub(super) const HTTP_API: &str = "http-api";
+pub(super) const HTTP_API_TWIN: &str = "http-api.json";
+pub(super) const META_COPY: &str = "meta.copy.json";
+pub(super) const RAFT_STATE: &str = "raft-state";
+/// The latest `raft-state` that was corrupt.
+pub(super) const RAFT_STATE_ASIDE: &str = "raft-state.corrupt";
+/// The steps that are pending after a restore.
+pub(super) const RESTORE: &str = "restore.json";
+/// An operator creates it in a directory that was put back from a backup.
+pub(super) const RESTORED: &str = "restored";
+/// Keys and passwords. It may exist before `meta.json`, and stays when the files of a recovered cluster are moved.
+pub(super) const SECURITY: &str = "security";
+pub(super) const TOPICS: &str = "topics";
+
+/// The store and the index of a segment, in the directory of its partition.
+pub fn segment_paths(folder: &Path, base_index: u64) -> [PathBuf; 2] {
+    ["log", "index"].map(|extension| folder.join(format!("{base_index:020}.{extension}")))
+}

@@ -1,0 +1,10 @@
+//! The data directory, its free space, and the budget of its background work.
+
+pub mod attachments;
+pub mod authority_files;
+pub mod budget;
+pub mod data_dir;
+pub mod removals;
+pub mod shared;
+pub mod space;
+pub mod timekeeping;

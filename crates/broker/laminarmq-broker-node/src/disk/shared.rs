@@ -1,0 +1,69 @@
+//! Holds a backup on the disk of the data directory to the [budget](super::budget) of background work.
+
+use super::budget::{DiskBudget, Urgency};
+use super::data_dir::DataDir;
+use crate::limits::backup::DELAY_IN_STEPS_MAX;
+use laminarmq_bucket::SharedDisk;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+#[derive(Default)]
+pub struct DataDisk {
+    /// Its device and its budget, once the directory is open.
+    opened: OnceLock<(u64, Arc<DiskBudget>)>,
+    /// Concurrent steps would add up to a long one.
+    turn: Mutex<()>,
+    is_backup_late: AtomicBool,
+}
+
+impl DataDisk {
+    /// Takes the time since a point was due. In steps, a backup would never catch up with clients that use the whole disk.
+    pub fn set_backup_delay(&self, delay: Duration) {
+        self.is_backup_late
+            .store(delay > DELAY_IN_STEPS_MAX, Ordering::Relaxed);
+    }
+
+    pub fn set(&self, dir: &DataDir) {
+        if let Ok(root) = dir.root().metadata() {
+            self.opened
+                .get_or_init(|| (root.dev(), Arc::clone(dir.budget())));
+        }
+    }
+}
+
+impl SharedDisk for DataDisk {
+    fn needs_steps(&self, device: u64) -> bool {
+        self.opened.get().is_some_and(|(own, _)| *own == device)
+            && !self.is_backup_late.load(Ordering::Relaxed)
+    }
+
+    fn step(&self, write: &mut dyn FnMut() -> io::Result<()>) -> io::Result<()> {
+        let (_, budget) = self.opened.get().expect("it has a device");
+        let _turn = self.turn.lock().expect("no holder panics");
+        let began = budget.now();
+        write()?;
+        budget.pause_after(began, Urgency::Normal);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::env::Env;
+
+    #[test]
+    fn only_a_timely_backup_on_this_disk_is_written_in_steps() {
+        let disk = DataDisk::default();
+        disk.opened
+            .set((7, Arc::new(DiskBudget::new(Env::system()))))
+            .unwrap();
+        disk.set_backup_delay(DELAY_IN_STEPS_MAX * 2);
+        assert!(!disk.needs_steps(7));
+        disk.set_backup_delay(Duration::ZERO);
+        assert!(disk.needs_steps(7) && !disk.needs_steps(8));
+    }
+}

@@ -1,0 +1,409 @@
+//! Free space on the disk of the data directory.
+//!
+//! ```text
+//! open       batches are accepted while the free space exceeds the margin
+//! stopped    produce requests are rejected; all other writes may use the margin and the first half of the reserve
+//! exhausted  the second half of the reserve is in use: only for deletions and the state of the replicas
+//! ```
+//!
+//! - The margin is for batches that were accepted and are not written yet.
+//! - The [reserve](reserve) is a preallocated file. When a write finds no space, the keeper shrinks this file and
+//!   the replicas retry their writes.
+//! - When space is available again, the reserve is refilled first. Then produce requests are accepted.
+//!
+//! Margin and reserve are proportional to the size of the disk, within limits.
+
+mod indexes;
+mod reserve;
+
+use laminarmq_core::space::{DiskSpace, Level, Need};
+
+use crate::limits::{
+    PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN, RESERVE_PART, SPACE_WARNING_PART,
+};
+use laminarmq::is_out_of_room;
+use laminarmq_core::ids::NodeId;
+use reserve::Reserve;
+use std::fmt;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use tokio::sync::Notify;
+
+/// Free and total size of a file system, in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Measure {
+    pub free: u64,
+    pub total: u64,
+}
+
+impl Measure {
+    fn of_disk(path: &Path) -> io::Result<Self> {
+        let stat = rustix::fs::statvfs(path)?;
+        Ok(Self {
+            free: stat.f_bavail.saturating_mul(stat.f_frsize),
+            total: stat.f_blocks.saturating_mul(stat.f_frsize),
+        })
+    }
+
+    /// Size of the full reserve, in bytes. The margin has the same size.
+    fn reserve(self) -> u64 {
+        let part = self.total / RESERVE_PART;
+        part.clamp(RESERVE_BYTES_MIN, RESERVE_BYTES_MAX)
+    }
+}
+
+/// Measures the file system. Tests supply their own function.
+struct Probe(Box<dyn Fn() -> io::Result<Measure> + Send + Sync>);
+
+impl fmt::Debug for Probe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Probe").finish()
+    }
+}
+
+/// Values for the metrics.
+#[derive(Debug, Clone, Copy)]
+pub struct SpaceNumbers {
+    pub measure: Measure,
+    pub reserve: u64,
+    pub is_open: bool,
+}
+
+/// See the module documentation.
+#[derive(Debug)]
+pub struct Space {
+    root: PathBuf,
+    probe: Probe,
+    level: AtomicU8,
+    /// Remaining bytes of batches that may be accepted before the next check.
+    budget: AtomicI64,
+    /// Size of the largest rejected batch.
+    rejected: AtomicU64,
+    /// Accepted batches wait for space.
+    data_waits: AtomicBool,
+    /// Other writes wait for space.
+    upkeep_waits: AtomicBool,
+    /// Nodes that reported that they reject produce requests.
+    full_nodes: Mutex<Arc<[NodeId]>>,
+    has_full_nodes: AtomicBool,
+    /// Wakes the keeper.
+    pub wake: Notify,
+    state: Mutex<State>,
+}
+
+/// State of the keeper.
+#[derive(Debug)]
+struct State {
+    reserve: Reserve,
+    measure: Measure,
+    /// The early warning was logged.
+    warned: bool,
+    /// A write failed although the file system reported enough free space, because of a quota for example.
+    was_refused: bool,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("no holder panics")
+}
+
+impl DiskSpace for Space {
+    fn level(&self) -> Level {
+        match self.level.load(Ordering::Relaxed) {
+            0 => Level::Open,
+            1 => Level::Stopped,
+            _ => Level::Exhausted,
+        }
+    }
+
+    #[inline]
+    fn admits(&self, bytes: usize) -> bool {
+        let size = i64::try_from(bytes).unwrap_or(i64::MAX);
+        if self.level() == Level::Open {
+            if self.budget.fetch_sub(size, Ordering::Relaxed) >= size {
+                return true;
+            }
+            self.budget.fetch_add(size, Ordering::Relaxed);
+        }
+        self.rejected.fetch_max(bytes as u64, Ordering::Relaxed);
+        self.wake.notify_one();
+        false
+    }
+
+    fn spare_bytes(&self) -> u64 {
+        match self.level() {
+            Level::Open => self.budget.load(Ordering::Relaxed).max(0).unsigned_abs(),
+            Level::Stopped | Level::Exhausted => 0,
+        }
+    }
+
+    fn is_short(&self, need: Need) {
+        let waits = match need {
+            Need::Data => &self.data_waits,
+            Need::Upkeep => &self.upkeep_waits,
+        };
+        if !waits.swap(true, Ordering::Relaxed) {
+            self.wake.notify_one();
+        }
+    }
+
+    fn has_full_nodes(&self) -> bool {
+        self.has_full_nodes.load(Ordering::Relaxed)
+    }
+
+    fn full_nodes(&self) -> Arc<[NodeId]> {
+        Arc::clone(&lock(&self.full_nodes))
+    }
+}
+
+impl Space {
+    /// Checks the disk of a locked data directory, and frees enough space for the start: from the reserve
+    /// or, if there is none yet, by deleting files that can be rebuilt.
+    pub fn open(root: &Path) -> io::Result<Arc<Self>> {
+        let path = root.to_owned();
+        Self::open_with(root, Probe(Box::new(move || Measure::of_disk(&path))))
+    }
+
+    fn open_with(root: &Path, probe: Probe) -> io::Result<Arc<Self>> {
+        let reserve = Reserve::open(root)?;
+        let mut state = State {
+            reserve,
+            measure: probe.0()?,
+            warned: false,
+            was_refused: false,
+        };
+        let wanted = state.measure.reserve();
+        if state.measure.free < wanted / 2 && state.reserve.bytes() < wanted / 4 {
+            indexes::remove_largest(root, wanted.min(RESERVE_BYTES_MIN))?;
+            state.measure = probe.0()?;
+            // Half of the freed space is left for the start itself.
+            state.reserve.grow(state.measure.free / 2);
+        }
+        let space = Self::with(root, probe, state);
+        space.make_room(0);
+        space.check_free_space();
+        Ok(Arc::new(space))
+    }
+
+    fn with(root: &Path, probe: Probe, state: State) -> Self {
+        Self {
+            root: root.to_owned(),
+            probe,
+            level: AtomicU8::new(Level::Open as u8),
+            budget: AtomicI64::new(0),
+            rejected: AtomicU64::new(0),
+            data_waits: AtomicBool::new(false),
+            upkeep_waits: AtomicBool::new(false),
+            full_nodes: Mutex::new(Arc::new([])),
+            has_full_nodes: AtomicBool::new(false),
+            wake: Notify::new(),
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Whether a file of this size can be written without taking the space that producers or deletions need.
+    pub fn has_room_for_copy(&self, bytes: u64) -> bool {
+        let measure = self.probe.0().unwrap_or_default();
+        let needed = bytes.saturating_add(3 * measure.reserve());
+        self.level() == Level::Open && measure.free >= needed
+    }
+
+    /// Whether the disk is full or nearly full, so that work which frees space has priority.
+    pub fn is_filling(&self) -> bool {
+        self.level() != Level::Open || lock(&self.state).warned
+    }
+
+    /// Takes space for a file that the broker can do without, if as much as the largest margin is left for batches.
+    pub(crate) fn takes_spare(&self, bytes: u64) -> bool {
+        let rest = |budget: i64| {
+            budget
+                .checked_sub_unsigned(bytes)
+                .filter(|rest| *rest >= RESERVE_BYTES_MAX.cast_signed())
+        };
+        self.level() == Level::Open
+            && self
+                .budget
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest)
+                .is_ok()
+    }
+
+    pub fn set_full_nodes(&self, nodes: Arc<[NodeId]>) {
+        self.has_full_nodes
+            .store(!nodes.is_empty(), Ordering::Relaxed);
+        *lock(&self.full_nodes) = nodes;
+    }
+
+    pub fn set_level(&self, level: Level) {
+        self.level.store(level as u8, Ordering::Relaxed);
+    }
+
+    pub fn numbers(&self) -> SpaceNumbers {
+        let state = lock(&self.state);
+        SpaceNumbers {
+            measure: state.measure,
+            reserve: state.reserve.bytes(),
+            is_open: self.level() == Level::Open,
+        }
+    }
+
+    /// Releases space from the reserve if there is not enough free space for the files of this number of
+    /// new partitions, or for a few small files.
+    pub fn make_room(&self, partitions: usize) {
+        let mut state = lock(&self.state);
+        let Ok(measure) = self.probe.0() else {
+            return;
+        };
+        state.measure = measure;
+        let wanted = measure.reserve();
+        let partitions = PARTITION_BYTES.saturating_mul(partitions as u64);
+        let short = partitions.max(wanted / 4).saturating_sub(measure.free);
+        if short > 0 {
+            let reserved = state.reserve.bytes();
+            // Keeps a part of the reserve: deletions need some space too.
+            let kept = reserved.saturating_sub(short).min(reserved / 2);
+            state.reserve.shrink_to(kept.max(reserved / 8));
+        }
+    }
+
+    /// Checks the disk and sets the limit for batches until the next check. Returns whether waiting writes
+    /// should be retried.
+    pub fn check_free_space(&self) -> bool {
+        let mut state = lock(&self.state);
+        state.reserve.verify();
+        match self.probe.0() {
+            Ok(measure) => state.measure = measure,
+            Err(error) => {
+                tracing::warn!(%error, path = %self.root.display(), "cannot determine the free disk space");
+                return false;
+            }
+        }
+        let data_waits = self.data_waits.swap(false, Ordering::Relaxed);
+        let upkeep_waits = self.upkeep_waits.swap(false, Ordering::Relaxed);
+        if data_waits || upkeep_waits {
+            state.was_refused |= state.measure.free > state.measure.reserve();
+            self.stop(&state);
+            self.release(&mut state, upkeep_waits);
+            return true;
+        }
+        let rejected = self.rejected.load(Ordering::Relaxed);
+        match self.level() {
+            Level::Open => {
+                let margin = state.measure.reserve();
+                let missing = margin.saturating_sub(state.reserve.bytes());
+                if missing > 0 && state.measure.free >= 2 * margin + missing {
+                    let before = state.reserve.bytes();
+                    state.reserve.grow(missing);
+                    state.measure.free -= state.reserve.bytes() - before;
+                }
+                if state.measure.free < margin + rejected {
+                    self.stop(&state);
+                } else {
+                    warn_early(&mut state);
+                    self.open_for(state.measure.free - margin);
+                }
+            }
+            Level::Stopped | Level::Exhausted => self.recover(&mut state, rejected),
+        }
+        false
+    }
+
+    fn open_for(&self, bytes: u64) {
+        let budget = i64::try_from(bytes).unwrap_or(i64::MAX / 2);
+        self.budget.store(budget, Ordering::Relaxed);
+        self.rejected.store(0, Ordering::Relaxed);
+        self.set_level(Level::Open);
+    }
+
+    fn stop(&self, state: &State) {
+        if self.level() != Level::Open {
+            return;
+        }
+        self.set_level(Level::Stopped);
+        tracing::warn!(
+            free_bytes = state.measure.free,
+            total_bytes = state.measure.total,
+            path = %self.root.display(),
+            "the disk is full: rejecting produce requests, reads still work; delete records (laminarmq topic trim) or topics, \
+             lower their retention, or make the disk larger"
+        );
+    }
+
+    /// Shrinks the reserve for writes that found no space.
+    fn release(&self, state: &mut State, is_upkeep: bool) {
+        let (bytes, half) = (state.reserve.bytes(), state.measure.reserve() / 2);
+        if bytes > half {
+            state.reserve.shrink_to(half);
+        } else if is_upkeep && bytes > 0 {
+            // In steps, so that a single request does not use up the reserve.
+            state.reserve.shrink_to(bytes - bytes.min(half.div_ceil(4)));
+            self.set_level(Level::Exhausted);
+        }
+    }
+
+    /// Refills the reserve, then accepts produce requests again if there is enough free space left.
+    fn recover(&self, state: &mut State, rejected: u64) {
+        let wanted = state.measure.reserve();
+        let missing = wanted.saturating_sub(state.reserve.bytes());
+        let spare = state.measure.free.saturating_sub(wanted / 2);
+        if missing > 0 && spare > 0 {
+            state.reserve.grow(missing.min(spare));
+        }
+        let half = wanted / 2;
+        if state.reserve.is_full(half) && self.level() == Level::Exhausted {
+            self.set_level(Level::Stopped);
+        }
+        if !state.reserve.is_full(wanted) {
+            return;
+        }
+        let free = state.measure.free.saturating_sub(missing);
+        if free < 2 * wanted + rejected {
+            return;
+        }
+        if state.was_refused && !state.reserve.can_grow(wanted) {
+            return;
+        }
+        state.was_refused = false;
+        state.warned = false;
+        self.open_for(free - wanted);
+        tracing::info!(
+            free_bytes = free,
+            total_bytes = state.measure.total,
+            "disk space is available again: accepting produce requests"
+        );
+    }
+}
+
+/// Logs one warning when the disk is nearly full.
+fn warn_early(state: &mut State) {
+    let Measure { free, total } = state.measure;
+    let limit = state.measure.reserve();
+    let early = (total / SPACE_WARNING_PART).max(2 * limit);
+    if free >= early + early / 4 {
+        state.warned = false;
+    } else if free < early && !state.warned {
+        state.warned = true;
+        tracing::warn!(
+            free_bytes = free,
+            total_bytes = total,
+            limit_bytes = limit,
+            "the disk is nearly full: below limit_bytes of free space, produce requests are rejected; delete records or topics, \
+             lower their retention, or make the disk larger"
+        );
+    }
+}
+
+/// Whether an operation on the data directory failed for lack of disk space.
+pub(crate) fn was_out_of_room(error: &(dyn std::error::Error + 'static)) -> bool {
+    let mut cause = Some(error);
+    while let Some(error) = cause {
+        if let Some(error) = error.downcast_ref::<io::Error>() {
+            return is_out_of_room(error);
+        }
+        cause = error.source();
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,70 @@
+//! Limits of the HTTP API. `docs/http.md` states those that clients notice.
+
+use super::{PEER_CALL_BYTES_MAX, PEER_FORWARDS_MAX};
+use std::time::Duration;
+
+/// Maximum size of the body of an append, in bytes. Its batches fit into a call between nodes.
+pub const APPEND_BYTES_MAX: usize = 3 << 20;
+pub const APPEND_RECORDS_MAX: usize = 10_000;
+const _: () = assert!(APPEND_BYTES_MAX + 100 * APPEND_RECORDS_MAX < PEER_CALL_BYTES_MAX);
+/// Maximum size of any other body, in bytes.
+pub const JSON_BYTES_MAX: usize = 256 << 10;
+/// Maximum time for a whole body, and between two of its parts.
+pub const BODY_WAIT_MAX: Duration = Duration::from_secs(30);
+pub const BODY_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// A connection is closed if its client accepts no byte for this long.
+pub const SEND_STALL_MAX: Duration = Duration::from_secs(30);
+
+/// Maximum time that a request waits for a leader or a coordinator, and for one of their responses.
+pub const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
+pub const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(15);
+pub const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Maximum time for the part of a node in an overview.
+pub const NODE_WAIT_MAX: Duration = Duration::from_secs(3);
+/// Maximum time that a request waits for memory or for a place among the connections.
+pub const SPACE_WAIT_MAX: Duration = Duration::from_secs(5);
+/// Maximum number of concurrent requests that are not about records.
+pub const ADMINISTRATION_MAX: usize = 16;
+
+/// A page of records ends once it has this many bytes, or has looked at this many.
+pub const PAGE_BYTES: usize = 1 << 20;
+pub const SCAN_BYTES: usize = 32 << 20;
+pub const PAGE_RECORDS_MAX: usize = 10_000;
+/// The records that one fetch asks for, in bytes.
+pub const FETCH_BYTES: usize = 512 << 10;
+/// Memory that a read reserves before it fetches: for the batches, their records and the page.
+pub const READ_MEMORY_BYTES: usize = 3 * PAGE_BYTES;
+/// Responses up to this size are part of the memory of their connection.
+pub const SMALL_RESPONSE_BYTES: usize = 4 << 10;
+/// Maximum number of partitions of one read. Its cursor must fit into the head of a request.
+pub const READ_PARTITIONS_MAX: usize = 512;
+pub const POLL_WAIT_MAX: Duration = Duration::from_secs(60);
+/// Interval at which an idle stream is written to, and its login is verified again.
+pub const STREAM_HEARTBEAT: Duration = Duration::from_secs(15);
+
+/// Maximum number of partitions with live readers on one node.
+pub const TAILS_MAX: usize = 4096;
+/// A tail keeps its newest records up to this size, in bytes, and at most as long as one of its fetches waits.
+pub const TAIL_BYTES: usize = 64 << 10;
+pub const TAIL_WAIT: Duration = Duration::from_secs(2);
+/// Maximum number of fetches that wait on other nodes, so that calls are left for appends and transactions. Further tails poll.
+pub const REMOTE_WAITS_MAX: usize = PEER_FORWARDS_MAX / 2;
+pub const TAIL_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub const HISTORY_INTERVAL: Duration = Duration::from_secs(10);
+pub const HISTORY_SAMPLES: usize = 360;
+/// Maximum number of groups of one node whose lag is recorded.
+pub const HISTORY_GROUPS_MAX: usize = 500;
+
+/// Maximum size of the body of a request to the schema registry, in bytes. Quoting makes a schema larger.
+pub const REGISTRY_BODY_BYTES_MAX: usize = 2 << 20;
+/// Maximum time that a read of records waits for the schemas that this node does not know.
+pub const DECODE_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Maximum number of topics or groups on a page.
+pub const LISTED_MAX: usize = 1000;
+/// Maximum size of a key or a value that is encoded with a schema, in bytes. Parsed JSON can take
+/// 80 times as much memory.
+pub const ENCODED_JSON_BYTES_MAX: usize = 256 << 10;
+/// Maximum time for encoding the records of an append.
+pub const ENCODING_WAIT_MAX: Duration = Duration::from_secs(10);

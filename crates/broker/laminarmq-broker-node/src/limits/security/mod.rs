@@ -1,0 +1,4 @@
+//! Limits of logins, of TLS, and of the trust between nodes.
+
+pub mod logins;
+pub(crate) mod nodes;

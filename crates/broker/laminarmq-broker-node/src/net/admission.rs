@@ -1,0 +1,207 @@
+//! Connection limit: never more clients than there are file descriptors for.
+//!
+//! At the limit, the connection that has been idle longest is closed; those that never sent a request are closed first.
+//! A connection that has a request in progress, or was used within the last two seconds, is not closed: the new client
+//! waits.
+
+mod lobby;
+mod per_address;
+
+pub use lobby::{Seat, Waiting};
+pub use per_address::{Counted, PerAddress};
+
+use super::ClientInfo;
+use crate::base::env::pause;
+use crate::limits::{ADMISSION_ROUND, IDLE_ROUNDS_MIN};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+/// Request activity of a connection, from which its idle time is derived. Updated by the connection's own tasks.
+#[derive(Debug, Default)]
+pub struct Activity {
+    pub client: ClientInfo,
+    /// Requests of which at least the first byte was received.
+    begun: AtomicU64,
+    /// Requests that are complete: their response was written, or they have none.
+    ended: AtomicU64,
+    /// `begun` at the last check.
+    seen: AtomicU64,
+    idle_rounds: AtomicU32,
+    /// Whether the connection has been asked to close.
+    leaving: AtomicBool,
+    leave: Notify,
+}
+
+impl Activity {
+    /// Records the start of a request.
+    pub fn begin(&self) {
+        self.begun.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Records the end of a request.
+    pub fn end(&self) {
+        self.ended.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Waits until this connection must close to make room for another.
+    pub async fn must_leave(&self) {
+        self.leave.notified().await;
+    }
+
+    /// The number of requests that have begun.
+    pub fn requests(&self) -> u64 {
+        self.begun.load(Ordering::Relaxed)
+    }
+
+    /// The time since the last request ended, in whole rounds; zero while one is in progress.
+    pub fn idle_time(&self) -> Duration {
+        if self.was_used() {
+            return Duration::ZERO;
+        }
+        ADMISSION_ROUND * self.idle_rounds.load(Ordering::Relaxed)
+    }
+
+    /// Whether a request has begun since the last check, or is still in progress.
+    fn was_used(&self) -> bool {
+        self.requests() != self.seen.load(Ordering::Relaxed) || self.is_busy()
+    }
+
+    fn is_busy(&self) -> bool {
+        self.begun.load(Ordering::Relaxed) != self.ended.load(Ordering::Relaxed)
+    }
+
+    fn look(&self) {
+        let begun = self.begun.load(Ordering::Relaxed);
+        let seen = self.seen.swap(begun, Ordering::Relaxed);
+        if begun != seen || self.is_busy() {
+            self.idle_rounds.store(0, Ordering::Relaxed);
+        } else {
+            self.idle_rounds.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Sort key for closing idle connections: the highest is closed first. `None` if the connection must not be closed.
+    fn idleness(&self) -> Option<(bool, u32)> {
+        let rounds = self.idle_rounds.load(Ordering::Relaxed);
+        let stays =
+            self.was_used() || rounds < IDLE_ROUNDS_MIN || self.leaving.load(Ordering::Relaxed);
+        (!stays).then_some((self.requests() == 0, rounds))
+    }
+}
+
+/// See the module's documentation.
+#[derive(Debug)]
+pub struct Admission {
+    pub lobby: Arc<lobby::Lobby>,
+    places: Arc<Semaphore>,
+    served: Mutex<Served>,
+}
+
+#[derive(Debug, Default)]
+struct Served {
+    last: u64,
+    /// Ordered by age, oldest first.
+    connections: BTreeMap<u64, Arc<Activity>>,
+}
+
+/// A connection's share of the limit. Dropping it frees the slot for another connection.
+#[derive(Debug)]
+pub struct Place {
+    pub activity: Arc<Activity>,
+    number: u64,
+    admission: Arc<Admission>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Admission {
+    pub fn with_lobby(connections: usize, pending_logins: usize) -> Arc<Self> {
+        Arc::new(Self {
+            lobby: lobby::Lobby::new(pending_logins),
+            places: Arc::new(Semaphore::new(connections)),
+            served: Mutex::default(),
+        })
+    }
+
+    /// Looks for idle connections periodically.
+    pub async fn watch(self: Arc<Self>) {
+        loop {
+            pause(ADMISSION_ROUND).await;
+            self.look();
+        }
+    }
+
+    fn look(&self) {
+        for activity in self.served().connections.values() {
+            activity.look();
+        }
+    }
+
+    /// Waits until the limit admits another connection.
+    pub async fn enter(self: &Arc<Self>) -> Place {
+        self.enter_with(Arc::default()).await
+    }
+
+    /// Like [`Self::enter`], for a connection that has logged in.
+    pub async fn enter_with(self: &Arc<Self>, activity: Arc<Activity>) -> Place {
+        let permit = loop {
+            let places = Arc::clone(&self.places);
+            if let Ok(permit) = Arc::clone(&places).try_acquire_owned() {
+                break permit;
+            }
+            self.make_room();
+            // If no connection has been idle long enough, check again after a round.
+            if let Ok(permit) = timeout(ADMISSION_ROUND, places.acquire_owned()).await {
+                break permit.expect("the semaphore is never closed");
+            }
+        };
+        let mut served = self.served();
+        served.last += 1;
+        let number = served.last;
+        served.connections.insert(number, Arc::clone(&activity));
+        drop(served);
+        Place {
+            activity,
+            number,
+            admission: Arc::clone(self),
+            _permit: permit,
+        }
+    }
+
+    /// Closes the connection that has been idle longest. Returns whether there was one.
+    pub fn make_room(&self) -> bool {
+        let served = self.served();
+        let idle = served.connections.values();
+        // If several are equally idle, the oldest is closed.
+        let idle = idle.rev().filter_map(|it| Some((it.idleness()?, it)));
+        let Some((_, idle)) = idle.max_by_key(|(idleness, _)| *idleness) else {
+            return false;
+        };
+        idle.leaving.store(true, Ordering::Relaxed);
+        idle.leave.notify_one();
+        true
+    }
+
+    /// Returns at most `count` connections whose numbers are below `before`, with their numbers, newest first.
+    pub fn newest(&self, before: u64, count: usize) -> Vec<(u64, Arc<Activity>)> {
+        let served = self.served();
+        let page = served.connections.range(..before).rev().take(count);
+        page.map(|(number, it)| (*number, Arc::clone(it))).collect()
+    }
+
+    fn served(&self) -> MutexGuard<'_, Served> {
+        self.served.lock().expect("no holder panics")
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.admission.served().connections.remove(&self.number);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,288 @@
+//! Reports the state of the backup, and serves the requests of its operator.
+
+mod limits;
+pub mod metrics;
+mod state;
+pub mod task;
+
+use crate::monitoring::health;
+use crate::security::access::{Cluster, Permit, Topic, op};
+use crate::{NodeContext, RequestContext};
+use laminarmq_backup::{Agent, HistoryId, Progress, Summary, Ticket};
+use laminarmq_broker_node::cluster::control::ControlError;
+use laminarmq_broker_node::limits::PROPOSE_WAIT_MAX;
+use laminarmq_control::backups::{
+    BackupReport, BackupRequest, BackupSettings, PointProgress, PointTicket, PointView,
+    RestoredTopics, TopicSample,
+};
+use laminarmq_control::limits::SAMPLED_TOPICS_MAX;
+use laminarmq_core::features::Feature;
+use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_core::metadata::{BackupCommand, Command, TopicImage};
+use laminarmq_core::shard::ShardError;
+use laminarmq_core::time::millis;
+use serde_json::{Value, json};
+pub use state::Backup;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+const NO_LEADER: &str = "the metadata has no leader, or that node lacks the setting `backup`; see `laminarmq cluster health`";
+
+/// The name of a request in the audit log.
+pub(super) fn name(request: &BackupRequest) -> &'static str {
+    match request {
+        BackupRequest::Point => "CreateRestorePoint",
+        BackupRequest::AwaitPoint(_) => "AwaitRestorePoint",
+        BackupRequest::Restart { .. } => "RestartBackup",
+        BackupRequest::End => "EndBackup",
+        BackupRequest::SuspendedTopics => "ListSuspendedTopics",
+    }
+}
+
+pub(super) async fn handle(
+    context: RequestContext<'_>,
+    request: BackupRequest,
+) -> Result<Value, ControlError> {
+    Ok(match request {
+        BackupRequest::Point => {
+            json!(demand_point(context.node, context.permit(op::Alter, Cluster)?).await?)
+        }
+        BackupRequest::AwaitPoint(ticket) => {
+            json!(await_point(context, context.permit(op::Describe, Cluster)?, ticket).await?)
+        }
+        BackupRequest::Restart { previous } => {
+            json!(restart(context.node, context.permit(op::Alter, Cluster)?, previous).await?)
+        }
+        BackupRequest::End => json!(end(context.node, context.permit(op::Alter, Cluster)?).await?),
+        BackupRequest::SuspendedTopics => json!(visible_topics(context, is_suspended, usize::MAX)),
+    })
+}
+
+fn agent(node: &NodeContext) -> Result<Arc<Agent>, ControlError> {
+    let Some(backup) = &node.backup else {
+        return Err(ControlError::refused(format_args!(
+            "node {} has no backup; start it with --backup s3://BUCKET/PREFIX or --backup file:///DIRECTORY",
+            node.node_id
+        )));
+    };
+    // No refusal, because a new cluster gets its level a moment after its start.
+    backup.agent().ok_or_else(|| {
+        ControlError::unavailable(match node.image().level().has(Feature::Backups) {
+            true => "the node is starting or stopping",
+            false => "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`",
+        })
+    })
+}
+
+async fn demand_point(
+    node: &NodeContext,
+    _: Permit<op::Alter, Cluster>,
+) -> Result<PointTicket, ControlError> {
+    let ticket = agent(node)?.demand_point().await;
+    let Ticket { process, number } = ticket.ok_or_else(|| ControlError::unavailable(NO_LEADER))?;
+    Ok(PointTicket { process, number })
+}
+
+async fn await_point(
+    context: RequestContext<'_>,
+    _: Permit<op::Describe, Cluster>,
+    PointTicket { process, number }: PointTicket,
+) -> Result<PointProgress, ControlError> {
+    let agent = agent(context.node)?;
+    let progress = agent.point_progress(Ticket { process, number }).await;
+    let point = match progress.ok_or_else(|| ControlError::unavailable(NO_LEADER))? {
+        Progress::Running => return Ok(PointProgress::Running),
+        Progress::Unknown => return Ok(PointProgress::Forgotten),
+        Progress::Ended(Err(error)) => {
+            return Ok(PointProgress::Failed(without_hidden_topics(context, error)));
+        }
+        Progress::Ended(Ok(point)) => view(&point),
+    };
+    // The leader announces a round before it responds, so this is the status of that round or of a later one.
+    let status = agent.status();
+    Ok(match status.error {
+        _ if point.is_complete => PointProgress::Complete {
+            history: history(context.node),
+            point,
+        },
+        _ if status.is_catching_up => PointProgress::CatchingUp(point),
+        Some(error) => PointProgress::Failed(without_hidden_topics(context, error)),
+        None => PointProgress::Failed(format!("point {} is partial", point.number)),
+    })
+}
+
+async fn restart(
+    node: &NodeContext,
+    _: Permit<op::Alter, Cluster>,
+    previous: Option<String>,
+) -> Result<String, ControlError> {
+    let agent = agent(node)?;
+    let current = match history(node) {
+        Some(current) if Some(&current) != previous.as_ref() => current,
+        _ => agent
+            .restart()
+            .await
+            .map_err(ControlError::unavailable)?
+            .to_string(),
+    };
+    // Otherwise the history would stay empty for an interval. A new leader begins with a point anyway.
+    agent.demand_point().await;
+    Ok(current)
+}
+
+async fn end(
+    node: &NodeContext,
+    _: Permit<op::Alter, Cluster>,
+) -> Result<Option<String>, ControlError> {
+    if node.backup.is_some() {
+        return Err(ControlError::refused(format_args!(
+            "node {} still has the setting `backup`; restart all nodes without it first",
+            node.node_id
+        )));
+    }
+    let location = abandoned_location(node);
+    if location.is_some() {
+        // The state of a cluster that has never had a backup.
+        let command = Command::Backup(BackupCommand::Begin {
+            previous: node.image().backup().history,
+            history: 0,
+            location: String::new(),
+        });
+        commit(node, command)
+            .await
+            .map_err(ControlError::unavailable)?;
+    }
+    Ok(location)
+}
+
+/// Changes the metadata for a backup or a restore, and waits for a limited time.
+pub async fn commit(node: &NodeContext, command: Command) -> Result<(), ShardError> {
+    let result = timeout(PROPOSE_WAIT_MAX, node.controller.propose(command)).await;
+    result.unwrap_or(Err(ShardError::Unconfirmed)).map(drop)
+}
+
+/// The location of the cluster's backup, if this node was started without one.
+pub fn abandoned_location(node: &NodeContext) -> Option<String> {
+    let location = node.image().backup().location.clone();
+    (node.backup.is_none() && !location.is_empty()).then_some(location)
+}
+
+/// The id of the cluster's history, if that is in the store of this node.
+fn history(node: &NodeContext) -> Option<String> {
+    let image = node.image();
+    let claims = image.backup();
+    (claims.location == node.backup.as_ref()?.location.to_string())
+        .then(|| HistoryId(claims.history).to_string())
+}
+
+fn view(point: &Summary) -> PointView {
+    PointView {
+        number: point.number,
+        time_ms: point.time_ms,
+        bytes: point.bytes,
+        is_complete: point.is_complete(),
+    }
+}
+
+/// It waits for nothing. `None`: this node has no backup.
+pub fn report(context: RequestContext<'_>) -> Option<BackupReport> {
+    let node = context.node;
+    let backup = node.backup.as_ref()?;
+    let agent = backup.agent();
+    let status = agent.as_ref().map(|it| it.status()).unwrap_or_default();
+    let history = history(node);
+    let is_current = status.history.map(|it| it.to_string()) == history;
+    // The clock that gives points their times.
+    let now_ms = node.time.for_queues().wall_ms;
+    let since = |time_ms| millis(health::age(time_ms, now_ms));
+    Some(BackupReport {
+        settings: BackupSettings {
+            location: backup.location.to_string(),
+            key_id: backup
+                .bucket
+                .cipher
+                .as_ref()
+                .map(|it| u64::from_le_bytes(it.key_id())),
+            interval_ms: millis(node.config.backup.interval),
+            retention_ms: node.config.backup.retention.map(millis),
+        },
+        is_leader: node.cluster.leaders.node(METADATA_GROUP) == Some(node.cluster.me),
+        awaits_upgrade: !node.image().level().has(Feature::Backups),
+        uptime_ms: agent.map_or(0, |it| millis(it.uptime())),
+        history,
+        last_point: status.last_point.as_ref().filter(|_| is_current).map(view),
+        age_ms: status.last_complete_ms.filter(|_| is_current).map(since),
+        error: status
+            .error
+            .map(|error| without_hidden_topics(context, error)),
+        failing_ms: status.failing_since_ms.map_or(0, since),
+        upkeep_error: status.upkeep_error,
+        unprotected: status.unprotected.map(|it| (it.from_ms, it.to_ms)),
+        excluded: sample(context, |it| {
+            !it.settings.is_backed_up && !is_being_restored(it)
+        }),
+    })
+}
+
+pub(super) fn restored_topics(context: RequestContext<'_>) -> RestoredTopics {
+    RestoredTopics {
+        unfinished: sample(context, is_being_restored),
+        suspended: sample(context, is_suspended),
+    }
+}
+
+fn is_being_restored(topic: &TopicImage) -> bool {
+    topic.settings.restore.is_some()
+}
+
+fn is_suspended(topic: &TopicImage) -> bool {
+    topic.settings.is_expiry_suspended && !is_being_restored(topic)
+}
+
+fn sample(context: RequestContext<'_>, is_wanted: fn(&TopicImage) -> bool) -> TopicSample {
+    TopicSample {
+        count: context
+            .node
+            .image()
+            .topics()
+            .filter(|it| is_wanted(it))
+            .count(),
+        names: visible_topics(context, is_wanted, SAMPLED_TOPICS_MAX),
+    }
+}
+
+fn visible_topics(
+    context: RequestContext<'_>,
+    is_wanted: fn(&TopicImage) -> bool,
+    count_max: usize,
+) -> Vec<String> {
+    let image = context.node.image();
+    image
+        .topics()
+        .filter(|it| {
+            is_wanted(it)
+                && context
+                    .may_in(&image, op::Describe, Topic(&it.topic.name))
+                    .is_some()
+        })
+        .map(|it| it.topic.name.clone())
+        .take(count_max)
+        .collect()
+}
+
+/// An error names a partition as `topic/number`.
+fn without_hidden_topics(context: RequestContext<'_>, error: String) -> String {
+    let image = context.node.image();
+    let names_hidden = error
+        .split(' ')
+        .filter_map(|word| image.topic(word.split_once('/')?.0))
+        .any(|it| {
+            context
+                .may_in(&image, op::Describe, Topic(&it.topic.name))
+                .is_none()
+        });
+    match names_hidden {
+        true => "a topic that this user may not describe cannot be backed up".to_owned(),
+        false => error,
+    }
+}

@@ -1,0 +1,178 @@
+//! Connects the backup to the shards, the metadata and the peers of this node.
+
+use crate::NodeContext;
+use crate::backup;
+use crate::backup::limits::{HOLD_FREE_BYTES_MIN, HOLD_FREE_PART_MIN};
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, join_all};
+use laminarmq::Record;
+use laminarmq_backup::{Host, Layout};
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::cluster::Rpc;
+use laminarmq_broker_node::disk::attachments::Attachments;
+use laminarmq_broker_node::disk::budget::Urgency;
+use laminarmq_broker_node::limits::RPC_WAIT_MAX;
+use laminarmq_core::host::Now;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::metadata::{BackupClaims, BackupCommand, Command};
+use laminarmq_core::shard::backup::{BackupInput, Export, Exported, ShardAnswer, ShardRequest};
+use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_core::topics::is_internal;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// The resolution of timers. The budget remembers a shorter pause.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+
+pub(super) struct NodeHost {
+    pub(super) node: Arc<NodeContext>,
+    pub(super) knows_http_api: bool,
+}
+
+impl NodeHost {
+    async fn ask_shard(&self, shard: usize, request: Arc<ShardRequest>) -> Option<ShardAnswer> {
+        let (reply, answer) = oneshot::channel();
+        let input = BackupInput::Ask(request, Box::new(|it| drop(reply.send(it))));
+        self.node
+            .router
+            .send(shard, Input::Backup(input))
+            .await
+            .ok()?;
+        answer.await.ok()
+    }
+
+    async fn read(&self, export: Export) -> Result<Exported<Vec<Record>>, ShardError> {
+        let group = export.group;
+        let planning = self.node.ask_shard(group, |reply| {
+            Input::Backup(BackupInput::Export(export, reply))
+        });
+        let planned = timeout(RPC_WAIT_MAX, planning)
+            .await
+            .map_err(|_| ShardError::NotAvailable)??;
+        let budget = &self.node.disk.budget;
+        let began = budget.now();
+        let entries = planned.entries.read().map_err(|error| {
+            self.node.router.report_unreadable(group, &error);
+            ShardError::Unreadable(error.to_string())
+        })?;
+        let due = budget.charge(began, Urgency::Normal);
+        if due >= PAUSE_MIN {
+            pause(due).await;
+        }
+        Ok(Exported {
+            entries,
+            prev_term: planned.prev_term,
+            rewrites: planned.rewrites,
+        })
+    }
+}
+
+impl Host for NodeHost {
+    fn id(&self) -> NodeId {
+        self.node.cluster.me
+    }
+
+    fn now(&self) -> Now {
+        Now {
+            mono: self.node.env.monotonic(),
+            wall_ms: self.node.time.for_queues().wall_ms,
+            expiry_ms: self.node.time.now().earliest_ms,
+        }
+    }
+
+    fn random(&self) -> u64 {
+        self.node.env.next_u64()
+    }
+
+    fn sleep(&self, time: Duration) -> BoxFuture<'_, ()> {
+        pause(time).boxed()
+    }
+
+    fn metadata_leader(&self) -> Option<NodeId> {
+        self.node.cluster.leaders.node(METADATA_GROUP)
+    }
+
+    fn peers(&self) -> Vec<NodeId> {
+        let unreachable = self.node.cluster.liveness.unreachable_nodes();
+        self.node
+            .cluster
+            .others()
+            .filter(|it| !unreachable.contains(it))
+            .collect()
+    }
+
+    fn call(&self, node: NodeId, request: Bytes) -> BoxFuture<'_, Option<Bytes>> {
+        self.node
+            .cluster
+            .call(node, Rpc::Backup, request)
+            .map(Result::ok)
+            .boxed()
+    }
+
+    fn commit(&self, command: BackupCommand) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            backup::commit(&self.node, Command::Backup(command))
+                .await
+                .map_err(|error| format!("cannot change the metadata: {error}"))
+        })
+    }
+
+    fn layout(&self) -> Layout {
+        let mut layout = Layout::default();
+        for topic in self.node.image().topics() {
+            if topic.settings.is_backed_up || is_internal(&topic.topic.name) {
+                layout.include(&topic.topic);
+            } else {
+                layout.exempt(&topic.topic);
+            }
+        }
+        layout
+    }
+
+    fn claims(&self) -> BackupClaims {
+        self.node.image().backup().clone()
+    }
+
+    fn attachments(&self) -> BoxFuture<'_, Result<BTreeMap<String, String>, String>> {
+        Box::pin(async {
+            let config = &self.node.config;
+            let attachments = Attachments::read(
+                &config.data_dir,
+                self.node.image().security(),
+                self.knows_http_api,
+            )?;
+            if attachments.has_secrets && config.backup.key_file.is_none() {
+                return Err("the cluster has users or keys, so its backup must be encrypted; add --backup-key-file".to_owned());
+            }
+            Ok(attachments.by_name)
+        })
+    }
+
+    fn ask_shards(&self, request: Arc<ShardRequest>) -> BoxFuture<'_, Vec<ShardAnswer>> {
+        let router = &self.node.router;
+        let shards = (0..router.shard_count()).filter(|it| !router.is_blocked(*it));
+        let answers = join_all(
+            shards.map(|shard| timeout(RPC_WAIT_MAX, self.ask_shard(shard, Arc::clone(&request)))),
+        );
+        answers
+            .map(|all| all.into_iter().flatten().flatten().collect())
+            .boxed()
+    }
+
+    fn export(&self, export: Export) -> BoxFuture<'_, Result<Exported<Vec<Record>>, String>> {
+        self.read(export)
+            .map(|read| read.map_err(|error| error.to_string()))
+            .boxed()
+    }
+
+    fn is_short_of_space(&self) -> bool {
+        let disk = self.node.disk.space.numbers().measure;
+        disk.free < HOLD_FREE_BYTES_MIN.min(disk.total / HOLD_FREE_PART_MIN)
+            || self.node.disk.space.is_filling()
+            || self.node.is_disk_kept_for_jobs()
+    }
+}

@@ -1,0 +1,125 @@
+//! Runs this node's part of the continuous backup, on a thread of its own.
+
+mod host;
+
+use crate::NodeContext;
+use crate::backup;
+use crate::backup::limits::{
+    BLOCK_BYTES_MIN, BUFFERS_MIN, DELAY_CHECK_INTERVAL, TAIL_AGE, UPLOAD_TIME, WRITES_MAX,
+};
+use crate::monitoring::health;
+use bytes::Bytes;
+use host::NodeHost;
+use laminarmq_backup::limits::BLOCK_BYTES_MAX;
+use laminarmq_backup::{Agent, Config, run_holds, run_leader, run_uploads};
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::cluster::Rpc;
+use laminarmq_broker_node::cluster::peer::AnswerFuture;
+use laminarmq_broker_node::disk::data_dir::DataDir;
+use laminarmq_broker_node::disk::shared::DataDisk;
+use laminarmq_core::features::Feature;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+/// Call it before retention and compaction start. `None`: the node has no backup.
+pub async fn prepare(node: &Arc<NodeContext>, dir: &DataDir) -> Option<Arc<Agent>> {
+    let Some(backup) = &node.backup else {
+        report_abandoned_backup(node);
+        return None;
+    };
+    backup.disk.set(dir);
+    let block_bytes =
+        (node.memory.backup_bytes / BUFFERS_MIN).clamp(BLOCK_BYTES_MIN, BLOCK_BYTES_MAX);
+    let spare_buffers = (node.memory.backup_bytes / block_bytes).saturating_sub(BUFFERS_MIN);
+    let config = Config {
+        location: backup.location.to_string(),
+        cluster_id: node.cluster_id.clone(),
+        interval: node.config.backup.interval,
+        retention: node.config.backup.retention,
+        block_bytes,
+        concurrent_writes: WRITES_MAX.min(2 + spare_buffers),
+        tail_age: TAIL_AGE,
+        upload_time: UPLOAD_TIME,
+    };
+    let host = NodeHost {
+        node: Arc::clone(node),
+        knows_http_api: dir.knows_http_api(),
+    };
+    let agent = Agent::new(Arc::new(host), backup.bucket.clone(), config);
+    if node.image().level().has(Feature::Backups) {
+        agent.update_holds().await;
+    }
+    Some(Arc::new(agent))
+}
+
+fn report_abandoned_backup(node: &NodeContext) {
+    if let Some(location) = backup::abandoned_location(node) {
+        tracing::warn!(
+            location,
+            "this cluster has had a backup, but the node was started without one; add --backup to continue it, or run `laminarmq backup end`"
+        );
+    }
+}
+
+pub async fn run(node: Arc<NodeContext>, agent: Arc<Agent>) {
+    tokio::select! {
+        () = take_part(&node, &agent) => {}
+        () = await_stop(&node) => {}
+    }
+}
+
+/// A single node writes a last point, since no other one continues its backup.
+async fn await_stop(node: &NodeContext) {
+    let mut stopping = node.stopping.clone();
+    // An error means that the broker was dropped without a shutdown.
+    let is_shutdown = stopping.wait_for(|stop| *stop).await.is_ok() && !node.failure.is_set();
+    if let Some(backup) = &node.backup
+        && is_shutdown
+        && node.cluster.is_alone()
+    {
+        backup.precede_shutdown().await;
+    }
+}
+
+async fn take_part(node: &NodeContext, agent: &Arc<Agent>) {
+    let mut images = node.image.clone();
+    if images
+        .wait_for(|it| it.level().has(Feature::Backups))
+        .await
+        .is_err()
+    {
+        return;
+    }
+    let backup = node.backup.as_ref().expect("it has an agent");
+    backup.set_agent(agent);
+    node.cluster.backup_requests.set(responder(agent));
+    tokio::select! {
+        never = run_holds(agent) => match never {},
+        never = follow_delay(node, &backup.disk, agent) => match never {},
+        never = run_leader(agent) => match never {},
+        never = run_uploads(agent) => match never {},
+    }
+}
+
+async fn follow_delay(node: &NodeContext, disk: &DataDisk, agent: &Agent) -> Infallible {
+    loop {
+        let age = match agent.status().last_complete_ms {
+            Some(time_ms) => health::age(time_ms, node.time.for_queues().wall_ms),
+            None => agent.uptime(),
+        };
+        disk.set_backup_delay(age.saturating_sub(node.config.backup.interval));
+        pause(DELAY_CHECK_INTERVAL).await;
+    }
+}
+
+fn responder(
+    agent: &Arc<Agent>,
+) -> impl Fn(Rpc, Bytes) -> Option<AnswerFuture> + Send + Sync + use<> {
+    let agent = Arc::downgrade(agent);
+    move |_, request| {
+        let agent = agent.upgrade()?;
+        Some(Box::pin(async move {
+            agent.respond(&request).await.unwrap_or_default()
+        }))
+    }
+}

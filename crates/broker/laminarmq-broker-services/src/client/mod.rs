@@ -1,0 +1,70 @@
+//! The internal client: sends a request of Kafka's protocol to this node or another, on behalf of a caller.
+
+mod forwarded;
+pub mod produce;
+
+use super::RequestContext;
+use bytes::Bytes;
+use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_broker_node::limits::api::RESPONSE_WAIT_MAX;
+use laminarmq_core::ids::NodeId;
+use laminarmq_kafka::{Request, decode_response, encode_request};
+use tokio::time::timeout;
+
+/// The length before a frame.
+const PREFIX: usize = size_of::<u32>();
+
+impl RequestContext<'_> {
+    /// Takes a frame with its length, and returns the response without.
+    pub async fn exchange(self, node: i32, frame: Bytes) -> Result<Bytes, RelayError> {
+        let (own, frame) = (self.node, frame.slice(PREFIX..));
+        let response = match NodeId::new(node) {
+            _ if node == own.node_id => timeout(
+                RESPONSE_WAIT_MAX,
+                (own.serve)(own, self.caller.clone(), frame),
+            )
+            .await
+            .map_err(|_| RelayError::Unconfirmed)?,
+            // Boxed, so that a local request stays small.
+            Some(node) => {
+                Box::pin(own.cluster.relay(
+                    node,
+                    &self.to_forward(frame).ok_or(RelayError::NotServed)?,
+                    RESPONSE_WAIT_MAX,
+                ))
+                .await
+            }
+            None => Err(RelayError::NotServed),
+        }?;
+        Ok(response.slice(PREFIX.min(response.len())..))
+    }
+
+    /// The same with another node, as a future that may outlive the request.
+    pub(super) fn exchange_detached(
+        self,
+        other: i32,
+        frame: &Bytes,
+    ) -> impl Future<Output = Result<Bytes, RelayError>> + Send + use<> {
+        let cluster = self.node.cluster.clone();
+        let addressed = NodeId::new(other).zip(self.to_forward(frame.slice(PREFIX..)));
+        async move {
+            let (other, request) = addressed.ok_or(RelayError::NotServed)?;
+            let response = cluster.relay(other, &request, RESPONSE_WAIT_MAX).await?;
+            Ok(response.slice(PREFIX.min(response.len())..))
+        }
+    }
+
+    pub async fn ask<R: Request + Sync>(
+        self,
+        node: i32,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, RelayError> {
+        let frame = encode_request(version, 0, Some(self.client_id), request)
+            .map_err(|it| RelayError::Invalid(it.to_string()))?;
+        let response = self.exchange(node, frame.concat().into()).await?;
+        Ok(decode_response::<R>(response, version)
+            .map_err(|_| RelayError::Unconfirmed)?
+            .1)
+    }
+}

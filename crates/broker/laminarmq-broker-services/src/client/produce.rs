@@ -1,0 +1,94 @@
+//! Appends batches at the leaders of their partitions: for the HTTP API, dead letters, redrives and the schema registry.
+
+use crate::RequestContext;
+use bytes::Bytes;
+use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_kafka::messages::produce::{
+    PartitionProduceData, PartitionProduceResponse, TopicProduceData,
+};
+use laminarmq_kafka::messages::{ProduceRequest, ProduceResponse};
+use laminarmq_kafka::{ErrorCode, Uuid};
+use std::time::Duration;
+
+/// The first version with topic ids, so that no batch reaches a new topic of the same name. Each release that relays requests has it.
+pub const VERSION: i16 = 13;
+
+const ACKS_ALL: i16 = -1;
+
+/// A leader's rejection of a batch, or its report that the batch was not confirmed in time.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", message.clone().unwrap_or_else(|| code.to_string()))]
+pub struct Rejection {
+    pub code: ErrorCode,
+    pub message: Option<String>,
+}
+
+#[derive(Debug)]
+pub(crate) enum AppendError {
+    NoResponse(RelayError),
+    Rejected(Rejection),
+}
+
+/// Batches for partitions of one topic that have the same leader.
+#[derive(Debug)]
+pub struct Append<Batches> {
+    pub topic: Uuid,
+    /// Pairs of a partition and its batch.
+    pub batches: Batches,
+    /// How long the leader waits for the commit.
+    pub wait: Duration,
+}
+
+impl<Batches: IntoIterator<Item = (i32, Bytes)>> Append<Batches> {
+    /// The request in [`VERSION`].
+    pub fn into_request(self) -> ProduceRequest {
+        let partition_data = self
+            .batches
+            .into_iter()
+            .map(|(index, batch)| PartitionProduceData {
+                index,
+                records: Some(batch),
+            });
+        ProduceRequest {
+            acks: ACKS_ALL,
+            timeout_ms: i32::try_from(self.wait.as_millis()).expect("some seconds"),
+            topic_data: vec![TopicProduceData {
+                topic_id: self.topic,
+                partition_data: partition_data.collect(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }
+    }
+}
+
+/// Each partition of a response, with the offset of its first record.
+pub fn results(response: ProduceResponse) -> impl Iterator<Item = (i32, Result<i64, Rejection>)> {
+    let result = |partition: PartitionProduceResponse| match partition.error_code {
+        ErrorCode::NONE => Ok(partition.base_offset),
+        code => Err(Rejection {
+            code,
+            message: partition.error_message,
+        }),
+    };
+    response
+        .responses
+        .into_iter()
+        .flat_map(|topic| topic.partition_responses)
+        .map(move |partition| (partition.index, result(partition)))
+}
+
+impl RequestContext<'_> {
+    /// Makes one attempt, and succeeds once the batch is committed. After an error, it may be stored too.
+    pub(crate) async fn append(
+        self,
+        leader: i32,
+        append: Append<[(i32, Bytes); 1]>,
+    ) -> Result<(), AppendError> {
+        let response = self.ask(leader, VERSION, &append.into_request()).await;
+        let (_, result) = results(response.map_err(AppendError::NoResponse)?)
+            .next()
+            .ok_or(AppendError::NoResponse(RelayError::Unconfirmed))?;
+        result.map(drop).map_err(AppendError::Rejected)
+    }
+}

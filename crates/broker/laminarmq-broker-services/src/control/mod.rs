@@ -1,0 +1,192 @@
+//! The table of [control requests](laminarmq_broker_node::cluster::control): the right that each needs, and its service.
+
+pub mod node_port;
+
+use crate::backup;
+use crate::monitoring::connections;
+use crate::monitoring::usage;
+use crate::queues::{declared, leaders};
+use crate::security::access::{Cluster, Denied, Permit, Topic, op};
+use crate::security::audit::Outcome;
+use crate::security::logins::sessions;
+use crate::security::{authorities, explain, tokens};
+use crate::{Origin, Principal, RequestContext, disks, membership, topic_restore};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use laminarmq_broker_node::cluster::control::{self, ControlError, Request};
+use laminarmq_control::shares::ShareRequest;
+use laminarmq_core::balance::Scope;
+use laminarmq_core::metadata::Operation;
+use serde_json::{Value, json};
+
+/// Returns the response to a request without its length.
+// An `async fn` is compiled in each crate that awaits it. This one reaches most services.
+#[inline(never)]
+pub fn respond<'a>(context: RequestContext<'a>, request: &'a [u8]) -> BoxFuture<'a, Bytes> {
+    Box::pin(decode_and_handle(context, request))
+}
+
+async fn decode_and_handle(context: RequestContext<'_>, request: &[u8]) -> Bytes {
+    let response = async {
+        let request = Request::decode(request).ok_or_else(|| {
+            ControlError::refused("the node does not understand the request; check the versions")
+        })?;
+        let context = context.with_request(name(&request));
+        tracing::debug!(caller = %context.caller, request = context.request, "received a control request");
+        admit(context, &request)?;
+        handle(context, request).await
+    };
+    control::frame(&[], &response.await)
+}
+
+fn name(request: &Request) -> &'static str {
+    match request {
+        Request::Describe => "DescribeNodes",
+        Request::Locate => "LocateNodes",
+        Request::ApiAddress => "LocateApi",
+        Request::EndSession { .. } => "EndSession",
+        Request::Join { .. } => "JoinNode",
+        Request::SetState { .. } => "SetNodeState",
+        Request::Progress(_) => "DescribeMoves",
+        Request::Rebalance { .. } => "Rebalance",
+        Request::AlterReplication { .. } => "AlterReplication",
+        Request::Disk => "DescribeDisk",
+        Request::Discard { .. } => "DiscardCorrupt",
+        Request::Connections { .. } => "ListConnections",
+        Request::Token(_) => "Token",
+        Request::Authority(_) => "Authority",
+        Request::Explain(_) => "ExplainAcl",
+        Request::Usage(_) => "DescribeUsage",
+        Request::Queue(request) => declared::name(request),
+        Request::Share(_) => "SharePartition",
+        Request::Backup(request) => backup::name(request),
+        Request::Restore(_) => "RestoreTopic",
+    }
+}
+
+/// Whether the caller is on the port for nodes of a secured node without a registered key: a node that is joining, or one that is
+/// not secured yet. ACLs and their mode are for clients, and do not apply to it.
+fn is_unregistered(context: RequestContext<'_>) -> bool {
+    match (&context.caller.principal, context.caller.origin) {
+        (Principal::Candidate, _) => true,
+        (Principal::Anonymous, Origin::NodePort { .. }) => context.node.config.is_secured(),
+        _ => false,
+    }
+}
+
+/// Limits unregistered nodes to what they need.
+fn admit(context: RequestContext<'_>, request: &Request) -> Result<(), ControlError> {
+    let principal = &context.caller.principal;
+    let is_needed = match request {
+        Request::Describe | Request::Locate => true,
+        Request::Join { .. } | Request::Token(_) => *principal == Principal::Candidate,
+        _ => false,
+    };
+    if is_needed || !is_unregistered(context) {
+        return Ok(());
+    }
+    let denied = Denied::new(principal, Operation::ClusterAction, &Cluster);
+    context.record_denial(&denied, Outcome::Denied, "no registered key");
+    Err(ControlError::Denied(
+        "the node is secured, and serves this request on its port for nodes only to nodes with a registered key; \
+         to join, use --secure and --join-token-file; for commands, use the port for clients"
+            .to_owned(),
+    ))
+}
+
+fn permit_to_find_nodes(
+    context: RequestContext<'_>,
+) -> Result<Permit<op::Describe, Cluster>, Denied> {
+    match is_unregistered(context) {
+        true => RequestContext::internal(context.node).permit(op::Describe, Cluster),
+        false => context.permit(op::Describe, Cluster),
+    }
+}
+
+async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, ControlError> {
+    let describe = || context.permit(op::Describe, Cluster);
+    let alter = |detail: String| context.permit_for(op::Alter, Cluster, &detail);
+    Ok(match request {
+        Request::Describe => json!(membership::describe(
+            context,
+            permit_to_find_nodes(context)?
+        )?),
+        // A single node responds too, so that a node of a cluster notices that --join names it.
+        Request::Locate => json!(membership::locate(context, permit_to_find_nodes(context)?)),
+        Request::Join {
+            node,
+            address,
+            directory,
+        } => {
+            let permit = context.permit_for(op::ClusterAction, Cluster, &address)?;
+            json!(membership::join(context, permit, node, address, directory).await?)
+        }
+        Request::SetState { node, state } => {
+            let permit = alter(format!("node={node} state={state:?}"))?;
+            json!(membership::set_state(context, permit, node, state).await?)
+        }
+        Request::Progress(it) => json!(membership::remaining(context, describe()?, &it).await?),
+        Request::Rebalance {
+            dry_run,
+            includes_pinned,
+        } => {
+            let permit = alter(format!("dry_run={dry_run}"))?;
+            let scope = match includes_pinned {
+                true => Scope::All,
+                false => Scope::Balance,
+            };
+            json!(membership::rebalance(context, permit, scope, dry_run).await?)
+        }
+        Request::AlterReplication {
+            topic,
+            replicas,
+            dry_run,
+        } => {
+            let permit = alter(format!(
+                "topic={topic} replicas={replicas} dry_run={dry_run}"
+            ))?;
+            let replicas = replicas.into();
+            json!(membership::alter_replication(context, permit, &topic, replicas, dry_run).await?)
+        }
+        Request::ApiAddress => json!(context.node.clients.api_address),
+        Request::EndSession { expires_ms } => {
+            sessions::end(context, expires_ms);
+            Value::Null
+        }
+        Request::Disk => json!(disks::report(context, describe()?).await),
+        Request::Discard {
+            topic,
+            partition,
+            fingerprint,
+        } => {
+            let detail = format!("partition={partition}");
+            let permit = context.permit_for(op::DeleteRecords, Topic(&*topic), &detail)?;
+            json!(disks::discard(context, permit, partition, fingerprint).await?)
+        }
+        Request::Connections { before } => json!(connections::list(context, describe()?, before)),
+        Request::Token(request) => tokens::handle(context, request).await?,
+        Request::Authority(request) => authorities::handle(context, request).await?,
+        Request::Explain(request) => explain::handle(context, request)?,
+        Request::Usage(request) => usage::handle(context, request).await?,
+        Request::Queue(request) => Box::pin(declared::handle(context, request)).await?,
+        Request::Share(request) => Box::pin(serve_other_node(context, request)).await?,
+        Request::Backup(request) => Box::pin(backup::handle(context, request)).await?,
+        Request::Restore(request) => Box::pin(topic_restore::handle(context, request)).await?,
+    })
+}
+
+/// The asking node has authorized its client. No ACL allows a client to send the request itself.
+async fn serve_other_node(
+    context: RequestContext<'_>,
+    request: ShareRequest,
+) -> Result<Value, ControlError> {
+    let principal = &context.caller.principal;
+    if *principal != Principal::Broker {
+        let denied = Denied::new(principal, Operation::ClusterAction, &Cluster);
+        context.record_denial(&denied, Outcome::Denied, "only for nodes");
+        return Err(ControlError::Denied(
+            "only the nodes of the cluster send this request".to_owned(),
+        ));
+    }
+    Ok(json!(leaders::serve(context.node, request).await))
+}

@@ -1,0 +1,42 @@
+//! Checks the free disk space periodically, whenever a write finds no space, and when another node reports its disk.
+
+use laminarmq_broker_node::base::routing::Router;
+use laminarmq_broker_node::base::supervisor::blocking;
+use laminarmq_broker_node::cluster::Cluster;
+use laminarmq_broker_node::disk::space::Space;
+use laminarmq_broker_node::limits::{SPACE_CHECK_INTERVAL, SPACE_RETRY_EVERY};
+use laminarmq_core::shard::Input;
+use laminarmq_core::space::{DiskSpace, Level};
+use std::sync::Arc;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+/// Runs until the broker stops.
+pub async fn run(space: Arc<Space>, router: Arc<Router>, cluster: Cluster) {
+    // Minimum time between two checks, regardless of the number of requests for one.
+    let mut pace = interval(SPACE_RETRY_EVERY);
+    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        pace.tick().await;
+
+        tokio::select! {
+            _ = timeout(SPACE_CHECK_INTERVAL, space.wake.notified()) => {}
+            () = cluster.rooms.reported.notified() => {}
+        }
+        space.set_full_nodes(cluster.rooms.full(cluster.liveness.ticks()));
+        let looking = Arc::clone(&space);
+        // Runs on the pool for blocking work, because it may write the reserve.
+        let Some(retry) = blocking(move || looking.check_free_space()).await else {
+            return;
+        };
+        let is_full = space.level() != Level::Open;
+        cluster.rooms.set_own(is_full);
+        if !retry && !is_full {
+            continue;
+        }
+        for shard in 0..router.shard_count() {
+            if router.send(shard, Input::Room).await.is_err() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Describes a slow disk and corrupt segments, and discards lost records.
+
+pub mod free_space;
+pub mod scrub;
+pub mod watchdog;
+
+use super::backup;
+use super::monitoring::health;
+use super::queues::troubles::queue_troubles;
+use super::security::access::{Cluster, Permit, Topic, op};
+use super::{NodeContext, RequestContext, configs};
+use laminarmq_broker_node::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
+use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
+use laminarmq_core::cluster::DiskState;
+use laminarmq_core::features::Feature;
+use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_core::shard::{Input, ShardError};
+use laminarmq_core::topics::{METADATA_TOPIC, is_internal};
+use laminarmq_replica::{Damage, DiscardError, GroupId};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
+pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> DiskReport {
+    let (node, image) = (context.node, context.node.image());
+    let of_topics = image.topics().flat_map(|it| {
+        let partitions = (0..).zip(&it.topic.partitions);
+        partitions.map(|(number, partition)| (&*it.topic.name, number, partition.group))
+    });
+    let mut all = vec![(METADATA_TOPIC, 0, METADATA_GROUP)];
+    all.extend(of_topics);
+    let deadline = Instant::now() + DISK_REPORT_WAIT_MAX;
+    let mut corrupt = Vec::new();
+    for (topic, partition, group) in all {
+        let status = node.router.route(group).map(|it| it.watch.status());
+        let Some(status) = status.filter(|it| it.corrupt_segments > 0) else {
+            continue;
+        };
+        let mut replica = CorruptReplica {
+            topic: topic.to_owned(),
+            partition,
+            is_internal: is_internal(topic),
+            segments: status.corrupt_segments,
+            ..CorruptReplica::default()
+        };
+        if let Ok(Ok(described)) = timeout_at(deadline, node.describe_replica(group)).await {
+            // It may have been repaired meanwhile.
+            let Some(it) = described.damage else { continue };
+            let lost = it.lost.iter().map(|it| it.start.get()..it.end.get());
+            replica.lost = lost.collect();
+            replica.fingerprint = fingerprint(&it);
+            replica.is_leader = described.is_leader;
+            replica.has_no_copy = it.has_no_copy;
+            replica.is_stalled = it.is_stalled;
+            replica.undecided_transactions = it.undecided_transactions;
+        }
+        corrupt.push(replica);
+    }
+    let coordinators = async {
+        (
+            health::full_shares(node).await,
+            health::hidden(context).await,
+        )
+    };
+    let (full_shares, hidden) = timeout(DISK_REPORT_WAIT_MAX, coordinators)
+        .await
+        .unwrap_or_default();
+    DiskReport {
+        node: node.node_id,
+        slow: slow_disk(node),
+        corrupt,
+        full_shares,
+        hidden,
+        queues: queue_troubles(context),
+        backup: backup::report(context),
+        abandoned_backup: backup::abandoned_location(node),
+        restored: backup::restored_topics(context),
+        settings: configs::shared_settings(node),
+    }
+}
+
+fn slow_disk(node: &NodeContext) -> Option<SlowDisk> {
+    let (state, hang) = (node.router.disk.state(), node.router.disk.hang());
+    (state != DiskState::Working).then(|| SlowDisk {
+        is_hung: state == DiskState::Hung,
+        operation: hang.operation,
+        seconds: hang.duration.as_secs(),
+    })
+}
+
+/// Stands for the lost ranges, of which there may be more than a request can hold. Only this process compares it.
+fn fingerprint(damage: &Damage) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    damage.lost.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Starts to discard the lost records of one segment, if the lost ranges are still those of `listed`, their fingerprint.
+pub(crate) async fn discard(
+    context: RequestContext<'_>,
+    permit: Permit<op::DeleteRecords, Topic<&str>>,
+    partition: i32,
+    listed: u64,
+) -> Result<(), ControlError> {
+    let (node, image, topic) = (context.node, context.node.image(), permit.name());
+    if is_internal(topic) {
+        return Err(ControlError::refused(DiscardError::NotRecords));
+    }
+    if !image.level().has(Feature::Repair) {
+        return Err(ControlError::refused(
+            "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`",
+        ));
+    }
+    let found = image.partition(topic, partition);
+    let found = found.ok_or_else(|| ControlError::refused("there is no such partition"))?;
+    let described = node.describe_replica(found.group).await;
+    let Some(damage) = described.map_err(ControlError::unavailable)?.damage else {
+        return Ok(());
+    };
+    if fingerprint(&damage) != listed {
+        return Err(ControlError::unavailable(DiscardError::Changed));
+    }
+    match discard_lost(node, found.group, &damage).await {
+        Ok(()) => {
+            tracing::debug!(caller = %context.caller, topic, partition, lost = ?damage.lost, "asked to discard lost records");
+            Ok(())
+        }
+        Err(
+            error @ ShardError::Discard(DiscardError::NotRecords | DiscardError::CannotAbort(_)),
+        ) => Err(ControlError::refused(error)),
+        // All other reasons can end with an election or a repair.
+        Err(error) => Err(ControlError::unavailable(error)),
+    }
+}
+
+async fn discard_lost(
+    node: &NodeContext,
+    group: GroupId,
+    damage: &Damage,
+) -> Result<(), ShardError> {
+    let shard = node
+        .router
+        .shard_of(group)
+        .ok_or_else(|| node.elsewhere())?;
+    let (reply, result) = oneshot::channel();
+    let input = Input::DiscardLost {
+        group,
+        listed: damage.lost.clone(),
+        reply,
+    };
+    node.router.send(shard, input).await?;
+    result.await.unwrap_or(Err(ShardError::Closing))
+}

@@ -1,0 +1,402 @@
+//! Opens the replicas of this node's partitions: directory, log, and persisted Raft state.
+
+use laminarmq::{FileEnv, Log, OpenFiles, Recovery};
+use laminarmq_broker_node::base::env::Env;
+use laminarmq_broker_node::disk::data_dir::{
+    DataDir, DataDirError, Expected, PartitionMeta, PartitionName,
+};
+use laminarmq_broker_node::limits::PARTITION_TAIL_BYTES_MAX;
+use laminarmq_core::ids::NodeId;
+use laminarmq_core::metadata::{LocalReplicas, Registry, StoredReplica, Topic, TopicPartition};
+use laminarmq_core::time::millis;
+use laminarmq_core::topics::TopicSettings;
+use laminarmq_replica::{Flush, GroupId, GroupState, Replica, ReplicaConfig, ReplicaId};
+use std::collections::{BTreeSet, HashMap};
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// Why a partition cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// Its directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// Its files cannot be opened.
+    #[error("cannot open the log in {}: {source}", path.display())]
+    Files {
+        /// The directory.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// Its log cannot be opened.
+    #[error("cannot open the log in {}: {source}", path.display())]
+    Log {
+        /// The directory.
+        path: PathBuf,
+        /// The error.
+        source: laminarmq::OpenError,
+    },
+    /// The directory existed earlier and is missing, and no other voter has the entries that it held.
+    #[error(
+        "partition directory {} is missing, and this node is its only voter: move it back, restore it from a backup, or use \
+         `laminarmq cluster recover` with the directories of other nodes", path.display()
+    )]
+    Emptied {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// Its replica cannot be opened.
+    #[error("cannot open the partition in {}: {source}", path.display())]
+    Replica {
+        /// The directory.
+        path: PathBuf,
+        /// The error.
+        source: laminarmq_replica::OpenError,
+    },
+}
+
+impl OpenError {
+    /// Whether `raft-state` lacks the state of a replica that may have voted.
+    #[doc(hidden)]
+    pub fn is_state_lost(&self) -> bool {
+        use laminarmq_replica::OpenError::StateLost;
+        matches!(
+            self,
+            Self::Replica {
+                source: StateLost { .. },
+                ..
+            }
+        )
+    }
+}
+
+/// See the module's documentation. Shared by the threads that open partitions in parallel.
+#[derive(Debug)]
+pub struct Opener {
+    dir: Arc<DataDir>,
+    env: Env,
+    replicas: LocalReplicas,
+    node: NodeId,
+    /// As of the start.
+    registry: Registry,
+    /// Open files of all partitions; their number is limited.
+    files: OpenFiles,
+    /// The Raft state that was persisted when the broker started. Each entry is removed when its group is
+    /// opened.
+    saved: Mutex<HashMap<GroupId, GroupState>>,
+    /// The groups whose `partition.meta` was written again, until they are opened.
+    repaired: Mutex<BTreeSet<GroupId>>,
+}
+
+impl Opener {
+    pub fn new(
+        dir: Arc<DataDir>,
+        env: Env,
+        node: NodeId,
+        registry: Registry,
+        saved: Vec<GroupState>,
+        files: OpenFiles,
+    ) -> Self {
+        let saved = saved
+            .into_iter()
+            .map(|state| (state.group, state))
+            .collect();
+        let replicas = LocalReplicas::new(node, dir.meta().incarnation);
+        Self {
+            dir,
+            env,
+            replicas,
+            node,
+            registry,
+            files,
+            saved: Mutex::new(saved),
+            repaired: Mutex::default(),
+        }
+    }
+
+    pub fn dir(&self) -> &DataDir {
+        &self.dir
+    }
+
+    /// Opens the replica of the metadata group.
+    pub(crate) fn open_metadata(&self) -> Result<Replica<FileEnv>, OpenError> {
+        let mut config = self.replicas.metadata_config(&self.registry.founders);
+        let (name, meta) = (
+            PartitionName::metadata(),
+            PartitionMeta::metadata(config.replica.get()),
+        );
+        self.repair_meta(&name, &meta, &|_| None)?;
+        let epochs = self.dir.epochs();
+        let has_state = self.saved_replica(config.group).is_some();
+        let is_only_voter = self.registry.voters == [self.node];
+        if !has_state && epochs.lost_files().raft_state && is_only_voter {
+            if !self.registry.is_founded() && epochs.has_received() {
+                return Err(self.dir.unknown_members().into());
+            }
+            LocalReplicas::as_only_voter(&mut config);
+        } else if !has_state && !is_only_voter && config.members.is_sole_voter(config.replica) {
+            // It has founded the cluster alone, and would elect itself.
+            return Err(OpenError::Replica {
+                path: self.dir.partition_path(&name),
+                source: laminarmq_replica::OpenError::StateLost { entries: 0 },
+            });
+        }
+        self.open(&name, &meta, config, None)
+    }
+
+    /// Repairs the `partition.meta` files of a topic, before any directory is removed or renamed because of its file.
+    pub(crate) fn repair_metas(&self, topic: &Topic) -> Result<(), DataDirError> {
+        let local = || {
+            (0..)
+                .zip(&topic.partitions)
+                .filter(|(_, it)| it.is_on(self.node))
+        };
+        let sibling = |group| Some(local().find(|(_, it)| it.group == group)?.0);
+        for (number, placed) in local() {
+            let replica = self.replicas.assignment(placed).id;
+            let meta = PartitionMeta::new(topic.id.0, placed.group.0, replica.get());
+            self.repair_meta(&PartitionName::new(&topic.name, number), &meta, &sibling)?;
+        }
+        Ok(())
+    }
+
+    fn repair_meta(
+        &self,
+        name: &PartitionName,
+        meta: &PartitionMeta,
+        sibling: &dyn Fn(GroupId) -> Option<u32>,
+    ) -> Result<(), DataDirError> {
+        let group = GroupId(meta.group_id);
+        let saved = self.saved_replica(group);
+        if self.dir.repair_partition_meta(&Expected {
+            name,
+            meta,
+            saved,
+            sibling,
+        })? {
+            self.repaired
+                .lock()
+                .expect("no holder panics")
+                .insert(group);
+        }
+        Ok(())
+    }
+
+    fn saved_replica(&self, group: GroupId) -> Option<ReplicaId> {
+        Some(
+            self.saved
+                .lock()
+                .expect("no holder panics")
+                .get(&group)?
+                .replica,
+        )
+    }
+
+    /// Opens the replica of a partition. `None`: it stays offline, because its data is in another data directory of this node.
+    pub(crate) fn open_partition(
+        &self,
+        topic: &Topic,
+        partition: u32,
+        settings: &TopicSettings,
+    ) -> Result<Option<Replica<FileEnv>>, OpenError> {
+        let placed = &topic.partitions[partition as usize];
+        let mut config = self.replicas.partition_config(topic, placed, settings);
+        let name = PartitionName::new(&topic.name, partition);
+        config.journal_name = Some(name.to_string().into());
+        let meta = PartitionMeta::new(topic.id.0, placed.group.0, config.replica.get());
+        let stored = || {
+            self.dir
+                .replica_in(&name, &meta)
+                .map(|id| id.map(ReplicaId))
+        };
+        if self.replicas.is_offline(placed, stored)? {
+            return Ok(None);
+        }
+        if placed.revision > 0 && stored()?.is_some_and(|id| self.replicas.is_obsolete(placed, id))
+        {
+            self.dir
+                .remove_partitions(&[(name.clone(), placed.group)])?;
+        }
+        // A state machine keeps the result of its commands in memory.
+        if !config.state_machine {
+            config.tail_cache_bytes = PARTITION_TAIL_BYTES_MAX;
+        }
+        self.open(&name, &meta, config, Some((placed, settings)))
+            .map(Some)
+    }
+
+    /// Removes and returns the groups with persisted Raft state that were not opened.
+    pub(crate) fn unclaimed(&self) -> Vec<GroupId> {
+        self.saved
+            .lock()
+            .expect("no holder panics")
+            .drain()
+            .map(|(group, _)| group)
+            .collect()
+    }
+
+    /// Keeps the persisted Raft state of a topic whose partitions could not be opened: without it a replica
+    /// could vote twice in a term.
+    pub(crate) fn keep_saved(&self, topic: &Topic) {
+        let mut saved = self.saved.lock().expect("no holder panics");
+        for partition in &topic.partitions {
+            saved.remove(&partition.group);
+        }
+    }
+
+    fn open(
+        &self,
+        name: &PartitionName,
+        meta: &PartitionMeta,
+        mut config: ReplicaConfig,
+        partition: Option<(&TopicPartition, &TopicSettings)>,
+    ) -> Result<Replica<FileEnv>, OpenError> {
+        let (placed, settings) = partition.unzip();
+        let folder = self.dir.open_partition(name, meta)?;
+        let path = folder.path;
+        let state = self
+            .saved
+            .lock()
+            .expect("no holder panics")
+            .remove(&config.group);
+        let is_alone = placed.is_some_and(TopicPartition::is_alone);
+        let committed = state
+            .as_ref()
+            .filter(|_| is_alone)
+            .map(|state| state.commit);
+        let is_compacted = settings.is_some_and(|it| it.cleanup.compacts());
+        let stored = StoredReplica {
+            state,
+            has_directory: !folder.created,
+            is_compacted,
+        };
+        let Ok(saved) = self.replicas.saved_state(placed, &mut config, stored) else {
+            return Err(OpenError::Emptied { path });
+        };
+        if let (Some(committed), None) = (committed, &saved) {
+            // There is no other copy. The data loss must at least be logged.
+            tracing::error!(
+                partition = %name,
+                group = %config.group,
+                committed_index = %committed,
+                "partition directory is missing and there is no other replica: all its records are lost; created an empty log"
+            );
+        }
+        let epochs = self.dir.epochs();
+        if saved.is_none() && !folder.created && epochs.lost_files().raft_state {
+            self.replicas
+                .without_state(placed, &mut config, is_compacted, epochs.older_copy_of());
+        }
+        let env = FileEnv::sharing(&path, &self.files).map_err(|source| OpenError::Files {
+            path: path.clone(),
+            source,
+        })?;
+        let began = self.env.monotonic();
+        let log = LocalReplicas::open_log(env, &config, saved.as_ref()).map_err(|source| {
+            OpenError::Log {
+                path: path.clone(),
+                source,
+            }
+        })?;
+        if log.damaged_segments().next().is_none() {
+            log_recovery(name, log.recovery(), self.env.monotonic() - began);
+        }
+        if saved.is_some() {
+            self.check_for_loss(name, placed, &mut config, &log)?;
+        }
+        let env = self.env.clone();
+        Replica::open(config, log, saved, Box::new(move || env.next_u64()))
+            .map_err(|source| OpenError::Replica { path, source })
+    }
+
+    /// Decides whether a replica with a saved state may be missing acknowledged entries.
+    fn check_for_loss(
+        &self,
+        name: &PartitionName,
+        placed: Option<&TopicPartition>,
+        config: &mut ReplicaConfig,
+        log: &Log<FileEnv>,
+    ) -> Result<(), DataDirError> {
+        if log.recovery().lacks_last_segment {
+            tracing::error!(
+                partition = %name,
+                end_index = log.end_index(),
+                "the last segment is missing: its records are copied from the other replicas; if there are none, they are lost"
+            );
+        }
+        let shutdown = self.dir.shutdown_state();
+        if LocalReplicas::shows_unclean_shutdown(config, log.recovery()) {
+            shutdown.mark_unclean()?;
+        }
+        let (was_unclean, older_copy_of) =
+            (shutdown.was_unclean(), self.dir.epochs().older_copy_of());
+        config.possible_data_loss = self.replicas.possible_data_loss(
+            placed,
+            config,
+            log.recovery(),
+            was_unclean,
+            older_copy_of,
+        );
+        // The directory may also have been replaced by that of another node.
+        config.possible_data_loss |= self
+            .repaired
+            .lock()
+            .expect("no holder panics")
+            .remove(&config.group);
+        if was_unclean && config.flush == Flush::Os {
+            tracing::warn!(
+                partition = %name,
+                "unclean shutdown or corrupt files: with flush=os this replica may be missing its latest records; it copies them \
+                 from the other replicas, if there are any"
+            );
+        }
+        if older_copy_of.is_some() && config.members.is_sole_voter(config.replica) {
+            tracing::warn!(
+                partition = %name,
+                end_index = log.end_index(),
+                "the partition has no other replica and continues with the records in this data directory; if the directory is an \
+                 older copy, later records are lost"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Logs the recovery of a log, unless the log had been closed cleanly.
+fn log_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
+    let Recovery {
+        bytes_cut,
+        zeros_cut,
+        segments_dropped,
+        indexes_rebuilt,
+        bytes_scanned,
+        lacks_last_segment: _,
+    } = *recovery;
+    let took_ms = millis(took);
+    // A scan after a crash is normal. Truncation deserves a warning: the truncated bytes were not
+    // acknowledged, unless another program has written to the files.
+    if bytes_cut > 0 || segments_dropped > 0 {
+        tracing::warn!(
+            partition = %name,
+            bytes_cut,
+            segments_dropped,
+            zeros_cut,
+            indexes_rebuilt,
+            bytes_scanned,
+            took_ms,
+            "log recovered: truncated a partial write at the end"
+        );
+    } else if zeros_cut + indexes_rebuilt + bytes_scanned > 0 {
+        tracing::info!(
+            partition = %name,
+            zeros_cut,
+            indexes_rebuilt,
+            bytes_scanned,
+            took_ms,
+            "log recovered: no data was lost"
+        );
+    }
+}

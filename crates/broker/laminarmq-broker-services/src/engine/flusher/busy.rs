@@ -1,0 +1,47 @@
+//! Decides whether enough logs are being written for the journal to save syncs.
+
+use laminarmq_broker_node::limits::journal::{BUSY_LOGS_MIN, LINGER_HANDOVERS};
+use laminarmq_replica::GroupId;
+
+#[derive(Default)]
+pub(super) struct BusyLogs {
+    /// The logs of the latest jobs, newest first.
+    recent: [Option<GroupId>; BUSY_LOGS_MIN - 1],
+    /// The number of hand-overs for which the journal stays in use.
+    linger: usize,
+}
+
+impl BusyLogs {
+    /// Counts a hand-over with jobs of these logs.
+    pub(super) fn are_many(&mut self, groups: impl Iterator<Item = GroupId>) -> bool {
+        self.linger = self.linger.saturating_sub(1);
+        for group in groups {
+            let known = self
+                .recent
+                .iter()
+                .position(|it| it.is_none_or(|it| it == group));
+            if known.is_none() {
+                self.linger = LINGER_HANDOVERS;
+            }
+            let replaced = known.unwrap_or(self.recent.len() - 1);
+            self.recent[..=replaced].rotate_right(1);
+            self.recent[0] = Some(group);
+        }
+        self.linger > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn three_logs_are_many_also_if_they_never_wait_together() {
+        let mut logs = BusyLogs::default();
+        let mut journaled = |count: u64| {
+            let groups = (0..count).map(GroupId).cycle().take(300);
+            groups.filter(|it| logs.are_many([*it].into_iter())).count()
+        };
+        assert_eq!([2, 3, 1].map(&mut journaled), [0, 298, LINGER_HANDOVERS]);
+    }
+}

@@ -1,0 +1,174 @@
+//! Background threads that make the writes of replicas durable. A job passes the threads that its steps need:
+//!
+//! ```text
+//! shard ─▶ journal (a copy) ──────────────────────▶ raft-state ─▶ shard
+//!       └▶ pool (a sync) ─▶ journal (a revocation) ─┘
+//! ```
+//!
+//! - The journal takes small appends while several logs are busy. What it cannot take goes to the pool.
+//! - A shard has at most one job per partition in flight. So the queues are bounded by the number of partitions, and
+//!   submitting a job never blocks.
+//! - A failed sync or save is fatal and never retried: the replica is closed, and the broker stops.
+
+mod busy;
+mod jobs;
+mod journal;
+mod shared;
+mod states;
+mod upkeep;
+
+use super::queue::Queue;
+pub(crate) use jobs::FlushJob;
+use jobs::{Forget, JournalJob, StateJob};
+pub use journal::NodeJournal;
+use laminarmq_broker_node::base::failure::FailStop;
+use laminarmq_broker_node::base::routing::Router;
+use laminarmq_broker_node::base::supervisor::spawn_blocking_thread;
+use laminarmq_broker_node::disk::budget::DiskBudget;
+use laminarmq_broker_node::disk::space::Space;
+use laminarmq_broker_node::limits::PARTITIONS_MAX;
+use laminarmq_broker_node::metrics::Metrics;
+use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs};
+use shared::Shared;
+use std::fmt;
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use tokio::sync::oneshot;
+
+/// One job per partition, plus the controller's requests to remove groups.
+const QUEUE_LEN: usize = PARTITIONS_MAX + 16;
+
+/// Accepts jobs. Cheap to clone.
+#[derive(Clone)]
+pub struct Flusher(Arc<Shared>);
+
+/// Handles of the flusher's threads.
+#[derive(Debug)]
+pub struct FlushThreads {
+    flusher: Flusher,
+    pool: Vec<JoinHandle<()>>,
+    upkeep: JoinHandle<()>,
+    journal: JoinHandle<()>,
+    states: JoinHandle<()>,
+}
+
+impl fmt::Debug for Flusher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Flusher").finish_non_exhaustive()
+    }
+}
+
+impl Flusher {
+    pub fn new(
+        router: Arc<Router>,
+        space: Arc<Space>,
+        budget: Arc<DiskBudget>,
+        metrics: Arc<Metrics>,
+        failure: FailStop,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            syncs: Queue::new(QUEUE_LEN),
+            journal: Queue::new(QUEUE_LEN),
+            upkeep: Queue::new(1),
+            states: Queue::new(QUEUE_LEN),
+            has_journal: AtomicBool::new(false),
+            busy_logs: Mutex::default(),
+            read_copies_bytes: AtomicUsize::new(0),
+            pressure: AtomicU64::new(0),
+            budget,
+            router,
+            space,
+            metrics,
+            failure,
+        }))
+    }
+
+    /// Returns the number of jobs that wait for a thread.
+    pub fn waiting(&self) -> usize {
+        self.0.syncs.len() + self.0.journal.len() + self.0.states.len()
+    }
+
+    /// Starts a pool of `threads`, and the other threads.
+    pub fn start<F: StateFs + Send + 'static>(
+        &self,
+        threads: usize,
+        states: RaftStateFile<F>,
+        journal: NodeJournal,
+    ) -> io::Result<FlushThreads> {
+        let pool = (0..threads)
+            .map(|number| self.spawn(&format!("flush-{number}"), move |it| it.sync_logs(threads)));
+        Ok(FlushThreads {
+            flusher: self.clone(),
+            pool: pool.collect::<io::Result<_>>()?,
+            upkeep: self.spawn("checkpoint", upkeep::run)?,
+            journal: self.spawn("journal", |it| journal::run(it, journal))?,
+            states: self.spawn("raft-state", |it| states::run(it, states))?,
+        })
+    }
+
+    fn spawn(
+        &self,
+        name: &str,
+        work: impl FnOnce(&Shared) + Send + 'static,
+    ) -> io::Result<JoinHandle<()>> {
+        let shared = Arc::clone(&self.0);
+        spawn_blocking_thread(name.to_owned(), &self.0.failure, move || work(&shared))
+    }
+
+    /// Lets jobs use the journal from now on.
+    pub(crate) fn enable_journal(&self) {
+        self.0.has_journal.store(true, Relaxed);
+    }
+
+    /// Takes the jobs of one step of a shard. Their results are sent to its mailbox.
+    pub(crate) fn submit(&self, jobs: &mut Vec<FlushJob>) {
+        if jobs.is_empty() {
+            return;
+        }
+        if self.0.uses_journal(jobs) {
+            self.0.journal.push_all(
+                jobs.extract_if(.., |it| self.0.prepare_copy(it))
+                    .map(JournalJob::Persist)
+                    .collect(),
+            );
+        }
+        self.0.pass_on(jobs.drain(..));
+    }
+
+    /// Saves the state of a closed partition. There is no result.
+    pub(crate) fn save_last(&self, state: GroupState) {
+        self.0.states.push(StateJob::SaveLast(Box::new(state)));
+    }
+
+    /// Removes closed groups from the journal and from the raft-state file.
+    pub async fn forget(&self, groups: Vec<GroupId>) {
+        let (done, forgotten) = oneshot::channel();
+        self.0
+            .journal
+            .push(JournalJob::Forget(Forget { groups, done }));
+        // An error means that a thread has ended, and that the broker is stopping.
+        let _ = forgotten.await;
+    }
+}
+
+impl FlushThreads {
+    /// Completes the queued jobs, empties the journal, and stops the threads.
+    pub fn finish(self) {
+        let shared = &self.flusher.0;
+        // Each thread ends before those to which it passes its jobs. The guard of a thread has reported its panic.
+        shared.syncs.close();
+        shared.upkeep.close();
+        for thread in self.pool.into_iter().chain([self.upkeep]) {
+            let _ = thread.join();
+        }
+        shared.journal.close();
+        let _ = self.journal.join();
+        shared.states.close();
+        let _ = self.states.join();
+    }
+}
+
+#[cfg(test)]
+mod tests;

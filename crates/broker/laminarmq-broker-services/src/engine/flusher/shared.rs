@@ -1,0 +1,107 @@
+//! The queues between the threads of the flusher, and the way of a job through them.
+
+use super::busy::BusyLogs;
+use super::jobs::{FlushJob, JournalJob, StateJob, Upkeep};
+use crate::engine::queue::Queue;
+use laminarmq_broker_node::base::failure::FailStop;
+use laminarmq_broker_node::base::routing::{Handover, Router};
+use laminarmq_broker_node::disk::budget::DiskBudget;
+use laminarmq_broker_node::disk::space::Space;
+use laminarmq_broker_node::limits::journal::{READ_COPIES_BYTES_MAX, SYNC_BATCH_LEN};
+use laminarmq_broker_node::metrics::Metrics;
+use laminarmq_core::shard::Input;
+use laminarmq_core::space::{DiskSpace, Level};
+use laminarmq_replica::PersistStep;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+
+pub(super) struct Shared {
+    pub(super) syncs: Queue<FlushJob>,
+    pub(super) journal: Queue<JournalJob>,
+    pub(super) upkeep: Queue<Upkeep>,
+    pub(super) states: Queue<StateJob>,
+    /// Whether the feature level of the journal is finalized.
+    pub(super) has_journal: AtomicBool,
+    pub(super) busy_logs: Mutex<BusyLogs>,
+    /// The size of the copies that were submitted since the journal last took its jobs.
+    pub(super) read_copies_bytes: AtomicUsize,
+    /// See [`Journal::pressure`](laminarmq_replica::journal::Journal::pressure).
+    pub(super) pressure: AtomicU64,
+    pub(super) budget: Arc<DiskBudget>,
+    pub(super) router: Arc<Router>,
+    pub(super) space: Arc<Space>,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) failure: FailStop,
+}
+
+impl Shared {
+    /// Returns whether a job is for the journal, and reads its copy if there is memory for that. The bytes are still in the cache of
+    /// the shard's processor, and the journal may be syncing.
+    pub(super) fn prepare_copy(&self, it: &mut FlushJob) -> bool {
+        let Some(bytes) = it.small_copy() else {
+            return false;
+        };
+        if self.read_copies_bytes.fetch_add(bytes, Relaxed) < READ_COPIES_BYTES_MAX {
+            it.job.read_copy();
+        }
+        true
+    }
+
+    pub(super) fn uses_journal(&self, jobs: &[FlushJob]) -> bool {
+        let small = jobs.iter().filter(|it| it.small_copy().is_some());
+        let mut logs = self.busy_logs.lock().expect("no holder panics");
+        logs.are_many(small.map(|it| it.job.group))
+            && self.has_journal.load(Relaxed)
+            && self.space.level() == Level::Open
+    }
+
+    /// Hands jobs to the threads of their next steps, once per thread.
+    pub(super) fn pass_on(&self, jobs: impl IntoIterator<Item = FlushJob>) {
+        let (mut syncs, mut revocations, mut states) = (Vec::new(), Vec::new(), Vec::new());
+        let mut results = Handover::default();
+        for it in jobs {
+            match it.job.next_step() {
+                PersistStep::Log => syncs.push(it),
+                PersistStep::Revoke => revocations.push(JournalJob::Persist(it)),
+                PersistStep::State => states.push(StateJob::Save(it)),
+                PersistStep::Done => {
+                    self.metrics.flush.job();
+                    results.add(
+                        it.shard,
+                        Input::Persisted {
+                            group: it.job.group,
+                            done: it.job.finish(),
+                        },
+                    );
+                }
+            }
+        }
+        for (shard, input) in results.drain() {
+            self.router.send_result(shard, input);
+        }
+        self.syncs.push_all(syncs);
+        self.journal.push_all(revocations);
+        self.states.push_all(states);
+    }
+
+    pub(super) fn sync_logs(&self, threads: usize) {
+        let probe = self.router.disk.probe("syncing a log", None);
+        loop {
+            let jobs = self.syncs.pop_share(threads, SYNC_BATCH_LEN);
+            let Some((_, later)) = jobs.split_first() else {
+                return;
+            };
+            for ticket in later.iter().filter_map(|it| it.job.ticket.as_ref()) {
+                probe.during(|| ticket.start_write_back());
+            }
+            for mut it in jobs {
+                let began = self.metrics.now();
+                probe.during(|| it.job.sync_log());
+                self.metrics
+                    .flush
+                    .synced(it.entries, self.metrics.since(began));
+                self.pass_on([it]);
+            }
+        }
+    }
+}

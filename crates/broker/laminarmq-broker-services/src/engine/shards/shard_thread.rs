@@ -1,0 +1,257 @@
+//! The thread of one shard: receives inputs from the mailbox, steps the shard, and executes its outputs.
+//!
+//! It blocks only on its mailbox, and while the controller or the group coordinators have no room for further commands.
+//! The flusher's queue always has room, because each partition has at most one job in flight.
+
+use super::DiskJobs;
+use super::jobs::Work;
+use crate::engine::errands::{Errand, Errands};
+use crate::engine::flusher::{FlushJob, Flusher};
+use crate::queues::Queues;
+use laminarmq_broker_node::base::failure::FailStop;
+use laminarmq_broker_node::base::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
+use laminarmq_broker_node::base::supervisor::spawn_blocking_thread;
+use laminarmq_broker_node::cluster::{Cluster, Isr, PartitionLeader};
+use laminarmq_broker_node::disk::removals::Removals;
+use laminarmq_broker_node::disk::space::Space;
+use laminarmq_broker_node::limits::SHARD_BATCH_LEN;
+use laminarmq_core::envelope::Envelope;
+use laminarmq_core::features::{Feature, FeatureLevel};
+use laminarmq_core::host::LogEvent;
+use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::shard::{CacheLimits, Output, QueueOutput, Shard};
+use laminarmq_replica::GroupId;
+use std::io;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use tokio::sync::mpsc;
+
+/// Dependencies of a shard's thread.
+pub struct ShardWiring {
+    /// Index of the shard in the router's table.
+    pub number: usize,
+    pub caches: CacheLimits,
+    pub queues: Arc<Queues>,
+    pub mailbox: mpsc::Receiver<ShardInput>,
+    pub router: Arc<Router>,
+    pub flusher: Flusher,
+    pub removals: Arc<Removals>,
+    pub jobs: Arc<DiskJobs>,
+    /// Events of the metadata group.
+    pub applied: mpsc::Sender<LogEvent>,
+    /// Events of the partitions of `__consumer_offsets` and `__transaction_state`.
+    pub groups: mpsc::Sender<LogEvent>,
+    pub errands: Errands,
+    pub failure: FailStop,
+    pub cluster: Cluster,
+    /// Free disk space.
+    pub space: Arc<Space>,
+}
+
+/// Handle of a running shard thread.
+#[derive(Debug)]
+pub struct ShardThread(JoinHandle<()>);
+
+impl ShardThread {
+    pub fn spawn(wiring: ShardWiring) -> io::Result<Self> {
+        let name = format!("shard-{}", wiring.number);
+        let failure = wiring.failure.clone();
+        let thread = spawn_blocking_thread(name, &failure, move || Runner::new(wiring).run())?;
+        Ok(Self(thread))
+    }
+
+    /// Waits until the thread exits, which it does once its shard is closed.
+    pub fn join(self) {
+        // A panic has already been reported.
+        let _ = self.0.join();
+    }
+}
+
+struct Runner {
+    wiring: ShardWiring,
+    shard: Shard<BrokerTypeConfig>,
+    inputs: Vec<ShardInput>,
+    outputs: Vec<Output<BrokerTypeConfig>>,
+    /// Those of one step, which are handed over together.
+    flush_jobs: Vec<FlushJob>,
+    messages: Vec<(NodeId, Envelope)>,
+}
+
+impl Runner {
+    fn new(wiring: ShardWiring) -> Self {
+        Self {
+            shard: Shard::on(wiring.space.clone())
+                .with_cache_limits(wiring.caches)
+                .with_queue_budget(Arc::clone(&wiring.queues.budget)),
+            wiring,
+            inputs: Vec::with_capacity(SHARD_BATCH_LEN),
+            outputs: Vec::new(),
+            flush_jobs: Vec::new(),
+            messages: Vec::new(),
+        }
+    }
+
+    fn run(mut self) {
+        let (number, router) = (self.wiring.number, Arc::clone(&self.wiring.router));
+        let probe = router.disk.probe("writing to a log", Some(number));
+        while !self.shard.is_closed() {
+            let mailbox = &mut self.wiring.mailbox;
+            if mailbox.blocking_recv_many(&mut self.inputs, SHARD_BATCH_LEN) == 0 {
+                break;
+            }
+            if self.wiring.failure.is_set() {
+                self.shard.fail(&mut self.outputs);
+            }
+            router.take_results(number, &mut self.inputs);
+            probe.during(|| self.shard.step(self.inputs.drain(..), &mut self.outputs));
+            let mut outputs = std::mem::take(&mut self.outputs);
+            // Other threads and nodes begin their work while this one responds.
+            let is_urgent = |it: &mut _| matches!(it, Output::Persist { .. } | Output::Send(_));
+            outputs
+                .extract_if(.., is_urgent)
+                .for_each(|output| self.perform(output));
+            probe.during(|| self.hand_over());
+            // A fetch that follows an acknowledgement must find that its partition has changed.
+            outputs
+                .extract_if(.., |it| matches!(it, Output::Status { .. }))
+                .for_each(|output| self.perform(output));
+            for output in outputs.drain(..) {
+                self.perform(output);
+            }
+            self.outputs = outputs;
+        }
+    }
+
+    fn hand_over(&mut self) {
+        if !self.messages.is_empty() {
+            self.wiring.cluster.peers.send_all(self.messages.drain(..));
+        }
+        self.wiring.flusher.submit(&mut self.flush_jobs);
+    }
+
+    /// The state machines stop before the shards only when the broker shuts down. This cannot deadlock: they receive
+    /// events first, also while they wait for capacity in this shard's mailbox.
+    fn notify(&self, event: LogEvent) {
+        let ShardWiring {
+            applied, groups, ..
+        } = &self.wiring;
+        let events = if event.group() == METADATA_GROUP {
+            applied
+        } else {
+            groups
+        };
+        let _ = events.blocking_send(event);
+    }
+
+    fn submit(&self, group: GroupId, work: Work) {
+        self.wiring.jobs.submit(self.wiring.number, group, work);
+    }
+
+    fn perform_for_queues(&self, group: GroupId, output: QueueOutput<BrokerTypeConfig>) {
+        let signals = &self.wiring.queues.signals;
+        match output {
+            QueueOutput::Reply(reply, result) => drop(reply.send(result)),
+            QueueOutput::Read(job) => self.submit(group, Work::OfShareGroup(job)),
+            QueueOutput::ClockAt(at) => signals.set_timer(group, at),
+            QueueOutput::Failed(name) => signals.report_failures((group, name)),
+        }
+    }
+
+    /// Executes an output. If the requester no longer waits for a response, the response is dropped.
+    #[expect(clippy::too_many_lines, reason = "older than the limit")]
+    fn perform(&mut self, output: Output<BrokerTypeConfig>) {
+        let cluster = &self.wiring.cluster;
+        match output {
+            Output::Persist { job, entries, .. } => self.flush_jobs.push(FlushJob {
+                job,
+                entries,
+                shard: self.wiring.number,
+            }),
+            Output::RemoveSegments { group, job } => self.wiring.removals.submit(group, job),
+            Output::Job { group, job } => self.submit(group, Work::OfReplica(job)),
+            Output::Queue(group, output) => self.perform_for_queues(group, *output),
+            Output::Backup(output) => output.deliver(),
+            Output::Appended { reply, result } => drop(reply.send(result)),
+            Output::Read { reply, results } => drop(reply.send(results)),
+            Output::Lookup { reply, result } => drop(reply.send(result)),
+            Output::Measured { reply, results } => drop(reply.send(results)),
+            Output::Described { reply, result } => reply(result),
+            Output::Compactable { reply, result } => reply(result),
+            Output::Scrub { reply, result } => reply(*result),
+            Output::Installed { reply, result } => reply(result),
+            Output::Proposed { reply, result } => match reply {
+                CommandReply::Once(reply) => drop(reply.send(result)),
+                CommandReply::Host { group, token } => {
+                    self.notify(LogEvent::Proposed {
+                        group,
+                        token,
+                        result,
+                    });
+                }
+            },
+            Output::Trimmed { reply, result } => drop(reply.send(result)),
+            Output::Changed { reply, result } => drop(reply.send(result)),
+            Output::Command {
+                group,
+                index,
+                command,
+            } => self.notify(LogEvent::Applied {
+                group,
+                index,
+                command,
+            }),
+            Output::Reset { group } => self.notify(LogEvent::Reset { group }),
+            Output::LeadershipChanged { group, leads } => {
+                self.notify(LogEvent::LeadershipChanged { group, leads });
+            }
+            Output::Status { group, status } => {
+                let (term, node) = (status.epoch, status.leader.and_then(NodeId::of));
+                cluster.leaders.learn(group, PartitionLeader { term, node });
+                if status.has_share_groups {
+                    self.wiring.queues.signals.record_share_groups();
+                }
+                if let Some(route) = self.wiring.router.route(group) {
+                    route.watch.update(status);
+                }
+            }
+            Output::InSync {
+                group,
+                term,
+                replicas,
+            } => {
+                let nodes = replicas.into_iter().filter_map(NodeId::of).collect();
+                let leaders = &cluster.leaders;
+                leaders.learn_isr(group, Isr { term, nodes }, cluster.me);
+            }
+            Output::Send(envelope) => {
+                // The message is lost if the node is not connected. Raft tolerates that.
+                if let Some(node) = NodeId::of(envelope.to)
+                    && (!envelope.message.body.is_repair() || knows_repair(cluster, node))
+                {
+                    self.messages.push((node, envelope));
+                }
+            }
+            Output::Misbehaved { group, from, what } => {
+                tracing::warn!(%group, replica = from.get(), what, "rejected an invalid message from another node");
+            }
+            Output::Move(report) => {
+                // The partition repeats a report that does not fit.
+                let _ = cluster.move_reports.try_send(*report);
+            }
+            Output::Inquire(group, inquiry) => self
+                .wiring
+                .errands
+                .send([Errand::OfPartition(group, *inquiry)]),
+            Output::Ticked => cluster.liveness.record_tick(self.wiring.number),
+            Output::NeedsTicks => cluster.liveness.record_demand(),
+            Output::Final { state } => self.wiring.flusher.save_last(state),
+            Output::Failed { reason } => self.wiring.failure.set(&reason),
+        }
+    }
+}
+
+/// Whether the program of a node knows the messages that repair a log. The finalized level may be in the log that needs the repair.
+fn knows_repair(cluster: &Cluster, node: NodeId) -> bool {
+    let level = cluster.peers.feature_level(node);
+    level.is_some_and(|level| FeatureLevel(level).has(Feature::Repair))
+}

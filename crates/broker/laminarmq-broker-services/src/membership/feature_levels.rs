@@ -1,0 +1,76 @@
+//! Finalizes [feature levels](laminarmq_core::features) once all nodes support them.
+
+use crate::NodeContext;
+use crate::engine::controller::{LevelError, LevelRequest};
+use laminarmq_broker_node::cluster::common_level;
+use laminarmq_broker_node::limits::FEATURE_CHECK_EVERY;
+use laminarmq_core::features::FeatureLevel;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval};
+
+/// Measures for how long all nodes have supported a level that is not finalized.
+#[derive(Debug)]
+struct Upgrade {
+    delay: Duration,
+    since: Option<(FeatureLevel, Duration)>,
+}
+
+impl Upgrade {
+    fn new(delay: Duration) -> Self {
+        Self { delay, since: None }
+    }
+
+    /// Returns the level if all nodes have supported it for the delay.
+    fn due(&mut self, common: Option<FeatureLevel>, now: Duration) -> Option<FeatureLevel> {
+        let since = self.since.filter(|(level, _)| Some(*level) == common);
+        self.since = since.or(common.map(|level| (level, now)));
+        let (level, since) = self.since?;
+        (now.saturating_sub(since) >= self.delay).then_some(level)
+    }
+}
+
+/// Finalizes the highest level some time after the last node was upgraded, and at once in a new cluster.
+pub async fn run(context: Arc<NodeContext>) {
+    let Some(delay) = context.config.finalize_upgrade_delay else {
+        return;
+    };
+    let mut upgrade = Upgrade::new(delay);
+    let mut pace = interval(FEATURE_CHECK_EVERY);
+    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while context.image().level() < FeatureLevel::SUPPORTED {
+        pace.tick().await;
+        let common = common_level(&context.cluster).ok();
+        let common = common.filter(|level| *level > context.image().level());
+        let due = upgrade.due(common, context.env.monotonic());
+        let Some(level) = common else { continue };
+        let requested = match due {
+            Some(_) => LevelRequest::Finalize(level),
+            None => LevelRequest::FinalizeIfNew(level),
+        };
+        if let Err(LevelError::Refused(error)) = context.controller.finalize_level(requested).await
+        {
+            tracing::debug!(%error, "cannot finalize the feature level yet");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_level_is_due_a_day_after_the_last_node_supports_it() {
+        let mut upgrade = Upgrade::new(laminarmq_broker_node::limits::FINALIZE_AFTER);
+        let [two, three] = [2, 3].map(|level| Some(FeatureLevel(level)));
+        let hours = |hours: u64| Duration::from_secs(hours * 3600);
+        assert_eq!(upgrade.due(None, hours(1)), None);
+        assert_eq!(upgrade.due(two, hours(2)), None);
+        assert_eq!(upgrade.due(two, hours(25)), None);
+        // A node returned to the previous version, or could not be reached.
+        assert_eq!(upgrade.due(None, hours(25)), None);
+        assert_eq!(upgrade.due(two, hours(26)), None);
+        assert_eq!(upgrade.due(two, hours(50)), two);
+        assert_eq!(upgrade.due(three, hours(50)), None);
+    }
+}

@@ -1,0 +1,62 @@
+//! The end offsets of all partitions, for the lag of the groups that this node coordinates.
+//!
+//! A replica that is in sync knows the end offset of its partition. The leaders of the other partitions are asked periodically.
+//! Their last response stays valid while a partition has no leader, because nothing is appended then.
+
+use super::in_sync::is_in_sync;
+use super::state::EndOffsets;
+use crate::RequestContext;
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::cluster::{Cluster, end_offset};
+use laminarmq_broker_node::limits::END_OFFSETS_INTERVAL;
+use laminarmq_core::topics::GROUPS_TOPIC;
+use laminarmq_replica::{GroupId, Offset};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::MutexGuard;
+
+impl EndOffsets {
+    /// The end offset of a partition, if it is known. Waits for nothing.
+    pub fn of(&self, context: RequestContext<'_>, group: GroupId) -> Option<Offset> {
+        let status = context.node.router.route(group).map(|it| it.watch.status());
+        let own = status.as_ref().and_then(end_offset);
+        if own.is_some() && status.is_some_and(|it| it.leads) {
+            return own;
+        }
+        // Both are lower bounds.
+        own.max(self.lock().get(&group).copied())
+    }
+
+    /// Runs until the broker stops.
+    pub async fn follow(&self, context: RequestContext<'_>, cluster: &Cluster) {
+        loop {
+            cluster.wait_for_others().await;
+            let wanted = wanted(context);
+            let ends = cluster.end_offsets(wanted.iter().copied()).await;
+            {
+                let mut reported = self.lock();
+                reported.retain(|group, _| wanted.contains(group));
+                reported.extend(ends);
+            }
+            pause(END_OFFSETS_INTERVAL).await;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, Offset>> {
+        self.reported.lock().expect("no holder panics")
+    }
+}
+
+/// The partitions whose leader must be asked: none, if this node cannot become a coordinator.
+fn wanted(context: RequestContext<'_>) -> BTreeSet<GroupId> {
+    let image = context.node.image();
+    let may_coordinate = image.topic(GROUPS_TOPIC).is_some_and(|it| {
+        let mut partitions = it.topic.partitions.iter();
+        partitions.any(|it| context.node.router.shard_of(it.group).is_some())
+    });
+    if !may_coordinate {
+        return BTreeSet::new();
+    }
+    let partitions = image.topics().flat_map(|it| &it.topic.partitions);
+    let groups = partitions.map(|it| it.group);
+    groups.filter(|it| !is_in_sync(context, *it)).collect()
+}

@@ -1,0 +1,125 @@
+//! What this node knows for the [rules of health](laminarmq_control::health).
+
+use crate::context::{NodeContext, RequestContext};
+use crate::engine::coordinators::ServiceRequest;
+use crate::metadata::{NoLeader, describe_partitions, unreachable_nodes};
+use crate::security::access::{Topic, TransactionalId, op};
+use crate::transactions;
+use laminarmq_control::health::{PartitionView, is_overdue};
+use laminarmq_control::messages::{Hidden, Share};
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::transactions::{Description, StateName};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Whether the caller may describe a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Visibility {
+    Visible,
+    Hidden,
+}
+
+pub fn partitions(caller: RequestContext<'_>, wanted: Visibility) -> Vec<PartitionView> {
+    let image = caller.node.image();
+    let visibility = |it: &TopicImage| {
+        caller
+            .may_in(&image, op::Describe, Topic(&it.topic.name))
+            .map_or(Visibility::Hidden, |_| Visibility::Visible)
+    };
+    image
+        .topics()
+        .filter(|it| visibility(it) == wanted)
+        .flat_map(|it| partitions_of(caller.node, it))
+        .collect()
+}
+
+fn partitions_of<'a>(
+    node: &'a NodeContext,
+    image: &'a TopicImage,
+) -> impl Iterator<Item = PartitionView> {
+    let (broker, topic) = (RequestContext::internal(node), &image.topic);
+    let permit = broker
+        .permit(op::Describe, Topic(image))
+        .expect("the broker may do everything");
+    let states = describe_partitions(broker, permit, 0..topic.partitions.len());
+    (0..)
+        .zip(&topic.partitions)
+        .zip(states)
+        .map(|((number, placed), state)| PartitionView {
+            topic: topic.name.clone(),
+            number,
+            leader: state.leader.ok().map(|(node, _)| node),
+            replicas: state.replicas,
+            in_sync: state.in_sync,
+            wanted: placed.source_nodes().len().min(placed.target_nodes().len()),
+            without_directory: match state.leader {
+                Err(NoLeader::Offline) => state.offline,
+                _ => Vec::new(),
+            },
+        })
+}
+
+/// Counts the problems that the caller cannot find with Kafka's requests.
+pub(crate) async fn hidden(caller: RequestContext<'_>) -> Hidden {
+    let (partitions, down) = (
+        partitions(caller, Visibility::Hidden),
+        unreachable_nodes(caller),
+    );
+    let is_up = |node: &i32| down.iter().all(|it| it.get() != *node);
+    let now_ms = caller.node.env.now_ms();
+    let overdue = transactions::admin::list(RequestContext::internal(caller.node), move |it| {
+        hangs(it, now_ms)
+    })
+    .await;
+    let is_hidden = |it: &&Description| {
+        caller
+            .may(op::Describe, TransactionalId(&it.transactional_id))
+            .is_none()
+    };
+    Hidden {
+        leaderless: partitions
+            .iter()
+            .filter(|it| it.is_leaderless(is_up))
+            .count(),
+        under_replicated: partitions
+            .iter()
+            .filter(|it| it.is_under_replicated(is_up))
+            .count(),
+        overdue: overdue.iter().flatten().filter(is_hidden).count(),
+    }
+}
+
+fn hangs(it: &Description, now_ms: i64) -> bool {
+    let is_open = matches!(
+        it.state,
+        StateName::Ongoing | StateName::PrepareCommit | StateName::PrepareAbort
+    );
+    is_open
+        && it.started_ms.is_some_and(|started| {
+            is_overdue(
+                age(started, now_ms),
+                Duration::from_millis(it.timeout_ms.into()),
+            )
+        })
+}
+
+pub fn age(started_ms: i64, now_ms: i64) -> Duration {
+    Duration::from_millis(u64::try_from(now_ms.saturating_sub(started_ms)).unwrap_or(0))
+}
+
+/// The shares of this node's memory that reject new state.
+pub(crate) async fn full_shares(node: &NodeContext) -> Vec<Share> {
+    let mut full = node
+        .groups
+        .call(ServiceRequest::FullShares)
+        .await
+        .unwrap_or_default();
+    full.extend(
+        node.monitoring
+            .rejects_producers
+            .load(Ordering::Relaxed)
+            .then_some(Share::Producers),
+    );
+    full.extend(node.schemas.catalog.is_full().then_some(Share::Schemas));
+    full
+}

@@ -1,0 +1,13 @@
+//! What the metrics and the probes need from other nodes. Background tasks collect it, so that neither waits for a node.
+
+mod catch_up;
+pub(crate) mod connections;
+mod end_offsets;
+pub mod health;
+mod history;
+mod in_sync;
+mod state;
+pub mod usage;
+
+pub use state::Behind;
+pub(crate) use state::{EndOffsets, Monitoring};

@@ -1,0 +1,46 @@
+//! What the background tasks of the monitoring keep. The context of the node has it, so it must not depend on that.
+
+use laminarmq_broker_node::cluster::control::usage::Sample;
+use laminarmq_replica::{GroupId, Offset};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
+
+#[derive(Debug, Default)]
+pub struct Monitoring {
+    pub end_offsets: EndOffsets,
+    pub catch_up: CatchUp,
+    pub history: History,
+    /// Whether active idempotent producers fill their share of the memory.
+    pub(crate) rejects_producers: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+pub struct EndOffsets {
+    /// What the leaders have reported; only of existing partitions.
+    pub(super) reported: Mutex<BTreeMap<GroupId, Offset>>,
+}
+
+#[derive(Debug)]
+pub struct CatchUp(pub(super) Mutex<Result<(), Behind>>);
+
+/// What a node still waits for.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Behind {
+    #[error("catching up with the cluster metadata, which needs a majority of the nodes")]
+    Metadata,
+    #[error("catching up with {count} of its partitions, such as {example}")]
+    Partitions { count: usize, example: String },
+}
+
+#[derive(Debug, Default)]
+pub struct History(pub(super) Mutex<Recorded>);
+
+#[derive(Debug, Default)]
+pub(super) struct Recorded {
+    pub(super) samples: VecDeque<Sample>,
+    /// The end offset of each local replica at the last sample, and its growth per second.
+    pub(super) partitions: BTreeMap<GroupId, (u64, f64)>,
+    /// The newest lag of each group belongs to the newest sample.
+    pub(super) lags: BTreeMap<String, VecDeque<u32>>,
+}

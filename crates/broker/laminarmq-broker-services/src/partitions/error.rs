@@ -1,0 +1,76 @@
+//! Errors of produce requests and trims.
+
+use super::keys::MissingKeys;
+use super::schema_ids::InvalidSchemaIds;
+use super::timestamps::InvalidTimestamps;
+use crate::schemas;
+use laminarmq_core::queues::delay::InvalidDelay;
+use laminarmq_core::shard::ShardError;
+use laminarmq_kafka::batch::BatchError;
+use laminarmq_kafka::messages::produce::BatchIndexAndErrorMessage;
+
+/// Why a batch was rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum ProduceError {
+    #[error("there is no such topic or partition")]
+    UnknownPartition,
+    #[error("there is no topic with this id")]
+    UnknownTopicId,
+    #[error("the user lacks the right Write on the topic; see `laminarmq acl explain`")]
+    Denied,
+    #[error("invalid acks={0}: must be -1, 0 or 1")]
+    RequiredAcks(i16),
+    #[error("the user lacks the right Write on the transactional id; see `laminarmq acl explain`")]
+    TransactionDenied,
+    #[error("transactions need a later feature level; see `laminarmq cluster finalize-upgrade`")]
+    TransactionsDisabled,
+    #[error("a batch of a transaction needs acks=all")]
+    TransactionAcks,
+    #[error("the request has no records for the partition")]
+    NoRecords,
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error(transparent)]
+    Keys(#[from] MissingKeys),
+    #[error(transparent)]
+    Timestamps(#[from] InvalidTimestamps),
+    #[error(transparent)]
+    SchemaIds(#[from] InvalidSchemaIds),
+    #[error(transparent)]
+    Delay(#[from] InvalidDelays),
+    #[error(transparent)]
+    Schemas(#[from] schemas::Unavailable),
+    #[error(
+        "request timed out before the batch was acknowledged by the replicas; it may still be committed"
+    )]
+    TimedOut,
+    #[error(transparent)]
+    Refused(#[from] ShardError),
+}
+
+/// The records with invalid due times, by their indexes. It has at least one.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .0[0].1)]
+pub struct InvalidDelays(pub(super) Vec<(i32, InvalidDelay)>);
+
+impl InvalidDelays {
+    /// The records in the format of the response.
+    pub fn records(&self) -> Vec<BatchIndexAndErrorMessage> {
+        let record = |(index, why): &(i32, InvalidDelay)| BatchIndexAndErrorMessage {
+            batch_index: *index,
+            batch_index_error_message: Some(why.to_string()),
+        };
+        self.0.iter().map(record).collect()
+    }
+}
+
+/// Why a trim was rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum TrimError {
+    #[error(
+        "the topic has cleanup.policy=compact; add `delete` to it, or use `laminarmq topic trim`"
+    )]
+    OnlyCompacted,
+    #[error(transparent)]
+    Rejected(#[from] ShardError),
+}

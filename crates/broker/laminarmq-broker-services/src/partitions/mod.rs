@@ -1,0 +1,30 @@
+//! The partition service: produce, fetch, offset lookups and trims, independent of the protocol of the caller.
+//!
+//! It looks up the partition of the topic in the permit, applies the limits of the topic and of the node, and hands the request
+//! to the shard.
+
+mod compression;
+mod delays;
+mod empty_batches;
+mod error;
+mod fetch;
+mod fetch_set;
+mod keys;
+mod lookup;
+mod plan;
+mod produce;
+mod read;
+mod schema_ids;
+mod service;
+mod timestamps;
+mod trim;
+
+pub use error::{ProduceError, TrimError};
+pub use fetch::Fetch;
+pub use fetch_set::FetchSet;
+pub use plan::Target;
+pub use produce::{Appending, Wait, check_batch};
+pub use read::Batches;
+pub(crate) use read::unreadable;
+pub use service::{PartitionService, Pending};
+pub use trim::Compacted;

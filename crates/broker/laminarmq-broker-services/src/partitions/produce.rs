@@ -1,0 +1,264 @@
+//! Validates a batch against the configs of its topic, and hands it to its partition.
+
+use super::compression::convert_and_append;
+use super::keys::MissingKeys;
+use super::timestamps::InvalidTimestamps;
+use super::{PartitionService, ProduceError, delays, schema_ids};
+use crate::security::access::{Permit, Topic, op};
+use crate::transactions::Transactional;
+use crate::{NodeContext, Principal};
+use bytes::Bytes;
+use laminarmq_broker_node::base::routing::Handover;
+use laminarmq_broker_node::base::routing::append_input;
+use laminarmq_broker_node::limits::{BATCH_INFLATION_MAX, BATCH_INFLATION_MIN_BYTES};
+use laminarmq_broker_node::metrics::Amount;
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::participant::{Join, Participant, Producer};
+use laminarmq_core::shard::{Ack, Append, Appended, ShardError};
+use laminarmq_core::topics::{SchemaValidation, TimestampType, TopicSettings};
+use laminarmq_kafka::batch::{
+    BatchError, BatchHeader, BatchLimits, CheckedBatch, validate, validate_transactional,
+};
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// The acknowledgement that the client requested.
+#[derive(Debug, Clone, Copy)]
+pub enum Wait<'a> {
+    Leader,
+    Quorum,
+    /// As `Quorum`, in a request with a transactional id. Its batches need not be transactional.
+    Transaction(&'a Transactional<'a>),
+}
+
+impl Wait<'_> {
+    pub fn of(acks: i16) -> Result<Self, ProduceError> {
+        match acks {
+            0 | 1 => Ok(Self::Leader),
+            -1 => Ok(Self::Quorum),
+            other => Err(ProduceError::RequiredAcks(other)),
+        }
+    }
+
+    #[inline]
+    fn ack(self, settings: &TopicSettings, replicas: usize) -> Ack {
+        match self {
+            Self::Leader => Ack::Leader,
+            Self::Quorum | Self::Transaction(_) => Ack::Quorum {
+                min_in_sync: settings.min_in_sync(replicas),
+            },
+        }
+    }
+}
+
+fn limits(settings: &TopicSettings) -> BatchLimits {
+    let max = u64::from(settings.max_message_bytes);
+    BatchLimits {
+        batch_bytes_max: settings.max_message_bytes as usize,
+        decompressed_bytes_max: (max * BATCH_INFLATION_MAX).max(BATCH_INFLATION_MIN_BYTES),
+    }
+}
+
+/// A batch that its partition has received.
+#[derive(Debug)]
+pub struct Appending {
+    /// `None` if the topic uses the timestamps of the producer.
+    pub append_time_ms: Option<i64>,
+    pub amount: Amount,
+    pub result: oneshot::Receiver<Result<Appended, ShardError>>,
+}
+
+impl Appending {
+    #[inline]
+    fn of(batch: &CheckedBatch, result: oneshot::Receiver<Result<Appended, ShardError>>) -> Self {
+        let is_stamped = batch.attributes().is_log_append_time();
+        Self {
+            append_time_ms: is_stamped.then(|| batch.max_timestamp()),
+            amount: Amount {
+                bytes: batch.size() as u64,
+                batches: 1,
+                records: batch.record_count().into(),
+            },
+            result,
+        }
+    }
+}
+
+impl<'a> PartitionService<'a> {
+    /// Returns once the shard or `handover` has the batch, so consecutive calls keep their order.
+    #[inline]
+    pub async fn produce(
+        self,
+        permit: Permit<op::Write, Topic<&str>>,
+        partition: i32,
+        records: Bytes,
+        wait: Wait<'_>,
+        mut handover: Option<&mut Handover>,
+    ) -> Result<Appending, ProduceError> {
+        let (context, topic) = (self.context, permit.name());
+        if context.failure.is_set() {
+            return Err(ShardError::Failed.into());
+        }
+        let topic = self.writable(topic)?;
+        let participant = Participant {
+            topic: topic.topic.id,
+            partition,
+        };
+        let partition = topic
+            .topic
+            .partition(partition)
+            .ok_or(ProduceError::UnknownPartition)?;
+        let (group, settings) = (partition.group, &topic.settings);
+        let has_record_checks =
+            settings.schema_validation != SchemaValidation::None || delays::are_checked(settings);
+        let sent = has_record_checks.then(|| records.clone());
+        let (batch, join) = match wait {
+            Wait::Transaction(it) if is_transactional(&records) => {
+                check_in_transaction(context, settings, records, *it, participant)?
+            }
+            _ => (check(context, settings, records, validate)?, None),
+        };
+        let shard = self.shard_of(group)?;
+        if let Some(sent) = sent {
+            // Boxed, so that the future of other topics stays small.
+            Box::pin(self.check_records(topic, sent, handover.as_deref_mut())).await?;
+        }
+        let (reply, result) = oneshot::channel();
+        let appending = Appending::of(&batch, result);
+        let ack = wait.ack(settings, partition.replication());
+        let append = Append {
+            group,
+            batch,
+            ack,
+            // A wrong clock only starts a segment early or late, so it need not be confirmed.
+            roll_before_ms: settings
+                .retention_in_effect()
+                .roll_before_ms(context.env.now_ms()),
+            reply,
+        };
+        if let Some(target) = settings.compression.target(append.batch.codec()) {
+            if let Some(earlier) = handover {
+                Box::pin(earlier.send(&context.router)).await;
+            }
+            // Boxed, so that the future of all other requests stays small.
+            Box::pin(convert_and_append(
+                context,
+                shard,
+                (append, join),
+                target,
+                limits(settings),
+            ))
+            .await?;
+            return Ok(appending);
+        }
+        if let Some(handover) = handover {
+            handover.add(shard, append_input(append, join));
+            return Ok(appending);
+        }
+        let place = match context.router.try_reserve(shard) {
+            Ok(place) => place,
+            Err(_) => context.router.reserve(shard).await?,
+        };
+        place.send(append_input(append, join));
+        Ok(appending)
+    }
+
+    #[inline]
+    fn writable(self, topic: &str) -> Result<&'a Arc<TopicImage>, ProduceError> {
+        self.guard_internal(topic)?;
+        let topic = self
+            .image
+            .topic(topic)
+            .ok_or(ProduceError::UnknownPartition)?;
+        if topic.settings.restore.is_some() {
+            return Err(ShardError::RestoreInProgress.into());
+        }
+        Ok(topic)
+    }
+
+    /// The checks that read each record of a batch which is valid otherwise.
+    async fn check_records(
+        self,
+        topic: &Arc<TopicImage>,
+        batch: Bytes,
+        mut earlier: Option<&mut Handover>,
+    ) -> Result<(), ProduceError> {
+        let (settings, limits) = (&topic.settings, limits(&topic.settings));
+        if delays::are_checked(settings) {
+            delays::check(
+                self.context,
+                settings,
+                batch.clone(),
+                limits,
+                earlier.as_deref_mut(),
+            )
+            .await?;
+        }
+        // A dead letter must be stored whatever it contains.
+        let is_dead_letter =
+            settings.queue.takes_dead_letters && self.caller.principal == Principal::Broker;
+        if settings.schema_validation != SchemaValidation::None && !is_dead_letter {
+            schema_ids::check(self.context, topic, batch, limits, earlier).await?;
+        }
+        Ok(())
+    }
+}
+
+fn is_transactional(batch: &[u8]) -> bool {
+    BatchHeader::parse(batch).is_ok_and(|it| it.attributes.is_transactional())
+}
+
+fn check_in_transaction(
+    context: &NodeContext,
+    settings: &TopicSettings,
+    records: Bytes,
+    transactional: Transactional<'_>,
+    participant: Participant,
+) -> Result<(CheckedBatch, Option<Box<Join>>), ProduceError> {
+    let batch = check(context, settings, records, validate_transactional)?;
+    let producer = Producer {
+        id: batch.header().producer_id,
+        epoch: batch.header().producer_epoch,
+    };
+    let join = transactional
+        .join(producer, participant)
+        .map_err(ShardError::from)?;
+    Ok((batch, Some(Box::new(join))))
+}
+
+/// Says why a topic with these settings would reject a batch.
+pub fn check_batch(
+    context: &NodeContext,
+    settings: &TopicSettings,
+    batch: Bytes,
+) -> Result<(), String> {
+    check(context, settings, batch, validate)
+        .map(drop)
+        .map_err(|error| error.to_string())
+}
+
+fn check(
+    context: &NodeContext,
+    settings: &TopicSettings,
+    records: Bytes,
+    validate: impl FnOnce(Bytes, &BatchLimits) -> Result<CheckedBatch, BatchError>,
+) -> Result<CheckedBatch, ProduceError> {
+    if records.is_empty() {
+        return Err(ProduceError::NoRecords);
+    }
+    let mut batch = validate(records, &limits(settings))?;
+    if settings.cleanup.compacts() {
+        MissingKeys::check(&batch)?;
+    }
+    if settings.timestamp_type == TimestampType::LogAppend {
+        batch.set_log_append_time(context.time.now().latest_ms);
+    } else {
+        if let Some(ahead_max_ms) = settings.timestamp_after_max_ms {
+            InvalidTimestamps::check_future(&batch, context, ahead_max_ms)?;
+        }
+        if let Some(behind_max_ms) = settings.timestamp_before_max_ms {
+            InvalidTimestamps::check_past(&batch, context, behind_max_ms)?;
+        }
+    }
+    Ok(batch)
+}

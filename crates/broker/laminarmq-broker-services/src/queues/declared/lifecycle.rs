@@ -1,0 +1,439 @@
+//! Creates, alters, purges and deletes queues.
+//!
+//! A queue exists as long as its topic does. That is created after the configs of its group and deleted before them, so every restore
+//! point with the queue has them.
+//! All rights and values are checked before the first change.
+
+use super::describe::{progress, total};
+use super::queue::{Queue, check_level, checked_lease, destination, find};
+use crate::configs::{self, ConfigChangeError, ConfigPermit, ConfigResource};
+use crate::queues::dead_letter_rights::DeadLetterDenial;
+use crate::queues::leaders::concurrently;
+use crate::security::access::{Permit, Topic, op};
+use crate::topics::{self, Deletion};
+use crate::{Caller, ChangeError, NodeContext, RequestContext};
+use laminarmq_broker_node::limits::BATCH_BYTES_MAX;
+use laminarmq_broker_node::limits::api::{LEADER_WAIT_MAX, NODE_WAIT_MAX};
+use laminarmq_control::queues::{DeadLetters, NewQueue, Order, QueueError, QueueOptions};
+use laminarmq_control::shares::{Change, Position};
+use laminarmq_core::metadata::{
+    AlterError, CreateError, DeleteError, Image, NewTopic, SettingsChange, TopicImage,
+};
+use laminarmq_core::queues::dead_letter;
+use laminarmq_core::topics::settings::queue::{
+    DEAD_LETTERS_ENABLE, QUEUE_DELAY_MAX, QUEUE_ENABLE, QUEUE_ORDER,
+};
+use laminarmq_core::topics::settings::share::{
+    BACKOFF, BACKOFF_MAX, DELIVERY_LIMIT, LOCK_DURATION,
+};
+use laminarmq_core::topics::{Edit, GROUPS_TOPIC, Operation, Resource, default_dead_letter_topic};
+use laminarmq_kafka::messages::{DescribeGroupsRequest, FindCoordinatorRequest};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Small, because one unfinished job keeps its whole segment.
+const SEGMENT_BYTES: u64 = 16 << 20;
+
+type MayCreate = Permit<op::Create, Topic<NewTopic>>;
+type ConfigChange = (ConfigPermit<op::AlterConfigs>, SettingsChange);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pass {
+    Validate,
+    Apply,
+}
+
+/// A queue whose name starts with `dlq.` is one for dead letters, and has none of its own.
+pub async fn create(
+    context: RequestContext<'_>,
+    name: &str,
+    new: &NewQueue,
+) -> Result<(), QueueError> {
+    let topic = context.permit(op::Create, Topic(new_topic(name, new)))?;
+    await_level(context.node).await;
+    let image = context.node.image();
+    check_level(&image)?;
+    let planned = create_topic(context, topic.clone(), Pass::Validate).await?;
+    check_options(&planned, &new.options)?;
+    let letters = plan_dead_letters(context, &image, &planned, new)?;
+    check_group_name(context.node, name).await?;
+    let edits = group_edits(&image, name, &new.options);
+    alter_configs(
+        context,
+        permit_edits(context, group(name), edits.clone())?,
+        Pass::Validate,
+    )
+    .await?;
+    if let Some(letters) = letters {
+        match create_topic(context, letters, Pass::Apply).await {
+            Ok(_) | Err(QueueError::Exists) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    alter_configs(
+        context,
+        permit_edits(context, group(name), edits)?,
+        Pass::Apply,
+    )
+    .await?;
+    create_topic(context, topic, Pass::Apply).await.map(drop)
+}
+
+/// Gives a queue that is about to be restored its place for dead letters, and the configs of its group unless that has some.
+pub(crate) async fn prepare_restore(
+    node: &NodeContext,
+    queue: &TopicImage,
+    replicas: Option<i16>,
+    configs: BTreeMap<String, String>,
+    pass: Pass,
+) -> Result<(), QueueError> {
+    let (context, name) = (RequestContext::internal(node), &queue.topic.name);
+    check_group_name(node, name).await?;
+    if node
+        .image()
+        .configs_of(&Resource::Group(name.clone()))
+        .is_empty()
+    {
+        let edits = Vec::from_iter(configs.into_iter().map(|(name, value)| Edit {
+            name,
+            operation: Operation::Set,
+            value: Some(value),
+        }));
+        alter_configs(context, permit_edits(context, group(name), edits)?, pass).await?;
+    }
+    let new = NewQueue {
+        replicas,
+        ..NewQueue::default()
+    };
+    let Some(letters) = plan_dead_letters(context, &node.image(), queue, &new)? else {
+        return Ok(());
+    };
+    match create_topic(context, letters, pass).await {
+        Ok(_) | Err(QueueError::Exists) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+pub async fn alter(
+    context: RequestContext<'_>,
+    name: &str,
+    options: &QueueOptions,
+) -> Result<(), QueueError> {
+    context.permit(op::Describe, Topic(name))?;
+    let queue = find(&context.node.image(), name)?;
+    check_options(&queue, options)?;
+    let edits = |configs: &[(&str, Option<u64>)]| {
+        let given = configs.iter().filter(|(_, value)| value.is_some());
+        given.map(|&(name, value)| edit(name, value)).collect()
+    };
+    for pass in [Pass::Validate, Pass::Apply] {
+        let topic = ConfigResource::Topic(name.to_owned());
+        let of_topic = permit_edits(context, topic, edits(&topic_configs(options)))?;
+        let of_group = permit_edits(context, group(name), edits(&group_configs(options)))?;
+        alter_configs(context, of_topic, pass).await?;
+        alter_configs(context, of_group, pass).await?;
+    }
+    Ok(())
+}
+
+fn check_options(queue: &TopicImage, options: &QueueOptions) -> Result<(), QueueError> {
+    options.lease_ms.map(checked_lease).transpose()?;
+    if holds_dead_letters(queue) && options.deliveries_max.is_some() {
+        let reason = "a queue of dead letters has no delivery limit; leave that option out";
+        return Err(QueueError::Invalid(reason.to_owned()));
+    }
+    Ok(())
+}
+
+fn topic_configs(options: &QueueOptions) -> [(&'static str, Option<u64>); 2] {
+    [
+        (QUEUE_DELAY_MAX, options.delay_max_ms),
+        ("retention.bytes", options.bytes_max),
+    ]
+}
+
+fn group_configs(options: &QueueOptions) -> [(&'static str, Option<u64>); 4] {
+    [
+        (DELIVERY_LIMIT, options.deliveries_max.map(u64::from)),
+        (BACKOFF, options.backoff_ms),
+        (BACKOFF_MAX, options.backoff_max_ms),
+        (LOCK_DURATION, options.lease_ms),
+    ]
+}
+
+fn group(name: &str) -> ConfigResource {
+    ConfigResource::Other(Resource::Group(name.to_owned()))
+}
+
+/// A new cluster finalizes its level just after it has begun to serve clients.
+async fn await_level(node: &NodeContext) {
+    let mut images = node.image.clone();
+    let finalized = images.wait_for(|image| check_level(image).is_ok());
+    let _ = tokio::time::timeout(NODE_WAIT_MAX, finalized).await;
+}
+
+async fn check_group_name(node: &NodeContext, name: &str) -> Result<(), QueueError> {
+    if has_consumer_group(node, name).await == Some(true) {
+        let reason = "a consumer group has this name, which the share group of the queue needs; \
+                      use another name, or delete that group";
+        return Err(QueueError::Invalid(reason.to_owned()));
+    }
+    Ok(())
+}
+
+/// `None`: no coordinator responds. That must not prevent a queue, since only its workers with Kafka clients need one.
+async fn has_consumer_group(node: &NodeContext, name: &str) -> Option<bool> {
+    node.image().topic(GROUPS_TOPIC)?;
+    let context = RequestContext::new(node, &Caller::RELAYED_BROKER);
+    let find = FindCoordinatorRequest {
+        key: name.to_owned(),
+        ..Default::default()
+    };
+    let coordinator = context.ask(node.node_id, 3, &find).await.ok()?.node_id;
+    let describe = DescribeGroupsRequest {
+        groups: vec![name.to_owned()],
+        ..Default::default()
+    };
+    let group = context
+        .ask(coordinator, 5, &describe)
+        .await
+        .ok()?
+        .groups
+        .pop()?;
+    group
+        .error_code
+        .is_none()
+        .then_some(group.group_state != "Dead")
+}
+
+fn new_topic(name: &str, new: &NewQueue) -> NewTopic {
+    let mut configs = BTreeMap::from([
+        ("flush", "sync".to_owned()),
+        // A default of the node is meant to delete old records, and would reject new jobs here.
+        ("retention.bytes", "-1".to_owned()),
+        ("segment.bytes", SEGMENT_BYTES.to_string()),
+    ]);
+    if name.starts_with(dead_letter::TOPIC_PREFIX) {
+        configs.insert(DEAD_LETTERS_ENABLE, true.to_string());
+    }
+    configs.extend(
+        new.configs
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.clone())),
+    );
+    configs.insert(QUEUE_ENABLE, true.to_string());
+    configs.extend((new.order == Order::Key).then(|| (QUEUE_ORDER, "key".to_owned())));
+    for (name, value) in topic_configs(&new.options) {
+        configs.extend(value.map(|value| (name, value.to_string())));
+    }
+    NewTopic {
+        name: name.to_owned(),
+        partitions: new.partitions,
+        replication_factor: new.replicas,
+        settings: configs
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), Some(value)))
+            .collect(),
+        ..NewTopic::default()
+    }
+}
+
+/// `None`: the queue needs no further topic.
+fn plan_dead_letters(
+    context: RequestContext<'_>,
+    image: &Image,
+    queue: &TopicImage,
+    new: &NewQueue,
+) -> Result<Option<MayCreate>, QueueError> {
+    let Some(name) = destination(image, queue) else {
+        return Ok(None);
+    };
+    let letter_bytes =
+        BATCH_BYTES_MAX.min(queue.settings.max_message_bytes + dead_letter::HEADER_BYTES_MAX);
+    let letters = NewQueue {
+        partitions: Some(1),
+        replicas: new.replicas,
+        configs: [("max.message.bytes".to_owned(), letter_bytes.to_string())].into(),
+        ..NewQueue::default()
+    };
+    let permit = context.permit(op::Create, Topic(new_topic(&name, &letters)))?;
+    match image.topic(&name) {
+        None => Ok(Some(permit)),
+        Some(topic) if holds_dead_letters(topic) => Ok(None),
+        Some(_) => Err(QueueError::Invalid(format!(
+            "the topic {name} exists, and is not a queue for dead letters; use another name, or set its configs {QUEUE_ENABLE} and {DEAD_LETTERS_ENABLE} to true"
+        ))),
+    }
+}
+
+fn holds_dead_letters(topic: &TopicImage) -> bool {
+    topic.settings.queue.is_declared && topic.settings.queue.takes_dead_letters
+}
+
+async fn create_topic(
+    context: RequestContext<'_>,
+    topic: MayCreate,
+    pass: Pass,
+) -> Result<Arc<TopicImage>, QueueError> {
+    let name = topic.name().to_owned();
+    let mut results = topics::create(
+        context,
+        vec![topic],
+        pass == Pass::Validate,
+        LEADER_WAIT_MAX,
+    )
+    .await?;
+    results
+        .pop()
+        .expect("one per topic")
+        .map_err(|error| match error {
+            CreateError::Exists => match find(&context.node.image(), &name) {
+                Err(QueueError::NotAQueue) => QueueError::NotAQueue,
+                _ => QueueError::Exists,
+            },
+            CreateError::Denied(reason) => QueueError::Denied(reason),
+            CreateError::Refused(error) => ChangeError::from(error).into(),
+            other => QueueError::Invalid(other.to_string()),
+        })
+}
+
+/// An option that is left out is reset, because a failed attempt may have set it.
+fn group_edits(image: &Image, group: &str, options: &QueueOptions) -> Vec<Edit> {
+    let stored = image.configs_of(&Resource::Group(group.to_owned()));
+    let changed = group_configs(options)
+        .into_iter()
+        .filter(|(name, value)| value.is_some() || stored.contains_key(*name));
+    changed.map(|(name, value)| edit(name, value)).collect()
+}
+
+fn edit(name: &str, value: Option<u64>) -> Edit {
+    Edit {
+        name: name.to_owned(),
+        operation: value.map_or(Operation::Reset, |_| Operation::Set),
+        value: value.map(|value| value.to_string()),
+    }
+}
+
+/// `None`: there is nothing to change, which needs no right.
+fn permit_edits(
+    context: RequestContext<'_>,
+    resource: ConfigResource,
+    edits: Vec<Edit>,
+) -> Result<Option<ConfigChange>, QueueError> {
+    if edits.is_empty() {
+        return Ok(None);
+    }
+    let names = Vec::from_iter(edits.iter().map(|edit| edit.name.as_str())).join(",");
+    let permit = resource.permit(context, op::AlterConfigs, &names)?;
+    Ok(Some((permit, SettingsChange::Edit(edits))))
+}
+
+async fn alter_configs(
+    context: RequestContext<'_>,
+    change: Option<ConfigChange>,
+    pass: Pass,
+) -> Result<(), QueueError> {
+    let mut results = configs::alter(context, Vec::from_iter(change), pass == Pass::Validate).await;
+    results
+        .pop()
+        .unwrap_or(Ok(()))
+        .map_err(|error| match error {
+            ConfigChangeError::Change(error) => error.into(),
+            ConfigChangeError::DeadLetters(error @ DeadLetterDenial::NoCoordinator) => {
+                QueueError::Unavailable(error.to_string())
+            }
+            ConfigChangeError::DeadLetters(error) => QueueError::Denied(error.to_string()),
+            ConfigChangeError::Alter(AlterError::Refused(error)) => ChangeError::from(error).into(),
+            ConfigChangeError::Alter(error) => QueueError::Invalid(error.to_string()),
+        })
+}
+
+/// Returns the number of jobs that were unfinished just before. It starts only if all partitions respond soon, and
+/// ends at the offsets that they name. So an attempt that is repeated after its client has left removes no later job.
+pub async fn purge(context: RequestContext<'_>, name: &str) -> Result<u64, QueueError> {
+    let queue = &Queue::open(context, op::Read, name)?;
+    context.permit(op::DeleteRecords, Topic(name))?;
+    let clock = &context.node.env;
+    let reports = progress(queue, clock.monotonic() + NODE_WAIT_MAX).await;
+    let counts = total(&reports)
+        .map_err(|error| QueueError::Unavailable(format!("no job was removed: {error}")))?;
+    if let Some(backup) = &context.node.backup {
+        backup.precede_deletion().await;
+    }
+    let deadline = clock.monotonic() + LEADER_WAIT_MAX;
+    let ends = (0..).zip(
+        reports
+            .into_iter()
+            .flatten()
+            .map(|report| report.end_offset),
+    );
+    let requests = Vec::from_iter(ends.map(|(partition, end)| async move {
+        let result = queue
+            .partition(partition, deadline)
+            .change(name, Change::Reset(Position::At(end)))
+            .await;
+        result.map_err(|error| {
+            QueueError::Unconfirmed(format!(
+                "the queue may be partly purged; partition {partition}: {error}"
+            ))
+        })
+    }));
+    concurrently(requests)
+        .await
+        .into_iter()
+        .collect::<Result<(), _>>()?;
+    Ok(counts.unfinished())
+}
+
+pub async fn delete(
+    context: RequestContext<'_>,
+    name: &str,
+    dead_letters: DeadLetters,
+) -> Result<(), QueueError> {
+    let image = context.node.image();
+    // By its id, so that no topic is deleted that has replaced it.
+    let permit = |name: &str| {
+        let id = image.topic(name).map(|topic| topic.topic.id);
+        context
+            .permit(op::Delete, Topic((name.to_owned(), id)))
+            .map(Deletion::Known)
+    };
+    let mut deletions = vec![permit(name)?];
+    find(&image, name)?;
+    if dead_letters == DeadLetters::Delete
+        && let Some(letters) = own_dead_letters(&image, name)
+    {
+        deletions.insert(0, permit(&letters)?);
+    }
+    let stored = image.configs_of(&Resource::Group(name.to_owned()));
+    let resets = || {
+        let edits = stored.keys().map(|config| edit(config, None)).collect();
+        permit_edits(context, group(name), edits)
+    };
+    alter_configs(context, resets()?, Pass::Validate).await?;
+    for result in topics::delete(context, deletions, LEADER_WAIT_MAX).await? {
+        // The other errors mean that it is gone already.
+        if let Err(DeleteError::Refused(error)) = result {
+            return Err(ChangeError::from(error).into());
+        }
+    }
+    alter_configs(context, resets()?, Pass::Apply).await
+}
+
+/// The queue `dlq.NAME`, unless another queue uses it.
+fn own_dead_letters(image: &Image, queue: &str) -> Option<String> {
+    let name = default_dead_letter_topic(queue);
+    let mut others = image
+        .topics()
+        .filter(|other| other.settings.queue.is_declared && other.topic.name != queue);
+    let is_shared = others.any(|other| destination(image, other).as_ref() == Some(&name));
+    (holds_dead_letters(image.topic(&name)?) && !is_shared).then_some(name)
+}
+
+impl From<ChangeError> for QueueError {
+    fn from(error: ChangeError) -> Self {
+        Self::Unconfirmed(format!(
+            "cannot change the metadata: {error}; see `laminarmq cluster health`, and try again"
+        ))
+    }
+}

@@ -1,0 +1,119 @@
+//! Finds a queue for a caller.
+
+use crate::queues::leaders::SharePartition;
+use crate::queues::limits::LEASE_MIN;
+use crate::security::access::{Group, Topic};
+use crate::{NodeContext, RequestContext};
+use laminarmq_control::queues::QueueError;
+use laminarmq_control::shares::{ShareAction, ShareRequest};
+use laminarmq_core::access::Op;
+use laminarmq_core::features::Feature;
+use laminarmq_core::metadata::{Image, TopicImage};
+use laminarmq_core::queues::Policy;
+use laminarmq_core::queues::limits::LEASE_MAX;
+use laminarmq_kafka::Uuid;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A queue on whose topic and group the authorizer has allowed `O`.
+pub struct Queue<'a, O> {
+    pub(super) node: &'a NodeContext,
+    pub(super) topic: Arc<TopicImage>,
+    pub(super) policy: Policy,
+    right: PhantomData<O>,
+}
+
+impl<'a, O: Op> Queue<'a, O> {
+    /// Checks the rights first, so that the error does not say whether the queue exists.
+    pub fn open(context: RequestContext<'a>, right: O, name: &str) -> Result<Self, QueueError> {
+        let image = context.node.image();
+        context.permit_in(&image, right, Topic(name))?;
+        context.permit_in(&image, right, Group(name))?;
+        Self::authorized(context.node, &image, name)
+    }
+
+    /// For what a response leaves out silently.
+    pub(super) fn if_visible(context: RequestContext<'a>, right: O, name: &str) -> Option<Self> {
+        let image = context.node.image();
+        context.may_in(&image, right, Topic(name))?;
+        context.may_in(&image, right, Group(name))?;
+        Self::authorized(context.node, &image, name).ok()
+    }
+
+    fn authorized(node: &'a NodeContext, image: &Image, name: &str) -> Result<Self, QueueError> {
+        let topic = find(image, name)?;
+        Ok(Self {
+            node,
+            policy: image.share_policy(&topic, name),
+            topic,
+            right: PhantomData,
+        })
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.topic.topic.name
+    }
+
+    pub(super) fn id(&self) -> Uuid {
+        self.topic.topic.id
+    }
+
+    pub(super) fn partitions(&self) -> Vec<i32> {
+        (0..).take(self.topic.topic.partitions.len()).collect()
+    }
+
+    /// Its requests wait for a leader until `deadline`, on the monotonic clock.
+    pub(super) fn partition(&self, partition: i32, deadline: Duration) -> SharePartition<'a> {
+        SharePartition {
+            node: self.node,
+            topic: self.id(),
+            partition,
+            wait: deadline.saturating_sub(self.node.env.monotonic()),
+        }
+    }
+
+    pub(super) fn request(&self, action: ShareAction) -> ShareRequest {
+        ShareRequest {
+            topic_id: self.id().0,
+            group: self.name().to_owned(),
+            action,
+        }
+    }
+
+    /// Validates the duration of a lease, or returns the default.
+    pub(super) fn lease(&self, lease_ms: Option<u64>) -> Result<Duration, QueueError> {
+        lease_ms.map_or(Ok(self.policy.lock_duration), checked_lease)
+    }
+}
+
+pub(super) fn checked_lease(lease_ms: u64) -> Result<Duration, QueueError> {
+    let lease = Duration::from_millis(lease_ms);
+    if (LEASE_MIN..=LEASE_MAX).contains(&lease) {
+        return Ok(lease);
+    }
+    let [min, max, given] = [LEASE_MIN, LEASE_MAX, lease].map(|time| time.as_secs_f64());
+    Err(QueueError::Invalid(format!(
+        "a lease lasts from {min} to {max} seconds, not {given}"
+    )))
+}
+
+pub(super) fn check_level(image: &Image) -> Result<(), QueueError> {
+    if image.level().has(Feature::Queues) {
+        Ok(())
+    } else {
+        Err(QueueError::Disabled)
+    }
+}
+
+/// The topic of a queue. The caller must have a right on it.
+pub fn find(image: &Image, name: &str) -> Result<Arc<TopicImage>, QueueError> {
+    check_level(image)?;
+    image.topic(name).ok_or(QueueError::Unknown)?;
+    image.queue(name).cloned().ok_or(QueueError::NotAQueue)
+}
+
+/// The topic for the dead letters of a queue. It need not exist.
+pub(super) fn destination(image: &Image, queue: &TopicImage) -> Option<String> {
+    Some(image.dead_letter_route(queue, &queue.topic.name)?.topic)
+}

@@ -1,0 +1,131 @@
+//! Takes jobs out of their batches, as many as fit into a response.
+
+use super::local::{LocalGroup, leader_error, log_offset};
+use crate::queues::limits::{JOB_BYTES_MAX, JOBS_BYTES_MAX};
+use bytes::Bytes;
+use laminarmq::FileEnv;
+use laminarmq_control::queues::{Job, JobState};
+use laminarmq_control::shares::LeaderError;
+use laminarmq_core::queues::records::each_job;
+use laminarmq_core::queues::{self, Jobs, Run};
+use laminarmq_kafka::batch::{BatchHeader, Compression, Header, Record};
+use laminarmq_replica::Offset;
+
+/// Why a job is not in the response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Omission {
+    /// Its offset has no record.
+    Missing,
+    ResponseFull,
+    /// It fits into no response.
+    TooLarge,
+}
+
+#[derive(Default)]
+pub(super) struct Extracted {
+    pub(super) jobs: Vec<Job>,
+    pub(super) omitted: Vec<(Offset, Omission)>,
+}
+
+/// `used_bytes` is the size of the jobs that the response has already.
+pub(super) async fn read(
+    group: &LocalGroup<'_>,
+    partition: i32,
+    Jobs { runs, reads }: Jobs<FileEnv>,
+    used_bytes: usize,
+) -> Result<Extracted, LeaderError> {
+    if runs.is_empty() {
+        return Ok(Extracted::default());
+    }
+    let node = group.node;
+    let bytes: u64 = reads.iter().map(|plan| plan.bytes).sum();
+    // Responses of the HTTP API may hold the other half while they wait for this one.
+    let reserved = u32::try_from(bytes)
+        .unwrap_or(u32::MAX)
+        .min(node.config.limits.fetch_bytes_in_flight / 2);
+    let _share = node.budgets.fetch_bytes.acquire_many(reserved).await;
+    let batches = group.service.read_jobs(reads).await.map_err(leader_error)?;
+    if !batches.iter().any(is_compressed) {
+        return extract(partition, &batches, &runs, used_bytes);
+    }
+    node.run_batch_job(move || extract(partition, &batches, &runs, used_bytes))
+        .await
+        .map_err(leader_error)?
+}
+
+fn is_compressed(batch: &Bytes) -> bool {
+    BatchHeader::parse(batch).is_ok_and(|header| header.attributes.codec() != Ok(Compression::None))
+}
+
+fn extract(
+    partition: i32,
+    batches: &[Bytes],
+    runs: &[Run],
+    mut used_bytes: usize,
+) -> Result<Extracted, LeaderError> {
+    let mut extracted = Extracted::default();
+    let missing = each_job(batches, runs, |run, record| {
+        let offset = log_offset(record.offset);
+        let job = job(partition, run, record);
+        let bytes = job.json_bytes();
+        if bytes > JOB_BYTES_MAX {
+            extracted.omitted.push((offset, Omission::TooLarge));
+            return;
+        }
+        if used_bytes > 0 && used_bytes + bytes > JOBS_BYTES_MAX {
+            extracted.omitted.push((offset, Omission::ResponseFull));
+        } else {
+            extracted.jobs.push(Job {
+                record: detach(&job.record),
+                ..job
+            });
+        }
+        // An omitted job counts too, so that the response has no later one.
+        used_bytes += bytes;
+    });
+    let missing = missing.map_err(|error| {
+        LeaderError::Refused(format!(
+            "cannot read the jobs of partition {partition}: {error}"
+        ))
+    })?;
+    extracted.omitted.extend(
+        missing
+            .into_iter()
+            .map(|offset| (offset, Omission::Missing)),
+    );
+    Ok(extracted)
+}
+
+fn job(partition: i32, run: &Run, record: Record) -> Job {
+    let state = match run.state {
+        queues::JobState::Ready => JobState::Ready,
+        queues::JobState::Held => JobState::Held,
+        queues::JobState::Delayed => JobState::Delayed,
+        queues::JobState::Failed(_) => JobState::Failed,
+    };
+    Job {
+        partition,
+        deliveries: run.deliveries,
+        state,
+        record,
+    }
+}
+
+/// Returns a record that does not keep its batch in memory.
+pub fn detach(record: &Record) -> Record {
+    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
+    let headers = record
+        .headers
+        .iter()
+        .map(|header| Header {
+            key: Bytes::copy_from_slice(&header.key),
+            value: copy(&header.value),
+        })
+        .collect();
+    Record {
+        key: copy(&record.key),
+        value: copy(&record.value),
+        headers,
+        ..*record
+    }
+}

@@ -1,0 +1,262 @@
+//! Takes a request to the leader of a partition, on this node or another.
+
+use super::leader::serve;
+use crate::queues::limits::CONCURRENT_PARTITIONS_MAX;
+use crate::{Caller, NodeContext, RequestContext, metadata};
+use futures_util::{StreamExt, stream};
+use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_broker_node::cluster::control::{ControlError, Request};
+use laminarmq_broker_node::limits::api::{NODE_WAIT_MAX, RETRY_PAUSE};
+use laminarmq_control::queues::{Job, PartitionProgress};
+use laminarmq_control::shares::{
+    Acknowledgement, Change, LeaderError, PartitionAction, ShareAction, ShareAnswer, ShareRequest,
+    Stale,
+};
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_kafka::Uuid;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A partition, wherever its leader is. Each request is safe to repeat, and is repeated while the leader changes.
+#[derive(Clone, Copy)]
+pub(crate) struct SharePartition<'a> {
+    pub(crate) node: &'a NodeContext,
+    pub(crate) topic: Uuid,
+    pub(crate) partition: i32,
+    /// How long a request is repeated. The last attempt has at least [`NODE_WAIT_MAX`].
+    pub(crate) wait: Duration,
+}
+
+impl SharePartition<'_> {
+    pub(crate) async fn change(self, group: &str, change: Change) -> Result<(), LeaderError> {
+        self.ask(group, PartitionAction::Change(change))
+            .await
+            .map(drop)
+    }
+
+    /// `None`: the partition does not know the group.
+    pub(crate) async fn describe(
+        self,
+        group: &str,
+    ) -> Result<Option<PartitionProgress>, LeaderError> {
+        match self.ask(group, PartitionAction::Describe).await? {
+            ShareAnswer::Progress(progress) => Ok(progress),
+            _ => Err(LeaderError::Unconfirmed),
+        }
+    }
+
+    pub(crate) async fn peek(self, group: &str, jobs_max: usize) -> Result<Vec<Job>, LeaderError> {
+        match self.ask(group, PartitionAction::Peek { jobs_max }).await? {
+            ShareAnswer::Jobs(jobs) => Ok(jobs),
+            _ => Err(LeaderError::Unconfirmed),
+        }
+    }
+
+    /// Returns a result for each acknowledgement.
+    pub(crate) async fn acknowledge(
+        self,
+        group: &str,
+        acknowledgements: Vec<Acknowledgement>,
+    ) -> Result<Vec<Result<(), Stale>>, LeaderError> {
+        let count = acknowledgements.len();
+        match self
+            .ask(group, PartitionAction::Acknowledge(acknowledgements))
+            .await?
+        {
+            ShareAnswer::Acknowledged(results) if results.len() == count => Ok(results),
+            _ => Err(LeaderError::Unconfirmed),
+        }
+    }
+
+    async fn ask(self, group: &str, action: PartitionAction) -> Result<ShareAnswer, LeaderError> {
+        let request = ShareRequest {
+            topic_id: self.topic.0,
+            group: group.to_owned(),
+            action: ShareAction::At(self.partition, action),
+        };
+        let deadline = self.node.env.monotonic() + self.wait;
+        let mut attempts = Attempts::default();
+        loop {
+            if let Some(leader) = self.leader()? {
+                let left = deadline.saturating_sub(self.node.env.monotonic());
+                let result =
+                    ask_node(self.node, leader, request.clone(), left.max(NODE_WAIT_MAX)).await;
+                if let Some(result) = attempts.record(result) {
+                    return result;
+                }
+            }
+            if !may_retry(self.node, deadline).await {
+                return Err(attempts.error(LeaderError::NoLeader));
+            }
+        }
+    }
+
+    fn leader(self) -> Result<Option<i32>, LeaderError> {
+        let image = self.node.image();
+        let topic = image
+            .topic_by_id(self.topic)
+            .filter(|topic| topic.topic.partition(self.partition).is_some());
+        Ok(leader_of(
+            self.node,
+            topic.ok_or(LeaderError::NoPartition)?,
+            self.partition,
+        ))
+    }
+}
+
+/// What the earlier attempts of a request mean for its result.
+#[derive(Default)]
+struct Attempts {
+    may_have_had_effect: bool,
+}
+
+impl Attempts {
+    /// `None`: another attempt may succeed.
+    fn record(
+        &mut self,
+        result: Result<ShareAnswer, LeaderError>,
+    ) -> Option<Result<ShareAnswer, LeaderError>> {
+        match result {
+            Err(LeaderError::Unconfirmed) => {
+                self.may_have_had_effect = true;
+                None
+            }
+            // The other node may not have the latest metadata yet.
+            Err(LeaderError::NoLeader | LeaderError::NoPartition) => None,
+            Err(error) => Some(Err(self.error(error))),
+            Ok(ShareAnswer::Acknowledged(mut results)) if self.may_have_had_effect => {
+                for result in &mut results {
+                    if result.as_ref().is_err_and(|stale| stale.may_be_duplicate) {
+                        *result = Ok(());
+                    }
+                }
+                Some(Ok(ShareAnswer::Acknowledged(results)))
+            }
+            Ok(answer) => Some(Ok(answer)),
+        }
+    }
+
+    fn error(&self, last: LeaderError) -> LeaderError {
+        if self.may_have_had_effect {
+            LeaderError::Unconfirmed
+        } else {
+            last
+        }
+    }
+}
+
+pub fn leader_of(node: &NodeContext, topic: &TopicImage, partition: i32) -> Option<i32> {
+    let context = RequestContext::internal(node);
+    let (leader, _) = metadata::leader(context, topic.topic.partition(partition)?.group)?;
+    // If it had the only replica, no other reports that it is gone.
+    let is_reachable = leader == node.node_id
+        || !metadata::unreachable_nodes(context)
+            .iter()
+            .any(|other| other.get() == leader);
+    is_reachable.then_some(leader)
+}
+
+/// Groups the partitions that have a leader, and keeps their order.
+pub(crate) fn by_leader(
+    node: &NodeContext,
+    topic: &TopicImage,
+    partitions: &[i32],
+) -> Vec<(i32, Vec<i32>)> {
+    let mut leaders = Vec::<(i32, Vec<i32>)>::new();
+    for &partition in partitions {
+        let Some(leader) = leader_of(node, topic, partition) else {
+            continue;
+        };
+        match leaders.iter_mut().find(|(known, _)| *known == leader) {
+            Some((_, led)) => led.push(partition),
+            None => leaders.push((leader, vec![partition])),
+        }
+    }
+    leaders
+}
+
+/// Pauses before another attempt, if there is time for one.
+pub async fn may_retry(node: &NodeContext, deadline: Duration) -> bool {
+    if node.env.monotonic() >= deadline {
+        return false;
+    }
+    pause(RETRY_PAUSE).await;
+    !*node.stopping.borrow()
+}
+
+/// Makes one attempt.
+pub(crate) async fn ask_node(
+    node: &NodeContext,
+    leader: i32,
+    request: ShareRequest,
+    wait: Duration,
+) -> Result<ShareAnswer, LeaderError> {
+    let answer = if leader == node.node_id {
+        timeout(wait, Box::pin(serve(node, request))).await
+    } else {
+        timeout(wait, Box::pin(call(node, leader, request))).await
+    };
+    answer.unwrap_or(Err(LeaderError::Unconfirmed))
+}
+
+/// Asks another node.
+pub(crate) fn call(
+    node: &NodeContext,
+    other: i32,
+    request: ShareRequest,
+) -> impl Future<Output = Result<ShareAnswer, LeaderError>> + Send + use<> {
+    let relayed = RequestContext::new(node, &Caller::RELAYED_BROKER)
+        .exchange_detached(other, &Request::Share(request).encode());
+    async {
+        let response = relayed.await.map_err(|error| match error {
+            RelayError::Unconfirmed | RelayError::TooLarge => LeaderError::Unconfirmed,
+            RelayError::NotServed | RelayError::Outdated => LeaderError::NoLeader,
+            RelayError::Invalid(reason) => LeaderError::Refused(reason),
+        })?;
+        let response: Result<_, ControlError> =
+            serde_json::from_slice(&response).map_err(|_| LeaderError::Unconfirmed)?;
+        response.map_err(|error| LeaderError::Refused(error.to_string()))?
+    }
+}
+
+/// Runs a limited number of requests at a time. Returns their results in order.
+pub(crate) async fn concurrently<F: Future>(requests: Vec<F>) -> Vec<F::Output> {
+    stream::iter(requests)
+        .buffered(CONCURRENT_PARTITIONS_MAX)
+        .collect()
+        .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn successes_after(earlier: &[LeaderError]) -> Vec<bool> {
+        let mut attempts = Attempts::default();
+        for error in earlier {
+            assert!(attempts.record(Err(error.clone())).is_none());
+        }
+        let stale = |may_be_duplicate| {
+            Err(Stale {
+                reason: String::new(),
+                may_be_duplicate,
+            })
+        };
+        let answer = ShareAnswer::Acknowledged(vec![Ok(()), stale(true), stale(false)]);
+        let Some(Ok(ShareAnswer::Acknowledged(results))) = attempts.record(Ok(answer)) else {
+            panic!("the answer has changed its kind");
+        };
+        results.iter().map(Result::is_ok).collect()
+    }
+
+    #[test]
+    fn a_duplicate_succeeds_only_after_an_unconfirmed_attempt() {
+        use LeaderError::{NoLeader, Unconfirmed};
+        assert_eq!(successes_after(&[NoLeader]), [true, false, false]);
+        assert_eq!(
+            successes_after(&[Unconfirmed, NoLeader]),
+            [true, true, false]
+        );
+    }
+}

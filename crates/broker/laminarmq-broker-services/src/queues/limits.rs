@@ -1,0 +1,68 @@
+//! Limits of the requests about queues that the HTTP API and the command line make, and of the background work.
+
+use laminarmq_broker_node::limits::api::REMOTE_WAITS_MAX;
+use laminarmq_broker_node::limits::{
+    CONTROL_REQUEST_BYTES_MAX, PEER_CALL_BYTES_MAX, PEER_FORWARDS_MAX, TOPIC_PARTITIONS_MAX,
+};
+pub(crate) use laminarmq_control::limits::{JOB_WAIT_MAX, JOBS_MAX, LEASE_MIN};
+use laminarmq_core::queues::Amount;
+use std::time::Duration;
+
+/// Maximum size of the jobs of a response as JSON, in bytes, unless it has only one.
+pub const JOBS_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of that one, in bytes.
+pub(crate) const JOB_BYTES_MAX: usize = PEER_CALL_BYTES_MAX - 1024;
+/// Memory that a request to the API reserves for each job before it knows their sizes, in bytes.
+pub const JOB_BYTES_ESTIMATE: usize = 32 << 10;
+
+/// Maximum number of partitions that one request asks at the same time.
+pub(crate) const CONCURRENT_PARTITIONS_MAX: usize = 32;
+/// The same if they respond with jobs.
+pub(crate) const CONCURRENT_PEEKS_MAX: usize = 4;
+/// A page of queues ends once they have this many partitions.
+pub(crate) const LISTED_PARTITIONS: usize = 256;
+// A request can list all partitions of a topic, with four digits and a comma for each.
+const _: () = assert!(5 * TOPIC_PARTITIONS_MAX < CONTROL_REQUEST_BYTES_MAX / 2);
+
+/// How long a leader waits for a job on behalf of a watcher. New leaders and partitions are noticed after this time.
+pub(crate) const WATCH_WAIT: Duration = Duration::from_secs(1);
+/// Maximum number of such waits on other nodes. Further watchers poll.
+pub(crate) const REMOTE_WATCHES_MAX: usize = PEER_FORWARDS_MAX / 4;
+const _: () = assert!(REMOTE_WATCHES_MAX + REMOTE_WAITS_MAX < PEER_FORWARDS_MAX);
+/// A long poll that was woken so often without getting a job pauses before each further wait.
+pub const MISSES_WITHOUT_PAUSE: u32 = 8;
+
+/// A longer lease starts with this duration and is then extended, so that a response that is lost between nodes does not hold
+/// its jobs for hours.
+pub(crate) const FIRST_LEASE_MAX: Duration = Duration::from_secs(60);
+/// A leader that has some jobs for a request asks further partitions for at most this long, while the first leases run.
+pub(crate) const LEASE_FILL_MAX: Duration = Duration::from_millis(100);
+
+/// A step of a redrive takes no further letters after this time.
+pub(crate) const REDRIVE_STEP: Duration = Duration::from_secs(2);
+/// How long a letter that a redrive cannot move stays out of its way.
+pub(crate) const REDRIVE_SKIP_DELAY: Duration = Duration::from_secs(30);
+
+/// The description of a queue names a transaction that has been open for so many milliseconds.
+pub(crate) const SLOW_TRANSACTION_MS: i64 = 5000;
+
+/// Time between two checks of all share groups. A check also applies the retention of declared queues.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Maximum number of partitions that are checked at once.
+pub(crate) const CHECKS_AT_ONCE: usize = 64;
+
+/// Maximum wait for a partition during a check.
+pub(crate) const CHECK_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Maximum number of partitions whose dead letters are moved at once.
+pub(crate) const DEAD_LETTER_MOVES_MAX: usize = 4;
+
+/// The failed jobs of one move.
+pub(crate) const DEAD_LETTERS_PER_MOVE: Amount = Amount {
+    records_max: 1000,
+    bytes_max: 512 << 10,
+};
+
+/// Maximum wait for the commit of dead letters.
+pub(crate) const DEAD_LETTER_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -1,0 +1,25 @@
+//! Share groups, and the queues that are built on them (`docs/adr/0041-queues.md`).
+//!
+//! | module | job |
+//! |---|---|
+//! | [`declared`] | The requests about declared queues, for the HTTP API and the command line. |
+//! | [`groups`] | The members and the offsets of share groups, through their coordinators. |
+//! | [`leaders`] | Takes a request about jobs to the leaders of partitions, on any node. |
+//! | `partitions` | Takes such a request to the shards of this node, and reads the jobs. |
+//! | [`tasks`] | Timers, periodic checks and dead letters. |
+
+pub mod dead_letter_rights;
+pub mod declared;
+pub mod groups;
+pub mod leaders;
+pub mod limits;
+pub mod metrics;
+mod partitions;
+pub(crate) mod reports;
+pub(crate) mod signals;
+mod state;
+pub mod tasks;
+pub(crate) mod troubles;
+mod watchers;
+
+pub use state::Queues;

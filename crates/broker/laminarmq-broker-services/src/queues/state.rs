@@ -1,0 +1,26 @@
+//! The state that the services, the tasks and the shards of a node share for queues.
+
+use super::reports::QueueReports;
+use super::signals::QueueSignals;
+use super::watchers::JobWatchers;
+use laminarmq_core::queues::QueueBudget;
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub struct Queues {
+    pub budget: Arc<QueueBudget>,
+    pub(crate) signals: QueueSignals,
+    pub reports: QueueReports,
+    pub(super) watchers: JobWatchers,
+}
+
+impl Queues {
+    pub fn new(budget: Arc<QueueBudget>) -> Self {
+        Self {
+            budget,
+            signals: QueueSignals::default(),
+            reports: QueueReports::default(),
+            watchers: JobWatchers::new(),
+        }
+    }
+}

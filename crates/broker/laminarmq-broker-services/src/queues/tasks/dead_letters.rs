@@ -1,0 +1,198 @@
+//! Moves failed jobs to their topics of dead letters.
+//!
+//! The failure is committed, then the letter, and then the job is finished. So a crash can duplicate a letter, and cannot lose it.
+//! After an error, the next [check](super::check) starts another attempt, without a deadline.
+
+use super::letter_batches;
+use super::local::LocalPartition;
+use crate::client::produce::{Append, AppendError};
+use crate::queues::limits::{DEAD_LETTER_MOVES_MAX, DEAD_LETTER_WAIT_MAX, DEAD_LETTERS_PER_MOVE};
+use crate::queues::signals::SharedPartition;
+use crate::{Caller, NodeContext, RequestContext, metadata};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use laminarmq_broker_node::cluster::RelayError;
+use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::queues::dead_letter::Source;
+use laminarmq_core::queues::{Answer, Jobs, Kind, Listing, Request};
+use laminarmq_core::shard::ShardError;
+use laminarmq_core::topics::DeadLetterRoute;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+#[derive(Debug, thiserror::Error)]
+enum MoveError {
+    #[error("the topic {0} does not exist; create it with `laminarmq queue create {0}`")]
+    NoTopic(String),
+    #[error(
+        "the topic {0} does not take dead letters; set its config errors.deadletterqueue.group.enable=true"
+    )]
+    NotEnabled(String),
+    #[error(
+        "the topic {0} is not a queue, so its retention would delete them; set its config queue.enable=true"
+    )]
+    NoQueue(String),
+    #[error(
+        "a letter of {1} bytes does not fit into the topic {0}; raise its config max.message.bytes"
+    )]
+    TooLarge(String, usize),
+    #[error("the topic {0} has not stored them: {1}")]
+    NotStored(String, String),
+    #[error(transparent)]
+    Source(#[from] ShardError),
+}
+
+/// Runs until the broker stops.
+pub async fn move_dead_letters(node: Arc<NodeContext>) {
+    let signals = &node.queues.signals;
+    let (mut moves, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+    let mut last = (METADATA_GROUP, Arc::default());
+    loop {
+        while busy.len() < DEAD_LETTER_MOVES_MAX
+            && let Some(source) = signals.take_failures(&last, &busy)
+        {
+            busy.insert(source.clone());
+            moves.push(attempt(&node, source.clone()));
+            last = source;
+        }
+        tokio::select! {
+            Some(source) = moves.next() => drop(busy.take(&source)),
+            () = signals.failures_changed.notified() => {}
+        }
+    }
+}
+
+async fn attempt(node: &NodeContext, source: SharedPartition) -> SharedPartition {
+    let (image, (id, group)) = (node.image(), &source);
+    let partition = LocalPartition::all(node, &image).find(|it| it.id == *id);
+    let route = partition.and_then(|it| image.dead_letter_route(it.topic, group));
+    let Some((partition, route)) = partition.zip(route) else {
+        return source;
+    };
+    let error = match move_some(partition, group, route).await {
+        // The next leader moves them.
+        Ok(())
+        | Err(MoveError::Source(
+            ShardError::NotLeader | ShardError::Unconfirmed | ShardError::Closing,
+        )) => None,
+        Err(error) => Some(error.to_string()),
+    };
+    if let (None, Some(error)) = (
+        node.queues
+            .reports
+            .set_dead_letter_error(&source, error.clone()),
+        error,
+    ) {
+        tracing::warn!(
+            topic = partition.topic_name(),
+            partition = partition.number,
+            group = &**group,
+            error,
+            "cannot store dead letters; their jobs are kept, retrying"
+        );
+    }
+    source
+}
+
+fn destination<'a>(
+    from: LocalPartition<'a>,
+    group: &str,
+    name: &str,
+) -> Result<&'a TopicImage, MoveError> {
+    let must_keep = from.image.share_policy(from.topic, group).kind == Kind::Queue;
+    match from.image.topic(name) {
+        None => Err(MoveError::NoTopic(name.to_owned())),
+        Some(to) if !to.settings.queue.takes_dead_letters => {
+            Err(MoveError::NotEnabled(name.to_owned()))
+        }
+        Some(to) if must_keep && !to.settings.queue.is_declared => {
+            Err(MoveError::NoQueue(name.to_owned()))
+        }
+        Some(to) => Ok(to),
+    }
+}
+
+async fn move_some(
+    from: LocalPartition<'_>,
+    group: &Arc<str>,
+    route: DeadLetterRoute,
+) -> Result<(), MoveError> {
+    let to = destination(from, group, &route.topic)?;
+    let Jobs { runs, reads } = match from
+        .ask(group, Request::List(Listing::Failed, DEAD_LETTERS_PER_MOVE))
+        .await?
+    {
+        Answer::Jobs(jobs) if !jobs.runs.is_empty() => jobs,
+        _ => return Ok(()),
+    };
+    let stored = from.service().read_jobs(reads).await?;
+    let topic = from.topic_name().to_owned();
+    let partition = from.number;
+    let name = Arc::clone(group);
+    let content = route.content;
+    let batch_bytes_max = to.settings.max_message_bytes as usize;
+    let now_ms = from.node.time.for_queues().wall_ms;
+    let building = from.node.run_batch_job(move || {
+        let source = Source {
+            topic: &topic,
+            partition,
+            group: &name,
+            content,
+        };
+        letter_batches::build(&source, &stored, &runs, batch_bytes_max, now_ms)
+    });
+    let mut result = Ok(());
+    for letters in building.await?.map_err(ShardError::Unreadable)? {
+        if letters.batch.len() > batch_bytes_max {
+            result = Err(MoveError::TooLarge(
+                route.topic.clone(),
+                letters.batch.len(),
+            ));
+            continue;
+        }
+        append(from, to, letters.batch)
+            .await
+            .map_err(|why| MoveError::NotStored(route.topic.clone(), why))?;
+        from.ask(group, Request::Archive(letters.jobs)).await?;
+        // There may be more.
+        from.node
+            .queues
+            .signals
+            .report_failures((from.id, Arc::clone(group)));
+    }
+    result
+}
+
+/// Succeeds once the batch is committed. It has no sequence number: a source that has lost its end would use one twice, and the
+/// destination would then confirm a letter without storing it.
+async fn append(from: LocalPartition<'_>, to: &TopicImage, batch: Bytes) -> Result<(), String> {
+    let context = RequestContext::new(from.node, &Caller::RELAYED_BROKER)
+        .with_client_id(Some("laminarmq-dead-letters"));
+    let partitions = &to.topic.partitions;
+    let number = from.number.unsigned_abs() as usize % partitions.len();
+    let (leader, _) =
+        metadata::leader(context, partitions[number].group).ok_or("its partition has no leader")?;
+    let append = Append {
+        topic: to.topic.id,
+        batches: [(
+            i32::try_from(number).expect("at most that of the source"),
+            batch,
+        )],
+        wait: DEAD_LETTER_WAIT_MAX,
+    };
+    let appended = context.append(leader, append).await;
+    appended.map_err(|error| explain(error, leader))
+}
+
+fn explain(error: AppendError, leader: i32) -> String {
+    match error {
+        AppendError::Rejected(rejection) => rejection.to_string(),
+        AppendError::NoResponse(RelayError::Invalid(why)) => why,
+        AppendError::NoResponse(RelayError::TooLarge) => format!(
+            "a letter is too large for a request to node {leader}; give both partitions the same leader"
+        ),
+        AppendError::NoResponse(_) => format!("its leader, node {leader}, does not respond"),
+    }
+}

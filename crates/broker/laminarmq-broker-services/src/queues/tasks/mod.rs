@@ -1,0 +1,11 @@
+//! The background work for share groups and queues, in the partitions of this node.
+
+mod checks;
+mod dead_letters;
+mod letter_batches;
+mod local;
+mod timers;
+
+pub use checks::check;
+pub use dead_letters::move_dead_letters;
+pub use timers::send_clocks;

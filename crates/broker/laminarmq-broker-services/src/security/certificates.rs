@@ -1,0 +1,9 @@
+//! Keeps the node's certificate and the authorities of its clients current, and warns before they expire.
+
+mod hosts;
+mod managed;
+mod notice;
+mod reload;
+
+pub use managed::Managed;
+pub use reload::watch_files;

@@ -1,0 +1,46 @@
+//! Limits of quotas and of the audit log.
+
+use std::time::Duration;
+
+/// Produce requests that wait for their quota hold at most the bytes in flight divided by this.
+pub(crate) const HELD_BYTES_DIVISOR: u32 = 4;
+
+/// A fetch returns at most the bytes that its quota grants in this time, or one batch.
+pub(crate) const FETCH_QUOTA_TIME: Duration = Duration::from_secs(1);
+
+/// A request over HTTP that would wait longer for its quota is rejected.
+pub(crate) const QUOTA_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Maximum number of entities in an AlterClientQuotas request.
+pub const QUOTA_ALTERATIONS_MAX: usize = 5000;
+
+/// How long it waits for a change. The request has no timeout of its own, and clients time out after 30 seconds.
+pub const QUOTA_CHANGE_WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// Size of the queued lines of the audit log, beyond which further ones are dropped. Logins and denials get half of it.
+pub(crate) const AUDIT_QUEUE_BYTES_MAX: usize = 4 << 20;
+
+/// Longer fields of an audit line are cut.
+pub(crate) const AUDIT_FIELD_BYTES_MAX: usize = 512;
+pub(crate) const AUDIT_DETAIL_BYTES_MAX: usize = 2048;
+
+/// Repetitions of a login or a denial within this time become one line.
+pub(crate) const AUDIT_SUMMARY_EVERY: Duration = Duration::from_secs(300);
+
+/// Size of the distinct logins, failed logins or denials that get a line between two summaries, for each of these classes.
+pub(crate) const AUDIT_CLASS_BYTES_MAX: usize = 128 << 10;
+
+/// The part of it that one principal at one address can use.
+pub(crate) const AUDIT_SOURCE_BYTES_MAX: usize = AUDIT_CLASS_BYTES_MAX / 4;
+
+/// Size at which the audit log is rotated.
+pub(crate) const AUDIT_FILE_BYTES_MAX: u64 = 32 << 20;
+
+/// Number of rotated files that are kept.
+pub(crate) const AUDIT_OLD_FILES: u32 = 7;
+
+/// How often the writer of the audit log looks for summaries that are due, and repeats a failed write.
+pub(crate) const AUDIT_TICK: Duration = Duration::from_secs(1);
+
+/// How long a start and a shutdown wait for the file of the audit log.
+pub(crate) const AUDIT_WAIT_MAX: Duration = Duration::from_secs(10);

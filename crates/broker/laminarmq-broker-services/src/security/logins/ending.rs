@@ -1,0 +1,77 @@
+//! When a login ends, for any protocol.
+
+use super::{Identity, accounts};
+use crate::security::audit::{self, Outcome};
+use crate::{Caller, NodeContext, RequestContext};
+use laminarmq_broker_node::base::env::pause;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Why a login that was valid has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Ending {
+    #[error(
+        "the login has expired; log in again, with a current token or certificate if it needs one"
+    )]
+    Expired,
+    #[error("the user was deleted")]
+    Deleted,
+}
+
+impl Ending {
+    /// Audits that it has closed a connection or stopped a request.
+    pub fn report(self, node: &NodeContext, caller: &Caller) {
+        let detail = match self {
+            Self::Expired => "expired",
+            Self::Deleted => "user deleted",
+        };
+        audit::record_login(RequestContext::new(node, caller), Outcome::Ended, detail);
+    }
+}
+
+impl Identity {
+    /// `None` while it is valid.
+    pub fn ending(&self, node: &NodeContext) -> Option<Ending> {
+        if self.remaining(node.env.now_ms()) == Some(Duration::ZERO) {
+            return Some(Ending::Expired);
+        }
+        (!accounts::exists(&node.image().security().users, self)).then_some(Ending::Deleted)
+    }
+
+    /// Waits until it has an [ending](Self::ending).
+    pub async fn ended(&self, node: &NodeContext) -> Ending {
+        loop {
+            if let Some(ending) = self.ending(node) {
+                return ending;
+            }
+            match self.remaining(node.env.now_ms()) {
+                Some(remaining) => pause(remaining).await,
+                None => deleted(node, self).await,
+            }
+        }
+    }
+}
+
+/// Waits until the account of `identity` is deleted. A new one with the same name is another account.
+pub async fn deleted(node: &NodeContext, identity: &Identity) {
+    let mut changes = node.security.logins.users_changed.subscribe();
+    while accounts::exists(&node.image().security().users, identity) {
+        (changes.changed().await).expect("the node has the sender");
+    }
+}
+
+/// Wakes the callers of [`deleted`] when users change.
+pub async fn watch_users(node: Arc<NodeContext>) {
+    let mut image = node.image.clone();
+    let mut known = Arc::default();
+    loop {
+        let users = Arc::clone(&image.borrow_and_update().security().users);
+        if !Arc::ptr_eq(&users, &known) {
+            known = users;
+            node.security.logins.users_changed.send_replace(());
+        }
+        if image.changed().await.is_err() {
+            return;
+        }
+    }
+}

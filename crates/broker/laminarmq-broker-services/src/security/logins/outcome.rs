@@ -1,0 +1,98 @@
+//! The results of a login.
+
+use laminarmq_broker_node::limits::security::logins::EXTERNAL_USER_BYTES_MAX;
+use laminarmq_core::access::Principal;
+use laminarmq_core::metadata::OPERATOR_PREFIX;
+use laminarmq_security::sasl::SaslError;
+use laminarmq_security::tls::ClientCertificate;
+use std::time::Duration;
+
+/// Who has logged in, and for how long that holds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Identity {
+    pub principal: Principal,
+    pub(crate) validity: Validity,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Validity {
+    /// While the user with this number, or the operator's node, exists.
+    Account(Option<u64>),
+    /// Until this time, in milliseconds since the epoch.
+    Until(i64),
+}
+
+impl Identity {
+    pub fn of_certificate(certificate: &ClientCertificate) -> Result<Self, Failure> {
+        Ok(Self {
+            principal: external_user(&certificate.user)?,
+            validity: Validity::Until(certificate.expires_ms),
+        })
+    }
+
+    /// The time until it expires, if it does.
+    pub fn remaining(&self, now_ms: i64) -> Option<Duration> {
+        let Validity::Until(end_ms) = self.validity else {
+            return None;
+        };
+        let remaining = u64::try_from(end_ms.saturating_sub(now_ms));
+        Some(Duration::from_millis(remaining.unwrap_or(0)))
+    }
+}
+
+/// What a client may know about its failed login.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum LoginError {
+    #[error("invalid credentials")]
+    Rejected,
+    #[error("the broker cannot verify the credentials now, because {0}; try again")]
+    Busy(&'static str),
+}
+
+/// Why a login failed. The reason of a rejection is for the logs, not for the client.
+#[derive(Debug)]
+pub enum Failure {
+    Rejected {
+        /// As the client claims; empty if it is not known.
+        user: String,
+        reason: String,
+    },
+    /// The credentials may be right.
+    Busy(&'static str),
+}
+
+impl Failure {
+    pub fn rejected(user: &str, reason: impl Into<String>) -> Self {
+        Self::Rejected {
+            user: user[..user.floor_char_boundary(EXTERNAL_USER_BYTES_MAX)].to_owned(),
+            reason: reason.into(),
+        }
+    }
+
+    pub fn error(&self) -> LoginError {
+        match self {
+            Self::Rejected { .. } => LoginError::Rejected,
+            Self::Busy(reason) => LoginError::Busy(reason),
+        }
+    }
+}
+
+impl From<SaslError> for Failure {
+    fn from(error: SaslError) -> Self {
+        Self::rejected("", error.to_string())
+    }
+}
+
+/// The principal of a name that a certificate authority or an OAuth provider has signed.
+pub(super) fn external_user(name: &str) -> Result<Principal, Failure> {
+    let problem = if name.is_empty() || name.len() > EXTERNAL_USER_BYTES_MAX {
+        "the name of the user is empty or too long"
+    } else if name.contains(char::is_control) {
+        "the name of the user has a control character"
+    } else if name.starts_with(OPERATOR_PREFIX) {
+        "the name of the user is reserved for the commands on a node's machine"
+    } else {
+        return Ok(Principal::User(name.into()));
+    };
+    Err(Failure::rejected(name, problem))
+}

@@ -1,0 +1,318 @@
+//! The quotas of one connection.
+//!
+//! - A request is served and charged to its bucket. The connection's next *turn* is when the debt of that moment is repaid.
+//! - A response has the time that is left until then, at most [`throttle_max`]. The broker waits until the same moment, so a
+//!   client that waits itself is not delayed twice, and one that does not gains nothing.
+//! - A new connection has no turn: it waits for the whole debt of its bucket. So reconnecting gains nothing either.
+//! - Only the time in which a handler runs counts as the time of a request, not the time in which it waits.
+
+use super::is_on;
+use super::quota::{measure, sleep, user_of};
+use crate::security::limits::throttles::FETCH_QUOTA_TIME;
+use crate::{NodeContext, Origin, RequestContext};
+
+use laminarmq_core::metadata::{QuotaKey, Quotas};
+use laminarmq_core::throttle::{Allowance, throttle_max};
+use laminarmq_kafka::ApiKey;
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Shared by the reader and the writer of a connection. It is empty until the cluster has a quota.
+#[derive(Debug, Default)]
+pub struct Meter(Mutex<Option<Box<Client>>>);
+
+/// How many bytes of records a fetch may return.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FetchBytes {
+    Any,
+    /// Or one batch, if that is larger.
+    AtMost(i32),
+    /// The response has only a throttle time.
+    None,
+}
+
+#[derive(Debug, Default)]
+struct Client {
+    /// What the allowances were found for.
+    quotas: Weak<Quotas>,
+    user: Arc<str>,
+    client_id: String,
+    /// In the order of [`QuotaKey::ALL`].
+    lanes: [Lane; 3],
+}
+
+/// The state for one key. Times are by the monotonic clock.
+#[derive(Debug, Default)]
+struct Lane {
+    allowance: Option<Allowance>,
+    /// `None` if the connection has not used this bucket.
+    turn: Option<Duration>,
+    /// The end of the throttle time.
+    until: Duration,
+}
+
+/// A lane with a quota, at one moment.
+struct Account<'a> {
+    node: &'a NodeContext,
+    key: QuotaKey,
+    allowance: &'a Allowance,
+    turn: &'a mut Option<Duration>,
+    until: &'a mut Duration,
+    now: Duration,
+}
+
+impl Account<'_> {
+    fn charge(&self, amount: f64) -> Duration {
+        let mut buckets = self.node.security.throttles.buckets();
+        buckets.charge(self.allowance, amount, self.now)
+    }
+
+    /// The time until the connection's turn, which comes earlier if the quota was raised.
+    fn wait(&self) -> Duration {
+        match self.turn.map(|turn| turn.saturating_sub(self.now)) {
+            Some(Duration::ZERO) => Duration::ZERO,
+            left => self.charge(0.0).min(left.unwrap_or(Duration::MAX)),
+        }
+    }
+
+    /// Sets the next turn. The throttle time begins after `held`.
+    fn throttle(&mut self, debt: Duration, held: Duration) {
+        *self.turn = Some(self.now + debt);
+        *self.until = self.now + debt.min(held + throttle_max(self.key));
+    }
+}
+
+impl Client {
+    fn lane(&mut self, key: QuotaKey) -> &mut Lane {
+        &mut self.lanes[key as usize - 1]
+    }
+
+    /// Finds the allowances again, if the quotas or the names have changed.
+    fn update(&mut self, context: RequestContext<'_>, user: &Arc<str>) {
+        let quotas = {
+            let image = context.node.image.borrow();
+            let quotas = &image.security().quotas;
+            let is_same = self.user == *user && self.client_id == context.client_id;
+            if is_same && self.quotas.as_ptr() == Arc::as_ptr(quotas) {
+                return;
+            }
+            Arc::clone(quotas)
+        };
+        for key in QuotaKey::ALL {
+            let found = Allowance::find(&quotas, key, user, context.client_id);
+            let lane = self.lane(key);
+            let both = lane.allowance.as_ref().zip(found.as_ref());
+            if !both.is_some_and(|(old, new)| old.shares_bucket_with(new)) {
+                *lane = Lane::default();
+            }
+            lane.allowance = found;
+        }
+        self.quotas = Arc::downgrade(&quotas);
+        self.user = Arc::clone(user);
+        context.client_id.clone_into(&mut self.client_id);
+    }
+}
+
+/// A delay of these would end sessions and logins.
+fn is_exempt(api: ApiKey) -> bool {
+    use ApiKey::{ApiVersions, Heartbeat, SaslAuthenticate, SaslHandshake};
+    matches!(
+        api,
+        ApiVersions | Heartbeat | SaslHandshake | SaslAuthenticate
+    )
+}
+
+impl Meter {
+    /// Runs before a request of `length` bytes is started, and waits for its turn. An error closes the connection.
+    #[inline]
+    pub async fn admit(
+        &self,
+        context: RequestContext<'_>,
+        api: ApiKey,
+        length: usize,
+    ) -> Result<(), String> {
+        if !is_on(context.node) || is_exempt(api) {
+            return Ok(());
+        }
+        self.admit_request(context).await;
+        if api != ApiKey::Produce {
+            return Ok(());
+        }
+        let produce = QuotaKey::Produce;
+        let throttles = &context.node.security.throttles;
+        let turn = self.with(context, produce, |mut it| {
+            let wait = it.wait();
+            let held = match wait {
+                Duration::ZERO => None,
+                _ => Some(throttles.hold(length).ok_or_else(|| overdrawn(context))?),
+            };
+            if wait <= throttle_max(produce) {
+                it.throttle(it.charge(length as f64), wait);
+            }
+            Ok::<_, String>((wait, held))
+        });
+        let Some((wait, _held)) = turn.transpose()? else {
+            return Ok(());
+        };
+        sleep(context.node, wait.min(throttle_max(produce))).await;
+        // The client would time out before its turn. Nothing was charged, so its retries do not add to the debt.
+        match wait <= throttle_max(produce) {
+            true => Ok(()),
+            false => Err(overdrawn(context)),
+        }
+    }
+
+    /// The part of [`Self::admit`] for the time of requests.
+    pub async fn admit_request(&self, context: RequestContext<'_>) {
+        let key = QuotaKey::Request;
+        if is_on(context.node)
+            && let Some(wait) = self.with(context, key, |it| it.wait())
+        {
+            sleep(context.node, wait.min(throttle_max(key))).await;
+            self.with(context, key, |mut it| {
+                it.throttle(it.charge(0.0).min(throttle_max(key)), Duration::ZERO);
+            });
+        }
+    }
+
+    /// Runs before the next request is read, and waits for the throttle time of a produce request.
+    #[inline]
+    pub async fn pause(&self, node: &NodeContext) {
+        if is_on(node) {
+            sleep(node, self.left(node, &[QuotaKey::Produce])).await;
+        }
+    }
+
+    /// Runs before a fetch, which may have been read before the previous one was charged. Waits for the throttle time of that
+    /// one, or for `interrupted`.
+    pub async fn admit_fetch(
+        &self,
+        context: RequestContext<'_>,
+        interrupted: impl Future<Output = ()>,
+    ) -> FetchBytes {
+        if !is_on(context.node) {
+            return FetchBytes::Any;
+        }
+        let key = QuotaKey::Consume;
+        let left = self.with(context, key, |it| {
+            it.wait().min(it.until.saturating_sub(it.now))
+        });
+        if let Some(left) = left.filter(|it| !it.is_zero()) {
+            let _ = timeout(left, interrupted).await;
+        }
+        let bytes = self.with(context, key, |mut it| match it.wait() {
+            Duration::ZERO => {
+                let bytes = it.allowance.per_second() * FETCH_QUOTA_TIME.as_secs_f64();
+                #[expect(clippy::cast_possible_truncation, reason = "it saturates")]
+                let bytes = bytes as i32;
+                FetchBytes::AtMost(bytes.max(1))
+            }
+            wait => {
+                it.throttle(wait, Duration::ZERO);
+                FetchBytes::None
+            }
+        });
+        bytes.unwrap_or(FetchBytes::Any)
+    }
+
+    /// Charges the records of a fetch.
+    pub fn fetched(&self, context: RequestContext<'_>, bytes: impl FnOnce() -> u64) {
+        if is_on(context.node) {
+            self.with(context, QuotaKey::Consume, |mut it| {
+                it.throttle(it.charge(bytes() as f64), Duration::ZERO);
+            });
+        }
+    }
+
+    /// Runs a handler, and charges its time. The following request is throttled for it.
+    #[inline]
+    pub async fn timed<F: Future>(
+        &self,
+        context: RequestContext<'_>,
+        api: ApiKey,
+        handler: Pin<&mut F>,
+    ) -> F::Output {
+        let key = QuotaKey::Request;
+        if !is_on(context.node) || is_exempt(api) || self.with(context, key, |_| ()).is_none() {
+            return handler.await;
+        }
+        let (output, spent) = measure(context.node, handler).await;
+        self.with(context, key, |it| it.charge(spent.as_secs_f64()));
+        output
+    }
+
+    /// Returns the throttle time for a response that is about to be sent, and counts it.
+    #[inline]
+    pub fn throttle_time_ms(&self, node: &NodeContext, api: ApiKey) -> i32 {
+        if !is_on(node) || is_exempt(api) {
+            return 0;
+        }
+        let keys: &[QuotaKey] = match api {
+            ApiKey::Produce => &[QuotaKey::Request, QuotaKey::Produce],
+            ApiKey::Fetch | ApiKey::ShareFetch => &[QuotaKey::Request, QuotaKey::Consume],
+            _ => &[QuotaKey::Request],
+        };
+        // An earlier response must not report the wait of a request behind it.
+        let left = self.left(node, keys).min(throttle_max(QuotaKey::Produce));
+        if !left.is_zero() {
+            node.metrics.security.throttled_responses.inc();
+        }
+        i32::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX)
+    }
+
+    /// The longest remaining throttle time of these keys.
+    fn left(&self, node: &NodeContext, keys: &[QuotaKey]) -> Duration {
+        let mut client = self.client();
+        let until =
+            (client.as_mut()).and_then(|it| keys.iter().map(|key| it.lane(*key).until).max());
+        match until {
+            None | Some(Duration::ZERO) => Duration::ZERO,
+            Some(until) => until.saturating_sub(node.env.monotonic()),
+        }
+    }
+
+    /// Returns `None` if the caller has no such quota.
+    fn with<T>(
+        &self,
+        context: RequestContext<'_>,
+        key: QuotaKey,
+        action: impl FnOnce(Account<'_>) -> T,
+    ) -> Option<T> {
+        let user = user_of(context.caller)?;
+        // The node that has received the HTTP request charges its bytes.
+        if key != QuotaKey::Request
+            && matches!(
+                context.caller.origin,
+                Origin::Http { .. } | Origin::Relayed { .. }
+            )
+        {
+            return None;
+        }
+        let mut client = self.client();
+        let client = client.get_or_insert_default();
+        client.update(context, user);
+        let lane = client.lane(key);
+        Some(action(Account {
+            node: context.node,
+            key,
+            allowance: lane.allowance.as_ref()?,
+            turn: &mut lane.turn,
+            until: &mut lane.until,
+            now: context.node.env.monotonic(),
+        }))
+    }
+
+    fn client(&self) -> MutexGuard<'_, Option<Box<Client>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn overdrawn(context: RequestContext<'_>) -> String {
+    format!(
+        "{:?} is too far beyond its producer_byte_rate; send smaller requests, or raise it with `laminarmq quota set`",
+        context.caller.principal.to_string()
+    )
+}

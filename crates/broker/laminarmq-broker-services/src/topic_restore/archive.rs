@@ -1,0 +1,241 @@
+//! Reads from a restore point what one topic needs.
+
+use super::error::RestoreError;
+use crate::NodeContext;
+use bytes::Bytes;
+use laminarmq::Record;
+use laminarmq_backup::{BackupError, Download, History, HistoryId, Log, Partial, Point, Selection};
+use laminarmq_core::groups::{SavedOffsets, TopicOffsets};
+use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_core::metadata::MetadataMachine;
+use laminarmq_core::topics::settings::RestoreSource;
+use laminarmq_core::topics::{GROUPS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
+use laminarmq_core::transactions::Decisions;
+use laminarmq_kafka::batch::{BatchLimits, records};
+use laminarmq_replica::{EntryKind, GroupId, LogIndex};
+use laminarmq_schema::registry::{Follower, Registry};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use tokio::sync::OnceCell;
+
+/// A topic at a point.
+pub(crate) struct Archive {
+    pub(super) history: History,
+    pub(super) point: Point,
+    pub(crate) topic: String,
+    /// For one download, in bytes.
+    memory: usize,
+    decisions: OnceCell<Decisions>,
+}
+
+fn history(node: &NodeContext, id: u64) -> Result<History, RestoreError> {
+    let backup = node.backup.as_ref().ok_or(RestoreError::NoBackup)?;
+    Ok(backup.bucket.history(HistoryId(id)))
+}
+
+impl Archive {
+    /// Also returns the number of a newer partial point that would do otherwise.
+    pub(super) async fn select(
+        node: &NodeContext,
+        id: u64,
+        topic: &str,
+        selection: Selection<'_>,
+    ) -> Result<(Self, Option<u64>), RestoreError> {
+        let history = history(node, id)?;
+        let selection = Selection {
+            topic: Some(topic),
+            ..selection
+        };
+        let listing = history.list().await?;
+        let point = history
+            .select(&listing, selection)
+            .await
+            .map_err(|error| match error {
+                BackupError::NoPoint(_) => RestoreError::NoPoint(error),
+                other => other.into(),
+            })?;
+        let (number, mut newer) = (point.summary.number, None);
+        if listing
+            .points
+            .range(number..)
+            .any(|(_, it)| !it.is_complete())
+        {
+            let any = Selection {
+                partial: Partial::Allow,
+                ..selection
+            };
+            let newest = history.select(&listing, any).await.ok();
+            newer = newest.map(|it| it.summary.number).filter(|it| *it > number);
+        }
+        Ok((Self::new(node, history, point, topic)?, newer))
+    }
+
+    pub(crate) async fn open(
+        node: &NodeContext,
+        source: &RestoreSource,
+    ) -> Result<Self, RestoreError> {
+        let history = history(node, source.history)?;
+        let point = history.load(source.point).await?;
+        Self::new(node, history, point, &source.topic)
+    }
+
+    fn new(
+        node: &NodeContext,
+        history: History,
+        point: Point,
+        topic: &str,
+    ) -> Result<Self, RestoreError> {
+        let archive = Self {
+            history,
+            point,
+            topic: topic.to_owned(),
+            memory: node.memory.backup_bytes / 2,
+            decisions: OnceCell::new(),
+        };
+        match archive.partitions() {
+            [] => Err(archive.inconsistent("it lacks the topic")),
+            _ => Ok(archive),
+        }
+    }
+
+    pub(crate) fn partitions(&self) -> &[GroupId] {
+        self.partitions_of(&self.topic)
+    }
+
+    fn partitions_of(&self, topic: &str) -> &[GroupId] {
+        self.point
+            .catalog
+            .topics
+            .get(topic)
+            .map_or(&[], |it| &it.groups)
+    }
+
+    pub(super) fn has_records_of(&self, topic: &str) -> bool {
+        let mut logs = self
+            .partitions_of(topic)
+            .iter()
+            .filter_map(|it| self.point.catalog.logs.get(it));
+        logs.any(|it| it.head.start.offset < it.head.end.offset)
+    }
+
+    /// A partial point may lack it.
+    pub(crate) fn log(&self, partition: usize) -> Option<&Log> {
+        self.point
+            .catalog
+            .logs
+            .get(self.partitions().get(partition)?)
+    }
+
+    pub(crate) fn download(&self, logs: &BTreeMap<GroupId, LogIndex>) -> Download<'_> {
+        Download::new(&self.history, &self.point, logs, self.memory)
+    }
+
+    pub(crate) fn inconsistent(&self, reason: impl Display) -> RestoreError {
+        RestoreError::Backup(BackupError::Inconsistent {
+            point: self.point.summary.number,
+            reason: reason.to_string(),
+        })
+    }
+
+    /// Passes each entry of one kind to `apply`, with the position of its log in `groups`.
+    async fn replay(
+        &self,
+        groups: &[GroupId],
+        kind: EntryKind,
+        mut apply: impl FnMut(u32, Record) -> Result<(), String> + Send,
+    ) -> Result<(), RestoreError> {
+        let logs = BTreeMap::from_iter(groups.iter().map(|group| (*group, LogIndex(0))));
+        let positions = BTreeMap::from_iter(groups.iter().copied().zip(0..));
+        let mut download = self.download(&logs);
+        while let Some((group, entries)) = download.next().await? {
+            for entry in entries
+                .into_iter()
+                .filter(|it| it.record.kind == kind.as_u8())
+            {
+                apply(positions[&group], entry.record).map_err(|why| self.inconsistent(why))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn metadata(&self) -> Result<MetadataMachine, RestoreError> {
+        let incomplete = || self.inconsistent("its metadata is incomplete");
+        let log = self
+            .point
+            .catalog
+            .logs
+            .get(&METADATA_GROUP)
+            .ok_or_else(incomplete)?;
+        let mut metadata = MetadataMachine::for_reading(log.head.start.index);
+        self.replay(&[METADATA_GROUP], EntryKind::Command, |_, record| {
+            let applied = metadata.apply(LogIndex(record.index), &record.value);
+            applied.map(drop).map_err(|error| error.to_string())
+        })
+        .await?;
+        metadata
+            .is_complete()
+            .then_some(metadata)
+            .ok_or_else(incomplete)
+    }
+
+    pub(crate) async fn decisions(&self) -> Result<&Decisions, RestoreError> {
+        let loading = async {
+            let mut decisions = Decisions::default();
+            self.replay(
+                self.partitions_of(TRANSACTIONS_TOPIC),
+                EntryKind::Command,
+                |partition, record| decisions.apply(partition, &record.value),
+            )
+            .await?;
+            Ok(decisions)
+        };
+        self.decisions.get_or_try_init(|| loading).await
+    }
+
+    pub(crate) async fn offsets(&self) -> Result<TopicOffsets, RestoreError> {
+        let id = self.point.catalog.topics[&self.topic].id.parse();
+        let id = id.map_err(|_| self.inconsistent("the id of the topic is invalid"))?;
+        let decisions = self.decisions().await?;
+        let mut saved = SavedOffsets::default();
+        self.replay(
+            self.partitions_of(GROUPS_TOPIC),
+            EntryKind::Command,
+            |partition, record| saved.apply(partition, &record.value),
+        )
+        .await?;
+        Ok(saved.of_topic(id, |it| decisions.is_committed(it)))
+    }
+
+    pub(super) async fn schemas(&self) -> Result<Registry, RestoreError> {
+        let (mut registry, groups) = (Registry::default(), self.partitions_of(SCHEMAS_TOPIC));
+        let Some(log) = groups
+            .first()
+            .and_then(|it| self.point.catalog.logs.get(it))
+        else {
+            return Ok(registry);
+        };
+        // A follower reads a checkpoint several times. The log has a small multiple of the size of the registry.
+        let mut values = BTreeMap::<i64, Bytes>::new();
+        self.replay(groups, EntryKind::Data, |_, batch| {
+            let batch = Bytes::copy_from_slice(&batch.value);
+            let limits = BatchLimits {
+                batch_bytes_max: batch.len(),
+                ..BatchLimits::default()
+            };
+            for record in records(&batch, &limits).map_err(|error| error.to_string())? {
+                let record = record.map_err(|error| error.to_string())?;
+                values.insert(record.offset, record.value.unwrap_or_default());
+            }
+            Ok(())
+        })
+        .await?;
+        let mut follower = Follower::default();
+        follower.restart(&mut registry, log.head.start.offset.get().cast_signed());
+        while let Some((offset, value)) = values.range(follower.position()..).next() {
+            follower
+                .feed(&mut registry, *offset, value)
+                .map_err(|error| self.inconsistent(error))?;
+        }
+        Ok(registry)
+    }
+}

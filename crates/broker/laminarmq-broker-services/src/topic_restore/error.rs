@@ -1,0 +1,79 @@
+//! Why the restore of a topic does not start or continue.
+
+use crate::schemas;
+use laminarmq_backup::BackupError;
+use laminarmq_control::messages::ControlError;
+use laminarmq_control::queues::QueueError;
+use laminarmq_core::metadata::CreateError;
+use laminarmq_core::shard::ShardError;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RestoreError {
+    #[error("the node has no backup; start all nodes with --backup")]
+    NoBackup,
+    #[error("restores need a later feature level; run `laminarmq cluster finalize-upgrade`")]
+    Level,
+    #[error("the topic belongs to the broker; only `laminarmq cluster recover` restores it")]
+    Internal,
+    #[error(
+        "{0}. Partial ones need --allow-partial, those of an earlier cluster need --history, and none has a topic with backup.enable=false"
+    )]
+    NoPoint(BackupError),
+    #[error(
+        "the topic {0:?} exists, and a restore overwrites nothing; if you have started its restore, that is complete; else choose another name with --as"
+    )]
+    Exists(String),
+    #[error(
+        "the topic {0:?} is being restored from another topic or point; delete it, or choose another name with --as"
+    )]
+    OtherSource(String),
+    #[error("the topic was deleted, which has ended its restore")]
+    Deleted,
+    #[error(
+        "the coordinator of the group {0:?} does not take its offsets; see `laminarmq cluster health`"
+    )]
+    Coordinator(String),
+    #[error("cannot create the topic: {0}")]
+    Create(#[from] CreateError),
+    #[error("cannot prepare the queue: {0}")]
+    Queue(#[from] QueueError),
+    #[error("cannot restore the schemas: {0}")]
+    Schemas(#[from] schemas::ChangeError),
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    #[error(transparent)]
+    Shard(#[from] ShardError),
+}
+
+impl RestoreError {
+    /// Whether a change of a leader or of the metadata explains it.
+    pub(crate) fn is_transient(&self) -> bool {
+        use ShardError::{
+            Closing, NoPartition, NotAvailable, NotEnoughReplicasAfterAppend, NotLeader,
+            Unconfirmed,
+        };
+        match self {
+            Self::Shard(error) | Self::Create(CreateError::Refused(error)) => matches!(
+                error,
+                Closing
+                    | NoPartition
+                    | NotAvailable
+                    | NotEnoughReplicasAfterAppend { .. }
+                    | NotLeader
+                    | Unconfirmed
+            ),
+            // The next attempt knows whether it is that of the same restore.
+            Self::Create(CreateError::Exists) => true,
+            _ => false,
+        }
+    }
+}
+
+impl From<RestoreError> for ControlError {
+    fn from(error: RestoreError) -> Self {
+        match error.is_transient() {
+            true => Self::unavailable(error),
+            false => Self::refused(error),
+        }
+    }
+}

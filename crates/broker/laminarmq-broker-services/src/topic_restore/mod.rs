@@ -1,0 +1,49 @@
+//! Starts the restore of a topic from the backup, and reports its progress.
+//!
+//! A restore exists as long as its topic has a [source](laminarmq_core::topics::settings::RestoreSource). The leaders of its partitions
+//! do the work ([`task`]).
+
+mod archive;
+mod error;
+mod limits;
+mod progress;
+mod schemas;
+mod start;
+mod state;
+pub mod task;
+
+pub(crate) use archive::Archive;
+pub(crate) use error::RestoreError;
+pub(crate) use progress::of_cluster as progress;
+pub use state::TopicRestores;
+
+use crate::RequestContext;
+use crate::security::access::{Cluster, op};
+use laminarmq_control::messages::ControlError;
+use laminarmq_control::restores::RestoreRequest;
+use laminarmq_kafka::Uuid;
+use serde_json::{Value, json};
+
+pub(super) async fn handle(
+    context: RequestContext<'_>,
+    request: RestoreRequest,
+) -> Result<Value, ControlError> {
+    let node = context.node;
+    // Only a start is worth a line of the audit log.
+    if context.may(op::Alter, Cluster).is_none() {
+        context.permit(op::Alter, Cluster)?;
+    }
+    Ok(match request {
+        RestoreRequest::Start(new) => {
+            let detail = format!(
+                "topic={} as={} dry_run={}",
+                new.source, new.target, new.dry_run
+            );
+            let permit = context.permit_for(op::Alter, Cluster, &detail)?;
+            json!(start::start(context, permit, &new).await?)
+        }
+        RestoreRequest::Progress(id) => json!(progress::of_cluster(node, Uuid(id)).await?),
+        RestoreRequest::NodeProgress(id) => json!(progress::of_node(node, Uuid(id))?),
+        RestoreRequest::NodeRetry(id) => json!(progress::retry_on_node(node, Uuid(id))?),
+    })
+}

@@ -1,0 +1,69 @@
+//! Restores the missing schemas of a topic's keys and values.
+
+use super::archive::Archive;
+use super::error::RestoreError;
+use crate::RequestContext;
+use crate::schemas::{ChangeError, catch_up, change};
+use crate::topic_restore::limits::WARNINGS_MAX;
+use laminarmq_broker_node::limits::api::LEADER_WAIT_MAX;
+use laminarmq_control::restores::{NewRestore, RestorePlan};
+use laminarmq_schema::registry::{Deletion, SavedVersion, Which};
+
+/// Counts the versions in the plan. One that the registry rejects is a warning, since the records are useful without it.
+pub(super) async fn restore(
+    context: RequestContext<'_>,
+    archive: &Archive,
+    new: &NewRestore,
+    plan: &mut RestorePlan,
+) -> Result<(), RestoreError> {
+    let registry = archive.schemas().await?;
+    let versions = ["key", "value"]
+        .map(|part| {
+            registry.saved_versions(
+                &format!("{}-{part}", new.source),
+                &format!("{}-{part}", new.target),
+            )
+        })
+        .concat();
+    if versions.is_empty() {
+        return Ok(());
+    }
+    catch_up(context.node, LEADER_WAIT_MAX)
+        .await
+        .map_err(ChangeError::from)?;
+    for saved in versions {
+        let is_missing = context.node.schemas.catalog.read().lacks(&saved);
+        let result = match is_missing {
+            Ok(false) => continue,
+            Ok(true) if new.dry_run => Ok(()),
+            Ok(true) => register(context, &saved).await,
+            Err(error) => Err(error.into()),
+        };
+        match result {
+            Ok(()) => plan.schemas += 1,
+            Err(ChangeError::Rejected(why)) => plan.warnings.push(format!(
+                "version {} of the subject {:?} is not restored, so records with the schema id {} may be unreadable: {why}",
+                saved.version.number, saved.subject, saved.version.id
+            )),
+            Err(error) => return Err(error.into()),
+        }
+        plan.warnings.truncate(WARNINGS_MAX);
+    }
+    Ok(())
+}
+
+async fn register(context: RequestContext<'_>, saved: &SavedVersion) -> Result<(), ChangeError> {
+    let (subject, owned) = (Some(saved.subject.as_str()), saved.clone());
+    change(context, subject, "restore", move |it| {
+        it.plan_restoration(&owned)
+    })
+    .await?;
+    if saved.version.is_deleted {
+        let (name, which) = (saved.subject.clone(), Which::Number(saved.version.number));
+        change(context, subject, "restore as deleted", move |it| {
+            it.read().plan_deletion(&name, Some(which), Deletion::Soft)
+        })
+        .await?;
+    }
+    Ok(())
+}

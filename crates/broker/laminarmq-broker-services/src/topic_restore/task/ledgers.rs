@@ -1,0 +1,122 @@
+//! Gives the share groups of a restored partition their unfinished jobs. It replaces what an earlier attempt has written.
+
+use super::target::Target;
+use crate::topic_restore::{Archive, RestoreError};
+use laminarmq_backup::Entry;
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::shard::ShardError;
+use laminarmq_replica::import::ImportStep;
+use laminarmq_replica::outcomes::{Amendment, Change, DueJob, Job, Ledger, Stage, Update};
+use laminarmq_replica::{EntryKind, GroupId, LogIndex};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+type Ledgers = BTreeMap<Arc<str>, Ledger>;
+
+/// `old_log` has the ledgers. The target must have all records, because a timetable follows those of its jobs.
+pub(super) async fn restore(
+    archive: &Archive,
+    old_log: GroupId,
+    mut ledgers: Ledgers,
+    topic: &TopicImage,
+    target: &Target<'_>,
+) -> Result<(), RestoreError> {
+    if topic.settings.queue.is_declared {
+        let name = topic.topic.name.as_str();
+        let own = ledgers.remove(archive.topic.as_str());
+        ledgers.remove(name);
+        ledgers.extend(own.map(|it| (name.into(), it)));
+    }
+    for (group, ledger) in &ledgers {
+        let amendment = Amendment {
+            cursor: ledger.cursor,
+            jobs: ledger
+                .jobs
+                .iter()
+                .map(|(offset, job)| (*offset, Some(released(*job))))
+                .collect(),
+            ..Amendment::default()
+        };
+        update(target, group, Change::Start(ledger.cursor)).await?;
+        update(target, group, Change::Amend(amendment)).await?;
+    }
+    copy_timetables(archive, old_log, &ledgers, target).await
+}
+
+/// A lease is for the old topic.
+fn released(job: Job) -> Job {
+    match job.stage {
+        Stage::Held(..) => Job {
+            stage: Stage::Ready,
+            ..job
+        },
+        _ => job,
+    }
+}
+
+async fn copy_timetables(
+    archive: &Archive,
+    old_log: GroupId,
+    ledgers: &Ledgers,
+    target: &Target<'_>,
+) -> Result<(), RestoreError> {
+    let mut missing = BTreeMap::new();
+    for (group, ledger) in ledgers {
+        missing.extend(
+            ledger
+                .timetables
+                .iter()
+                .map(|(index, it)| (*index, (group, it.remaining))),
+        );
+    }
+    let Some(&first) = missing.keys().next() else {
+        return Ok(());
+    };
+    let mut download = archive.download(&[(old_log, first)].into());
+    while !missing.is_empty()
+        && let Some((_, entries)) = download.next().await?
+    {
+        for entry in entries {
+            let index = LogIndex(entry.record.index);
+            if let Some(&(group, remaining)) = missing.get(&index)
+                && let Some(scheduled) = last_jobs(&entry, remaining)
+                && scheduled
+                    .iter()
+                    .all(|job| job.offset < ledgers[group].cursor)
+            {
+                let amendment = Amendment {
+                    cursor: ledgers[group].cursor,
+                    scheduled,
+                    ..Amendment::default()
+                };
+                update(target, group, Change::Amend(amendment)).await?;
+                missing.remove(&index);
+            }
+        }
+    }
+    // As in the old partition, a group finds the jobs of a discarded timetable in their records.
+    for (group, _) in missing.into_values() {
+        update(target, group, Change::Start(ledgers[group].start_offset())).await?;
+    }
+    Ok(())
+}
+
+/// `None`: the entry is no such timetable.
+fn last_jobs(entry: &Entry, count: u32) -> Option<Vec<DueJob>> {
+    let record = Some(&entry.record).filter(|it| it.kind == EntryKind::Outcomes.as_u8())?;
+    let Change::Amend(Amendment { mut scheduled, .. }) =
+        Update::decode(&record.value, LogIndex(record.index))?.change
+    else {
+        return None;
+    };
+    Some(scheduled.split_off(scheduled.len().checked_sub(count as usize)?))
+}
+
+async fn update(target: &Target<'_>, group: &Arc<str>, change: Change) -> Result<(), ShardError> {
+    target
+        .commit(ImportStep::Outcomes(Update {
+            group: Arc::clone(group),
+            change,
+        }))
+        .await
+}

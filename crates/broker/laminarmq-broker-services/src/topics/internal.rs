@@ -1,0 +1,48 @@
+//! Creates the internal topics when they are first needed.
+
+use crate::NodeContext;
+use laminarmq_broker_node::limits::GROUP_SEGMENT_BYTES;
+use laminarmq_core::metadata::{CreateError, NewTopic};
+use laminarmq_core::topics::SCHEMAS_TOPIC;
+use laminarmq_schema::limits::ENTRY_BYTES_MAX;
+
+/// Creates the topic if it does not exist. It always uses `flush=sync` and has no retention limits, regardless of the defaults of
+/// the broker: its users trim their logs.
+pub(crate) async fn create(node: &NodeContext, name: &str, partitions: u32) -> Result<(), String> {
+    if node.image().topic(name).is_some() {
+        return Ok(());
+    }
+    let settings = [
+        ("flush", "sync".to_owned()),
+        ("segment.bytes", GROUP_SEGMENT_BYTES.to_string()),
+        ("retention.ms", "-1".to_owned()),
+        ("retention.bytes", "-1".to_owned()),
+    ];
+    let requested = NewTopic {
+        name: name.to_owned(),
+        partitions: Some(partitions.cast_signed()),
+        settings: settings
+            .into_iter()
+            .chain(
+                (name == SCHEMAS_TOPIC)
+                    .then(|| ("max.message.bytes", (2 * ENTRY_BYTES_MAX).to_string())),
+            )
+            .map(|(name, value)| (name.to_owned(), Some(value)))
+            .collect(),
+        internal: true,
+        ..NewTopic::default()
+    };
+    let made = node.controller.create_topics(vec![requested], false).await;
+    let why = match made.map(|mut results| results.remove(0)) {
+        // Another request created it concurrently.
+        Ok(Ok(_) | Err(CreateError::Exists)) => return Ok(()),
+        Ok(Err(error)) => error.to_string(),
+        Err(error) => error.to_string(),
+    };
+    tracing::error!(
+        topic = name,
+        why,
+        "cannot create an internal topic; the requests that need it are retried"
+    );
+    Err(why)
+}

@@ -1,0 +1,103 @@
+//! Lists, describes and aborts transactions.
+
+use super::delivery;
+use crate::RequestContext;
+use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
+use crate::security::access::{Cluster, Permit, TransactionalId, op};
+use laminarmq_core::participant::{
+    Ending, Outcome, Participant, Producer, Question, TransactionError, Verdict,
+};
+use laminarmq_core::shard::ShardError;
+use laminarmq_core::topics::TRANSACTIONS_TOPIC;
+use laminarmq_core::transactions::Description;
+
+/// `None`: there is no such id.
+pub async fn describe(
+    context: RequestContext<'_>,
+    permit: Permit<op::Describe, TransactionalId<&str>>,
+) -> Result<Option<Description>, TransactionError> {
+    if context.node.image().topic(TRANSACTIONS_TOPIC).is_none() {
+        return Ok(None);
+    }
+    let request = |reply| {
+        ServiceRequest::Transaction(TransactionRequest::Describe(
+            permit.name().to_owned(),
+            reply,
+        ))
+    };
+    context
+        .node
+        .groups
+        .call(request)
+        .await
+        .ok_or(TransactionError::NotCoordinator)?
+}
+
+/// Those of the ids of this node that `is_wanted` accepts, and that the caller may describe.
+pub async fn list(
+    context: RequestContext<'_>,
+    is_wanted: impl Fn(&Description) -> bool + Send + 'static,
+) -> Result<Vec<Description>, TransactionError> {
+    let request =
+        |reply| ServiceRequest::Transaction(TransactionRequest::List(Box::new(is_wanted), reply));
+    let mut all = context
+        .node
+        .groups
+        .call(request)
+        .await
+        .ok_or(TransactionError::Loading)??;
+    all.retain(|it| {
+        context
+            .may(op::Describe, TransactionalId(&it.transactional_id))
+            .is_some()
+    });
+    Ok(all)
+}
+
+/// Ends the open transaction of a producer in a partition that this node leads, if there is one. Its coordinator aborts it in all
+/// partitions, so that it cannot be torn; one that is already committed is an error.
+pub async fn abort(
+    context: RequestContext<'_>,
+    _: Permit<op::Alter, Cluster>,
+    (topic, partition): (&str, i32),
+    producer: Producer,
+) -> Result<(), ShardError> {
+    let (node, image) = (context.node, context.node.image());
+    let topic = &image.topic(topic).ok_or(ShardError::NoPartition)?.topic;
+    let group = topic
+        .partition(partition)
+        .ok_or(ShardError::NoPartition)?
+        .group;
+    let replica = Some(node.describe_replica(group).await?).filter(|it| it.is_leader);
+    let mut all = replica
+        .ok_or(ShardError::NotLeader)?
+        .transactions
+        .into_iter()
+        .map(|it| it.transaction);
+    // The partition aborts orphans by itself.
+    let Some(open) = all.find(|it| it.producer_id == producer.id && !it.is_orphan()) else {
+        return Ok(());
+    };
+    if open.producer_epoch != producer.epoch {
+        return Err(TransactionError::Fenced.into());
+    }
+    match delivery::ask(node, &Question::Abort((&open).into())).await? {
+        Verdict::Ended(
+            ending @ Ending {
+                outcome: Outcome::Abort,
+                ..
+            },
+        ) => {
+            delivery::mark(
+                node,
+                Participant {
+                    topic: topic.id,
+                    partition,
+                },
+                ending,
+            )
+            .await
+        }
+        _ => Err(TransactionError::InvalidState.into()),
+    }
+}

@@ -1,9 +1,0 @@
-//! Keeps the node's certificate and the authorities of its clients current, and warns before they expire.
-
-mod hosts;
-mod managed;
-mod notice;
-mod reload;
-
-pub(crate) use managed::Managed;
-pub(crate) use reload::watch_files;
