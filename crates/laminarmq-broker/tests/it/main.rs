@@ -23,6 +23,7 @@ mod memory;
 mod metrics;
 mod produce_fetch;
 mod recover;
+mod released_names;
 mod retention;
 mod scrub;
 mod security;
