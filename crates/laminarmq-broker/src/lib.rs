@@ -16,6 +16,7 @@ mod startup;
 #[cfg(feature = "test-util")]
 pub mod test_util;
 
+pub use laminarmq_broker_engine::controller::{ControllerError, OpenError};
 pub use laminarmq_broker_node::base::env::{Clock, Entropy, Env};
 pub use laminarmq_broker_node::base::failure::BrokerFailure;
 pub use laminarmq_broker_node::base::log_levels::LogLevels;
@@ -45,7 +46,6 @@ pub use laminarmq_broker_recover::{OffsetGap, PointError, PointRecovery, PointRe
 pub use laminarmq_broker_recover::{
     OnProgress, RecoverError, RecoveredPartition, RecoveryPlan, RecoveryProgress, RecoveryTarget,
 };
-pub use laminarmq_broker_services::engine::controller::{ControllerError, OpenError};
 #[doc(hidden)]
 pub use startup::temporary_data_dir;
 pub use startup::{Broker, Running, StartError, TempBroker};

@@ -6,12 +6,12 @@
 
 use super::Api;
 use laminarmq::OpenFiles;
+use laminarmq_broker_engine::flusher::Flusher;
 use laminarmq_broker_node::base::budget::Descriptors;
 use laminarmq_broker_node::disk::space::SpaceNumbers;
 use laminarmq_broker_node::limits::GROUP_METRICS_WAIT_MAX;
 use laminarmq_broker_node::metrics::exposition::{Exposition, Kind, Labels};
 use laminarmq_broker_node::metrics::{Reporter, groups, partitions, peers};
-use laminarmq_broker_services::engine::flusher::Flusher;
 use laminarmq_broker_services::metadata;
 use laminarmq_broker_services::monitoring::Behind;
 use laminarmq_broker_services::{NodeContext, RequestContext};

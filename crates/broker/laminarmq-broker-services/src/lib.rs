@@ -3,7 +3,7 @@
 //! A service takes the [`RequestContext`] of its caller and a [permit](security::access), decides, and returns errors of the
 //! domain. The handlers of a protocol ask for the permit, and translate.
 //!
-//! This crate is internal: its interface may change in any release, except for the items that `laminarmq-broker` exports.
+//! This crate is internal: its interface may change in any release.
 
 #![expect(
     missing_docs,
@@ -19,7 +19,6 @@ pub mod configs;
 mod context;
 pub mod control;
 pub mod disks;
-pub mod engine;
 pub mod groups;
 pub mod leaders;
 pub mod membership;

@@ -7,9 +7,9 @@
 //! - A node that rejoins a running cluster names its own partitions instead, and only their transactions are aborted.
 
 use super::context::NodeContext;
-use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
 use bytes::{BufMut, Bytes};
 use futures_util::future::join_all;
+use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::{LeaderRequest, Rpc, common_level, end_offset};
 use laminarmq_broker_node::disk::data_dir::RestoreStep;

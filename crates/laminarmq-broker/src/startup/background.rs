@@ -1,6 +1,7 @@
 //! The list of the background tasks of a node, the same with and without other nodes. The [`Supervisor`] watches and stops them.
 
 use laminarmq_backup::Agent;
+use laminarmq_broker_engine::errands::Errand;
 use laminarmq_broker_http::Api;
 use laminarmq_broker_kafka::connections::Listener;
 use laminarmq_broker_kafka::{forwarded_responder, relay};
@@ -13,7 +14,6 @@ use laminarmq_broker_node::limits::DRAIN_WAIT_MAX;
 use laminarmq_broker_node::net::Sockets;
 use laminarmq_broker_services::control::node_port;
 use laminarmq_broker_services::disks::{free_space, scrub, watchdog};
-use laminarmq_broker_services::engine::errands::Errand;
 use laminarmq_broker_services::membership::{balancer, feature_levels};
 use laminarmq_broker_services::transactions::{delivery, errands};
 use laminarmq_broker_services::{

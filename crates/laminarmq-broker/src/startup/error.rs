@@ -1,10 +1,10 @@
 //! Why a broker cannot start.
 
+use laminarmq_broker_engine::controller::ControllerError;
 use laminarmq_broker_node::base::failure::{BrokerFailure, names_failed_sync};
 use laminarmq_broker_node::cluster::BootstrapError;
 use laminarmq_broker_node::config::ConfigError;
 use laminarmq_broker_node::disk::data_dir::DataDirError;
-use laminarmq_broker_services::engine::controller::ControllerError;
 use laminarmq_replica::StateError;
 use std::io;
 

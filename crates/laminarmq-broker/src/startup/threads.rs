@@ -2,6 +2,16 @@
 
 use crate::startup::error::StartError;
 use laminarmq::OpenFiles;
+use laminarmq_broker_engine::controller::{
+    Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
+    Opener, ProducerIds, Request,
+};
+use laminarmq_broker_engine::coordinators::{
+    CoordinatorService, CoordinatorWiring, GroupsHandle, ServiceRequest,
+};
+use laminarmq_broker_engine::errands::{Errand, Errands};
+use laminarmq_broker_engine::flusher::{FlushThreads, Flusher, NodeJournal};
+use laminarmq_broker_engine::shards::{DiskJobs, ShardThread, ShardWiring};
 use laminarmq_broker_node::base::disk_watch::Probe;
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::failure::FailStop;
@@ -15,16 +25,6 @@ use laminarmq_broker_node::limits::{
     APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
 };
 use laminarmq_broker_node::metrics::Metrics;
-use laminarmq_broker_services::engine::controller::{
-    Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
-    Opener, ProducerIds, Request,
-};
-use laminarmq_broker_services::engine::coordinators::{
-    CoordinatorService, CoordinatorWiring, GroupsHandle, ServiceRequest,
-};
-use laminarmq_broker_services::engine::errands::{Errand, Errands};
-use laminarmq_broker_services::engine::flusher::{FlushThreads, Flusher, NodeJournal};
-use laminarmq_broker_services::engine::shards::{DiskJobs, ShardThread, ShardWiring};
 use laminarmq_broker_services::queues::Queues;
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::metadata::{CreatePolicy, Image, MetadataState, Registry};
@@ -278,7 +278,8 @@ impl Storage {
             ShardThread::spawn(ShardWiring {
                 number,
                 caches: Memory::caches_of_shard(config, router.shard_count()),
-                queues: Arc::clone(&queues),
+                queue_budget: Arc::clone(&queues.budget),
+                queue_observer: queues.signals.clone(),
                 mailbox,
                 router: Arc::clone(&router),
                 flusher: flusher.clone(),

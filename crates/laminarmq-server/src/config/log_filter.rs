@@ -145,10 +145,7 @@ mod tests {
     #[test]
     fn a_module_can_be_named_with_and_without_its_layer() {
         for (name, module) in [
-            (
-                "controller",
-                "laminarmq_broker_services::engine::controller::service",
-            ),
+            ("controller", "laminarmq_broker_engine::controller::service"),
             ("controller", "laminarmq_core::metadata"),
             ("engine::controller", "laminarmq_core::metadata"),
             (

@@ -45,7 +45,7 @@ const LAYER_NAMES: [(&str, &str); 35] = [
     ("metrics", "node::metrics"),
     ("net", "node::net"),
     ("disk::recover", "recover"),
-    ("engine", "services::engine"),
+    ("engine", "engine"),
     ("http", "http"),
     ("kafka", "kafka"),
     ("services", "services"),

@@ -309,7 +309,7 @@ fn the_log_of_a_life_is_a_few_lines_and_none_per_request() {
     let filter = ["--log-level", "off,laminarmq_broker::controller=info"];
     let log = log_of(&filter);
     assert!(log.contains("a topic was created"), "{log}");
-    let is_of_controller = |line: &str| line.contains("::engine::controller");
+    let is_of_controller = |line: &str| line.contains("laminarmq_broker_engine::controller");
     assert!(log.lines().all(is_of_controller), "{log}");
 }
 

@@ -2,8 +2,8 @@
 //! decides. A proposal that fails is derived again, and one that is outdated has no effect.
 
 use crate::NodeContext;
-use crate::engine::controller::Proposer;
 use crate::membership::observe;
+use laminarmq_broker_engine::controller::Proposer;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::limits::{BALANCE_INTERVAL, MOVES_PER_COMMAND_MAX};
 use laminarmq_core::balance::{BalanceSettings, Balancer};

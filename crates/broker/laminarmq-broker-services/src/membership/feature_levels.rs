@@ -1,7 +1,7 @@
 //! Finalizes [feature levels](laminarmq_core::features) once all nodes support them.
 
 use crate::NodeContext;
-use crate::engine::controller::{LevelError, LevelRequest};
+use laminarmq_broker_engine::controller::{LevelError, LevelRequest};
 use laminarmq_broker_node::cluster::common_level;
 use laminarmq_broker_node::limits::FEATURE_CHECK_EVERY;
 use laminarmq_core::features::FeatureLevel;

@@ -1,10 +1,10 @@
 //! What this node knows for the [rules of health](laminarmq_control::health).
 
 use crate::context::{NodeContext, RequestContext};
-use crate::engine::coordinators::ServiceRequest;
 use crate::metadata::{NoLeader, describe_partitions, unreachable_nodes};
 use crate::security::access::{Topic, TransactionalId, op};
 use crate::transactions;
+use laminarmq_broker_engine::coordinators::ServiceRequest;
 use laminarmq_control::health::{PartitionView, is_overdue};
 use laminarmq_control::messages::{Hidden, Share};
 use laminarmq_core::metadata::TopicImage;

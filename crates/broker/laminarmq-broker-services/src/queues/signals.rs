@@ -1,5 +1,6 @@
 //! What shards ask of the tasks for queues. A shard never waits for those, and no signal is lost: repeated ones are merged.
 
+use laminarmq_broker_engine::shards::QueueObserver;
 use laminarmq_replica::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,23 +38,6 @@ impl QueueSignals {
         self.has_share_groups.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn record_share_groups(&self) {
-        if !self.has_share_groups() {
-            self.has_share_groups.store(true, Ordering::Relaxed);
-        }
-    }
-
-    pub(crate) fn set_timer(&self, partition: GroupId, at: Duration) {
-        let mut timers = lock(&self.timers);
-        if let Some(before) = timers.by_partition.insert(partition, at) {
-            timers.by_time.remove(&(before, partition));
-        }
-        timers.by_time.insert((at, partition));
-        if timers.by_time.first() == Some(&(at, partition)) {
-            self.timers_changed.notify_one();
-        }
-    }
-
     pub(crate) fn next_timer(&self) -> Option<Duration> {
         lock(&self.timers).by_time.first().map(|(at, _)| *at)
     }
@@ -64,12 +48,6 @@ impl QueueSignals {
         timers.by_time.remove(&(at, partition));
         timers.by_partition.remove(&partition);
         Some(partition)
-    }
-
-    /// It has failed jobs, whose dead letters are to be stored.
-    pub(crate) fn report_failures(&self, source: SharedPartition) {
-        lock(&self.failures).insert(source);
-        self.failures_changed.notify_one();
     }
 
     /// Takes the next one after `last` that is not busy, so that each gets its turn.
@@ -85,5 +63,29 @@ impl QueueSignals {
             .find(|it| !busy.contains(it))?
             .clone();
         failures.take(&next)
+    }
+}
+
+impl QueueObserver for QueueSignals {
+    fn record_share_groups(&self) {
+        if !self.has_share_groups() {
+            self.has_share_groups.store(true, Ordering::Relaxed);
+        }
+    }
+
+    fn set_timer(&self, partition: GroupId, at: Duration) {
+        let mut timers = lock(&self.timers);
+        if let Some(before) = timers.by_partition.insert(partition, at) {
+            timers.by_time.remove(&(before, partition));
+        }
+        timers.by_time.insert((at, partition));
+        if timers.by_time.first() == Some(&(at, partition)) {
+            self.timers_changed.notify_one();
+        }
+    }
+
+    fn report_failures(&self, partition: GroupId, group: Arc<str>) {
+        lock(&self.failures).insert((partition, group));
+        self.failures_changed.notify_one();
     }
 }

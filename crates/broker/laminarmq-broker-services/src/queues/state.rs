@@ -9,7 +9,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Queues {
     pub budget: Arc<QueueBudget>,
-    pub(crate) signals: QueueSignals,
+    pub(crate) signals: Arc<QueueSignals>,
     pub reports: QueueReports,
     pub(super) watchers: JobWatchers,
 }
@@ -18,7 +18,7 @@ impl Queues {
     pub fn new(budget: Arc<QueueBudget>) -> Self {
         Self {
             budget,
-            signals: QueueSignals::default(),
+            signals: Arc::default(),
             reports: QueueReports::default(),
             watchers: JobWatchers::new(),
         }

@@ -2,8 +2,8 @@
 
 use super::delivery;
 use crate::RequestContext;
-use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
 use crate::security::access::{Cluster, Permit, TransactionalId, op};
+use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_core::participant::{
     Ending, Outcome, Participant, Producer, Question, TransactionError, Verdict,
 };

@@ -1,9 +1,9 @@
 //! Takes questions to transaction coordinators and markers to partitions, on this node or another. Both may be repeated.
 
 use crate::NodeContext;
-use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
 use crate::topics::internal;
 use bytes::Bytes;
+use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::{LeaderRequest, Rpc};
 use laminarmq_broker_node::limits::RPC_WAIT_MAX;

@@ -1,9 +1,9 @@
 //! Takes the questions of partitions to transaction coordinators, and the markers of these to partitions. Returns the results.
 
 use crate::NodeContext;
-use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
-use crate::engine::errands::Errand;
 use crate::transactions::delivery;
+use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
+use laminarmq_broker_engine::errands::Errand;
 use laminarmq_broker_node::limits::TRANSACTION_ERRANDS_MAX;
 use laminarmq_core::shard::{Input, TransactionInput};
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use super::metadata::leader;
 use super::security::access::{Group, Permit, Topic, TransactionalId, op};
 use super::topics::internal;
 use super::{NodeContext, RequestContext};
-use crate::engine::coordinators::{ServiceRequest, TransactionRequest};
+use laminarmq_broker_engine::coordinators::{ServiceRequest, TransactionRequest};
 use laminarmq_core::features::Feature;
 use laminarmq_core::groups::{GROUPS_PARTITIONS, partition_for};
 use laminarmq_core::limits::{PRODUCER_EPOCH_MAX, TRANSACTIONAL_ID_BYTES_MAX};

@@ -5,13 +5,13 @@
 
 use crate::startup::blocking::blocking;
 use crate::startup::{StartError, secured};
+use laminarmq_broker_engine::controller::{LevelError, LevelRequest};
 use laminarmq_broker_node::base::env::pause;
 use laminarmq_broker_node::base::supervisor::Supervisor;
 use laminarmq_broker_node::config::{BrokerConfig, Certificates};
 use laminarmq_broker_node::disk::data_dir::{DataDir, FirstStart};
 use laminarmq_broker_node::limits::{FEATURE_CHECK_EVERY, PROPOSE_RETRY_WAIT};
 use laminarmq_broker_services::NodeContext;
-use laminarmq_broker_services::engine::controller::{LevelError, LevelRequest};
 use laminarmq_core::features::{Feature, FeatureLevel};
 use std::sync::Arc;
 use std::time::Duration;

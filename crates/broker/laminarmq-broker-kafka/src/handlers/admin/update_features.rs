@@ -3,9 +3,9 @@
 use super::Refused;
 use crate::handlers::change_wait_of;
 use crate::handlers::error_codes::{change_code, denied};
+use laminarmq_broker_engine::controller::{LevelError, LevelRequest};
 use laminarmq_broker_node::limits::CHANGE_WAIT_MAX;
 use laminarmq_broker_services::RequestContext;
-use laminarmq_broker_services::engine::controller::{LevelError, LevelRequest};
 use laminarmq_broker_services::security::access::{Cluster, Permit, op};
 use laminarmq_core::features::{self, FeatureLevel};
 use laminarmq_kafka::ErrorCode;

@@ -8,6 +8,7 @@ use crate::queues::limits::{CHECK_INTERVAL, CHECK_WAIT_MAX, CHECKS_AT_ONCE};
 use crate::queues::reports::QueueReport;
 use crate::queues::signals::SharedPartition;
 use futures_util::{StreamExt, stream};
+use laminarmq_broker_engine::shards::QueueObserver;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::queues::{Answer, Request};
 use std::sync::Arc;
@@ -94,7 +95,7 @@ async fn describe(partition: LocalPartition<'_>) -> Vec<(SharedPartition, QueueR
                 .node
                 .queues
                 .signals
-                .report_failures(source.clone());
+                .report_failures(partition.id, Arc::clone(&group));
         }
         let report = QueueReport {
             topic: name.to_owned(),

@@ -12,6 +12,7 @@ use crate::{Caller, NodeContext, RequestContext, metadata};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use laminarmq_broker_engine::shards::QueueObserver;
 use laminarmq_broker_node::cluster::RelayError;
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::TopicImage;
@@ -160,7 +161,7 @@ async fn move_some(
         from.node
             .queues
             .signals
-            .report_failures((from.id, Arc::clone(group)));
+            .report_failures(from.id, Arc::clone(group));
     }
     result
 }

@@ -36,7 +36,7 @@ pub use local::LocalPartitions;
 pub use opener::OpenError;
 pub use opener::Opener;
 pub use producer_ids::ProducerIds;
-pub(crate) use proposer::Proposer;
+pub use proposer::Proposer;
 pub use service::{Controller, ControllerWiring};
 
 use laminarmq_broker_node::cluster::SlowDisks;
@@ -125,7 +125,7 @@ impl ControllerHandle {
 
     /// Changes topic configs. Returns one result per change, in the same order. Changed configs are in
     /// effect.
-    pub(crate) async fn alter_topics(
+    pub async fn alter_topics(
         &self,
         changes: Vec<Alteration>,
         validate_only: bool,
@@ -139,7 +139,7 @@ impl ControllerHandle {
     }
 
     /// Changes dynamic broker configs. They are then in effect on this node.
-    pub(crate) async fn alter_resource(
+    pub async fn alter_resource(
         &self,
         change: ResourceAlteration,
         validate_only: bool,

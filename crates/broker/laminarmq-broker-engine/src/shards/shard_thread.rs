@@ -4,10 +4,10 @@
 //! The flusher's queue always has room, because each partition has at most one job in flight.
 
 use super::DiskJobs;
+use super::QueueObserver;
 use super::jobs::Work;
-use crate::engine::errands::{Errand, Errands};
-use crate::engine::flusher::{FlushJob, Flusher};
-use crate::queues::Queues;
+use crate::errands::{Errand, Errands};
+use crate::flusher::{FlushJob, Flusher};
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::{BrokerTypeConfig, CommandReply, Router, ShardInput};
 use laminarmq_broker_node::base::supervisor::spawn_blocking_thread;
@@ -19,6 +19,7 @@ use laminarmq_core::envelope::Envelope;
 use laminarmq_core::features::{Feature, FeatureLevel};
 use laminarmq_core::host::LogEvent;
 use laminarmq_core::ids::{METADATA_GROUP, NodeId};
+use laminarmq_core::queues::QueueBudget;
 use laminarmq_core::shard::{CacheLimits, Output, QueueOutput, Shard};
 use laminarmq_replica::GroupId;
 use std::io;
@@ -31,7 +32,8 @@ pub struct ShardWiring {
     /// Index of the shard in the router's table.
     pub number: usize,
     pub caches: CacheLimits,
-    pub queues: Arc<Queues>,
+    pub queue_budget: Arc<QueueBudget>,
+    pub queue_observer: Arc<dyn QueueObserver>,
     pub mailbox: mpsc::Receiver<ShardInput>,
     pub router: Arc<Router>,
     pub flusher: Flusher,
@@ -82,7 +84,7 @@ impl Runner {
         Self {
             shard: Shard::on(wiring.space.clone())
                 .with_cache_limits(wiring.caches)
-                .with_queue_budget(Arc::clone(&wiring.queues.budget)),
+                .with_queue_budget(Arc::clone(&wiring.queue_budget)),
             wiring,
             inputs: Vec::with_capacity(SHARD_BATCH_LEN),
             outputs: Vec::new(),
@@ -148,12 +150,12 @@ impl Runner {
     }
 
     fn perform_for_queues(&self, group: GroupId, output: QueueOutput<BrokerTypeConfig>) {
-        let signals = &self.wiring.queues.signals;
+        let observer = &self.wiring.queue_observer;
         match output {
             QueueOutput::Reply(reply, result) => drop(reply.send(result)),
             QueueOutput::Read(job) => self.submit(group, Work::OfShareGroup(job)),
-            QueueOutput::ClockAt(at) => signals.set_timer(group, at),
-            QueueOutput::Failed(name) => signals.report_failures((group, name)),
+            QueueOutput::ClockAt(at) => observer.set_timer(group, at),
+            QueueOutput::Failed(name) => observer.report_failures(group, name),
         }
     }
 
@@ -208,7 +210,7 @@ impl Runner {
                 let (term, node) = (status.epoch, status.leader.and_then(NodeId::of));
                 cluster.leaders.learn(group, PartitionLeader { term, node });
                 if status.has_share_groups {
-                    self.wiring.queues.signals.record_share_groups();
+                    self.wiring.queue_observer.record_share_groups();
                 }
                 if let Some(route) = self.wiring.router.route(group) {
                     route.watch.update(status);

@@ -1,7 +1,7 @@
 //! What the thread of the coordinators gives to each kind of them, and asks of it.
 
-use crate::engine::controller::ProducerIds;
-use crate::engine::errands::Errands;
+use crate::controller::ProducerIds;
+use crate::errands::Errands;
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::{Router, ShardInput, host_input};

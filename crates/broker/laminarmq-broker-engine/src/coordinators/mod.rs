@@ -9,4 +9,4 @@ mod transactions;
 pub use handle::{GroupsHandle, ServiceRequest};
 pub use interface::CoordinatorWiring;
 pub use service::CoordinatorService;
-pub(crate) use transactions::TransactionRequest;
+pub use transactions::TransactionRequest;

@@ -14,15 +14,15 @@ use std::pin::Pin;
 type Committed = Pin<Box<dyn Future<Output = ProposeAnswer> + Send>>;
 
 /// See the module's documentation.
-pub(crate) struct Proposer<'a> {
-    pub(crate) router: &'a Router,
-    pub(crate) cluster: &'a Cluster,
+pub struct Proposer<'a> {
+    pub router: &'a Router,
+    pub cluster: &'a Cluster,
 }
 
 impl Proposer<'_> {
     /// Sends a command to the leader. Commands that are sent one after the other to a local leader are
     /// appended in that order.
-    pub(crate) async fn propose(&self, command: Bytes) -> Result<Committed, ShardError> {
+    pub async fn propose(&self, command: Bytes) -> Result<Committed, ShardError> {
         let cluster = self.cluster;
         // Without a possible change of the leader, several commands can share a sync.
         if cluster.is_alone() && cluster.leaders.node(METADATA_GROUP) == Some(cluster.me) {

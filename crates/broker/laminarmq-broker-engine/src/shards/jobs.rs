@@ -1,6 +1,6 @@
 //! The threads that read stored entries for other replicas and for share groups, and repair corrupt segments, so that no shard waits for that.
 
-use crate::engine::queue::Queue;
+use crate::queue::Queue;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::Router;

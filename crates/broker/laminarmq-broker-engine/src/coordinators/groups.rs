@@ -1,7 +1,7 @@
 //! The group coordinators of a node.
 
 use super::interface::{CoordinatorWiring, Coordinators, Outbox, perform};
-use crate::engine::errands::{Errand, Errands};
+use crate::errands::{Errand, Errands};
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::config::GroupConfig;
 use laminarmq_broker_node::metrics::Metrics;

@@ -2,7 +2,7 @@
 
 use super::busy::BusyLogs;
 use super::jobs::{FlushJob, JournalJob, StateJob, Upkeep};
-use crate::engine::queue::Queue;
+use crate::queue::Queue;
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::{Handover, Router};
 use laminarmq_broker_node::disk::budget::DiskBudget;

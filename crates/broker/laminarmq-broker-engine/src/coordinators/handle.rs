@@ -26,7 +26,7 @@ pub enum ServiceRequest {
     },
     /// Ends a transaction in a partition of `__consumer_offsets`. The response is that of a commit.
     Mark(GroupId, Ending, oneshot::Sender<Answer>),
-    /// The result of an [`Errand::OfGroups`](crate::engine::errands::Errand::OfGroups).
+    /// The result of an [`Errand::OfGroups`](crate::errands::Errand::OfGroups).
     Verdict(GroupId, Ticket, Result<Verdict, TransactionError>),
     Transaction(TransactionRequest),
     /// Lowers the offsets in a partition of `__consumer_offsets`, after a restore. The response is that of a commit.
@@ -63,7 +63,7 @@ impl GroupsHandle {
     }
 
     /// Returns all groups that this node coordinates, with their members and committed offsets.
-    pub(crate) async fn overview(&self) -> Result<Vec<GroupOverview>, GroupError> {
+    pub async fn overview(&self) -> Result<Vec<GroupOverview>, GroupError> {
         self.ask_all(|reply| ServiceRequest::Overview { reply })
             .await
     }

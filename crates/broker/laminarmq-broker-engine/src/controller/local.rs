@@ -2,7 +2,7 @@
 
 use super::error::ControllerError;
 use super::opener::{OpenError, Opener};
-use crate::engine::flusher::Flusher;
+use crate::flusher::Flusher;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::parallel::in_parallel;
 use laminarmq_broker_node::base::routing::{CoordinatorKind, Router};

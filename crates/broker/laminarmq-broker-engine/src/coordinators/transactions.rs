@@ -1,8 +1,8 @@
 //! The transaction coordinators of a node.
 
 use super::interface::{CoordinatorWiring, Coordinators, Outbox, perform};
-use crate::engine::controller::ProducerIds;
-use crate::engine::errands::{Errand, Errands};
+use crate::controller::ProducerIds;
+use crate::errands::{Errand, Errands};
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::metrics::Metrics;

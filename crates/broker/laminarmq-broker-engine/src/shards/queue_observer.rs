@@ -1,0 +1,17 @@
+//! What a shard asks of the tasks for queues.
+
+use laminarmq_replica::GroupId;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The methods run on the thread of a shard, so they must not wait.
+pub trait QueueObserver: Send + Sync {
+    /// A partition has share groups.
+    fn record_share_groups(&self);
+
+    /// The partition needs to be told the time at this steady time. It replaces the partition's earlier request.
+    fn set_timer(&self, partition: GroupId, at: Duration);
+
+    /// The share group has failed jobs, whose dead letters are to be stored.
+    fn report_failures(&self, partition: GroupId, group: Arc<str>);
+}
