@@ -1,5 +1,7 @@
 //! Integration tests of the log.
 //!
+//! The crash matrices are in the program `exhaustive`, which also runs the models with more cases.
+//!
 //! No test here may start a process: until it runs its program, a child holds the file locks of all threads, and a log
 //! that another test reopens would be locked. Such tests are in `mapped.rs`, and those with a counting allocator in `allocations/`.
 
@@ -22,7 +24,6 @@ mod golden;
 mod group_commit;
 mod index_cache;
 mod index_files;
-mod matrix;
 mod model;
 mod open_files;
 mod partial_reads;
@@ -38,3 +39,6 @@ mod sparse;
 mod stored;
 mod stored_lookup;
 mod sync_order;
+
+/// The models run one in this number of their cases.
+const CASES_DIVISOR: u64 = 100;

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use proptest::strategy::Strategy;
 use proptest::test_runner::{Config, RngAlgorithm, TestError, TestRng, TestRunner};
 
-/// Runs `cases` cases, or the number in `LAMINARMQ_MODEL_CASES`. The first seed is `LAMINARMQ_SEED`, or a
+/// Runs the part of `cases` that this program is for, or the number in `LAMINARMQ_MODEL_CASES`. The first seed is `LAMINARMQ_SEED`, or a
 /// random one.
 ///
 /// # Panics
@@ -18,7 +18,7 @@ pub(crate) fn cases<S: Strategy>(
     strategy: &S,
     run: impl Fn(&S::Value),
 ) {
-    let cases = number("LAMINARMQ_MODEL_CASES").unwrap_or(cases);
+    let cases = number("LAMINARMQ_MODEL_CASES").unwrap_or(cases.div_ceil(crate::CASES_DIVISOR));
     let first = number("LAMINARMQ_SEED").unwrap_or_else(any_seed);
     for seed in (0..cases).map(|case| first.wrapping_add(case)) {
         let config = Config {
@@ -39,7 +39,7 @@ pub(crate) fn cases<S: Strategy>(
             Ok(()) => {}
             Err(TestError::Fail(why, case)) => panic!(
                 "{why}\n{case:#?}\nreplay with LAMINARMQ_SEED={seed} LAMINARMQ_MODEL_CASES=1 \
-                 cargo test -p laminarmq --test it {module}::{test}"
+                 cargo test --test it {module}::{test}"
             ),
             Err(TestError::Abort(why)) => panic!("{why}"),
         }

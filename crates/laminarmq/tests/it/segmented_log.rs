@@ -2,7 +2,6 @@
 
 mod anywhere;
 mod contract;
-mod crash;
 mod kinds;
 mod minimal;
 mod model;
