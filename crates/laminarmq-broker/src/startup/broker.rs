@@ -393,7 +393,7 @@ impl Start {
             monitoring: Arc::default(),
             queues: engine.queues(),
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
-            serve: |node, caller, frame| Box::pin(relay::serve(node, caller, frame)),
+            serve: relay::serve,
             disk: Disk {
                 space: Arc::clone(dir.space()),
                 budget: Arc::clone(dir.budget()),

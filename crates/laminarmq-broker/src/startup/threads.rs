@@ -105,7 +105,7 @@ impl Engine {
             metrics: Arc::clone(metrics),
         };
         let (groups, requests) = CoordinatorService::channel();
-        let service = Box::pin(CoordinatorService::new(wiring, requests).run());
+        let service = CoordinatorService::new(wiring, requests).run();
         let groups_thread = spawn_thread("groups", failure, service).map_err(StartError::Thread)?;
         let wiring = ControllerWiring {
             local: LocalPartitions {

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::host_input;
+use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::cluster::{Cluster, was_replaced};
 use laminarmq_broker_node::config::HostPort;
 use laminarmq_broker_node::limits::{
@@ -163,24 +164,27 @@ impl Controller {
     }
 
     /// Processes requests and the changes that other nodes proposed, until it is stopped.
-    pub async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
-        let mut retry = interval(BALANCE_INTERVAL);
-        retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            self.send_outbox().await;
-            tokio::select! {
-                biased;
-                committed = self.wiring.events.next() => {
-                    let Some(committed) = committed else { break };
-                    self.take_committed(committed).await;
+    #[inline(never)]
+    pub fn run(mut self, mut requests: mpsc::Receiver<Request>) -> Work {
+        Box::pin(async move {
+            let mut retry = interval(BALANCE_INTERVAL);
+            retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            loop {
+                self.send_outbox().await;
+                tokio::select! {
+                    biased;
+                    committed = self.wiring.events.next() => {
+                        let Some(committed) = committed else { break };
+                        self.take_committed(committed).await;
+                    }
+                    request = requests.recv() => match request {
+                        None | Some(Request::Stop) => break,
+                        Some(request) => self.serve(request).await,
+                    },
+                    _ = retry.tick(), if !self.to_reassign.is_empty() => drop(self.publish_changes().await),
                 }
-                request = requests.recv() => match request {
-                    None | Some(Request::Stop) => break,
-                    Some(request) => self.serve(request).await,
-                },
-                _ = retry.tick(), if !self.to_reassign.is_empty() => drop(self.publish_changes().await),
             }
-        }
+        })
     }
 
     /// Applies a command that was proposed by another node, and those that are queued after it.

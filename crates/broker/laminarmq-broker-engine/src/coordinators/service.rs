@@ -12,6 +12,7 @@ use super::handle::{GroupsHandle, ServiceRequest};
 use super::interface::{CoordinatorWiring, Coordinators, Outbox};
 use super::transactions::TransactionCoordinators;
 use laminarmq_broker_node::base::routing::{CommandReply, CoordinatorKind};
+use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::limits::{GROUP_OUTBOX_LEN, GROUP_REQUESTS_LEN, SHARD_BATCH_LEN};
 use laminarmq_core::host::{LogEvent, Now};
 use laminarmq_core::shard::Input;
@@ -73,55 +74,58 @@ impl CoordinatorService {
     }
 
     /// Runs until the service is stopped.
-    pub async fn run(mut self) {
-        let router = Arc::clone(&self.wiring.router);
-        loop {
-            if self.wiring.failure.is_set() {
-                // The failure may be that a log could not be read: the state of its groups is then
-                // incomplete.
-                break;
+    #[inline(never)]
+    pub fn run(mut self) -> Work {
+        Box::pin(async move {
+            let router = Arc::clone(&self.wiring.router);
+            loop {
+                if self.wiring.failure.is_set() {
+                    // The failure may be that a log could not be read: the state of its groups is then
+                    // incomplete.
+                    break;
+                }
+                let deadline = self.next_deadline();
+                if deadline <= Instant::now() {
+                    // A constant stream of requests must not delay session timeouts.
+                    self.tick();
+                }
+                let has_room = self.outbox.len() < GROUP_OUTBOX_LEN && !self.kinds.groups.is_busy();
+                let target = self.outbox.front().map(|(group, _)| *group);
+                let shard = target
+                    .and_then(|group| router.route(group))
+                    .map(|route| route.shard);
+                if target.is_some() && shard.is_none() {
+                    self.return_first();
+                    continue;
+                }
+                tokio::select! {
+                    biased;
+                    event = self.wiring.events.recv() => match event {
+                        Some(event) => self.take_events(event),
+                        // The shards have stopped.
+                        None => break,
+                    },
+                    permit = router.reserve(shard.unwrap_or_default()), if shard.is_some() => match permit {
+                        Ok(permit) => {
+                            let (_, input) = self.outbox.pop_front().expect("it has a target");
+                            permit.send(input);
+                        }
+                        Err(_) => self.return_first(),
+                    },
+                    changed = self.wiring.image.changed() => match changed {
+                        Ok(()) => self.refresh_image(),
+                        // The controller has stopped: the broker is shutting down.
+                        Err(_) => break,
+                    },
+                    request = self.requests.recv(), if has_room => match request {
+                        Some(ServiceRequest::Stop) | None => break,
+                        Some(request) => self.take_request(request),
+                    },
+                    () = sleep_until(deadline) => self.tick(),
+                }
             }
-            let deadline = self.next_deadline();
-            if deadline <= Instant::now() {
-                // A constant stream of requests must not delay session timeouts.
-                self.tick();
-            }
-            let has_room = self.outbox.len() < GROUP_OUTBOX_LEN && !self.kinds.groups.is_busy();
-            let target = self.outbox.front().map(|(group, _)| *group);
-            let shard = target
-                .and_then(|group| router.route(group))
-                .map(|route| route.shard);
-            if target.is_some() && shard.is_none() {
-                self.return_first();
-                continue;
-            }
-            tokio::select! {
-                biased;
-                event = self.wiring.events.recv() => match event {
-                    Some(event) => self.take_events(event),
-                    // The shards have stopped.
-                    None => break,
-                },
-                permit = router.reserve(shard.unwrap_or_default()), if shard.is_some() => match permit {
-                    Ok(permit) => {
-                        let (_, input) = self.outbox.pop_front().expect("it has a target");
-                        permit.send(input);
-                    }
-                    Err(_) => self.return_first(),
-                },
-                changed = self.wiring.image.changed() => match changed {
-                    Ok(()) => self.refresh_image(),
-                    // The controller has stopped: the broker is shutting down.
-                    Err(_) => break,
-                },
-                request = self.requests.recv(), if has_room => match request {
-                    Some(ServiceRequest::Stop) | None => break,
-                    Some(request) => self.take_request(request),
-                },
-                () = sleep_until(deadline) => self.tick(),
-            }
-        }
-        self.kinds.groups.close(&mut self.outbox);
+            self.kinds.groups.close(&mut self.outbox);
+        })
     }
 
     fn now(&self) -> Now {

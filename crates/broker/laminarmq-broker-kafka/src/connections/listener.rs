@@ -2,6 +2,7 @@
 
 use super::accepted::{self, Accepted, log_limited};
 use crate::handlers::ShareSessions;
+use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::net::{PerAddress, Sockets};
 use laminarmq_broker_services::NodeContext;
 use laminarmq_broker_services::security::logins::LogLimit;
@@ -26,12 +27,15 @@ impl Listener {
     }
 
     /// Accepts connections until the broker stops, then waits up to `drain` for the open ones to finish.
-    pub async fn run(self, drain: Duration) {
-        let (node, share_sessions) = (Arc::clone(&self.context), Arc::default());
-        tokio::select! {
-            () = self.accept(&share_sessions, drain) => {}
-            never = share_sessions.close_abandoned(&node) => match never {},
-        }
+    #[inline(never)]
+    pub fn run(self, drain: Duration) -> Work {
+        Box::pin(async move {
+            let (node, share_sessions) = (Arc::clone(&self.context), Arc::default());
+            tokio::select! {
+                () = self.accept(&share_sessions, drain) => {}
+                never = share_sessions.close_abandoned(&node) => match never {},
+            }
+        })
     }
 
     async fn accept(self, share_sessions: &Arc<ShareSessions>, drain: Duration) {

@@ -4,6 +4,7 @@ use super::{
     Answer, Frame, HeaderCheck, Peer, check_header, finish, forwarding, produce_single, start,
 };
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::cluster::{Forwarded, RelayError, control};
@@ -18,7 +19,16 @@ use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// Takes a request without its length, and returns the response with it.
-pub async fn serve(node: &NodeContext, caller: Caller, frame: Bytes) -> Result<Bytes, RelayError> {
+#[inline(never)]
+pub fn serve(
+    node: &NodeContext,
+    caller: Caller,
+    frame: Bytes,
+) -> BoxFuture<'_, Result<Bytes, RelayError>> {
+    Box::pin(respond(node, caller, frame))
+}
+
+async fn respond(node: &NodeContext, caller: Caller, frame: Bytes) -> Result<Bytes, RelayError> {
     if *node.stopping.borrow() {
         return Err(RelayError::NotServed);
     }

@@ -16,8 +16,9 @@ use tokio::runtime;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 
-/// The work of a task. Boxed, so that the runtime's code is not compiled again for each one.
-type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
+/// A task in a box. An `async fn` is compiled in the crate that awaits it, with all that it awaits or spawns. So a task that is large or
+/// hot returns this type from a function that is not inlined, and is compiled in its own crate, at that crate's level of optimization.
+pub type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Background work that stops at the same time. Dropping it stops the work without waiting.
 #[derive(Debug)]

@@ -13,6 +13,7 @@ mod partition;
 
 use crate::NodeContext;
 use laminarmq::FileEnv;
+use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::limits::COMPACTION_RESUMES_MAX;
 use laminarmq_core::features::Feature;
@@ -48,33 +49,36 @@ struct Due {
 }
 
 /// Compacts due partitions periodically until the broker stops.
-pub async fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) {
-    let mut stopping = context.stopping.clone();
-    let mut ticks = interval(context.config.retention_check);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut compactor = Compactor {
-        context,
-        dir,
-        resume: BTreeMap::new(),
-        tombstones: BTreeMap::new(),
-        failing: BTreeSet::new(),
-    };
-    let mut round = Duration::ZERO;
-    loop {
-        tokio::select! {
-            _ = ticks.tick() => {}
-            // An error means that the broker has stopped.
-            _ = stopping.wait_for(|stop| *stop) => return,
-        }
-        let mut pace = Pace::new(Arc::clone(&compactor.context), round);
-        for due in compactor.find_due().await {
-            if !pace.goes_on() {
-                return;
+#[inline(never)]
+pub fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) -> Work {
+    Box::pin(async move {
+        let mut stopping = context.stopping.clone();
+        let mut ticks = interval(context.config.retention_check);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut compactor = Compactor {
+            context,
+            dir,
+            resume: BTreeMap::new(),
+            tombstones: BTreeMap::new(),
+            failing: BTreeSet::new(),
+        };
+        let mut round = Duration::ZERO;
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {}
+                // An error means that the broker has stopped.
+                _ = stopping.wait_for(|stop| *stop) => return,
             }
-            compactor.compact(&due, &mut pace).await;
+            let mut pace = Pace::new(Arc::clone(&compactor.context), round);
+            for due in compactor.find_due().await {
+                if !pace.goes_on() {
+                    return;
+                }
+                compactor.compact(&due, &mut pace).await;
+            }
+            round = pace.elapsed();
         }
-        round = pace.elapsed();
-    }
+    })
 }
 
 fn is_compacted_now(settings: &TopicSettings) -> bool {

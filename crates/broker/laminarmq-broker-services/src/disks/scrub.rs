@@ -10,7 +10,7 @@
 use crate::NodeContext;
 use laminarmq::{FileEnv, ReadError, ScrubStep, SegmentScrub};
 use laminarmq_broker_node::base::env::pause;
-use laminarmq_broker_node::base::supervisor::blocking;
+use laminarmq_broker_node::base::supervisor::{Work, blocking};
 use laminarmq_broker_node::disk::budget::Urgency;
 use laminarmq_broker_node::disk::data_dir::{ScrubPosition, ScrubProgress};
 use laminarmq_broker_node::limits::{
@@ -40,30 +40,33 @@ enum Scope {
 }
 
 /// Runs passes until the broker stops.
-pub async fn run(context: Arc<NodeContext>) {
-    let Some(interval) = context.config.scrub_interval else {
-        return;
-    };
-    let root = context.config.data_dir.clone();
-    let saved = blocking(move || ScrubProgress::read(&root)).await.flatten();
-    let mut scrubber = Scrubber {
-        context: &context,
-        progress: saved.unwrap_or_else(|| ScrubProgress::new(context.env.now_ms())),
-        saved_at: context.env.monotonic(),
-    };
-    pause(interval.min(SCRUB_FIRST_DELAY)).await;
-    let is_due = scrubber.until_due(interval).is_zero();
-    scrubber
-        .pass(if is_due {
-            Scope::All
-        } else {
-            Scope::Unverified
-        })
-        .await;
-    loop {
-        pause(scrubber.until_due(interval)).await;
-        scrubber.pass(Scope::All).await;
-    }
+#[inline(never)]
+pub fn run(context: Arc<NodeContext>) -> Work {
+    Box::pin(async move {
+        let Some(interval) = context.config.scrub_interval else {
+            return;
+        };
+        let root = context.config.data_dir.clone();
+        let saved = blocking(move || ScrubProgress::read(&root)).await.flatten();
+        let mut scrubber = Scrubber {
+            context: &context,
+            progress: saved.unwrap_or_else(|| ScrubProgress::new(context.env.now_ms())),
+            saved_at: context.env.monotonic(),
+        };
+        pause(interval.min(SCRUB_FIRST_DELAY)).await;
+        let is_due = scrubber.until_due(interval).is_zero();
+        scrubber
+            .pass(if is_due {
+                Scope::All
+            } else {
+                Scope::Unverified
+            })
+            .await;
+        loop {
+            pause(scrubber.until_due(interval)).await;
+            scrubber.pass(Scope::All).await;
+        }
+    })
 }
 
 struct Scrubber<'a> {

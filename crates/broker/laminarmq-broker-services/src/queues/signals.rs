@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 pub(crate) type SharedPartition = (GroupId, Arc<str>);
 
 #[derive(Debug, Default)]
-pub(crate) struct QueueSignals {
+pub struct QueueSignals {
     has_share_groups: AtomicBool,
     timers: Mutex<Timers>,
     /// There is a new first timer.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Queues {
     pub budget: Arc<QueueBudget>,
-    pub(crate) signals: Arc<QueueSignals>,
+    pub signals: Arc<QueueSignals>,
     pub reports: QueueReports,
     pub(super) watchers: JobWatchers,
 }

@@ -13,6 +13,7 @@ use host::NodeHost;
 use laminarmq_backup::limits::BLOCK_BYTES_MAX;
 use laminarmq_backup::{Agent, Config, run_holds, run_leader, run_uploads};
 use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::cluster::Rpc;
 use laminarmq_broker_node::cluster::peer::AnswerFuture;
 use laminarmq_broker_node::disk::data_dir::DataDir;
@@ -61,11 +62,14 @@ fn report_abandoned_backup(node: &NodeContext) {
     }
 }
 
-pub async fn run(node: Arc<NodeContext>, agent: Arc<Agent>) {
-    tokio::select! {
-        () = take_part(&node, &agent) => {}
-        () = await_stop(&node) => {}
-    }
+#[inline(never)]
+pub fn run(node: Arc<NodeContext>, agent: Arc<Agent>) -> Work {
+    Box::pin(async move {
+        tokio::select! {
+            () = take_part(&node, &agent) => {}
+            () = await_stop(&node) => {}
+        }
+    })
 }
 
 /// A single node writes a last point, since no other one continues its backup.

@@ -16,17 +16,21 @@ use crate::topic_restore::limits::{
 use crate::topic_restore::state::Failure;
 use crate::topic_restore::{Archive, RestoreError, progress};
 use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_core::metadata::{BackupCommand, Command, TopicImage};
 use laminarmq_core::topics::settings::{RESTORE_SOURCE, RestoreSource};
 use std::sync::Arc;
 
-pub async fn run(node: Arc<NodeContext>) {
-    let mut stopping = node.stopping.clone();
-    tokio::select! {
-        () = restore_all(&node) => {}
-        // An error means that the broker has stopped.
-        _ = stopping.wait_for(|stop| *stop) => {}
-    }
+#[inline(never)]
+pub fn run(node: Arc<NodeContext>) -> Work {
+    Box::pin(async move {
+        let mut stopping = node.stopping.clone();
+        tokio::select! {
+            () = restore_all(&node) => {}
+            // An error means that the broker has stopped.
+            _ = stopping.wait_for(|stop| *stop) => {}
+        }
+    })
 }
 
 async fn restore_all(node: &NodeContext) {
