@@ -169,6 +169,27 @@ pub struct Options {
     pub keep_all: bool,
 }
 
+impl Options {
+    /// The options of a test, whose first seed is `LAMINARMQ_SEED`, or else 1.
+    ///
+    /// # Panics
+    /// If that variable is not a number.
+    #[must_use]
+    pub fn from_environment(scenario: Scenario) -> Self {
+        let seed = match std::env::var("LAMINARMQ_SEED") {
+            Ok(text) => text.parse().expect("LAMINARMQ_SEED is a number"),
+            Err(_) => 1,
+        };
+        Self {
+            seed,
+            scenario,
+            canary: None,
+            compaction: false,
+            keep_all: false,
+        }
+    }
+}
+
 /// The parameters of one run.
 #[derive(Clone)]
 pub(crate) struct Plan {

@@ -12,19 +12,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// This number of seeds misses an event that one seed in twenty has with a probability of about 1e-9.
 const SEEDS_MAX: usize = 400;
 
-/// The options for the first seed.
 fn plain(scenario: Scenario) -> Options {
-    let seed = match std::env::var("LAMINARMQ_SEED") {
-        Ok(text) => text.parse().expect("LAMINARMQ_SEED is a number"),
-        Err(_) => 1,
-    };
-    Options {
-        seed,
-        scenario,
-        canary: None,
-        compaction: false,
-        keep_all: false,
-    }
+    Options::from_environment(scenario)
 }
 
 fn compacting(scenario: Scenario) -> Options {

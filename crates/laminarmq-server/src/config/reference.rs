@@ -140,7 +140,7 @@ mod tests {
         }
         assert!(
             stored == generated,
-            "{name} is outdated; regenerate it with: {UPDATE}=1 cargo test -p laminarmq-server --bin laminarmq reference"
+            "{name} is outdated; regenerate it with: {UPDATE}=1 cargo test --bin laminarmq reference"
         );
     }
 
