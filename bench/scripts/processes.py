@@ -25,8 +25,8 @@ def prepare():
     """Builds the programs, unless LAMINARMQ_BIN names the broker."""
     if "LAMINARMQ_BIN" not in os.environ:
         # Together, their dependencies would have other features, and the broker would be compiled again.
-        for package in ("laminarmq-server", "laminarmq-bench"):
-            subprocess.run(["cargo", "build", "--release", "--locked", "-p", package], cwd=ROOT, check=True)
+        for packages in ([], ["-p", "laminarmq-bench"]):
+            subprocess.run(["cargo", "build", "--release", "--locked", *packages], cwd=ROOT, check=True)
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 

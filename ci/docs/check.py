@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks that every path and every command in the documentation works as written.
 
-    ci/docs/check.py          LAMINARMQ_BIN names the binary (target/release/laminarmq)
+    ci/docs/check.py          LAMINARMQ_BIN names the binary (target/debug/laminarmq)
 
 Paths: relative links in all Markdown files, and paths in backticks that begin with a directory of the repository.
 Commands: the indented lines of the pages in PAGES. They run in their order, in an empty directory, against a broker that
@@ -23,7 +23,7 @@ import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/release/laminarmq"))
+BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/debug/laminarmq"))
 # The commands of these pages need the topic `orders`.
 OPERATIONS_PAGES = [f"docs/{name}.md" for name in ["install", "monitoring", "topics", "upgrades", "failures", "copy"]]
 PAGES = ["README.md", "docs/cli.md", "docs/schemas.md", "docs/queues.md", *OPERATIONS_PAGES]

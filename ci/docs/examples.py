@@ -6,7 +6,7 @@
 The examples use the libraries that ci/clients/run and ci/ecosystem/run have installed, and must name the same versions.
 Python and Rust are linted with the rest of the repository.
 
-LAMINARMQ_BIN names the broker (target/release/laminarmq). RUST_EXAMPLES_DIR names the Rust examples, if they are built already.
+LAMINARMQ_BIN names the broker (target/debug/laminarmq). RUST_EXAMPLES_DIR names the Rust examples, if they are built already.
 """
 
 import argparse
@@ -30,7 +30,7 @@ from xml.etree import ElementTree
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "examples/clients"
-BINARY = Path(os.environ.get("LAMINARMQ_BIN", ROOT / "target/release/laminarmq")).resolve()
+BINARY = Path(os.environ.get("LAMINARMQ_BIN", ROOT / "target/debug/laminarmq")).resolve()
 # The last major version that runs on Node.js 18, which Debian 12 has.
 ESLINT = ["eslint@9.39.5", "@eslint/js@9.39.5"]
 # Seconds after which a running example counts as hung.

@@ -14,7 +14,7 @@ from confluent_kafka import (OFFSET_BEGINNING, Consumer, ConsumerGroupTopicParti
 from confluent_kafka.admin import AdminClient
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/release/laminarmq"))
+BINARY = os.path.abspath(os.environ.get("LAMINARMQ_BIN", f"{ROOT}/target/debug/laminarmq"))
 # Seconds that anything may take; all of it takes far less.
 WAIT = 120
 PORT_NUMBERS = itertools.count()

@@ -1,7 +1,9 @@
 """The checks of the project. Each script runs in a copy of the clone, with $CARGO_TARGET_DIR and $LAMINARMQ_BIN set."""
 
+from dataclasses import replace
+
 from .scheduler import Lane, Step
-from .test_programs import SIMULATOR_TESTS, WORKSPACE
+from .test_programs import EXHAUSTIVE_LOG_TESTS, IO_URING_TESTS, OTHER_PACKAGES, OTHER_TESTS, PRODUCT_TESTS, SIMULATOR_TESTS
 
 # Two computing steps overlap, because parts of each use only one core.
 CAPACITY = {Lane.COMPUTES: 2, Lane.WAITS: 3}
@@ -20,6 +22,7 @@ ci/words --self-test
 ci/words
 ci/check-deps-direction --self-test
 ci/check-deps-direction
+ci/check-features
 ci/check-layers --self-test
 ci/check-layers
 ci/check-import-cycles
@@ -30,11 +33,11 @@ python3 -B -m unittest discover --start-directory ci/tests --top-level-directory
 """
 
 # Cargo locks a target directory while it runs. With one of their own, the lints do not delay the tests.
-LINT_TARGET = 'export CARGO_TARGET_DIR="$CARGO_TARGET_DIR/lint" CARGO_INCREMENTAL=1'
+LINT_TARGET = 'export CARGO_TARGET_DIR="$CARGO_TARGET_DIR/lint"'
 
 CLIPPY = f"""
 {LINT_TARGET}
-cargo clippy --workspace --all-targets --locked -- -D warnings
+cargo clippy --workspace --all-targets --test exhaustive --features laminarmq/io_uring --locked -- -D warnings
 """
 
 # The binary and the library have the same name, so there are two calls, with the library last.
@@ -55,11 +58,21 @@ fuzz/run --same 60000 || {
 }
 """
 
-# The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
-LONG_TESTS = "LAMINARMQ_LONG=1 ci/test --workspace --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::"
+TEST_PROGRAMS = f"""
+before=$(cksum <"$LAMINARMQ_BIN")
+{PRODUCT_TESTS} --no-run
+[ "$(cksum <"$LAMINARMQ_BIN")" = "$before" ] || {{ echo "cargo test has not reused the binary of cargo run"; exit 1; }}
+{OTHER_TESTS} --no-run
+{IO_URING_TESTS} --no-run
+"""
 
-GROUP_STRESS = """
-KAFKA_CLASSPATH=$(ci/ecosystem/run --classpath) ci/test --workspace --test it -- --ignored --test-threads 1 group_stress::
+# The long forms that mostly wait. The others are limited by the processor, and run only with `LAMINARMQ_LONG=1 ci/test`.
+LONG_TESTS = f"""
+LAMINARMQ_LONG=1 ci/test {OTHER_PACKAGES} --test it -- --test-threads 3 group_stress:: idempotent:: cluster_chaos::
+"""
+
+GROUP_STRESS = f"""
+KAFKA_CLASSPATH=$(ci/ecosystem/run --classpath) ci/test {OTHER_PACKAGES} --test it -- --ignored --test-threads 1 group_stress::
 """
 
 FROM_BAB95BA = """
@@ -72,6 +85,21 @@ FROM_25664DB = """
 old=$(ci/drills/build-release 25664db)
 OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
 OLD_BIN=$old ci/http/run -k upgrade
+"""
+
+FROM_86932E4D = """
+old=$(ci/drills/build-release 86932e4d)
+OLD_BIN=$old FINALIZE_OLD=1 ci/drills/run upgrade
+OLD_BIN=$old ci/http/run -k "upgrade or earlier_release"
+"""
+
+# The tests of SHORT that start the binary.
+WITH_RELEASE_BINARY = f"""
+ci/test --test it
+ci/test {OTHER_PACKAGES}
+ci/http/run
+ci/clients/run
+ci/drills/run
 """
 
 SIMULATOR = '"$CARGO_TARGET_DIR/sim/laminarmq-sim"'
@@ -109,15 +137,23 @@ def waits(name: str, script: str, *needs: str, weight: int = 1) -> Step:
     return Step(name, script, Lane.WAITS, weight, ("binary", *needs))
 
 
-# What detects a mistake in an ordinary change.
+def with_release(step: Step) -> Step:
+    """A step that needs the binary gets that of the release profile."""
+    if "binary" not in step.needs:
+        return step
+    script = f'export LAMINARMQ_BIN="$CARGO_TARGET_DIR/release/laminarmq"\n{step.script}'
+    return replace(step, script=script, needs=(*step.needs, "release-binary"))
+
+
+# What detects a mistake in an ordinary change, with the binary of `cargo run`.
 SHORT = [
     Step("tools", TOOLS, Lane.WAITS),
     Step("structure", STRUCTURE, Lane.WAITS),
     Step("shell", "ci/lint-shell", Lane.WAITS, needs=("tools",)),
     # The builds of ci/test. As steps of their own, they let other steps start earlier.
-    computes("binary", "cargo build --locked --release"),
-    computes("test-programs", f"cargo test {WORKSPACE} --no-run"),
-    computes("simulator-program", f"{SIMULATOR_TESTS} --no-run"),
+    computes("binary", "cargo build --locked"),
+    computes("test-programs", TEST_PROGRAMS, "binary"),
+    computes("simulator-program", f"{SIMULATOR_TESTS} --no-run; {EXHAUSTIVE_LOG_TESTS} --no-run"),
     computes("clippy", CLIPPY),
     computes("rustdoc", RUSTDOC, "clippy"),
     # The longest step starts first.
@@ -134,10 +170,14 @@ SHORT = [
     waits("disk-drill", DISK_DRILL + "short", "test-programs"),
 ]
 
-LONG = [
+# With the binary that users run.
+_LONG = [
+    computes("release-binary", "cargo build --locked --release"),
+    waits("test-release", WITH_RELEASE_BINARY, "tools", "test-programs", weight=2),
     computes("release-090c0b5", "ci/drills/build-release 090c0b5"),
     computes("release-bab95ba", "ci/drills/build-release bab95ba"),
     computes("release-25664db", "ci/drills/build-release 25664db"),
+    computes("release-86932e4d", "ci/drills/build-release 86932e4d"),
     computes("licences", "ci/audit licenses"),
     Step("advisories", "ci/audit advisories", Lane.WAITS, needs=("licences",), needs_internet=True),
     waits("ecosystem", "ci/ecosystem/run", "tools"),
@@ -180,9 +220,11 @@ LONG = [
     ),
     waits("upgrade-bab95ba", FROM_BAB95BA, "tools", "release-bab95ba"),
     waits("upgrade-25664db", FROM_25664DB, "tools", "console", "release-25664db"),
+    waits("upgrade-86932e4d", FROM_86932E4D, "tools", "console", "release-86932e4d"),
     # Their tests have deadlines, and must run with the binaries of the mutants.
-    waits("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", "tools", "test-programs", weight=2),
+    Step("mutants", "env -u LAMINARMQ_BIN ci/mutants/run", Lane.WAITS, weight=2, needs=("tools", "test-programs")),
     computes("fuzz", FUZZ),
     computes("simulator-syncs", f"{SIMULATOR} --scenario journal-syncs --seed 2000 --seeds 3", "simulator-program"),
     computes("simulator-long", simulator(first_seed=2000, seeds=200, nodes=100), "simulator-program"),
 ]
+LONG = [with_release(step) for step in _LONG]

@@ -1,46 +1,27 @@
-"""Runs the test programs of the workspace, several at a time, which cargo cannot."""
+"""Runs `cargo test` and the tests that need more, several at a time."""
 
-import json
 import os
 import re
-import shlex
-import subprocess
 import sys
 from collections import Counter
-from pathlib import Path
 
-from . import ROOT, scheduler
+from . import scheduler
 from .scheduler import Lane, Step
 
 CORES = os.cpu_count() or 1
-PROGRAMS_AT_ONCE = 2
-THREADS = max(3, CORES)
-# Their tests start no broker and have no deadlines, so they use the processor time that the others leave.
-COMPUTING_PACKAGES = {"laminarmq", "laminarmq-kafka", "laminarmq-replica", "laminarmq-core", "laminarmq-schema"}
+# Many tests wait for timers, so this may exceed the number of cores.
+THREADS = max(4, CORES)
 # Enough for the long forms on two cores.
 LIMIT_SECONDS = 4 * 3600
 SUMMARY = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
 PYTEST_SUMMARY = re.compile(r"^\d+ \w+(?:, \d+ \w+)* in [\d.]+s", re.MULTILINE)
-# The simulator has a profile of its own.
-WORKSPACE = "--locked --workspace --exclude laminarmq-sim"
+PRODUCT_TESTS = "cargo test --locked"
+# The packages that are no default members. Always together, because each selection has its own features, and so its own build.
+OTHER_PACKAGES = "--package laminarmq-e2e --package laminarmq-testkit --package laminarmq-bench"
+OTHER_TESTS = f"cargo test --locked {OTHER_PACKAGES}"
+IO_URING_TESTS = "cargo test --locked --features laminarmq/io_uring --test io_uring"
+EXHAUSTIVE_LOG_TESTS = "cargo test --locked --profile sim --package laminarmq --test exhaustive"
 SIMULATOR_TESTS = "cargo test --locked --profile sim --package laminarmq-sim"
-
-
-def programs() -> list[Step]:
-    """Builds the programs. Those with integration tests come first, because they take longest."""
-    command = ["cargo", "test", *WORKSPACE.split(), "--no-run", "--message-format=json-render-diagnostics"]
-    build = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True)
-    if build.returncode != 0:
-        sys.exit("ci/test: the tests do not compile, see above")
-    steps = []
-    for message in map(json.loads, build.stdout.splitlines()):
-        if message.get("executable") and message["profile"]["test"]:
-            package, target = Path(message["manifest_path"]).parent, message["target"]
-            name = f"{package.name} {target['kind'][0]} {target['name']}"
-            script = f"CARGO_MANIFEST_DIR=$PWD exec {shlex.quote(message['executable'])}"
-            lane = Lane.COMPUTES if package.name in COMPUTING_PACKAGES else Lane.WAITS
-            steps.append(Step(name, script, lane, directory=package, limit_seconds=LIMIT_SECONDS))
-    return sorted(steps, key=lambda step: (not step.name.endswith(" it"), step.name))
 
 
 def count(output: str) -> Counter[str]:
@@ -56,12 +37,14 @@ def count(output: str) -> Counter[str]:
 def main() -> int:
     os.environ.setdefault("RUST_TEST_THREADS", str(THREADS))
     steps = [
+        Step("cargo test", f"{PRODUCT_TESTS} --no-fail-fast", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
         Step("HTTP API and schema registry", "ci/http/run", Lane.WAITS),
+        Step("real clients and tools", f"{OTHER_TESTS} --no-fail-fast", Lane.WAITS, limit_seconds=LIMIT_SECONDS),
         Step("simulator", f"{SIMULATOR_TESTS} --no-fail-fast", Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
-        *programs(),
-        Step("documentation", f"cargo test {WORKSPACE} --doc --no-fail-fast", Lane.COMPUTES),
+        Step("crash matrices and models of the log", EXHAUSTIVE_LOG_TESTS, Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
+        Step("io_uring", IO_URING_TESTS, Lane.COMPUTES),
     ]
-    results = scheduler.run(steps, {Lane.WAITS: PROGRAMS_AT_ONCE, Lane.COMPUTES: 2})
+    results = scheduler.run(steps, {Lane.WAITS: 3, Lane.COMPUTES: 2})
     scheduler.print_times(results)
     output = "".join(result.output for result in results)
     counts = count(output)

@@ -14,7 +14,7 @@ from .catalog import Test
 from .workspace import Package, Target, Workspace
 
 SIMULATOR = "laminarmq-sim"
-# With --workspace, the dependencies have the same features as in ci/test, whose artifacts are then reused.
+# With --workspace, the dependencies have the same features for any selection of mutants.
 # Optimization takes longer than it saves, because only a few tests run.
 WORKSPACE_ARGUMENTS = ["--workspace", "--exclude", SIMULATOR, "--config", "profile.dev.package.laminarmq.opt-level=0"]
 # Without optimization, the tests of the simulator come close to the time limit.
