@@ -19,7 +19,7 @@ async fn query_node(cluster: &Cluster, node: NodeId, name: &str) -> Option<Direc
     let name = Bytes::copy_from_slice(name.as_bytes());
     let answer = cluster.call(node, Rpc::DirectoryId, name).await.ok()?;
     let received = read_answer(&answer);
-    // A node that has removed this one responds with nothing.
+    // A node that has removed this one, or does not know it, responds with nothing.
     if received.is_none() && !answer.is_empty() {
         tracing::warn!(%node, "invalid response about data directories");
     }

@@ -230,6 +230,10 @@ impl Inbox for PeerInbox {
                 let answer = self.client_addresses.own.clone();
                 Box::pin(async { answer })
             }
+            // A new node with the id of this cluster would take a response for the consent to found it, and never join.
+            Some(Rpc::DirectoryId) if !self.nodes.contains(from) => {
+                Box::pin(async { Bytes::new() })
+            }
             Some(Rpc::DirectoryId) => {
                 let answer = self.directories.answer(from, &bytes);
                 Box::pin(async { answer })

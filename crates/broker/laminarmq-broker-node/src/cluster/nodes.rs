@@ -82,6 +82,10 @@ impl KnownNodes {
         self.book.send_if_modified(|book| book.learn(registry));
     }
 
+    pub(super) fn contains(&self, node: NodeId) -> bool {
+        self.with(|it| it.nodes.contains_key(&node))
+    }
+
     pub(super) fn was_removed(&self, node: NodeId) -> bool {
         self.with(|it| it.removed.contains(&node))
     }

@@ -145,3 +145,14 @@ fn deliver_drops_wrong_senders_and_returns_message_if_mailbox_is_full() {
     assert!(matches!(inbox.deliver(two, later), Delivered::Taken));
     assert!(inputs.try_recv().is_ok());
 }
+
+/// With a response from each member, a new node would found the cluster again, and wait for its metadata without end.
+#[tokio::test]
+async fn only_a_member_gets_a_response_about_data_directories() {
+    let [member, stranger] = [2, 3].map(|number| NodeId::new(number).expect("positive"));
+    let (inbox, _inputs, _dir) = inbox(member, 1);
+    let kind = RequestKind(Rpc::DirectoryId as u8);
+    let query = |from| inbox.request(from, kind, Bytes::from_static(b"directory"));
+    assert!(!query(member).await.is_empty());
+    assert!(query(stranger).await.is_empty());
+}
