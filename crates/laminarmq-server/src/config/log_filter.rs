@@ -173,6 +173,16 @@ mod tests {
     }
 
     #[test]
+    fn present_names_reach_the_core_and_refine_former_ones() {
+        let text = "off,laminarmq_broker::services=warn,laminarmq_broker_services::queues=debug,\
+                    laminarmq_broker_engine::controller=info";
+        let targets = LogFilter::parse(text).expect("a good filter").targets();
+        assert!(targets.would_enable("laminarmq_broker_services::queues::groups", &Level::DEBUG));
+        assert!(!targets.would_enable("laminarmq_broker_services::backup", &Level::INFO));
+        assert!(targets.would_enable("laminarmq_core::metadata", &Level::INFO));
+    }
+
+    #[test]
     fn invalid_log_filters_are_rejected_with_an_example() {
         for (text, says) in [
             ("", "`` is none of `error`"),

@@ -3,6 +3,7 @@
 //! A filter matches the start of a path as text, so `laminarmq_broker` alone covers all crates of the broker.
 
 const BROKER: &str = "laminarmq_broker";
+const ENGINE: &str = "laminarmq_broker_engine";
 
 /// Names below `laminarmq_broker::` without their layer, and the same with it.
 const SHORT_NAMES: [(&str, &str); 28] = [
@@ -78,22 +79,23 @@ const LAYER_NAMES: [(&str, &str); 35] = [
 /// The modules that the level of a name applies to.
 pub(super) fn modules_of(name: &str) -> Vec<String> {
     let mut modules = vec![name.to_owned()];
-    let Some(path) = below(BROKER, name) else {
-        return modules;
-    };
-    // The decisions of a module are in the core.
-    let in_core = path
-        .replace("::engine::", "::")
-        .replace("::controller", "::metadata");
-    modules.push(format!("laminarmq_core{in_core}"));
-
-    if let Some(path) = path.strip_prefix("::") {
+    modules.extend(in_core(name));
+    if let Some(path) = below(BROKER, name).and_then(|path| path.strip_prefix("::")) {
         for with_layer in with_layers(path) {
             modules.extend(in_crates(&with_layer));
             modules.push(format!("{BROKER}::{with_layer}"));
         }
     }
     modules
+}
+
+/// The module of the core that makes the decisions for a module of the broker.
+fn in_core(name: &str) -> Option<String> {
+    let path = below(BROKER, name).or_else(|| below(ENGINE, name))?;
+    let path = path
+        .replace("::engine::", "::")
+        .replace("::controller", "::metadata");
+    Some(format!("laminarmq_core{path}"))
 }
 
 /// The path itself, and what it means if it is a short name.
@@ -105,12 +107,21 @@ fn with_layers(path: &str) -> impl Iterator<Item = String> {
         .chain([path.to_owned()])
 }
 
-/// The present modules of a path with a layer, and those of its submodules.
-fn in_crates(path: &str) -> impl Iterator<Item = String> {
-    LAYER_NAMES.into_iter().filter_map(move |(name, module)| {
-        let rest = below(name, path).or_else(|| below(path, name).map(|_| ""))?;
-        Some(format!("{BROKER}_{module}{rest}"))
-    })
+/// The present modules of a path with a layer, and those of its submodules that have moved elsewhere.
+fn in_crates(path: &str) -> Vec<String> {
+    let translate = |(name, module)| Some(format!("{BROKER}_{module}{}", below(name, path)?));
+    let mut modules: Vec<_> = LAYER_NAMES.into_iter().filter_map(translate).collect();
+    for (name, module) in LAYER_NAMES {
+        let module = format!("{BROKER}_{module}");
+        // A level of its own would override that of a parent which the filter names too.
+        let is_covered = modules
+            .iter()
+            .any(|parent| below(parent, &module).is_some());
+        if below(path, name).is_some() && !is_covered {
+            modules.push(module);
+        }
+    }
+    modules
 }
 
 /// The rest of `path`, if that is the module `parent` or one within it.
