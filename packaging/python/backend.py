@@ -32,7 +32,8 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
 def compile_binary() -> str:
     if not shutil.which("cargo"):
         sys.exit("cannot build laminarmq without cargo; install Rust, or set LAMINARMQ_BIN to an existing binary")
-    command = ["cargo", "build", "--locked", "--release", "--message-format", "json-render-diagnostics"]
+    command = ["cargo", "build", "--locked", "--release", "--package", "laminarmq-server"]
+    command += ["--message-format", "json-render-diagnostics"]
     build = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE)
     if build.returncode != 0:
         sys.exit("cannot build laminarmq; the errors of cargo are above")

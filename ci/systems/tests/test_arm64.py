@@ -1,4 +1,4 @@
-"""An unoptimized build for Linux on arm64, linked statically as the packages are, under qemu-user."""
+"""A development build for Linux on arm64, linked statically as the packages are, under qemu-user."""
 
 import pytest
 from cross import ARM64, CROSS_TARGET, cargo
@@ -15,7 +15,6 @@ def program():
         ARM64,
         # From source, so that the check needs no package of the standard library for this target and version.
         "-Zbuild-std",
-        "--config=profile.dev.package.laminarmq.opt-level=0",
         f'--config=target.{ARM64}.linker="aarch64-linux-gnu-gcc"',
         CARGO_ENCODED_RUSTFLAGS="-Ctarget-feature=+crt-static",
     )

@@ -125,6 +125,7 @@ macro_rules! apis {
 
         /// Generates a request of this API and version, or `None` if this codec does not support the API.
         #[cfg(feature = "test-util")]
+        #[inline]
         #[must_use]
         pub fn any_request(
             api: ApiKey,
@@ -140,6 +141,7 @@ macro_rules! apis {
 
         /// Generates a response of this API and version, or `None` if this codec does not support the API.
         #[cfg(feature = "test-util")]
+        #[inline]
         #[must_use]
         pub fn any_response(
             api: ApiKey,

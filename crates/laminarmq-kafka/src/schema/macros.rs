@@ -74,6 +74,8 @@ macro_rules! schema {
 
         #[cfg(feature = "test-util")]
         impl $crate::generate::Generate for $name {
+            // Compiled only in the tests that call it, although `cargo build` has this feature too.
+            #[inline]
             fn generate(
                 source: &mut $crate::generate::Source<'_>,
                 layout: $crate::schema::Layout,
