@@ -9,7 +9,7 @@ pub trait QueueObserver: Send + Sync {
     /// A partition has share groups.
     fn record_share_groups(&self);
 
-    /// The partition needs to be told the time at this steady time. It replaces the partition's earlier request.
+    /// The partition needs a clock input at this steady time. The call replaces its earlier timer.
     fn set_timer(&self, partition: GroupId, at: Duration);
 
     /// The share group has failed jobs, whose dead letters are to be stored.

@@ -3,7 +3,7 @@
 //! - Counters on the request path are created at startup. Updating one takes a few atomic additions, without locks,
 //!   lookups or allocations. Only errors (an error code, a closed connection) look up their counter.
 //! - State such as offsets, queue lengths and bytes in flight is not copied here. A scrape reads it from its source,
-//!   see `http::serving`. No scrape goes through the mailbox of a shard.
+//!   see `serving` of `laminarmq-broker-http`. No scrape goes through the mailbox of a shard.
 //! - Label values are bounded: APIs, error codes, reasons, shards, and existing topics, partitions and groups. Text
 //!   from a client becomes a label only if it is the name of one of these.
 //! - Each metric is documented in `docs/metrics.md`. A test compares the names and types with the code.

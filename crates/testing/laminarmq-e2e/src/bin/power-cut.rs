@@ -1,6 +1,6 @@
 //! Power-loss tests on real files, with any number of disk images: see `laminarmq_testkit::power_cut`.
 //!
-//!     cargo run -p laminarmq-e2e --bin power-cut -- --images 5000 --seed 1
+//!     cargo build && cargo run -p laminarmq-e2e --bin power-cut -- --images 5000 --seed 1
 //!
 //! Each recording of the broker is used for 1000 images. `--recording DIR` uses the recording in DIR, or
 //! creates it there, and `--image N` checks only one of its images. Exit status 1: a guarantee was violated.

@@ -389,7 +389,7 @@ fn check_one(
             }
             job.image.write(&kept).expect("an image can be written");
             let replay = format!(
-                "cargo run -p laminarmq-e2e --bin power-cut -- --recording {} --seed {} --image {}",
+                "cargo build && cargo run -p laminarmq-e2e --bin power-cut -- --recording {} --seed {} --image {}",
                 recording.dir().display(),
                 plan.seed,
                 job.number
