@@ -16,8 +16,7 @@ from .workspace import Package, Target, Workspace
 SIMULATOR = "laminarmq-sim"
 # With --workspace, the dependencies have the same features for any selection of mutants.
 # Optimization takes longer than it saves, because only a few tests run.
-UNOPTIMIZED = [f"--config=profile.dev.package.{name}.opt-level=0" for name in ("laminarmq-broker-engine", "laminarmq-kafka")]
-WORKSPACE_ARGUMENTS = ["--workspace", "--exclude", SIMULATOR, *UNOPTIMIZED]
+WORKSPACE_ARGUMENTS = ["--workspace", "--exclude", SIMULATOR, "--config", "profile.dev.package.laminarmq-kafka.opt-level=0"]
 # Without optimization, the tests of the simulator come close to the time limit.
 SIMULATOR_ARGUMENTS = ["--package", SIMULATOR, "--profile", "sim"]
 
