@@ -218,12 +218,20 @@ def test_size_nesting_work_and_memory_are_bounded(tmp_path):
             assert failure["error_code"] == 42201 and cause in failure["message"], failure
         deep = b'{"schema": "\\"int\\"", "metadata": ' + b'{"a":' * 125 + b"1" + b"}" * 126
         assert registry.error("POST", "subjects/s/versions", deep) == 42201
-        registry.register("long", chain(3000, of("integer")), "JSON")
-        assert "too complex" in registry.rejection("long", chain(3000, of("number")), "JSON")[1]
         codes = [registry.rejection(f"s{it}", record(doc=str(it) * 200_000))[0] for it in range(10, 30)]
         assert codes[0] is None and codes[-1] == 42205
         registry.remove("s10")
         registry.register("small", record())
+        assert node.peak_memory() < 256 << 20
+
+
+# A development build may need longer for the limit of steps than the request waits.
+@pytest.mark.long
+def test_a_check_ends_at_its_limits_of_work_and_memory(tmp_path):
+    with cluster(tmp_path, flags=["--memory", "256MiB"]) as [node]:
+        registry = Registry(node)
+        registry.register("long", chain(3000, of("integer")), "JSON")
+        assert "too complex" in registry.rejection("long", chain(3000, of("number")), "JSON")[1]
         assert node.peak_memory() < 256 << 20
 
 

@@ -113,6 +113,8 @@ def test_an_encoded_key_is_found_as_it_was_typed(node):
         assert node.run("consume", "cities", "--decode", "--key", "Bonn", "-f", "%o", *flags).stdout.strip() == "0"
 
 
+# It takes a development build a quarter of a minute.
+@pytest.mark.long
 def test_a_json_schema_that_would_take_for_ever_is_not_applied(node):
     doubling = {str(at): {"allOf": [{"$ref": f"#/definitions/{at + 1}"}] * 2} for at in range(60)}
     Registry(node).register("slow-value", {"$ref": "#/definitions/0", "definitions": doubling | {"60": {"minimum": 0}}}, "JSON")
