@@ -56,7 +56,17 @@ class Cluster:
         for number in numbers:
             self.leaving[number] = self.nodes.pop(number)
         for number in numbers:
+            common.eventually(f"the removal of node {number}", lambda: self.begins_removal(number))
+
+    def begins_removal(self, number):
+        """On an overloaded machine, nodes count as down for a moment, and the cluster then rejects a removal."""
+        try:
             self.run("cluster", "remove", number, "--no-wait")
+        except Failed as failure:
+            if "no majority of its replicas is available" not in str(failure):
+                raise
+            return False
+        return True
 
     def health(self):
         return json.loads(common.run(self.brokers(), "cluster", "health", "--json", status=None).splitlines()[0])

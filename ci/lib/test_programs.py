@@ -44,7 +44,7 @@ def main() -> int:
         Step("crash matrices and models of the log", EXHAUSTIVE_LOG_TESTS, Lane.COMPUTES, limit_seconds=LIMIT_SECONDS),
         Step("io_uring", IO_URING_TESTS, Lane.COMPUTES),
     ]
-    results = scheduler.run(steps, {Lane.WAITS: 3, Lane.COMPUTES: 2})
+    results = scheduler.run(steps, {Lane.WAITS: 2, Lane.COMPUTES: 2})
     scheduler.print_times(results)
     output = "".join(result.output for result in results)
     counts = count(output)

@@ -4,7 +4,12 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use laminarmq_testkit::commands::broker::Broker;
-use laminarmq_testkit::commands::{Said, said, words};
+use laminarmq_testkit::commands::{Said, said};
+
+/// Splits only at spaces, because a name may have other white space.
+fn words(text: &str) -> Vec<&str> {
+    text.split(' ').collect()
+}
 
 /// A broker, with commands that are split at spaces.
 struct Shell {

@@ -64,7 +64,7 @@ pub fn ok(command: &mut Command) -> String {
     stdout
 }
 
-/// The arguments of a command line without quotes.
+/// The arguments of a command line without quotes, or the words of an output.
 pub fn words(line: &str) -> Vec<&str> {
-    line.split(' ').filter(|word| !word.is_empty()).collect()
+    line.split_whitespace().collect()
 }
