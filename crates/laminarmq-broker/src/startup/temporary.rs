@@ -21,9 +21,9 @@ const NETWORK_THREADS: usize = 2;
 /// It has its own threads, so a test needs no runtime, and may have any.
 ///
 /// ```no_run
-/// let broker = crate::TempBroker::start()?;
+/// let broker = laminarmq_broker::TempBroker::start()?;
 /// let bootstrap_servers = broker.kafka_addr().to_string();
-/// # Ok::<(), crate::StartError>(())
+/// # Ok::<(), laminarmq_broker::StartError>(())
 /// ```
 #[derive(Debug)]
 pub struct TempBroker {
