@@ -3,7 +3,7 @@
 //! | path | response |
 //! |---|---|
 //! | `/` | the console; without the API, links to the pages below |
-//! | `/v1/`, `/openapi.json`, `/console/` | the [API](api), its description, and the files of the console |
+//! | `/v1/`, `/openapi.json`, `/console/` | the API, its description, and the files of the console |
 //! | `/livez` | 200 while the process is healthy; 503 and the reason after a fatal error |
 //! | `/readyz` | 200 while the broker accepts clients; 503 and the reason during startup and shutdown and after a fatal error |
 //! | `/readyz?caught-up` | the same, and 503 until the node has caught up with its cluster once |

@@ -1,7 +1,7 @@
 //! Recovery of a cluster from the data directories that are left, after the loss of a majority of its nodes or from backups.
 //!
 //! - The old directories are locked and never changed.
-//! - Of each partition one log is continued, see [`candidate`]. It has every entry that any directory knows as committed.
+//! - Of each partition one log is continued, see `candidate`. It has every entry that any directory knows as committed.
 //! - The result is a new cluster with its own id, of one or several nodes. All replicas of a partition start with the same log,
 //!   as after a clean shutdown, so they need no special treatment when they start.
 //! - Nodes and directories of the old cluster are rejected by the new one, because its id differs. So a lost majority that

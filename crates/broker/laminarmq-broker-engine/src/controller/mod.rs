@@ -3,7 +3,7 @@
 //!
 //! Requests arrive through [`ControllerHandle`] and are processed one at a time. A change is validated
 //! against the state, proposed to the metadata group, and applied once it is committed. Then the partitions
-//! of this node are opened or removed. The [`Image`] contains a topic only while the topic can be used.
+//! of this node are opened or removed. The `Image` contains a topic only while the topic can be used.
 //!
 //! In a cluster every node has the whole state and performs its own part of each change, whichever node
 //! proposed it. Validation uses the state of the local node, which may lag; conflicts are detected when the

@@ -3,7 +3,7 @@
 //! - At each check, all due partitions are compacted one after the other, those with the largest uncompacted share first.
 //! - Every replica compacts its own log; leaders and followers do the same.
 //! - The shard only hands out segments and puts the new ones in place. It waits neither for the disk nor for this thread.
-//! - The memory is a share of `limits.memory`, and the time a share of the budget of the disk ([`Pace`]).
+//! - The memory is a share of `limits.memory`, and the time a share of the budget of the disk (`Pace`).
 //! - A segment is rewritten only if there is space for a copy of it that producers do not need.
 //!
 //! What is retained, and why a crash loses nothing: [`laminarmq_replica::compaction`].

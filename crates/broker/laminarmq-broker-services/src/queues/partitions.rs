@@ -85,7 +85,7 @@ impl PartitionService<'_> {
         Ok(batches.into_iter().map(Payload::joined).collect())
     }
 
-    /// As [`Self::read_jobs`], without copying cached batches.
+    /// As `Self::read_jobs`, without copying cached batches.
     pub async fn read_jobs_in_parts(
         self,
         plans: Vec<FetchPlan<FileEnv>>,

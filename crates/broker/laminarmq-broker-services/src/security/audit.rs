@@ -58,7 +58,7 @@ pub(crate) fn record(context: RequestContext<'_>, event: Event<'_>) {
     record_with(context, event, None);
 }
 
-/// Like [`record`], for the start or the end of a login.
+/// Like `record`, for the start or the end of a login.
 pub fn record_login(context: RequestContext<'_>, outcome: Outcome, detail: &str) {
     record(context, login_event(outcome, detail));
 }

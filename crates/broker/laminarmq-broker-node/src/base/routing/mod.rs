@@ -32,7 +32,7 @@ use tokio::sync::mpsc::{self, error::TrySendError};
 /// A local partition, as seen from outside its shard.
 #[derive(Debug)]
 pub struct Route {
-    /// Index of its shard in [`Router::mailboxes`].
+    /// Index of its shard in `Router::mailboxes`.
     pub shard: usize,
     /// Status that the shard publishes.
     pub watch: PartitionWatch,

@@ -8,10 +8,10 @@
 //!
 //! # Invariants
 //!
-//! - There is one connection per [`Lane`] to each other node. Catch-up traffic delays neither heartbeats nor new records, and is
+//! - There is one connection per `Lane` to each other node. Catch-up traffic delays neither heartbeats nor new records, and is
 //!   throttled while clients write. Forwarded requests do not delay them either, and have their own limits. The sending node opens
 //!   the connection; messages flow in one direction only.
-//! - [`Peers::send`] never blocks. A message is dropped and counted if there is no connection or its queue is full. The
+//! - `Peers::send_all` never blocks. A message is dropped and counted if there is no connection or its queue is full. The
 //!   [`Inbox`] is notified once that the node is unreachable. Raft sends the message again.
 //! - The messages of a group on one lane arrive in order or not at all. Only heartbeats may be sent before messages that were queued
 //!   earlier.
@@ -76,7 +76,7 @@ pub enum Delivered {
 /// Resolves to the response to a call.
 pub type AnswerFuture = Pin<Box<dyn Future<Output = Bytes> + Send>>;
 
-/// Handles messages from other nodes. Called by the connection tasks, never from within [`Peers::send`].
+/// Handles messages from other nodes. Called by the connection tasks, never from within `Peers::send_all`.
 /// Implementations must not block.
 pub trait Inbox: Send + Sync + 'static {
     /// Delivers a message. The implementation checks that replica `envelope.from` belongs to the sending node.

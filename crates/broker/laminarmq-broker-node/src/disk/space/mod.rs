@@ -7,7 +7,7 @@
 //! ```
 //!
 //! - The margin is for batches that were accepted and are not written yet.
-//! - The [reserve](reserve) is a preallocated file. When a write finds no space, the keeper shrinks this file and
+//! - The reserve is a preallocated file. When a write finds no space, the keeper shrinks this file and
 //!   the replicas retry their writes.
 //! - When space is available again, the reserve is refilled first. Then produce requests are accepted.
 //!
