@@ -31,6 +31,7 @@ pub(super) struct Deltas {
 const HEADER_BYTES_MIN: u64 = 2;
 
 /// Decodes and validates the next record of the input, which has this `index` in the batch.
+#[inline]
 pub(super) fn scan(
     input: &mut impl Input,
     index: u32,
@@ -92,20 +93,32 @@ impl<I: Input> Scan<'_, I> {
         self.end.saturating_sub(self.input.position())
     }
 
-    #[inline]
+    /// Fast path: nearly all numbers of a record have one byte or two.
+    #[inline(always)]
+    fn short_number(&mut self) -> Result<Option<i32>, BatchError> {
+        let (zigzag, used) = match *self.input.peek()? {
+            [low @ ..0x80, ..] => (i32::from(low), 1),
+            [low, high @ ..0x80, ..] => (i32::from(low & 0x7f) | i32::from(high) << 7, 2),
+            _ => return Ok(None),
+        };
+        self.input.advance(used);
+        Ok(Some((zigzag >> 1) ^ -(zigzag & 1)))
+    }
+
+    #[inline(always)]
     fn i32(&mut self) -> Result<i32, BatchError> {
-        let window = self.input.peek()?;
-        // Fast path: most numbers of a record have a single byte.
-        if let Some(&byte @ ..0x80) = window.first() {
-            self.input.advance(1);
-            return Ok(i32::from(byte >> 1) ^ -i32::from(byte & 1));
+        if let Some(number) = self.short_number()? {
+            return Ok(number);
         }
-        let read = varint::get_i32(window);
+        let read = varint::get_i32(self.input.peek()?);
         self.take(read)
     }
 
-    #[inline]
+    #[inline(always)]
     fn i64(&mut self) -> Result<i64, BatchError> {
+        if let Some(number) = self.short_number()? {
+            return Ok(number.into());
+        }
         let read = varint::get_i64(self.input.peek()?);
         self.take(read)
     }
@@ -132,7 +145,7 @@ impl<I: Input> Scan<'_, I> {
     }
 
     /// Reads a length, -1 for null, skips that many bytes, and returns their position.
-    #[inline]
+    #[inline(always)]
     fn nullable(&mut self, fault: RecordFault) -> Result<Option<Range<u64>>, BatchError> {
         let length = self.i32()?;
         let Ok(length) = u64::try_from(length) else {

@@ -207,7 +207,17 @@ impl Reader {
     }
 
     /// Reads an unsigned variable-length number.
+    #[inline]
     pub fn uvarint(&mut self) -> Result<u32, DecodeError> {
+        // Fast path: most lengths and counts have one byte.
+        if let Some(&byte @ ..0x80) = self.ahead().first() {
+            self.position += 1;
+            return Ok(byte.into());
+        }
+        self.long_uvarint()
+    }
+
+    fn long_uvarint(&mut self) -> Result<u32, DecodeError> {
         match varint::get_u32(self.ahead()) {
             Ok((value, used)) => {
                 self.position += used;

@@ -7,10 +7,10 @@
 //! - The ISR always includes the leader. An update without it is ignored.
 
 use super::offline::OfflineReplicas;
+use crate::base::routing::GroupMap;
 use crate::limits::LED_GROUPS_MAX;
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{GroupId, Term};
-use std::collections::HashMap;
 use std::sync::{Arc, RwLock};
 use tokio::sync::watch;
 
@@ -46,7 +46,7 @@ struct Known {
 /// See the module's documentation.
 #[derive(Debug)]
 pub struct LeaderCache {
-    known: RwLock<HashMap<GroupId, Known>>,
+    known: RwLock<GroupMap<Known>>,
     /// Counts leader changes, and notifies the tasks that wait for one.
     changes: watch::Sender<u64>,
     /// Counts ISR changes.
@@ -64,7 +64,7 @@ impl Default for LeaderCache {
 impl LeaderCache {
     pub fn new() -> Self {
         Self {
-            known: RwLock::new(HashMap::new()),
+            known: RwLock::new(GroupMap::default()),
             changes: watch::Sender::new(0),
             isr_changes: watch::Sender::new(0),
             offline: OfflineReplicas::new(),
@@ -161,7 +161,7 @@ impl LeaderCache {
 }
 
 /// Updates the leader of a group. Returns whether the entry changed.
-fn take(known: &mut HashMap<GroupId, Known>, group: GroupId, reported: PartitionLeader) -> bool {
+fn take(known: &mut GroupMap<Known>, group: GroupId, reported: PartitionLeader) -> bool {
     let is_new = match known.get(&group) {
         // The groups come from other nodes, so the size of the map is limited.
         None => known.len() < LED_GROUPS_MAX,

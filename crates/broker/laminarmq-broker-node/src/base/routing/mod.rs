@@ -29,6 +29,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, RwLock};
 use tokio::sync::mpsc::{self, error::TrySendError};
 
+/// A map for the path of each batch. Clients do not choose the ids of groups, so the hash need not be a strong one.
+pub(crate) type GroupMap<T> = HashMap<GroupId, T, foldhash::fast::RandomState>;
+
 /// A local partition, as seen from outside its shard.
 #[derive(Debug)]
 pub struct Route {
@@ -74,11 +77,11 @@ pub struct ShardLoad {
 
 #[derive(Debug, Default)]
 struct Table {
-    routes: HashMap<GroupId, Arc<Route>>,
+    routes: GroupMap<Arc<Route>>,
     /// Number of partitions per shard.
     load: Vec<usize>,
     /// The partitions with a coordinator that this process has had. They stay, because their events may come late.
-    coordinators: HashMap<GroupId, CoordinatorKind>,
+    coordinators: GroupMap<CoordinatorKind>,
 }
 
 impl Router {
@@ -90,9 +93,9 @@ impl Router {
             disk: DiskWatch::default(),
             mailboxes,
             table: RwLock::new(Table {
-                routes: HashMap::new(),
+                routes: GroupMap::default(),
                 load,
-                coordinators: HashMap::new(),
+                coordinators: GroupMap::default(),
             }),
         }
     }
