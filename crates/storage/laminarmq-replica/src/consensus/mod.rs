@@ -215,12 +215,12 @@ impl<E: LogEnv> Consensus<E> {
     pub(crate) fn tick(&mut self) -> bool {
         if self.holds_back && self.role() != Role::Leader {
             self.pass_time();
-            return self.raw.has_ready();
+            return self.has_ready();
         }
         if self.sole_voter {
             self.campaign_if_sole_voter();
             if self.role() != Role::Leader || self.raw.raft.prs().iter().len() == 1 {
-                return self.raw.has_ready();
+                return self.has_ready();
             }
         }
         if self.raw.raft.state != StateRole::Leader && self.term() >= Term::MAX {
@@ -232,7 +232,7 @@ impl<E: LogEnv> Consensus<E> {
         self.silences.tick();
         self.flow.tick(&self.raw.raft);
         self.after_call();
-        self.raw.has_ready()
+        self.has_ready()
     }
 
     /// Counts ticks towards the election timeout: the node of another member was unreachable for

@@ -2,7 +2,7 @@
 
 use laminarmq::LogEnv;
 use raft::eraftpb::Message;
-use raft::{Ready, SnapshotStatus};
+use raft::{Ready, SnapshotStatus, StateRole};
 
 use super::outbox::Outbox;
 use super::{Consensus, VoteState, convert};
@@ -45,9 +45,31 @@ impl<E: LogEnv> Consensus<E> {
         self.send_read();
     }
 
+    /// Whether this replica leads a group without other members, so that it commits what it has persisted, and tells nobody.
+    pub(crate) fn leads_alone(&self) -> bool {
+        let raft = &self.raw.raft;
+        raft.state == StateRole::Leader && raft.prs().iter().len() == 1
+    }
+
+    /// The entries up to this one are applied, although no `Ready` has returned them. The next one has a no-op in their place.
+    pub(crate) fn applied_ahead(&mut self, index: LogIndex) {
+        self.store_mut().applied_ahead = index;
+        self.applied(index);
+    }
+
+    /// A `Ready` that would only repeat what was [applied ahead](Self::applied_ahead) waits for further output.
+    pub(super) fn has_ready(&self) -> bool {
+        let (raft, log) = (&self.raw.raft, &self.raw.raft.raft_log);
+        let only_repeats = log.committed == self.store().applied_ahead.get()
+            && log.unstable_entries().is_empty()
+            && raft.msgs.is_empty()
+            && self.leads_alone();
+        !only_repeats && self.raw.has_ready()
+    }
+
     /// Returns the next `Ready`, if there is any output. It must be passed to [`Self::finish`].
     pub(crate) fn ready(&mut self) -> Option<RaftReady> {
-        if !self.raw.has_ready() {
+        if !self.has_ready() {
             return None;
         }
         let mut ready = self.raw.ready();

@@ -57,6 +57,8 @@ pub(crate) struct Store<E: LogEnv> {
     stopped: RefCell<Vec<GetEntriesContext>>,
     pub(crate) read_ahead: ReadAhead,
     pub(crate) losses: Losses,
+    /// See [`Consensus::applied_ahead`](super::Consensus::applied_ahead).
+    pub(super) applied_ahead: LogIndex,
     /// The base indexes of segments in which a read has found corruption that is not among `losses`.
     pub(crate) suspects: RefCell<BTreeSet<u64>>,
 }
@@ -72,6 +74,7 @@ impl<E: LogEnv> Store<E> {
         Self {
             read_ahead: ReadAhead::from(log.end_index()),
             losses: saved.losses,
+            applied_ahead: LogIndex(0),
             suspects: RefCell::default(),
             log,
             terms: saved.terms,
@@ -308,8 +311,13 @@ impl<E: LogEnv> Storage for Store<E> {
         let mut entries = Vec::new();
         let mut indexes = low..high;
         while let Some(index) = indexes.next().filter(|_| (entries.len() as u64) < count) {
-            if let Some(lost) = self.losses.run_at(index) {
-                indexes.start = lost.records.end.min(high);
+            let is_applied = !sending && index <= self.applied_ahead.get();
+            let skipped_end = match is_applied {
+                true => Some(self.applied_ahead.get() + 1),
+                false => self.losses.run_at(index).map(|lost| lost.records.end),
+            };
+            if let Some(end) = skipped_end {
+                indexes.start = end.min(high);
                 let last = indexes.start - 1;
                 let term = self.terms.get(LogIndex(last)).unwrap_or_default();
                 entries.push(convert::stored(last, term, EntryKind::Noop));

@@ -118,6 +118,7 @@ impl<E: LogEnv> Replica<E> {
             bytes >= COMMAND_BYTES_PER_ADVANCE
         };
         loop {
+            self.apply_own_batches();
             while !is_full(effects)
                 && !self.waits_for_snapshot()
                 && let Some(ready) = self.consensus.ready()
@@ -148,6 +149,25 @@ impl<E: LogEnv> Replica<E> {
             self.damage.jobs.push(Work::Read(reads));
         }
         Ok(())
+    }
+
+    /// Applies the batches that a replica without other members has just committed. That needs no work, and saves a `Ready` for each sync.
+    fn apply_own_batches(&mut self) {
+        let commit = self.consensus.commit();
+        if commit <= self.applied || !self.consensus.leads_alone() || self.is_damaged() {
+            return;
+        }
+        let mut last = self.applied;
+        for entry in self.tracked.iter().take_while(|it| it.index <= commit) {
+            if entry.answered != Answered::Committed || entry.index.get() != last.get() + 1 {
+                break;
+            }
+            last = entry.index;
+        }
+        if last > self.applied {
+            self.applied = last;
+            self.consensus.applied_ahead(last);
+        }
     }
 
     fn process_ready(&mut self, ready: RaftReady, effects: &mut Effects<E>) -> Result<(), Fatal> {

@@ -180,6 +180,9 @@ impl<E: LogEnv> Replica<E> {
 
     /// Ends the doubt if the log is complete, and sends pending log status requests and replies.
     pub(super) fn settle_doubt(&mut self, effects: &mut Effects<E>) {
+        if self.doubt.is_none() && self.askers.is_empty() {
+            return;
+        }
         let saved = self.saved_end();
         if self.needed().is_some_and(|needed| is_as_far(saved, needed)) {
             self.doubt = None;
