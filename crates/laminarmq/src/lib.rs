@@ -65,9 +65,10 @@ pub mod test_util;
 
 pub use checksum::{ChecksumKind, Crc32cHasher, ValueChecksum};
 pub use env::{
-    Calls, CrashPoint, DirEnv, Direct, FileEnv, FileSlice, InstallError, LocalFile, LocalReader,
-    LocalSync, LogEnv, LogFile, MemEnv, MemFile, MemReader, MemSync, NewFile, OpenFiles, Part,
-    ReadAt, Remover, SegmentEnv, SegmentFiles, SyncNow, poll_ready, sync_directory,
+    BufferWriter, Calls, CrashPoint, DirEnv, Direct, FileEnv, FileSlice, InstallError, LocalFile,
+    LocalReader, LocalSync, LogEnv, LogFile, MemEnv, MemFile, MemReader, MemSync, NewFile,
+    OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, SyncNow, WriteBehind, poll_ready,
+    sync_directory,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use env::{Uring, UringEnv};

@@ -137,6 +137,19 @@ pub(crate) const WRITE_AHEAD_STEP_MAX: u64 = 1 << 20;
 /// keep it in one piece of memory. A sync may write this much for a single append.
 pub(crate) const WRITE_AHEAD_PIECE: usize = 64 << 10;
 
+/// Unit of the memory of a write buffer, in bytes. Allocators reuse blocks of this size without a system call.
+pub(crate) const BUFFER_BLOCK_BYTES: usize = 4 << 10;
+
+/// Maximum size in bytes of an append that goes to a write buffer. A longer one is worth a write of its own.
+pub(crate) const BUFFERED_APPEND_BYTES_MAX: u64 = 256 << 10;
+
+/// Maximum size in bytes of the buffered appends of a store that wait for one write. At this size its owner writes them.
+pub(crate) const BUFFER_PIECE_BYTES_MAX: usize = 2 << 20;
+
+/// Before it buffers appends, a store allocates blocks for this many of them, and at least this many bytes.
+pub(crate) const ALLOCATION_APPENDS: u64 = 16;
+pub(crate) const ALLOCATION_STEP_MIN: u64 = 16 << 10;
+
 /// Number of short appends with a system call after which the following ones write to preallocated, memory-mapped
 /// space; and the maximum length of a short append in bytes, including the header.
 #[cfg(target_os = "linux")]

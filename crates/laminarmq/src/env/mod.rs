@@ -17,6 +17,7 @@
 
 mod file;
 mod mem;
+mod write_buffer;
 
 use std::future::Future;
 use std::io::{self, IoSlice};
@@ -40,6 +41,7 @@ pub use file::{
 pub use file::{Uring, UringEnv};
 pub(crate) use file::{system_about_now_ms, system_now_ms};
 pub use mem::{CrashPoint, MemEnv, MemFile, MemReader, MemSync};
+pub use write_buffer::{BufferWriter, WriteBehind};
 
 /// A file of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -107,6 +109,22 @@ pub trait LogFile {
     async fn append_beside(&mut self, header: &[u8], value: &[u8]) -> io::Result<()> {
         let pieces = &mut [IoSlice::new(header), IoSlice::new(value)];
         self.append(pieces).await
+    }
+
+    /// Appends all buffers in memory, once the disk has space for them. Reads through every handle return them. Any other change,
+    /// a sync, and dropping the file write them first. Returns false, without a change, if the storage or the limits do not allow that.
+    fn append_behind(&mut self, _pieces: &[IoSlice<'_>], _limits: &WriteBehind) -> bool {
+        false
+    }
+
+    /// Writes the bytes that [`LogFile::append_behind`] has taken. After an error, all changes and syncs fail.
+    fn write_buffer(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Whether [`LogFile::append_behind`] may have allocated blocks after the end of the file, which a truncation releases.
+    fn has_spare_blocks(&self) -> bool {
+        false
     }
 
     /// Number of bytes that [`LogFile::append_now`] accepts. 0 if an append is a system call, or may wait or fail.
@@ -350,6 +368,12 @@ pub trait ReadAt {
     /// Returns exactly `length` bytes from `position`, or `UnexpectedEof` if the file is shorter.
     fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes>;
 
+    /// As [`ReadAt::read_at`], and appends the bytes to `out`. After an error, it may have a part of them.
+    fn read_into(&self, position: u64, length: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        out.extend_from_slice(&self.read_at(position, length)?);
+        Ok(())
+    }
+
     /// Ensures that this handle can still read after the file was removed or replaced.
     fn hold(&mut self) -> io::Result<()> {
         Ok(())
@@ -386,6 +410,11 @@ pub trait SyncNow {
 
     /// Starts these writes without waiting for them. It makes nothing durable, and leaves errors to [`SyncNow::sync`].
     fn start_write_back(&self) {}
+
+    /// Returns a handle that writes the buffer of the file, if the storage supports [`LogFile::append_behind`].
+    fn buffer_writer(&self) -> Option<BufferWriter> {
+        None
+    }
 }
 
 /// Returns the result of a future that never waits, like those of a log on [`FileEnv`] or [`MemEnv`].

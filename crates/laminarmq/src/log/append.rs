@@ -7,10 +7,10 @@ use std::io;
 use std::ops::Range;
 
 use super::{FlushPolicy, Log};
-use crate::env::{LogFile, SegmentEnv};
+use crate::env::{LogFile, SegmentEnv, WriteBehind};
 use crate::error::AppendError;
 use crate::format::CHUNK_HEADER_LENGTH;
-use crate::limits::COPY_BYTES_MAX;
+use crate::limits::{BUFFERED_APPEND_BYTES_MAX, COPY_BYTES_MAX};
 use crate::record::Append;
 use crate::segment::{Run, Segment};
 
@@ -123,6 +123,15 @@ impl<E: SegmentEnv> Log<E> {
     ///
     /// The log is unchanged, unless the error is [`AppendError::Poisoned`].
     pub async fn append_many(&mut self, records: &[Append<'_>]) -> Result<Range<u64>, AppendError> {
+        self.append_all(records, None).await
+    }
+
+    /// With `behind`, short runs of records may wait in the write buffer.
+    pub(super) async fn append_all(
+        &mut self,
+        records: &[Append<'_>],
+        behind: Option<&WriteBehind>,
+    ) -> Result<Range<u64>, AppendError> {
         self.begin_change().await?;
         let start = self.end_index();
         self.check_records(records)?;
@@ -132,7 +141,7 @@ impl<E: SegmentEnv> Log<E> {
         let first_segment = self.segments.len() - 1;
         let mut left = records;
         while !left.is_empty() {
-            match self.append_some(left).await {
+            match self.append_some(left, behind).await {
                 Ok(count) => left = &left[count..],
                 Err(AppendError::Poisoned(poisoned)) => return Err(poisoned.into()),
                 Err(error) => {
@@ -150,7 +159,11 @@ impl<E: SegmentEnv> Log<E> {
     }
 
     /// Appends the first records, as many as fit into one segment, and returns their number.
-    async fn append_some(&mut self, records: &[Append<'_>]) -> Result<usize, AppendError> {
+    async fn append_some(
+        &mut self,
+        records: &[Append<'_>],
+        behind: Option<&WriteBehind>,
+    ) -> Result<usize, AppendError> {
         let mut count = records.len();
         if self.options.auto_roll {
             let limit = self.options.segment_bytes;
@@ -177,7 +190,8 @@ impl<E: SegmentEnv> Log<E> {
             .segments
             .back_mut()
             .expect("a log has at least one segment");
-        match segment.append_run(&records[..count], durable).await {
+        let behind = behind.filter(|_| aim - stored <= BUFFERED_APPEND_BYTES_MAX);
+        match segment.append_run(&records[..count], durable, behind).await {
             Ok(()) => {
                 if segment.is_index_block_due() {
                     Box::pin(self.flush_index_block()).await;

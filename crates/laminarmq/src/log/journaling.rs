@@ -3,6 +3,7 @@
 //! ```text
 //! SyncTicket::read_tail        the bytes that were appended since the log was last durable; sync them elsewhere
 //! SyncTicket::journaled        the result for Log::complete, and the sync that makes the copy unnecessary
+//! Log::append_behind           from then on, appends can wait in memory until that sync, or a write in between
 //! Log::take_revocation         the copies must not be restored any more
 //! TailPosition::restorable     after a crash: what to write back, before the log is opened
 //! ```
@@ -16,7 +17,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::{Log, SyncDone, SyncTicket};
-use crate::env::{LogEnv, LogFile, ReadAt, ReaderOf, SegmentEnv, SyncNow};
+use crate::env::{BufferWriter, LogEnv, LogFile, ReadAt, ReaderOf, SegmentEnv, SyncNow};
 use crate::format::{CHUNK_HEADER_LENGTH, ChunkHeader, chunk};
 
 /// Where a copy of the end of a store belongs.
@@ -84,6 +85,8 @@ pub(super) struct Journaling {
     durable: Option<StoreEnd>,
     /// Of the first one whose copy is in a journal and has not been revoked.
     first_copy: Option<StoreEnd>,
+    /// Whether the latest one went to a journal.
+    pub(super) is_in_use: bool,
 }
 
 /// The bytes whose copy can replace the syncs of a ticket.
@@ -112,6 +115,10 @@ impl<E: LogEnv> SyncNow for DeferredSync<E> {
     fn start_write_back(&self) {
         self.0.start_write_back();
     }
+
+    fn buffer_writer(&self) -> Option<BufferWriter> {
+        self.0.buffer_writer()
+    }
 }
 
 impl<E: LogEnv> SyncTicket<E> {
@@ -125,10 +132,25 @@ impl<E: LogEnv> SyncTicket<E> {
     /// Reads what was appended since the log was last durable, on any thread. `None`: the ticket must run.
     #[must_use]
     pub fn read_tail(&self) -> Option<(TailPosition, Bytes)> {
-        let tail = self.tail.as_ref()?;
-        let bytes = tail.store.read_at(tail.at.position, tail.length).ok()?;
-        let is_unchanged = self.done.log.load(Ordering::SeqCst) == tail.truncations;
-        is_unchanged.then_some((tail.at, bytes))
+        let mut bytes = Vec::with_capacity(self.tail_bytes()?);
+        let at = self.tail_position()?;
+        self.read_tail_into(&mut bytes).then(|| (at, bytes.into()))
+    }
+
+    /// Where the bytes of [`Self::read_tail`] belong.
+    #[must_use]
+    pub fn tail_position(&self) -> Option<TailPosition> {
+        self.tail.as_ref().map(|tail| tail.at)
+    }
+
+    /// As [`Self::read_tail`], and appends the bytes to `out`. After false, discard what it has appended.
+    #[must_use]
+    pub fn read_tail_into(&self, out: &mut Vec<u8>) -> bool {
+        self.tail.as_ref().is_some_and(|tail| {
+            let read = tail.store.read_into(tail.at.position, tail.length, out);
+            let is_unchanged = self.done.log.load(Ordering::SeqCst) == tail.truncations;
+            is_unchanged && read.is_ok()
+        })
     }
 
     /// Replaces [`Self::run`]. Pass the result to [`Log::complete`] once the bytes of [`Self::read_tail`] are durable elsewhere. Until the
@@ -208,6 +230,7 @@ impl<E: SegmentEnv> Log<E> {
 
 impl Journaling {
     pub(super) fn completed(&mut self, done: &SyncDone) {
+        self.is_in_use = done.is_journaled;
         let Some(end) = done.end else { return };
         if self.durable.is_none_or(|known| known.changes < end.changes) {
             self.durable = Some(end);

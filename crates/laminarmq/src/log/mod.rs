@@ -43,6 +43,7 @@ mod sync;
 mod times;
 mod truncate_prefix;
 mod truncate_suffix;
+mod write_behind;
 
 use std::collections::VecDeque;
 use std::fmt;

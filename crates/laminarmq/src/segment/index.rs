@@ -142,6 +142,8 @@ impl<F: LogFile> Segment<F> {
     /// complete block, or the next open ignores it.
     pub(crate) async fn flush_index(&mut self) -> io::Result<()> {
         while self.entries_written < self.count {
+            // The index never has the entry of a record that the store lacks.
+            self.files.store.write_buffer()?;
             self.index_writes += 1;
             self.write_index_header().await?;
             let end = index_entry_position(self.entries_written);

@@ -358,7 +358,7 @@ impl<F: LogFile> Segment<F> {
     /// Releases preallocated space after the last record. Returns whether the store has to be synced for that.
     pub(crate) async fn give_back(&mut self) -> std::io::Result<bool> {
         let store = &mut self.files.store;
-        let is_longer = store.reserved() > self.store_length;
+        let is_longer = store.reserved() > self.store_length || store.has_spare_blocks();
         if is_longer {
             store.truncate(self.store_length).await?;
         }

@@ -4,7 +4,7 @@ use std::io::{self, IoSlice};
 
 use super::scratch::{Scratch, Stretch};
 use super::{Segment, Summary};
-use crate::env::LogFile;
+use crate::env::{LogFile, WriteBehind};
 use crate::format::{CHUNK_HEADER_LENGTH, ChunkHeader, IndexEntry, chunk};
 use crate::limits::COPY_BYTES_MAX;
 use crate::record::Append;
@@ -20,11 +20,12 @@ pub(crate) enum Run {
 
 impl<F: LogFile> Segment<F> {
     /// Appends records with one write: all of them or none. After an error the segment is unchanged, unless the
-    /// error says otherwise. `durable` is the log's durable index, at most this segment's end.
+    /// error says otherwise. `durable` is the log's durable index, at most this segment's end. With `behind`, the write may wait.
     pub(crate) async fn append_run(
         &mut self,
         records: &[Append<'_>],
         durable: u64,
+        behind: Option<&WriteBehind>,
     ) -> Result<(), Run> {
         let (mut summary, mut length) = (self.summary, self.store_length);
         let first = self.end();
@@ -61,7 +62,7 @@ impl<F: LogFile> Segment<F> {
             scratch.entries.push(entry);
             length += CHUNK_HEADER_LENGTH as u64 + value_length;
         }
-        if let Err(error) = write(&mut self.files.store, records, &scratch).await {
+        if let Err(error) = write(&mut self.files.store, records, &scratch, behind).await {
             return Err(Box::pin(self.undo(error)).await);
         }
         assert_eq!(
@@ -236,16 +237,22 @@ async fn write<F: LogFile>(
     store: &mut F,
     records: &[Append<'_>],
     scratch: &Scratch,
+    behind: Option<&WriteBehind>,
 ) -> io::Result<()> {
-    if let [Stretch::Copied(range)] = scratch.stretches.as_slice() {
-        return store
-            .append(&mut [IoSlice::new(&scratch.bytes[range.clone()])])
-            .await;
-    }
     let slice = |stretch: &Stretch| match stretch {
         Stretch::Copied(range) => IoSlice::new(&scratch.bytes[range.clone()]),
         Stretch::Given(record, piece) => IoSlice::new(records[*record].value[*piece]),
     };
-    let mut slices: Vec<IoSlice<'_>> = scratch.stretches.iter().map(slice).collect();
-    store.append(&mut slices).await
+    let (mut one, mut several);
+    let slices: &mut [IoSlice<'_>] = if let [stretch] = scratch.stretches.as_slice() {
+        one = [slice(stretch)];
+        &mut one
+    } else {
+        several = Vec::from_iter(scratch.stretches.iter().map(slice));
+        &mut several
+    };
+    if behind.is_some_and(|limits| store.append_behind(slices, limits)) {
+        return Ok(());
+    }
+    store.append(slices).await
 }

@@ -39,6 +39,7 @@ mod sparse;
 mod stored;
 mod stored_lookup;
 mod sync_order;
+mod write_behind;
 
 /// The models run one in this number of their cases.
 const CASES_DIVISOR: u64 = 100;

@@ -2,6 +2,7 @@
 //!
 //! - Reads and writes have an explicit position. Writes are at the end of the file, which only the owner moves.
 //! - `length <= reserved`; the file has preallocated zeros between the two.
+//! - The length includes the bytes in the [write buffer](crate::env::write_buffer), for which the file has blocks.
 
 use std::fs::File;
 use std::future::{Future, ready};
@@ -13,12 +14,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::allocation::{self, Allocation};
 use super::calls::{Calls, Direct};
 use super::names::remove_if_there;
 use super::open_files::{Held, OpenFiles};
 use super::slice::FileSlice;
 use super::slot::{Kind, Pin, Slot};
-use crate::env::{LogFile, ReadAt, SyncNow};
+use crate::env::write_buffer::{BufferedFile, WriteBuffer};
+use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind};
 use crate::limits::{PIECES_MAX, WRITE_AHEAD_PIECE, WRITE_BYTES_MAX};
 
 /// A store or an index on a file system.
@@ -31,6 +34,7 @@ pub struct LocalFile<C = Direct> {
     lets_go: bool,
     length: u64,
     reserved: u64,
+    allocation: Allocation,
     calls: PhantomData<fn() -> C>,
 }
 
@@ -58,24 +62,27 @@ impl<C: Calls> LocalFile<C> {
     }
 
     fn of(slot: Arc<Slot>, lets_go: bool) -> io::Result<Self> {
-        let length = slot.get()?.metadata()?.len();
+        let metadata = slot.get()?.metadata()?;
         Ok(Self {
             slot,
             pinned: None,
             lets_go,
-            length,
-            reserved: length,
+            length: metadata.len(),
+            reserved: metadata.len(),
+            allocation: Allocation::found(&metadata),
             calls: PhantomData,
         })
     }
 
     /// Syncs all writes to disk.
     pub(crate) fn sync(&self) -> io::Result<()> {
+        self.write_buffer()?;
         self.slot.sync(C::sync_data)
     }
 
     #[inline(always)]
     fn append_now(&mut self, pieces: &mut [IoSlice<'_>]) -> io::Result<()> {
+        self.write_buffer()?;
         let (start, file) = (self.length, self.pinned()?);
         // Fast path: nearly all appends have one buffer that a single call writes.
         let (position, result) = match &*pieces {
@@ -89,6 +96,20 @@ impl<C: Calls> LocalFile<C> {
         self.reserved = self.reserved.max(position);
         self.changed();
         result
+    }
+
+    /// Returns whether the file has blocks for an append of this many bytes afterwards.
+    #[inline(never)]
+    fn allocate(&mut self, bytes: u64, limits: &WriteBehind) -> bool {
+        let start = self.allocation.end().max(self.reserved);
+        let end = allocation::end_for(self.length + bytes, bytes);
+        if self.allocation != Allocation::Unsupported
+            && limits.has_room(end - start)
+            && let Ok(file) = self.slot.get()
+        {
+            self.allocation.extend(&file, start, end);
+        }
+        self.allocation.end() >= end
     }
 
     /// Called after each change, successful or not.
@@ -134,6 +155,13 @@ impl<C: Calls> LocalFile<C> {
     }
 }
 
+impl<C> Drop for LocalFile<C> {
+    /// The next owner must find all appends.
+    fn drop(&mut self) {
+        self.slot.write_last_buffer();
+    }
+}
+
 /// Maximum length of a write at `position` in bytes, see [`WRITE_BYTES_MAX`].
 fn room_at(position: u64) -> usize {
     let behind_boundary = position % WRITE_BYTES_MAX as u64;
@@ -141,7 +169,7 @@ fn room_at(position: u64) -> usize {
 }
 
 /// Writes all buffers at `position`; returns the end position and the result.
-fn write_all<C: Calls>(
+pub(super) fn write_all<C: Calls>(
     file: &File,
     mut position: u64,
     mut pieces: &mut [IoSlice<'_>],
@@ -194,10 +222,32 @@ impl<C: Calls> LogFile for LocalFile<C> {
 
     #[inline(always)]
     fn read_at(&self, position: u64, length: usize) -> impl Future<Output = io::Result<Bytes>> {
-        ready(match &self.pinned {
+        let read_file = |length| match &self.pinned {
             Some(pin) => read_exactly::<C>(pin.file(), position, length),
             None => self.read_unpinned(position, length),
-        })
+        };
+        ready(self.slot.buffer.read(position, length, read_file))
+    }
+
+    fn append_behind(&mut self, pieces: &[IoSlice<'_>], limits: &WriteBehind) -> bool {
+        let bytes: u64 = pieces.iter().map(|piece| piece.len() as u64).sum();
+        let end = self.length + bytes;
+        let has_blocks = end <= self.allocation.end().max(self.reserved);
+        let is_taken = (has_blocks || self.allocate(bytes, limits))
+            && self.slot.buffer.push(self.length, pieces, limits);
+        if is_taken {
+            (self.length, self.reserved) = (end, self.reserved.max(end));
+        }
+        is_taken
+    }
+
+    #[inline]
+    fn write_buffer(&self) -> io::Result<()> {
+        self.slot.write_buffer(WriteBuffer::ALL)
+    }
+
+    fn has_spare_blocks(&self) -> bool {
+        matches!(self.allocation, Allocation::UpTo(_))
     }
 
     async fn truncate(&mut self, length: u64) -> io::Result<()> {
@@ -205,8 +255,10 @@ impl<C: Calls> LogFile for LocalFile<C> {
             length <= self.length,
             "truncation never makes a file longer"
         );
+        self.write_buffer()?;
         let cut = self.pinned()?.set_len(length);
         if cut.is_ok() {
+            self.allocation = Allocation::None;
             (self.length, self.reserved) = (length, length);
         }
         self.changed();
@@ -226,14 +278,16 @@ impl<C: Calls> LogFile for LocalFile<C> {
         if length <= reserved {
             return Ok(());
         }
+        self.write_buffer()?;
         let file = self.pinned()?;
         let written = write_zeros::<C>(file, reserved, length);
         let written = match written {
             Ok(()) => Ok(()),
             Err(error) => file.set_len(reserved).and(Err(error)),
         };
-        if written.is_ok() {
-            self.reserved = length;
+        match written {
+            Ok(()) => self.reserved = length,
+            Err(_) => self.allocation = Allocation::None,
         }
         self.changed();
         written
@@ -328,12 +382,25 @@ impl<C> Clone for LocalReader<C> {
     }
 }
 
-impl<C: Calls> ReadAt for LocalReader<C> {
-    fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
+impl<C: Calls> LocalReader<C> {
+    #[inline]
+    fn read_file(&self, position: u64, length: usize) -> io::Result<Bytes> {
         match &self.held {
             Some(held) => read_exactly::<C>(held.file(), position, length),
             None => read_exactly::<C>(&*self.slot.get()?, position, length),
         }
+    }
+}
+
+impl<C: Calls> ReadAt for LocalReader<C> {
+    fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        let read_file = |length| self.read_file(position, length);
+        self.slot.buffer.read(position, length, read_file)
+    }
+
+    fn read_into(&self, position: u64, length: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        let read_file = |length| self.read_file(position, length);
+        self.slot.buffer.read_into(position, length, out, read_file)
     }
 
     /// With [`OpenFiles::within`] only while few files are held: a file that was removed is then not found.
@@ -347,6 +414,10 @@ impl<C: Calls> ReadAt for LocalReader<C> {
     }
 
     fn cached(&self, position: u64, length: u64) -> Option<FileSlice> {
+        // The file may have preallocated zeros in the place of buffered bytes.
+        if self.slot.buffer.starts_before(position + length) {
+            return None;
+        }
         let slice = FileSlice::new(Arc::clone(self.held.as_ref()?), position, length);
         let is_from_disk = self
             .slot
@@ -367,8 +438,15 @@ impl<C: Calls> ReadAt for LocalReader<C> {
     }
 
     fn read_cached(&self, position: u64, length: usize) -> Option<Bytes> {
-        let (file, mut bytes) = (self.held.as_ref()?.file(), vec![0; length]);
-        super::slice::read_cached(file, position, &mut bytes).then(|| bytes.into())
+        let file = self.held.as_ref()?.file();
+        let read_file = |length| {
+            let mut bytes = vec![0; length];
+            match super::slice::read_cached(file, position, &mut bytes) {
+                true => Ok(bytes.into()),
+                false => Err(io::ErrorKind::WouldBlock.into()),
+            }
+        };
+        self.slot.buffer.read(position, length, read_file).ok()
     }
 }
 
@@ -382,17 +460,23 @@ impl ReadAt for Arc<File> {
 #[derive(Debug)]
 pub struct LocalSync<C = Direct> {
     slot: Arc<Slot>,
+    /// The length of the file when this was created. Later appends may stay in the buffer.
+    end: u64,
     calls: PhantomData<fn() -> C>,
 }
 
 impl<C: Calls> LocalSync<C> {
     pub(super) fn content(file: &LocalFile<C>) -> Self {
-        Self::of(&file.slot)
+        Self {
+            end: file.length,
+            ..Self::of(&file.slot)
+        }
     }
 
     pub(super) fn of(slot: &Arc<Slot>) -> Self {
         Self {
             slot: Arc::clone(slot),
+            end: 0,
             calls: PhantomData,
         }
     }
@@ -400,11 +484,18 @@ impl<C: Calls> LocalSync<C> {
 
 impl<C: Calls> SyncNow for LocalSync<C> {
     fn sync(&self) -> io::Result<()> {
+        self.slot.write_buffer(self.end)?;
         self.slot.sync(C::sync_data)
     }
 
     fn start_write_back(&self) {
-        self.slot.start_write_back();
+        if self.slot.write_buffer(self.end).is_ok() {
+            self.slot.start_write_back();
+        }
+    }
+
+    fn buffer_writer(&self) -> Option<BufferWriter> {
+        Some(BufferWriter(self.slot.clone()))
     }
 }
 

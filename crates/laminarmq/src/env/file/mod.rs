@@ -7,6 +7,7 @@
 //! - A sealed store is never changed: [`SegmentEnv::replace`] and [`LogEnv::install`] write `<base>.log.new` and rename
 //!   it.
 
+mod allocation;
 mod calls;
 mod directory;
 mod local;

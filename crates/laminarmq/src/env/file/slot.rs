@@ -8,9 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use super::calls::Direct;
 use super::directory::sync_directory;
+use super::local::write_all;
 use super::open_files::{Held, OpenFiles, lock};
 use super::read_ahead::Window;
+use crate::env::write_buffer::{BufferedFile, WriteBuffer};
 use crate::limits::{CLOSED_AFTER_ROUNDS, SEALED_SYNC_ROUNDS, UNSYNCED_CLOSED_AFTER_ROUNDS};
 
 /// The kind of a slot, which determines how it is opened and synced.
@@ -67,6 +70,8 @@ pub(super) struct Slot {
     listed: AtomicBool,
     files: OpenFiles,
     pub(super) read_ahead: Window,
+    /// It needs no descriptor until it is written.
+    pub(super) buffer: WriteBuffer,
 }
 
 impl Slot {
@@ -89,6 +94,7 @@ impl Slot {
             listed: AtomicBool::new(false),
             files,
             read_ahead: Window::default(),
+            buffer: WriteBuffer::default(),
         })
     }
 
@@ -186,12 +192,35 @@ impl Slot {
         true
     }
 
-    /// Counts a write. The file has a single owner, which has pinned it and calls this after each write. A sync
-    /// that ran in between then counts for less than it covered, never for more.
+    /// Counts a write. The file has one writer at a time, which has pinned it and calls this after each write: its owner writes only
+    /// while the buffer is empty. A sync that ran in between then counts for less than it covered, never for more.
     #[inline]
     pub(super) fn wrote(&self) {
         let writes = self.writes.load(Ordering::Relaxed);
         self.writes.store(writes + 1, Ordering::Release);
+    }
+
+    /// Ensures that the file has all buffered bytes before `end`.
+    #[inline]
+    pub(super) fn write_buffer(self: &Arc<Self>, end: u64) -> io::Result<()> {
+        if !self.buffer.starts_before(end) {
+            return Ok(());
+        }
+        // Before the buffer is locked, because opening a file may sync another one.
+        let pin = self.pin()?;
+        self.buffer.write(end, |position, slices| {
+            let (_, written) = write_all::<Direct>(pin.file(), position, slices);
+            self.wrote();
+            let path = self.path.display();
+            written.map_err(|error| io::Error::other(format!("{path}: {error}")))
+        })
+    }
+
+    /// Writes the buffer of a file whose owner is gone. [`OpenFiles::tend`] reports a failure.
+    pub(super) fn write_last_buffer(self: &Arc<Self>) {
+        if let Err(error) = self.write_buffer(WriteBuffer::ALL) {
+            self.files.failed(&self.path, &error);
+        }
     }
 
     /// Syncs all writes that were made before the call, by calling `sync`. If they have been synced already, the
@@ -224,13 +253,6 @@ impl Slot {
         self.synced.fetch_max(writes, Ordering::AcqRel);
         self.was_synced.store(true, Ordering::Release);
         Ok(())
-    }
-
-    pub(super) fn start_write_back(&self) {
-        let file = lock(&self.file).clone();
-        if let Some(file) = file.filter(|_| self.kind == Kind::File && self.is_unsynced()) {
-            super::write_back::start(&file);
-        }
     }
 
     /// Syncs the file, so that it can be closed. If that fails, the error is recorded and the file stays open.
@@ -287,6 +309,19 @@ impl Slot {
         let is_open = self.is_open();
         self.listed.store(is_open, Ordering::Relaxed);
         is_open
+    }
+}
+
+impl BufferedFile for Slot {
+    fn write_whole_buffer(self: Arc<Self>) -> io::Result<()> {
+        self.write_buffer(WriteBuffer::ALL)
+    }
+
+    fn start_write_back(&self) {
+        let file = lock(&self.file).clone();
+        if let Some(file) = file.filter(|_| self.kind == Kind::File && self.is_unsynced()) {
+            super::write_back::start(&file);
+        }
     }
 }
 

@@ -61,11 +61,29 @@ pub(super) struct Content {
     same: usize,
     /// From here on `live` equals `media`, or has preallocated zeros after its end. A sync need not copy that part.
     changed_end: usize,
+    /// The file has blocks up to here, also if it is shorter.
+    allocated: usize,
 }
 
 impl Content {
+    /// A file whose bytes are all on disk.
+    fn synced(bytes: Vec<u8>) -> Self {
+        Self {
+            same: bytes.len(),
+            media: bytes.clone(),
+            live: bytes,
+            ..Self::default()
+        }
+    }
+
+    /// The space that the file takes, in bytes.
+    fn size(&self) -> usize {
+        self.live.len().max(self.allocated)
+    }
+
     pub(super) fn truncate(&mut self, length: usize) {
         self.live.truncate(length);
+        self.allocated = 0;
         self.same = self.same.min(length);
         self.changed_end = usize::MAX;
     }
@@ -158,9 +176,27 @@ impl Disk {
             return u64::MAX;
         };
         let nodes = self.names.values().chain(self.new.values());
-        let files = nodes.map(|node| lock(node).live.len() as u64);
+        let files = nodes.map(|node| lock(node).size() as u64);
         let start = self.start.as_ref().map_or(0, |start| start.len() as u64);
         capacity.saturating_sub(files.sum::<u64>() + start)
+    }
+
+    /// Writes at the end of a file, unless a fault was injected. Returns the number of written bytes, and the result.
+    pub(super) fn append(
+        &mut self,
+        node: &Node,
+        position: u64,
+        pieces: &[IoSlice<'_>],
+    ) -> (usize, io::Result<()>) {
+        let failed = self.call();
+        let bytes: usize = pieces.iter().map(|piece| piece.len()).sum();
+        let most = if failed.is_err() { bytes / 2 } else { bytes };
+        match self.write(node, position, pieces, most) {
+            written if written < most => {
+                (written, failed.and(Err(io::ErrorKind::StorageFull.into())))
+            }
+            written => (written, failed),
+        }
     }
 
     /// Writes at `position` of a file, which is at most its length. Writes at most `most` bytes, and no more
@@ -175,7 +211,7 @@ impl Disk {
         let free = usize::try_from(self.free()).unwrap_or(usize::MAX);
         let mut content = lock(node);
         let start = usize::try_from(position).expect("a position in memory fits into usize");
-        let room = (content.live.len() - start).saturating_add(free).min(most);
+        let room = (content.size() - start).saturating_add(free).min(most);
         content.same = content.same.min(start);
         let mut at = start;
         for piece in pieces {
@@ -189,6 +225,25 @@ impl Disk {
         at - start
     }
 
+    /// Returns whether the file has blocks up to `end` afterwards.
+    pub(super) fn allocate(&self, node: &Node, end: u64) -> bool {
+        let missing = end.saturating_sub(lock(node).size() as u64);
+        let fits = missing <= self.free();
+        if fits {
+            lock(node).allocated =
+                usize::try_from(end).expect("a position in memory fits into usize");
+        }
+        fits
+    }
+
+    /// Ends the process: its handles fail from now on.
+    pub(super) fn kill(&mut self) {
+        self.generation += 1;
+        for node in self.names.values() {
+            lock(node).allocated = 0;
+        }
+    }
+
     /// Creates a file without a name that has the first `length` bytes of another one, synced.
     pub(super) fn copy_of(&mut self, node: &Node, length: usize) -> io::Result<Node> {
         self.call()?;
@@ -199,12 +254,7 @@ impl Disk {
         let content = lock(node);
         let bytes = content.live.get(..length);
         let bytes = bytes.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec();
-        Ok(Arc::new(Mutex::new(Content {
-            same: bytes.len(),
-            media: bytes.clone(),
-            live: bytes,
-            changed_end: 0,
-        })))
+        Ok(Arc::new(Mutex::new(Content::synced(bytes))))
     }
 
     fn count_sync(&mut self) -> io::Result<()> {
@@ -307,12 +357,7 @@ impl Disk {
             .into_iter()
             .map(|(name, node)| {
                 let bytes = lock(&node).crashed(name, keep);
-                let content = Content {
-                    same: bytes.len(),
-                    media: bytes.clone(),
-                    live: bytes,
-                    changed_end: 0,
-                };
+                let content = Content::synced(bytes);
                 (name, Arc::new(Mutex::new(content)))
             })
             .collect();
@@ -337,12 +382,7 @@ impl Disk {
     pub(super) fn replace(&mut self, name: Name, bytes: Option<Vec<u8>>) {
         match bytes {
             Some(bytes) => {
-                let content = Content {
-                    same: bytes.len(),
-                    media: bytes.clone(),
-                    live: bytes,
-                    changed_end: 0,
-                };
+                let content = Content::synced(bytes);
                 let node = Arc::new(Mutex::new(content));
                 self.names.insert(name, Arc::clone(&node));
                 self.names_media.insert(name, node);

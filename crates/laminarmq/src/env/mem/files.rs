@@ -6,13 +6,21 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use super::disk::{Disk, Node, lock};
-use crate::env::{LogFile, ReadAt, SyncNow};
+use crate::env::write_buffer::{BufferedFile, WriteBuffer};
+use crate::env::{BufferWriter, LogFile, ReadAt, SyncNow, WriteBehind};
 
 /// A store or an index in memory.
 #[derive(Debug)]
 pub struct MemFile {
     pub(super) reader: MemReader,
     pub(super) length: u64,
+}
+
+impl Drop for MemFile {
+    fn drop(&mut self) {
+        // The next sync of the file reports a failure.
+        let _ = self.write_buffer();
+    }
 }
 
 impl LogFile for MemFile {
@@ -23,18 +31,29 @@ impl LogFile for MemFile {
     }
 
     async fn append(&mut self, pieces: &mut [IoSlice<'_>]) -> io::Result<()> {
+        self.write_buffer()?;
         let mut disk = lock(&self.reader.disk);
         self.reader.check(&disk)?;
-        let failed = disk.call();
-        let bytes: usize = pieces.iter().map(|piece| piece.len()).sum();
-        let most = if failed.is_err() { bytes / 2 } else { bytes };
-        let written = disk.write(&self.reader.node, self.length, pieces, most);
+        let (written, result) = disk.append(&self.reader.node, self.length, pieces);
         self.length += written as u64;
-        failed.and(if written < most {
-            Err(io::ErrorKind::StorageFull.into())
-        } else {
-            Ok(())
-        })
+        result
+    }
+
+    fn append_behind(&mut self, pieces: &[IoSlice<'_>], limits: &WriteBehind) -> bool {
+        let bytes: u64 = pieces.iter().map(|piece| piece.len() as u64).sum();
+        let disk = lock(&self.reader.disk);
+        let is_taken = self.reader.check(&disk).is_ok()
+            && limits.has_room(bytes)
+            && disk.allocate(&self.reader.node, self.length + bytes)
+            && self.reader.buffer.push(self.length, pieces, limits);
+        if is_taken {
+            self.length += bytes;
+        }
+        is_taken
+    }
+
+    fn write_buffer(&self) -> io::Result<()> {
+        self.reader.write_buffer(WriteBuffer::ALL)
     }
 
     async fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
@@ -42,6 +61,7 @@ impl LogFile for MemFile {
     }
 
     async fn truncate(&mut self, length: u64) -> io::Result<()> {
+        self.write_buffer()?;
         let mut disk = lock(&self.reader.disk);
         self.reader.check(&disk)?;
         disk.call()?;
@@ -61,6 +81,7 @@ impl LogFile for MemFile {
     }
 
     async fn reserve(&mut self, length: u64) -> io::Result<()> {
+        self.write_buffer()?;
         let mut disk = lock(&self.reader.disk);
         self.reader.check(&disk)?;
         let reserved = lock(&self.reader.node).live.len() as u64;
@@ -77,7 +98,7 @@ impl LogFile for MemFile {
     }
 
     fn reserved(&self) -> u64 {
-        lock(&self.reader.node).live.len() as u64
+        (lock(&self.reader.node).live.len() as u64).max(self.length)
     }
 }
 
@@ -87,9 +108,35 @@ pub struct MemReader {
     pub(super) disk: Arc<Mutex<Disk>>,
     pub(super) generation: u64,
     pub(super) node: Node,
+    pub(super) buffer: Arc<WriteBuffer>,
+}
+
+impl BufferedFile for MemReader {
+    fn write_whole_buffer(self: Arc<Self>) -> io::Result<()> {
+        self.write_buffer(WriteBuffer::ALL)
+    }
 }
 
 impl MemReader {
+    fn write_buffer(&self, end: u64) -> io::Result<()> {
+        self.buffer.write(end, |position, pieces| {
+            let mut disk = lock(&self.disk);
+            self.check(&disk)?;
+            disk.append(&self.node, position, pieces).1
+        })
+    }
+
+    fn read_file(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        let start = usize::try_from(position).map_err(io::Error::other)?;
+        let content = lock(&self.node);
+        let bytes = start
+            .checked_add(length)
+            .and_then(|end| content.live.get(start..end));
+        bytes
+            .map(Bytes::copy_from_slice)
+            .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
+
     pub(super) fn check(&self, disk: &Disk) -> io::Result<()> {
         check_generation(self.generation, disk)
     }
@@ -107,14 +154,8 @@ pub(super) fn check_generation(generation: u64, disk: &Disk) -> io::Result<()> {
 
 impl ReadAt for MemReader {
     fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
-        let start = usize::try_from(position).map_err(io::Error::other)?;
-        let content = lock(&self.node);
-        let bytes = start
-            .checked_add(length)
-            .and_then(|end| content.live.get(start..end));
-        bytes
-            .map(Bytes::copy_from_slice)
-            .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+        let read_file = |length| self.read_file(position, length);
+        self.buffer.read(position, length, read_file)
     }
 }
 
@@ -123,16 +164,25 @@ impl ReadAt for MemReader {
 pub struct MemSync {
     pub(super) disk: Arc<Mutex<Disk>>,
     pub(super) generation: u64,
-    pub(super) node: Option<Node>,
+    /// A file, and its length when this was created.
+    pub(super) file: Option<(MemReader, u64)>,
 }
 
 impl SyncNow for MemSync {
     fn sync(&self) -> io::Result<()> {
+        if let Some((file, end)) = &self.file {
+            file.write_buffer(*end)?;
+        }
         let mut disk = lock(&self.disk);
         check_generation(self.generation, &disk)?;
-        match &self.node {
-            Some(node) => disk.sync_file(node),
+        match &self.file {
+            Some((file, _)) => disk.sync_file(&file.node),
             None => disk.sync_names(),
         }
+    }
+
+    fn buffer_writer(&self) -> Option<BufferWriter> {
+        let (file, _) = self.file.clone()?;
+        Some(BufferWriter(Arc::new(file)))
     }
 }

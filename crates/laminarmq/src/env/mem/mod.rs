@@ -65,6 +65,12 @@ impl MemEnv {
         self.crash_with(|_| false);
     }
 
+    /// Simulates SIGKILL: what has been written stays, and what [waits in memory](crate::Log::append_behind) is lost. Existing handles
+    /// return errors from now on.
+    pub fn kill(&self) {
+        lock(&self.disk).kill();
+    }
+
     /// Simulates a power loss. `keep` decides for each unsynced write whether it reached the disk.
     pub fn crash_with(&self, mut keep: impl FnMut(CrashPoint) -> bool) {
         let mut disk = lock(&self.disk);
@@ -176,6 +182,7 @@ impl MemEnv {
                 disk: Arc::clone(&self.disk),
                 generation,
                 node,
+                buffer: Arc::default(),
             },
             length,
         }
@@ -315,7 +322,7 @@ impl LogEnv for MemEnv {
         MemSync {
             disk: Arc::clone(&self.disk),
             generation: file.reader.generation,
-            node: Some(Arc::clone(&file.reader.node)),
+            file: Some((file.reader.clone(), file.length)),
         }
     }
 
@@ -327,7 +334,7 @@ impl LogEnv for MemEnv {
         MemSync {
             disk: Arc::clone(&self.disk),
             generation: lock(&self.disk).generation,
-            node: None,
+            file: None,
         }
     }
 

@@ -82,7 +82,7 @@ impl Output {
         } else {
             // Everything before it is durable.
             let durable = new.end();
-            let written = poll_ready(new.append_run(&[*record], durable));
+            let written = poll_ready(new.append_run(&[*record], durable, None));
             written.map_err(|(Run::Undone(error) | Run::Stuck(error))| error)?;
         }
         if poll_ready(new.flush_index_block()) {

@@ -106,7 +106,7 @@ where
         }
         let durable = self.header.durable_index;
         let appended = self
-            .append_run(std::slice::from_ref(&append), durable)
+            .append_run(std::slice::from_ref(&append), durable, None)
             .await;
         appended.map_err(|error| {
             let (Run::Undone(source) | Run::Stuck(source)) = error;

@@ -1,0 +1,77 @@
+//! Blocks after the end of a file, which ensure that its buffered appends can be written.
+//!
+//! They do not change the length of the file, so a program that copies it meanwhile gets no zeros. A truncation releases them.
+
+use std::fs::{File, Metadata};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+
+use crate::limits::{ALLOCATION_APPENDS, ALLOCATION_STEP_MIN, WRITE_AHEAD_STEP_MAX};
+
+/// The size of a block of most file systems, in bytes.
+const BLOCK_BYTES: u64 = 4096;
+
+/// What a file has allocated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Allocation {
+    None,
+    /// It may have blocks after its end, and certainly has those before this position.
+    UpTo(u64),
+    /// The file system cannot promise the space for a later write.
+    Unsupported,
+}
+
+impl Allocation {
+    /// A process that was killed has not released its blocks.
+    pub(super) fn found(file: &Metadata) -> Self {
+        if file.blocks() * 512 >= file.len() + ALLOCATION_STEP_MIN {
+            return Self::UpTo(0);
+        }
+        Self::None
+    }
+
+    pub(super) fn end(self) -> u64 {
+        match self {
+            Self::UpTo(end) => end,
+            Self::None | Self::Unsupported => 0,
+        }
+    }
+
+    /// Allocates the blocks from `start` to `end`.
+    pub(super) fn extend(&mut self, file: &File, start: u64, end: u64) {
+        *self = match allocate(file, start, end - start) {
+            Ok(()) => Self::UpTo(end),
+            Err(error) if error.kind() == io::ErrorKind::Unsupported => Self::Unsupported,
+            // Some of the blocks may have been allocated.
+            Err(_) => Self::UpTo(self.end()),
+        };
+    }
+}
+
+/// The end of the blocks for an append of `bytes` that ends at `aim`. Short stores waste little, and long ones need few calls.
+pub(super) fn end_for(aim: u64, bytes: u64) -> u64 {
+    let step = (bytes * ALLOCATION_APPENDS).max(aim / 4);
+    (aim + step.clamp(ALLOCATION_STEP_MIN, WRITE_AHEAD_STEP_MAX)).next_multiple_of(BLOCK_BYTES)
+}
+
+#[cfg(target_os = "linux")]
+fn allocate(file: &File, position: u64, length: u64) -> io::Result<()> {
+    use rustix::fs::{FallocateFlags, FsWord, fallocate, fstatfs};
+    /// btrfs, ZFS and bcachefs accept the call, and may still need free space for the write.
+    #[allow(overflowing_literals, reason = "the type is signed on 32-bit systems")]
+    const COPY_ON_WRITE: [FsWord; 3] = [0x9123_683e, 0x2fc1_2fc1, 0xca45_1a4e];
+    if COPY_ON_WRITE.contains(&fstatfs(file)?.f_type) {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    Ok(fallocate(
+        file,
+        FallocateFlags::KEEP_SIZE,
+        position,
+        length,
+    )?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn allocate(_file: &File, _position: u64, _length: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}

@@ -1,0 +1,122 @@
+use std::cell::RefCell;
+
+use super::*;
+use crate::is_out_of_room;
+
+const BLOCK: usize = BUFFER_BLOCK_BYTES;
+
+/// A file, its buffer, and all that was appended.
+struct Store {
+    file: RefCell<Vec<u8>>,
+    buffer: WriteBuffer,
+    limits: WriteBehind,
+    content: RefCell<Vec<u8>>,
+}
+
+impl Store {
+    fn within(memory: usize) -> Self {
+        Self {
+            file: b"written".to_vec().into(),
+            buffer: WriteBuffer::default(),
+            limits: WriteBehind::new(memory, |_| true),
+            content: b"written".to_vec().into(),
+        }
+    }
+
+    fn push(&self, length: usize) -> bool {
+        let mut content = self.content.borrow_mut();
+        let bytes = Vec::from_iter((0..=250).cycle().skip(content.len()).take(length));
+        let (front, back) = bytes.split_at(length / 3);
+        let slices = [IoSlice::new(front), IoSlice::new(back)];
+        let is_taken = (self.buffer).push(content.len() as u64, &slices, &self.limits);
+        if is_taken {
+            content.extend(bytes);
+        }
+        is_taken
+    }
+
+    fn write(&self, end: u64, meanwhile: impl FnOnce()) -> io::Result<()> {
+        self.buffer.write(end, |position, slices| {
+            meanwhile();
+            let mut file = self.file.borrow_mut();
+            assert_eq!(position, file.len() as u64);
+            slices.iter().for_each(|slice| file.extend(slice.iter()));
+            Ok(())
+        })
+    }
+
+    fn read(&self, start: usize, end: usize) -> io::Result<Bytes> {
+        self.buffer.read(start as u64, end - start, |length| {
+            let file = self.file.borrow();
+            let bytes = file.get(start..start + length);
+            Ok(bytes.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec().into())
+        })
+    }
+
+    fn assert_readable(&self) {
+        let content = self.content.borrow();
+        let cuts = (0..content.len()).step_by(BLOCK / 2 + 7);
+        let cuts = Vec::from_iter(cuts.chain([6, 7, 8, BLOCK + 7, content.len()]));
+        for (&start, &end) in cuts.iter().flat_map(|a| cuts.iter().map(move |b| (a, b))) {
+            if start < end {
+                let read = self.read(start, end).ok();
+                assert!(read.as_deref() == content.get(start..end), "{start}..{end}");
+            }
+        }
+        let beyond = self.read(0, content.len() + 1).unwrap_err();
+        assert_eq!(beyond.kind(), io::ErrorKind::UnexpectedEof);
+    }
+}
+
+#[test]
+fn reads_find_each_byte_before_during_and_after_its_write() {
+    let store = Store::within(1 << 20);
+    assert!(store.push(100) && store.push(BLOCK - 100) && store.push(2 * BLOCK + 1));
+    store.assert_readable();
+    let meanwhile = || {
+        assert!(store.push(BLOCK + 5));
+        store.assert_readable();
+    };
+    store.write(WriteBuffer::ALL, meanwhile).unwrap();
+    assert_eq!(store.file.borrow().len(), 7 + 3 * BLOCK + 1);
+    store.assert_readable();
+    store.write(WriteBuffer::ALL, || ()).unwrap();
+    assert!(store.file == store.content);
+    assert!(!store.buffer.starts_before(WriteBuffer::ALL));
+}
+
+#[test]
+fn piece_that_begins_after_the_wanted_end_keeps_waiting() {
+    let store = Store::within(1 << 20);
+    assert!(store.push(10));
+    store.write(7, || panic!("the file has these")).unwrap();
+    store.write(8, || ()).unwrap();
+    assert_eq!(store.file.borrow().len(), 17);
+}
+
+#[test]
+fn memory_is_limited_and_returns_with_the_write() {
+    let store = Store::within(2 * BLOCK);
+    assert!(!store.push(2 * BLOCK + 1) && store.limits.bytes() == 0);
+    assert!(store.push(BLOCK + 1) && !store.push(BLOCK) && store.push(BLOCK - 1));
+    assert_eq!(store.limits.bytes(), 2 * BLOCK);
+    store.assert_readable();
+    store.write(WriteBuffer::ALL, || ()).unwrap();
+    assert_eq!(store.limits.bytes(), 0);
+
+    let store = Store::within(usize::MAX / 2);
+    assert!(store.push(BUFFER_PIECE_BYTES_MAX) && !store.push(1));
+}
+
+#[test]
+fn failed_write_is_not_repeated_and_its_bytes_stay_readable() {
+    let store = Store::within(1 << 20);
+    assert!(store.push(2 * BLOCK));
+    let full = |_, _: &mut [IoSlice<'_>]| Err(io::ErrorKind::StorageFull.into());
+    let error = store.buffer.write(WriteBuffer::ALL, full).unwrap_err();
+    assert!(!is_out_of_room(&error), "a caller would retry");
+    let again = store.write(WriteBuffer::ALL, || panic!("a second write"));
+    assert_eq!(again.unwrap_err().to_string(), error.to_string());
+    assert!(!store.push(1));
+    store.assert_readable();
+}

@@ -1,0 +1,74 @@
+//! Appends that wait in memory while a [journal](super::journaling) makes them durable, so that many of them take one write.
+
+use std::io;
+use std::ops::Range;
+
+use super::Log;
+use crate::env::{LogFile, SegmentEnv, WriteBehind};
+use crate::error::{AppendError, Poisoned, is_out_of_room};
+use crate::record::Append;
+
+impl<E: SegmentEnv> Log<E> {
+    /// As [`Log::append_many`], but the records may wait in memory if the last ticket was [journaled](crate::SyncTicket::journaled).
+    /// They survive the end of the process only once a journal has them, or once they are written.
+    ///
+    /// All reads return them, and the disk has space for them. They are written by [`Log::write_buffer`], by a
+    /// [`BufferWriter`](crate::BufferWriter) of the deferred sync, before any sync or other change, and when the log is dropped.
+    ///
+    /// # Errors
+    ///
+    /// As [`Log::append_many`].
+    pub async fn append_behind(
+        &mut self,
+        records: &[Append<'_>],
+        limits: &WriteBehind,
+    ) -> Result<Range<u64>, AppendError> {
+        let behind = self.journaling.is_in_use.then_some(limits);
+        self.append_all(records, behind).await
+    }
+
+    /// Writes the records that [`Log::append_behind`] has kept in memory to the page cache.
+    ///
+    /// # Errors
+    ///
+    /// If the write fails, or an earlier one has. The log is then poisoned permanently.
+    pub fn write_buffer(&mut self) -> Result<(), Poisoned> {
+        let written = self.write_segment().files.store.write_buffer();
+        written.map_err(|error| self.failed_to("writing buffered records", &error))
+    }
+
+    /// Whether [`Log::release_spare_blocks`] may free disk space.
+    #[must_use]
+    pub fn has_spare_blocks(&self) -> bool {
+        let segment = self.write_segment();
+        segment.files.store.has_spare_blocks()
+            && segment.damage.is_none()
+            && self.poisoned.is_none()
+    }
+
+    /// Frees the blocks that [`Log::append_behind`] has allocated for later records, at most 1 MiB.
+    ///
+    /// # Errors
+    ///
+    /// If the storage fails. The log is then poisoned permanently.
+    pub async fn release_spare_blocks(&mut self) -> Result<(), Poisoned> {
+        if !self.has_spare_blocks() {
+            return Ok(());
+        }
+        self.begin_change().await?;
+        match self.write_segment_mut().give_back().await {
+            // Some file systems need space for a truncation. The blocks stay then.
+            Err(error) if !is_out_of_room(&error) => {
+                return Err(self.failed_to("releasing blocks", &error));
+            }
+            Ok(_) | Err(_) => {}
+        }
+        self.changed();
+        Ok(())
+    }
+
+    fn failed_to(&mut self, during: &'static str, error: &io::Error) -> Poisoned {
+        tracing::error!(%error, "a segment has failed while {during}");
+        self.poison(during, error.kind())
+    }
+}
