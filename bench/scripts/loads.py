@@ -26,6 +26,8 @@ class Load:
     commit_ms: int = 0
     # Segments of 16 MiB are deleted while it runs.
     expires: bool = False
+    # One of Kafka's performance tests generates the load: producer, consumer or latency.
+    tool: str = ""
 
     @property
     def reads_only(self):
@@ -66,6 +68,9 @@ MANY = [
     Load("100-medium", size=1024, batch=16, connections=16, partitions=100),
     Load("500-steady", batch=10, connections=4, in_flight=100, partitions=500, rate=20_000),
     Load("12-expiring", size=1024, batch=16, connections=4, in_flight=100, partitions=12, rate=30_000, expires=True),
+    Load("kafka-producer", tool="producer", size=1024, partitions=12),
+    Load("kafka-consumer", tool="consumer", size=1024, partitions=12),
+    Load("kafka-latency", tool="latency", size=1024),
     Load("java-produce", **JAVA),
     Load("java-consume", mode="tail", **JAVA),
     Load("java-txn-single", **TRANSACTIONS),

@@ -10,6 +10,7 @@ import statistics
 import subprocess
 from pathlib import Path
 
+import kafka_tools
 import rounds
 from loads import STORED_RECORDS, Load
 from processes import BINARY, ROOT, TARGET, Failed, Servers, eventually, free_address, run
@@ -142,6 +143,30 @@ class KafkaProtocol(System):
                 return self.figures(report["records"], report["seconds"], cpu, report)
         raise Failed("the Java clients failed")
 
+    def measure_tool(self, seconds: float) -> rounds.Figures:
+        """Each round has a new topic, so that the consumer reads it from the page cache, and the records can be counted."""
+        load = self.load
+        Kafka.install()
+        tools = kafka_tools.Tools(JAVA, self.address, self.topic)
+        per_second = kafka_tools.ROUND_TRIPS_PER_SECOND if load.tool == "latency" else kafka_tools.RECORDS_PER_SECOND
+        records = int(seconds * per_second) // 10 * 10 or 10
+        if load.tool == "consumer":
+            # Batches of about the size that Kafka's producer makes.
+            self.command("bench", "--topic", self.topic, "--records", records, "--record-size", load.size, "--batch-size", 15,
+                         "--producers", 4, "--verify", "false")
+            os.sync()
+        tests = {"producer": lambda: tools.producer(records, load.size), "consumer": lambda: tools.consumer(records),
+                 "latency": lambda: tools.latency(records, load.size)}
+        before = self.cpu_seconds()
+        result = tests[load.tool]()
+        figures = self.figures(records, result.seconds, self.cpu_seconds() - before, result.latency_us)
+        if load.tool == "producer":
+            report, _ = self.generate("-b", self.address, "--topic", self.topic, "--check", "none", "--mode", "consume")
+            if report["consumed"]["records"] != records:
+                raise Failed(f"consumed {report['consumed']['records']} of {records} records")
+        self.delete()
+        return figures
+
     def command(self, *arguments):
         return run(BINARY, *arguments, "-b", self.address, *self.login)
 
@@ -157,6 +182,8 @@ class KafkaProtocol(System):
         eventually(lambda: self.command("topic", "create", self.topic, "-p", load.partitions, "-r", load.replicas,
                                         *self.configs(), *self.retention()))
         eventually(lambda: self.command("topic", "describe", self.topic))
+        if load.tool:
+            return
         if load.reads_only:
             self.command("bench", "--topic", self.topic, "--records", STORED_RECORDS, *self.shape())
             os.sync()
@@ -178,6 +205,8 @@ class KafkaProtocol(System):
             self.create()
         if load.java:
             return self.measure_java(seconds)
+        if load.tool:
+            return self.measure_tool(seconds)
         common = ["-b", self.address, "--topic", self.topic, "--check", "none", *self.login]
         if load.reads_only:
             if load.mode == "cold":
@@ -305,7 +334,7 @@ class Kafka(KafkaProtocol):
 class SingleNode:
     @staticmethod
     def supports(load: Load) -> bool:
-        return load.replicas == 1 and not load.java
+        return load.replicas == 1 and not load.java and not load.tool
 
 
 def certificate(directory: str) -> tuple[str, str]:
@@ -368,7 +397,7 @@ class Nats(System):
 
     @staticmethod
     def supports(load):
-        return load.partitions == 1 and load.mode != "tail" and not load.java
+        return load.partitions == 1 and load.mode != "tail" and not load.java and not load.tool
 
     def start(self):
         routes = [free_address() for _ in range(self.load.replicas)]

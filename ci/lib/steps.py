@@ -205,7 +205,8 @@ _LONG = [
         "bench-scripts",
         "ci/deps wrk;"
         " bench/peers --trial --systems laminarmq --rounds 1 --seconds 0.1 1000-connections-os tail-sync replicated-small-sync"
-        " defaults-java-consume-r1; bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
+        " defaults-java-consume-r1 'defaults-kafka-*-r1';"
+        " bench/http --rounds 1 --seconds 1 --readers 50; bench/schemas --rounds 1 --schemas 100;"
         " bench/start --rounds 1; bench/disk --seconds 1; $(ci/clients/run --python) bench/soak --minutes 1;"
         " bench/queues --trial --systems laminarmq --rounds 1 --seconds 0.5 '16-*';"
         " bench/backup load --rounds 1 --seconds 1; bench/backup restore --rounds 1 --mib 20;"

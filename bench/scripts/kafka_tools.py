@@ -1,0 +1,66 @@
+"""Runs the performance tests of Apache Kafka as users do: a new process for each run, with its default settings."""
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from processes import Failed, run
+
+# A round lasts about a second for this many records.
+RECORDS_PER_SECOND = 100_000
+ROUND_TRIPS_PER_SECOND = 1000
+
+
+@dataclass(frozen=True)
+class Result:
+    records: int
+    # The time that the program has measured, without its start.
+    seconds: float
+    # Microseconds by percentile. The programs report whole milliseconds.
+    latency_us: dict[str, float] | None = None
+
+
+@dataclass(frozen=True)
+class Tools:
+    java: Sequence[str]
+    address: str
+    topic: str
+
+    def output(self, program: str, *arguments: object) -> str:
+        # The heap of Kafka's scripts.
+        command = [*self.java, "-Xmx512m", f"org.apache.kafka.tools.{program}"]
+        return str(run(*command, "--bootstrap-server", self.address, "--topic", self.topic, *arguments))
+
+    def producer(self, records: int, size: int) -> Result:
+        """`kafka-producer-perf-test.sh`, without a limit of the rate."""
+        text = self.output("ProducerPerformance", "--num-records", records, "--record-size", size, "--throughput", -1)
+        sent, rate, *latencies = numbers(r"(\d+) records sent, ([\d.]+) .* (\d+) ms 50th.* (\d+) ms 99th, (\d+) ms 99.9th", text)
+        return checked(records, Result(int(sent), sent / rate, percentiles(latencies)))
+
+    def consumer(self, records: int) -> Result:
+        """`kafka-consumer-perf-test.sh`, without the time in which it joins its group: Kafka delays that by three seconds."""
+        header, row = self.output("ConsumerPerformance", "--num-records", records).splitlines()[-2:]
+        cells = dict(zip(header.split(", "), row.split(", "), strict=True))
+        return checked(records, Result(int(cells["data.consumed.in.nMsg"]), int(cells["fetch.time.ms"]) / 1000))
+
+    def latency(self, records: int, size: int) -> Result:
+        """`kafka-e2e-latency.sh`, which sends a record once it has received and compared the previous one."""
+        text = self.output("EndToEndLatency", "--num-records", records, "--producer-acks", "all", "--record-size", size)
+        mean_ms, *latencies = numbers(r"Avg latency: ([\d.]+) ms\s+.*50th = (\d+), 99th = (\d+), 99.9th = (\d+)", text)
+        return Result(records, records * mean_ms / 1000, percentiles(latencies))
+
+
+def numbers(pattern: str, text: str) -> list[float]:
+    if not (found := re.search(pattern, text)):
+        raise Failed(f"a performance test of Kafka printed no result: {text[-1000:]}")
+    return [float(number) for number in found.groups()]
+
+
+def percentiles(milliseconds: list[float]) -> dict[str, float]:
+    return {name: value * 1000 for name, value in zip(("p50", "p99", "p99.9"), milliseconds, strict=True)}
+
+
+def checked(records: int, result: Result) -> Result:
+    if result.records != records:
+        raise Failed(f"a performance test of Kafka has completed {result.records} of {records} records")
+    return result
