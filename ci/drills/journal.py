@@ -30,7 +30,7 @@ class Writer:
         self.ends = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
-        common.eventually("the journals", lambda: all(Path(node.data, "journal-0").exists() for node in nodes))
+        common.eventually("the journals", lambda: all(Path(node.data, "journal-0").stat().st_size for node in nodes))
         count = len(self.acknowledged)
         common.eventually("writes", lambda: len(self.acknowledged) > count + 1000)
 

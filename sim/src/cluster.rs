@@ -489,7 +489,7 @@ impl Cluster {
             node.up
                 .as_mut()
                 .expect("it just advanced")
-                .begin_job(job, early);
+                .begin_job(*job, early);
             self.clock.in_micros(takes, Event::Saved(id, lifetime));
         }
         Ok(())

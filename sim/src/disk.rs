@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use laminarmq::{
-    InstallError, LogEnv, MemEnv, NewFile, Part, Remover, SegmentEnv, SegmentFiles, SyncNow,
-    poll_ready,
+    BufferWriter, InstallError, LogEnv, MemEnv, NewFile, Part, Remover, SegmentEnv, SegmentFiles,
+    SyncNow, poll_ready,
 };
 
 use crate::random::Random;
@@ -149,6 +149,11 @@ impl Disk {
         if self.is_full() {
             self.fill(Some(RESERVED_BYTES));
         }
+    }
+
+    /// The process ends, and its appends that wait in memory are lost.
+    pub(crate) fn kill(&self) {
+        self.segments.kill();
     }
 
     /// Whether a sync of this process has failed.
@@ -426,6 +431,10 @@ impl SyncNow for DiskSync {
         } else {
             Ok(())
         }
+    }
+
+    fn buffer_writer(&self) -> Option<BufferWriter> {
+        self.inner.buffer_writer()
     }
 }
 

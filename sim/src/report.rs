@@ -38,6 +38,8 @@ counts! {
     cuts_at_sync: "power losses at a sync",
     /// Logs into which a journal was replayed.
     replayed_logs: "logs replayed from a journal",
+    /// Processes that ended while appends waited in their memory.
+    lost_pieces: "crashes with unwritten pieces",
     /// Jobs that revoked the copies of their log.
     revocations: "revocations in a journal",
     /// Checkpoints of journals.
@@ -392,6 +394,7 @@ impl Counts {
     pub fn missing_with_journal(&self) -> Vec<&'static str> {
         let all = [
             (self.replayed_logs, "replays"),
+            (self.lost_pieces, "crashes with unwritten pieces"),
             (self.revocations, "revocations"),
             (self.journal_releases, "checkpoints"),
             (self.truncations, "truncations"),

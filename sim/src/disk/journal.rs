@@ -94,9 +94,9 @@ impl JournalFs for Disk {
         JournalFs::open(self, name)
     }
 
-    fn remove(&mut self, name: &str) -> io::Result<()> {
-        lock(&self.state).names.remove(name);
-        self.sync_names()
+    fn clear(&mut self, name: &str) -> io::Result<()> {
+        StateFs::truncate(self, name, 0)?;
+        OpenFile::Journal(self.clone(), name.to_owned()).sync()
     }
 
     fn has_room(&self, _bytes: u64) -> bool {

@@ -107,6 +107,7 @@ impl World {
             inputs: vec![assign(replica)],
             states,
             journal,
+            write_behind: self.write_behind(),
             coordinators: BTreeMap::new(),
             transactions: None,
             producer_ids: ProducerIds::new(id, self.random.next()),
@@ -367,6 +368,7 @@ impl World {
             }
             let mut config = replicas.partition_config(topic, placed, &settings);
             config.journal_name = Some(placed.group.to_string().into());
+            config.write_behind = Some(self.running(id).write_behind.clone());
             config.tail_cache_bytes = self.random.pick(&[0, 3_000]);
             if config.hides_commands {
                 let coordinator = transactions::Coordinator::new(TRANSACTIONS, self.random_bytes());

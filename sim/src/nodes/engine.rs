@@ -88,6 +88,7 @@ pub(super) struct Engine {
     pub(super) inputs: Vec<Input<Simulated>>,
     pub(super) states: RaftStateFile<Disk>,
     pub(super) journal: Journal<Disk, Disk>,
+    pub(super) write_behind: laminarmq::WriteBehind,
     pub(super) metadata: MetadataMachine,
     pub(super) coordinators: BTreeMap<GroupId, Coordinator<GroupReply>>,
     pub(super) transactions: Option<(GroupId, transactions::Coordinator<Caller>)>,

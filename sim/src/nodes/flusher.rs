@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::time::Duration;
 
-use laminarmq::SyncNow;
+use laminarmq::WriteBehind;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::shard::Input;
-use laminarmq_replica::journal::{Checkpoint, Journal, JournalContents, JournalLimits, Replayed};
+use laminarmq_replica::journal::{
+    Checkpoint, Journal, JournalContents, JournalLimits, PieceLimits, Replayed,
+};
 use laminarmq_replica::{GroupId, PersistStep, RaftStateFile, StateWriteError};
 
 use super::world::{Event, Local, World};
@@ -41,19 +44,24 @@ impl World {
         let limits = JournalLimits {
             part_bytes: self.random.pick(&[6 << 10, 12 << 10, 24 << 10]),
             copy_bytes: self.random.pick(&[350, 350, 4_000]),
-            early_sync_bytes: 2_000,
+            pieces: PieceLimits {
+                bytes: 2_000,
+                delay: Duration::from_millis(750),
+                total_bytes: 3_000,
+            },
         };
         Ok(Journal::new(root, limits, Box::new(self.random.fork())))
+    }
+
+    /// The memory for the appends that wait for their write. In some processes it suffices for only two logs.
+    pub(super) fn write_behind(&mut self) -> WriteBehind {
+        WriteBehind::new(self.random.pick(&[8 << 10, 1 << 20, 1 << 20]), |_| true)
     }
 
     /// Runs the job of a group to its end. In most cases the journal first takes what it can of all jobs. Errors are in the results.
     pub(super) fn finish_job(&mut self, id: NodeId, group: GroupId) {
         let uses_journal = self.random.per_mille(850);
-        let reads_copies = self.random.per_mille(300);
         let engine = self.running(id);
-        if reads_copies {
-            engine.jobs.values_mut().for_each(|job| job.read_copy());
-        }
         if uses_journal {
             let _ = engine
                 .journal
@@ -72,7 +80,8 @@ impl World {
         }
         if self.random.per_mille(200) {
             // The next commit has the same error.
-            let _ = tend(&mut self.running(id).journal);
+            let now = Duration::from_micros(self.clock.now().0);
+            let _ = tend(&mut self.running(id).journal, now);
         }
         self.start_checkpoint(id);
     }
@@ -92,7 +101,7 @@ impl World {
         id: NodeId,
         mut checkpoint: Checkpoint<Disk>,
     ) -> Result<(), Broken> {
-        let stepped = checkpoint.step();
+        let stepped = checkpoint.step(self.random.pick(&[1, 8]));
         if matches!(stepped, Ok(true)) {
             self.within(
                 20,
@@ -107,9 +116,11 @@ impl World {
 }
 
 /// The background work of a journal besides its checkpoints.
-fn tend(journal: &mut Journal<Disk, Disk>) -> Result<(), StateWriteError> {
-    if let Some(store) = journal.take_early_sync() {
-        journal.synced_early(store.sync())?;
+fn tend(journal: &mut Journal<Disk, Disk>, now: Duration) -> Result<(), StateWriteError> {
+    journal.pieces().update(now);
+    if let Some(pieces) = journal.pieces().take_due(now) {
+        // No fault of the simulator lets a write to allocated blocks fail, not even a full disk.
+        pieces.run().expect("the disk has space for the pieces");
     }
     match journal.take_extension()? {
         Some(extension) => journal.extended(extension.run()),

@@ -43,7 +43,12 @@ impl World {
     /// Ends the process; it starts again later.
     pub(super) fn kill(&mut self, id: NodeId, why: &str) {
         self.note(format_args!("{id} is down: {why}"));
+        let loses_pieces = self
+            .engine(id)
+            .is_some_and(|it| it.write_behind.bytes() > 0);
+        self.counts.lost_pieces += u64::from(loses_pieces);
         let node = self.node(id);
+        node.directory.disks().for_each(Disk::kill);
         (node.known, node.bootstrap, node.engine) = (None, None, None);
         let away = self.random.pick(&[200, 1_000, 1_000, 8_000]);
         self.within(away, Event::Start(id));

@@ -31,6 +31,11 @@ pub trait DiskSpace: Send + Sync {
     /// How many more bytes of batches there is space for.
     fn spare_bytes(&self) -> u64;
 
+    /// Whether blocks that are allocated ahead should return now, so that they do not keep batches or compaction from the disk.
+    fn is_nearly_full(&self) -> bool {
+        self.level() != Level::Open
+    }
+
     /// Reports that a replica waits for space.
     fn is_short(&self, need: Need);
 

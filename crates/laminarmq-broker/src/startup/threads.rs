@@ -1,7 +1,7 @@
 //! The threads of a broker below the network layer: shards, flusher, controller and group coordinator.
 
 use crate::startup::error::StartError;
-use laminarmq::OpenFiles;
+use laminarmq::{OpenFiles, WriteBehind};
 use laminarmq_broker_engine::controller::{
     Controller, ControllerError, ControllerHandle, ControllerWiring, Events, LocalPartitions,
     Opener, ProducerIds, Request,
@@ -20,7 +20,7 @@ use laminarmq_broker_node::base::supervisor::spawn_thread;
 use laminarmq_broker_node::cluster::Cluster;
 use laminarmq_broker_node::config::{BrokerConfig, HostPort, Memory};
 use laminarmq_broker_node::disk::data_dir::{DataDir, JournalDir};
-use laminarmq_broker_node::limits::journal::{COPY_BYTES_MAX, EARLY_SYNC_BYTES, part_bytes};
+use laminarmq_broker_node::limits::journal;
 use laminarmq_broker_node::limits::{
     APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
 };
@@ -30,7 +30,6 @@ use laminarmq_core::host::LogEvent;
 use laminarmq_core::metadata::{CreatePolicy, Image, MetadataState, Registry};
 use laminarmq_core::queues::QueueBudget;
 use laminarmq_core::shard::Input;
-use laminarmq_replica::journal::JournalLimits;
 use laminarmq_replica::{RaftStateFile, StateDir};
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -84,6 +83,7 @@ impl Engine {
             cluster.nodes.with(Registry::clone),
             saved,
             files.clone(),
+            shared.write_behind.clone(),
         );
         // An error below means that the process cannot start threads. Those already started stop with it.
         let storage = Storage::start(config, dir, shared, failure, metrics, files, &cluster);
@@ -203,6 +203,7 @@ impl Engine {
 struct SharedFiles {
     states: RaftStateFile<StateDir>,
     journal: NodeJournal,
+    write_behind: WriteBehind,
 }
 
 impl SharedFiles {
@@ -210,17 +211,19 @@ impl SharedFiles {
         let mut states = RaftStateFile::open(StateDir::new(dir.root()))?;
         dir.replay_journal(&mut states)?;
         dir.restore().raise_terms(&mut states, env.now_ms())?;
-        let limits = JournalLimits {
-            part_bytes: part_bytes(dir.space().numbers().measure.total, config.limits.memory),
-            copy_bytes: COPY_BYTES_MAX,
-            early_sync_bytes: EARLY_SYNC_BYTES,
-        };
+        let disk_bytes = dir.space().numbers().measure.total;
+        let pieces_bytes = Memory::of_pieces(config);
+        let limits = journal::limits(disk_bytes, config.limits.memory, pieces_bytes);
         let (place, env) = (
             JournalDir::new(dir.root(), Arc::clone(dir.space())),
             env.clone(),
         );
         let journal = NodeJournal::new(place, limits, Box::new(move || env.next_u64()));
-        Ok(Self { states, journal })
+        Ok(Self {
+            states,
+            journal,
+            write_behind: dir.space().write_behind(pieces_bytes),
+        })
     }
 }
 
@@ -267,7 +270,12 @@ impl Storage {
             Arc::clone(metrics),
             failure.clone(),
         );
-        let flush = flusher.start(config.flush_threads, shared.states, shared.journal)?;
+        let flush = flusher.start(
+            config.flush_threads,
+            shared.states,
+            shared.journal,
+            shared.write_behind,
+        )?;
         let (applied_sender, applied) = mpsc::channel(APPLIED_QUEUE_LEN);
         let (events_sender, events) = mpsc::channel(GROUP_EVENTS_LEN);
         let (removals, jobs) = (Arc::clone(dir.removals()), DiskJobs::new());

@@ -85,6 +85,8 @@ pub struct ReplicaConfig {
     pub flush: Flush,
     /// The name of the log's directory, if its appends may go to the [journal](crate::journal).
     pub journal_name: Option<Arc<str>>,
+    /// Lets the appends that go to the journal wait in memory, with [`Flush::Sync`]. See [`Replica::write_buffer`](crate::Replica::write_buffer).
+    pub write_behind: Option<laminarmq::WriteBehind>,
     /// Whether the group has a state machine. If so, every committed command is returned again
     /// after opening, from the start of the log.
     pub state_machine: bool,
@@ -189,6 +191,7 @@ impl ReplicaConfig {
             campaigns_first: false,
             flush: Flush::Sync,
             journal_name: None,
+            write_behind: None,
             state_machine: false,
             hides_commands: false,
             has_copies: false,

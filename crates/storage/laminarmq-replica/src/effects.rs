@@ -14,7 +14,8 @@ use crate::{DiskJob, LogIndex, Offset, PeerMessage, PersistJob, ReplicaId, Role,
 pub struct Effects<E: LogEnv> {
     /// Messages to send, in this order per peer. Losing some is allowed.
     pub messages: Vec<(ReplicaId, PeerMessage)>,
-    /// Proposals that this replica has appended to its log (`acks=1` waits for this), in log order.
+    /// Proposals that this replica has appended to its log, in log order. `acks=1` waits for this, and for
+    /// [`Replica::write_buffer`](crate::Replica::write_buffer).
     pub appended: Vec<Appended>,
     /// Proposals that are persisted on a quorum (`acks=all` waits for this), in log order. Trims, membership changes
     /// and commands are listed once this replica has applied them, so later reads from it reflect them.
@@ -28,7 +29,7 @@ pub struct Effects<E: LogEnv> {
     pub dropped: Vec<(Token, DropReason)>,
     /// A job to run on another thread. Pass its result to
     /// [`Replica::on_persisted`](crate::Replica::on_persisted). At most one job is in flight.
-    pub persist: Option<PersistJob<E>>,
+    pub persist: Option<Box<PersistJob<E>>>,
     /// Jobs to run on other threads, in any order. Pass each result to [`Replica::on_job_done`](crate::Replica::on_job_done).
     /// Only a few are in flight at a time.
     pub jobs: Vec<DiskJob<E>>,

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use laminarmq::{Log, LogEnv, SyncDone, SyncTicket, TailPosition};
+use laminarmq::{Log, LogEnv, SyncDone, SyncTicket};
 
 use crate::state::{RaftStateFile, StateFs, StateWriteError};
 use crate::{GroupId, GroupState};
@@ -22,8 +21,6 @@ pub struct PersistJob<E: LogEnv> {
     /// The state to write to the raft-state file and sync.
     pub state: Option<GroupState>,
     pub(crate) journal: JournalUse,
-    /// See [`Self::read_copy`].
-    pub(crate) copy: Option<(TailPosition, Bytes)>,
     pub(crate) synced: Option<SyncDone>,
     failure: Option<StateWriteError>,
 }
@@ -74,7 +71,6 @@ impl<E: LogEnv> PersistJob<E> {
             ticket,
             state,
             journal,
-            copy: None,
             synced: None,
             failure: None,
         }
@@ -110,11 +106,6 @@ impl<E: LogEnv> PersistJob<E> {
             .as_ref()
             .filter(|_| matches!(self.journal, JournalUse::Copy(_)));
         ticket?.tail_bytes()
-    }
-
-    /// Reads the copy of its appends now, while the journal may be syncing others. Otherwise the journal reads it.
-    pub fn read_copy(&mut self) {
-        self.copy = self.ticket.as_ref().and_then(SyncTicket::read_tail);
     }
 
     /// Syncs the files of the log.

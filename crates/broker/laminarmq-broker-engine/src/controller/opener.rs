@@ -1,6 +1,6 @@
 //! Opens the replicas of this node's partitions: directory, log, and persisted Raft state.
 
-use laminarmq::{FileEnv, Log, OpenFiles, Recovery};
+use laminarmq::{FileEnv, Log, OpenFiles, Recovery, WriteBehind};
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::disk::data_dir::{
     DataDir, DataDirError, Expected, PartitionMeta, PartitionName,
@@ -84,6 +84,7 @@ pub struct Opener {
     registry: Registry,
     /// Open files of all partitions; their number is limited.
     files: OpenFiles,
+    write_behind: WriteBehind,
     /// The Raft state that was persisted when the broker started. Each entry is removed when its group is
     /// opened.
     saved: Mutex<HashMap<GroupId, GroupState>>,
@@ -99,6 +100,7 @@ impl Opener {
         registry: Registry,
         saved: Vec<GroupState>,
         files: OpenFiles,
+        write_behind: WriteBehind,
     ) -> Self {
         let saved = saved
             .into_iter()
@@ -112,6 +114,7 @@ impl Opener {
             node,
             registry,
             files,
+            write_behind,
             saved: Mutex::new(saved),
             repaired: Mutex::default(),
         }
@@ -206,6 +209,7 @@ impl Opener {
         let mut config = self.replicas.partition_config(topic, placed, settings);
         let name = PartitionName::new(&topic.name, partition);
         config.journal_name = Some(name.to_string().into());
+        config.write_behind = Some(self.write_behind.clone());
         let meta = PartitionMeta::new(topic.id.0, placed.group.0, config.replica.get());
         let stored = || {
             self.dir
@@ -302,7 +306,12 @@ impl Opener {
             }
         })?;
         if log.damaged_segments().next().is_none() {
-            log_recovery(name, log.recovery(), self.env.monotonic() - began);
+            log_recovery(
+                name,
+                log.recovery(),
+                saved.as_ref(),
+                self.env.monotonic() - began,
+            );
         }
         if saved.is_some() {
             self.check_for_loss(name, placed, &mut config, &log)?;
@@ -366,7 +375,12 @@ impl Opener {
 }
 
 /// Logs the recovery of a log, unless the log had been closed cleanly.
-fn log_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
+fn log_recovery(
+    name: &PartitionName,
+    recovery: &Recovery,
+    saved: Option<&GroupState>,
+    took: Duration,
+) {
     let Recovery {
         bytes_cut,
         zeros_cut,
@@ -390,13 +404,17 @@ fn log_recovery(name: &PartitionName, recovery: &Recovery, took: Duration) {
             "log recovered: truncated a partial write at the end"
         );
     } else if zeros_cut + indexes_rebuilt + bytes_scanned > 0 {
+        let result = match saved {
+            Some(state) if state.in_doubt => "it may lack its latest records",
+            Some(_) | None => "no data was lost",
+        };
         tracing::info!(
             partition = %name,
             zeros_cut,
             indexes_rebuilt,
             bytes_scanned,
             took_ms,
-            "log recovered: no data was lost"
+            "log recovered: {result}"
         );
     }
 }

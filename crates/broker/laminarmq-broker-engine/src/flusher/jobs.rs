@@ -1,6 +1,6 @@
 //! What the threads of the flusher pass to each other.
 
-use laminarmq::{DeferredSync, FileEnv};
+use laminarmq::FileEnv;
 use laminarmq_broker_node::disk::data_dir::DiskFile;
 use laminarmq_broker_node::limits::journal::{COPY_BYTES_MAX, ENTRY_BYTES_MAX};
 use laminarmq_replica::journal::{Checkpoint, Extended, Extension};
@@ -46,13 +46,11 @@ pub(super) enum JournalJob {
 /// Background work of the journal, which has at most one in progress.
 pub(super) enum Upkeep {
     Checkpoint(Checkpoint<FileEnv>),
-    EarlySync(DeferredSync<FileEnv>),
     Extension(Extension<DiskFile>),
 }
 
 pub(super) enum UpkeepDone {
     Checkpoint(io::Result<()>),
-    EarlySync(io::Result<()>),
     Extension(Extended<DiskFile>),
 }
 

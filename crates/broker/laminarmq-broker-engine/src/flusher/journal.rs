@@ -40,7 +40,6 @@ pub(super) fn run(shared: &Shared, journal: NodeJournal) {
         if writer.journal.bytes() == 0 {
             since = metrics.now();
         }
-        shared.read_copies_bytes.store(0, Relaxed);
         for job in jobs {
             match job {
                 JournalJob::Persist(job) => persists.push(job),
@@ -84,12 +83,10 @@ impl Writer<'_> {
             return None;
         }
         let checkpoint = self.journal.take_checkpoint().map(Upkeep::Checkpoint);
-        let upkeep = checkpoint
-            .or_else(|| self.journal.take_early_sync().map(Upkeep::EarlySync))
-            .or_else(|| {
-                self.write(NodeJournal::take_extension)
-                    .map(Upkeep::Extension)
-            });
+        let upkeep = checkpoint.or_else(|| {
+            self.write(NodeJournal::take_extension)
+                .map(Upkeep::Extension)
+        });
         self.awaits_upkeep = upkeep.is_some();
         upkeep
     }
@@ -98,7 +95,6 @@ impl Writer<'_> {
         self.awaits_upkeep = false;
         self.write(|journal| match done {
             UpkeepDone::Checkpoint(synced) => journal.release(synced),
-            UpkeepDone::EarlySync(synced) => journal.synced_early(synced),
             UpkeepDone::Extension(extended) => journal.extended(extended),
         });
     }
@@ -118,6 +114,10 @@ impl Writer<'_> {
             .flush
             .journaled(offered - refused, refused, metrics.since(began));
         self.shared.pass_on(jobs.drain(..));
+        let earlier_pieces = &self.shared.earlier_pieces;
+        if self.journal.pieces().update(self.shared.budget.now()) && earlier_pieces.len() == 0 {
+            earlier_pieces.push(());
+        }
     }
 
     /// Empties the journal, after the thread of its upkeep has ended. After a failure, the next start needs it.
@@ -126,7 +126,7 @@ impl Writer<'_> {
             self.journal.begin_checkpoint();
             let checkpoint = || self.journal.take_checkpoint().map(Upkeep::Checkpoint);
             let Some(upkeep) = self.shared.upkeep.pop().or_else(checkpoint) else {
-                return self.write(NodeJournal::remove_unused);
+                return self.write(NodeJournal::clear_unused);
             };
             let done = upkeep.run(&self.probe, || 100);
             self.end_upkeep(done);

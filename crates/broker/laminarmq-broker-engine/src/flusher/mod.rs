@@ -6,6 +6,7 @@
 //! ```
 //!
 //! - The journal takes small appends while several logs are busy. What it cannot take goes to the pool.
+//! - Those appends wait in memory. A further thread writes them to their segments.
 //! - A shard has at most one job per partition in flight. So the queues are bounded by the number of partitions, and
 //!   submitting a job never blocks.
 //! - A failed sync or save is fatal and never retried: the replica is closed, and the broker stops.
@@ -13,6 +14,7 @@
 mod busy;
 mod jobs;
 mod journal;
+mod pieces;
 mod shared;
 mod states;
 mod upkeep;
@@ -21,18 +23,20 @@ use super::queue::Queue;
 pub(crate) use jobs::FlushJob;
 use jobs::{Forget, JournalJob, StateJob};
 pub use journal::NodeJournal;
+use laminarmq::WriteBehind;
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::Router;
 use laminarmq_broker_node::base::supervisor::spawn_blocking_thread;
 use laminarmq_broker_node::disk::budget::DiskBudget;
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::PARTITIONS_MAX;
+use laminarmq_broker_node::limits::journal::WRITE_BACKS_LEN;
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs};
 use shared::Shared;
 use std::fmt;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use tokio::sync::oneshot;
@@ -50,6 +54,8 @@ pub struct FlushThreads {
     flusher: Flusher,
     pool: Vec<JoinHandle<()>>,
     upkeep: JoinHandle<()>,
+    pieces: JoinHandle<()>,
+    write_backs: JoinHandle<()>,
     journal: JoinHandle<()>,
     states: JoinHandle<()>,
 }
@@ -72,10 +78,11 @@ impl Flusher {
             syncs: Queue::new(QUEUE_LEN),
             journal: Queue::new(QUEUE_LEN),
             upkeep: Queue::new(1),
+            earlier_pieces: Queue::new(1),
+            write_backs: Queue::new(WRITE_BACKS_LEN),
             states: Queue::new(QUEUE_LEN),
             has_journal: AtomicBool::new(false),
             busy_logs: Mutex::default(),
-            read_copies_bytes: AtomicUsize::new(0),
             pressure: AtomicU64::new(0),
             budget,
             router,
@@ -96,13 +103,19 @@ impl Flusher {
         threads: usize,
         states: RaftStateFile<F>,
         journal: NodeJournal,
+        write_behind: WriteBehind,
     ) -> io::Result<FlushThreads> {
         let pool = (0..threads)
             .map(|number| self.spawn(&format!("flush-{number}"), move |it| it.sync_logs(threads)));
+        let schedule = journal.pieces().clone();
         Ok(FlushThreads {
             flusher: self.clone(),
             pool: pool.collect::<io::Result<_>>()?,
             upkeep: self.spawn("checkpoint", upkeep::run)?,
+            pieces: self.spawn("write-behind", move |it| {
+                pieces::write(it, &schedule, &write_behind)
+            })?,
+            write_backs: self.spawn("write-back", pieces::start_write_backs)?,
             journal: self.spawn("journal", |it| journal::run(it, journal))?,
             states: self.spawn("raft-state", |it| states::run(it, states))?,
         })
@@ -129,7 +142,7 @@ impl Flusher {
         }
         if self.0.uses_journal(jobs) {
             self.0.journal.push_all(
-                jobs.extract_if(.., |it| self.0.prepare_copy(it))
+                jobs.extract_if(.., |it| it.small_copy().is_some())
                     .map(JournalJob::Persist)
                     .collect(),
             );
@@ -165,8 +178,13 @@ impl FlushThreads {
         }
         shared.journal.close();
         let _ = self.journal.join();
+        shared.earlier_pieces.close();
+        let _ = self.pieces.join();
+        shared.write_backs.close();
         shared.states.close();
-        let _ = self.states.join();
+        for thread in [self.write_backs, self.states] {
+            let _ = thread.join();
+        }
     }
 }
 

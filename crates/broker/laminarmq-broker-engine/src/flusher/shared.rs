@@ -7,24 +7,26 @@ use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::{Handover, Router};
 use laminarmq_broker_node::disk::budget::DiskBudget;
 use laminarmq_broker_node::disk::space::Space;
-use laminarmq_broker_node::limits::journal::{READ_COPIES_BYTES_MAX, SYNC_BATCH_LEN};
+use laminarmq_broker_node::limits::journal::SYNC_BATCH_LEN;
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_core::shard::Input;
 use laminarmq_core::space::{DiskSpace, Level};
 use laminarmq_replica::PersistStep;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use laminarmq_replica::journal::WriteBacks;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 pub(super) struct Shared {
     pub(super) syncs: Queue<FlushJob>,
     pub(super) journal: Queue<JournalJob>,
     pub(super) upkeep: Queue<Upkeep>,
+    /// Wakes the thread that writes the pieces.
+    pub(super) earlier_pieces: Queue<()>,
+    pub(super) write_backs: Queue<WriteBacks>,
     pub(super) states: Queue<StateJob>,
     /// Whether the feature level of the journal is finalized.
     pub(super) has_journal: AtomicBool,
     pub(super) busy_logs: Mutex<BusyLogs>,
-    /// The size of the copies that were submitted since the journal last took its jobs.
-    pub(super) read_copies_bytes: AtomicUsize,
     /// See [`Journal::pressure`](laminarmq_replica::journal::Journal::pressure).
     pub(super) pressure: AtomicU64,
     pub(super) budget: Arc<DiskBudget>,
@@ -35,18 +37,6 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Returns whether a job is for the journal, and reads its copy if there is memory for that. The bytes are still in the cache of
-    /// the shard's processor, and the journal may be syncing.
-    pub(super) fn prepare_copy(&self, it: &mut FlushJob) -> bool {
-        let Some(bytes) = it.small_copy() else {
-            return false;
-        };
-        if self.read_copies_bytes.fetch_add(bytes, Relaxed) < READ_COPIES_BYTES_MAX {
-            it.job.read_copy();
-        }
-        true
-    }
-
     pub(super) fn uses_journal(&self, jobs: &[FlushJob]) -> bool {
         let small = jobs.iter().filter(|it| it.small_copy().is_some());
         let mut logs = self.busy_logs.lock().expect("no holder panics");

@@ -4,9 +4,8 @@ use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::routing::ShardInput;
 use laminarmq_broker_node::config::BuildInfo;
 use laminarmq_broker_node::disk::data_dir::JournalDir;
-use laminarmq_broker_node::limits::journal::{COPY_BYTES_MAX, EARLY_SYNC_BYTES, ENTRY_BYTES_MAX};
+use laminarmq_broker_node::limits::journal::{self, COPY_BYTES_MAX, ENTRY_BYTES_MAX};
 use laminarmq_core::shard::Input;
-use laminarmq_replica::journal::JournalLimits;
 use laminarmq_replica::{
     Membership, PersistDone, PersistJob, Replica, ReplicaConfig, ReplicaId, StateDir,
 };
@@ -80,9 +79,9 @@ struct Bench {
     results: Vec<ShardInput>,
 }
 
-fn flush_job(job: PersistJob<FileEnv>) -> FlushJob {
+fn flush_job(job: Box<PersistJob<FileEnv>>) -> FlushJob {
     FlushJob {
-        job: Box::new(job),
+        job,
         entries: 1,
         shard: 0,
     }
@@ -101,19 +100,16 @@ impl Bench {
         let (sender, mailbox) = mpsc::channel(64);
         let router = Arc::new(Router::new(vec![sender]));
         let space = Space::open(root.path()).unwrap();
-        let limits = JournalLimits {
-            part_bytes: 1 << 20,
-            copy_bytes: COPY_BYTES_MAX,
-            early_sync_bytes: EARLY_SYNC_BYTES,
-        };
+        let limits = journal::limits(1 << 30, 8 << 20, 1 << 20);
         let journal = NodeJournal::new(
             JournalDir::new(root.path(), Arc::clone(&space)),
             limits,
             Box::new(|| 7),
         );
         let budget = Arc::new(DiskBudget::new(Env::system()));
+        let write_behind = space.write_behind(1 << 20);
         let flusher = Flusher::new(router, space, budget, metrics(), FailStop::new());
-        let threads = flusher.start(2, states, journal).unwrap();
+        let threads = flusher.start(2, states, journal, write_behind).unwrap();
         Self {
             root,
             flusher,
@@ -257,9 +253,10 @@ fn is_journaled(is_enabled: bool, logs: u64, sizes: &[usize]) -> bool {
     bench.flusher.submit(&mut jobs);
     (0..logs).for_each(|_| drop(bench.result()));
     let file = bench.root.path().join("journal-0");
-    let was_used = file.exists();
+    let is_used = || file.metadata().is_ok_and(|it| it.len() > 0);
+    let was_used = is_used();
     bench.threads.finish();
-    assert!(!file.exists(), "a clean shutdown leaves no journal");
+    assert!(!is_used(), "a clean shutdown empties the journal");
     was_used
 }
 

@@ -2,11 +2,10 @@
 
 use super::jobs::{JournalJob, Upkeep, UpkeepDone};
 use super::shared::Shared;
-use laminarmq::SyncNow;
 use laminarmq_broker_node::base::disk_watch::Probe;
 use laminarmq_broker_node::disk::budget::Urgency;
 use laminarmq_broker_node::limits::journal::{
-    PRESSURE_BEHIND, PRESSURE_CRITICAL, PRESSURE_PER_HASTE,
+    CHECKPOINT_STEP_LEN, PRESSURE_BEHIND, PRESSURE_CRITICAL, PRESSURE_PER_HASTE,
 };
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -14,13 +13,15 @@ impl Upkeep {
     /// Calls `pause` between its steps, which returns the pressure on the journal.
     pub(super) fn run(self, probe: &Probe, mut pause: impl FnMut() -> u64) -> UpkeepDone {
         match self {
-            Self::Checkpoint(mut checkpoint) => loop {
-                match probe.during(|| checkpoint.step()) {
-                    Ok(true) => checkpoint.set_haste(haste(pause())),
-                    last => return UpkeepDone::Checkpoint(last.map(drop)),
+            Self::Checkpoint(mut checkpoint) => {
+                let mut pressure = 0;
+                loop {
+                    match probe.during(|| checkpoint.step(step_len(pressure))) {
+                        Ok(true) => pressure = pause(),
+                        last => return UpkeepDone::Checkpoint(last.map(drop)),
+                    }
                 }
-            },
-            Self::EarlySync(store) => UpkeepDone::EarlySync(probe.during(|| store.sync())),
+            }
             Self::Extension(it) => UpkeepDone::Extension(probe.during(|| it.run())),
         }
     }
@@ -44,10 +45,14 @@ pub(super) fn run(shared: &Shared) {
     }
 }
 
-/// Longer steps slow the producers down evenly. A full journal would stop them until their logs are synced.
-fn haste(pressure: u64) -> usize {
-    let steps = pressure.saturating_sub(PRESSURE_CRITICAL) / PRESSURE_PER_HASTE;
-    1 + usize::try_from(steps).expect("the pressure is a percentage")
+/// The number of stores that a checkpoint syncs at a time. Longer steps slow the producers down evenly. A full journal would stop them
+/// until their logs are synced.
+fn step_len(pressure: u64) -> usize {
+    if pressure < PRESSURE_BEHIND {
+        return 1;
+    }
+    let haste = 1 + pressure.saturating_sub(PRESSURE_CRITICAL) / PRESSURE_PER_HASTE;
+    CHECKPOINT_STEP_LEN * usize::try_from(haste).expect("the pressure is a percentage")
 }
 
 fn urgency(shared: &Shared) -> Urgency {

@@ -5,6 +5,7 @@
 //! without lookups by timestamp and conversions to another codec, which need memory for the largest batch.
 
 use crate::config::BrokerConfig;
+use crate::limits::journal::PIECES_BYTES_MAX;
 use crate::limits::security::logins::{
     PENDING_LOGIN_MEMORY_BYTES, PENDING_LOGINS_MAX, TLS_MEMORY_BYTES,
 };
@@ -21,7 +22,8 @@ use laminarmq_core::transactions::TRANSACTIONS_PARTITIONS;
 /// Shares in percent of the memory that remains after the fixed part. The rest covers fragmentation in the allocator
 /// and the pages of `/metrics`.
 const REQUESTS: u64 = 20;
-const FETCHES: u64 = 13;
+const FETCHES: u64 = 10;
+const PIECES: u64 = 3;
 const QUEUES: u64 = 3;
 const SESSIONS: u64 = 1;
 const TAILS: u64 = 3;
@@ -40,6 +42,7 @@ const PARTITIONS: u64 = 8;
 const _: () = assert!(
     REQUESTS
         + FETCHES
+        + PIECES
         + QUEUES
         + SESSIONS
         + TAILS
@@ -114,6 +117,12 @@ impl Memory {
     /// Memory for the jobs of all share groups, in bytes.
     pub fn of_queues(config: &BrokerConfig) -> u64 {
         config.limits.memory.saturating_sub(MEMORY_FIXED_BYTES) / 100 * QUEUES
+    }
+
+    /// Memory for the appends that are in the journal, and not in their segments yet, in bytes.
+    pub fn of_pieces(config: &BrokerConfig) -> usize {
+        let share = config.limits.memory.saturating_sub(MEMORY_FIXED_BYTES) / 100 * PIECES;
+        usize::try_from(share.min(PIECES_BYTES_MAX)).expect("it was limited")
     }
 
     /// Divides `limits.memory`: lowers every limit that exceeds its share.
@@ -197,6 +206,7 @@ mod tests {
                 + limits.tail_cache_bytes
                 + Memory::caches_of_shard(&config, 1).index_bytes
                 + Memory::of_queues(&config)
+                + Memory::of_pieces(&config) as u64
                 + shares.schema_bytes as u64
                 + jobs as u64 * SEARCH_MEMORY_BYTES
                 + shares.compaction_bytes

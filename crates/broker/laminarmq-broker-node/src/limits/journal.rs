@@ -1,5 +1,6 @@
 //! Limits of the journal, and of the syncs of many logs.
 
+use laminarmq_replica::journal::{JournalLimits, PieceLimits};
 use std::time::Duration;
 
 /// Maximum size of each of the two parts of the journal. It bounds the time of a replay.
@@ -17,23 +18,32 @@ pub const ENTRY_BYTES_MAX: usize = 32 << 10;
 /// Maximum size of the appends of one log that are copied at a time. It has room for the backlog after a stall.
 pub const COPY_BYTES_MAX: usize = 256 << 10;
 
-/// Maximum size of the copies that shards have read, and that wait for the journal. It reads further ones itself.
-pub const READ_COPIES_BYTES_MAX: usize = 1 << 20;
+/// The appends of a log that wait in memory are written at this size, or at down to half of it.
+const PIECE_BYTES: usize = 512 << 10;
 
-/// A store is synced in the background after copies of this size.
-pub const EARLY_SYNC_BYTES: usize = 256 << 10;
+/// They are written at most this long after the first one became durable. The rest of a second is for their thread.
+const PIECE_DELAY: Duration = Duration::from_millis(750);
+
+/// Maximum memory of all such appends. With more, their pieces would hardly be cheaper to write.
+pub const PIECES_BYTES_MAX: u64 = 64 << 20;
+
+/// Maximum number of lists of written segments whose write-back waits for the disk.
+pub const WRITE_BACKS_LEN: usize = 256;
 
 /// A checkpoint is behind once the next part is this full, in percent.
 pub const PRESSURE_BEHIND: u64 = 15;
 
-/// From here on it has no pauses.
+/// From there on it syncs this many stores at a time, and before that one.
+pub const CHECKPOINT_STEP_LEN: usize = 8;
+
+/// From this pressure on it has no pauses.
 pub const PRESSURE_CRITICAL: u64 = 30;
 
 /// With each further rise by this much, its steps grow by their usual length.
 pub const PRESSURE_PER_HASTE: u64 = 8;
 
-/// Maximum age of a part when its checkpoint begins.
-pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum age of a part when its checkpoint begins. Each checkpoint delays some requests.
+pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The journal is used once this many logs are written in turn.
 pub const BUSY_LOGS_MIN: usize = 3;
@@ -44,9 +54,18 @@ pub const LINGER_HANDOVERS: usize = 64;
 /// Maximum number of logs whose write-back a flush thread starts before it syncs the first one.
 pub const SYNC_BATCH_LEN: usize = 16;
 
-/// The size of a part, for a disk and a memory of these sizes.
-pub fn part_bytes(disk: u64, memory: u64) -> u64 {
-    PART_BYTES_MAX
-        .min(disk / DISK_PART)
-        .min(memory / MEMORY_PART)
+/// The limits for a disk, a memory, and a share of it for pieces of these sizes.
+pub fn limits(disk: u64, memory: u64, pieces_bytes: usize) -> JournalLimits {
+    JournalLimits {
+        part_bytes: PART_BYTES_MAX
+            .min(disk / DISK_PART)
+            .min(memory / MEMORY_PART),
+        copy_bytes: COPY_BYTES_MAX,
+        pieces: PieceLimits {
+            bytes: PIECE_BYTES,
+            delay: PIECE_DELAY,
+            // The other half is for the pieces that are being written, and for the last block of each.
+            total_bytes: pieces_bytes / 2,
+        },
+    }
 }

@@ -102,6 +102,9 @@ pub const PARTITION_BYTES: u64 = 16 << 10;
 /// A warning is logged when less than this fraction (1/n) of the disk is free.
 pub const SPACE_WARNING_PART: u64 = 10;
 
+/// With less free space than that fraction and than this many bytes, segments return the blocks that they have allocated ahead.
+pub(crate) const NEARLY_FULL_BYTES: u64 = 4 << 30;
+
 /// Maximum interval between checks of the free disk space.
 pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -19,6 +19,7 @@ pub struct FlushMetrics {
     journaled: IntCounter,
     journal_refused: IntCounter,
     journal_bytes: IntGauge,
+    buffered_bytes: IntGauge,
 }
 
 impl FlushMetrics {
@@ -62,6 +63,11 @@ impl FlushMetrics {
                 "laminarmq_journal_bytes",
                 "Size of the journal that a start after a crash would replay.",
             ),
+            buffered_bytes: gauge(
+                registry,
+                "laminarmq_write_behind_bytes",
+                "Memory of the batches that wait for their write to a segment.",
+            ),
             saved_groups: counter(
                 registry,
                 "laminarmq_raft_state_saved_groups_total",
@@ -90,6 +96,10 @@ impl FlushMetrics {
 
     pub fn set_journal_bytes(&self, bytes: u64) {
         self.journal_bytes.set(bytes.cast_signed());
+    }
+
+    pub fn set_buffered_bytes(&self, bytes: usize) {
+        self.buffered_bytes.set((bytes as u64).cast_signed());
     }
 
     pub fn saved(&self, groups: usize, took: Duration) {

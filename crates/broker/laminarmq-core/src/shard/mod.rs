@@ -52,6 +52,8 @@ mod test_cluster;
 mod tests;
 #[cfg(test)]
 mod transfer_tests;
+#[cfg(test)]
+mod write_behind_tests;
 
 pub use caches::CacheLimits;
 pub use error::ShardError;

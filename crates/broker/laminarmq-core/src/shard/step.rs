@@ -550,6 +550,7 @@ impl<O: ShardTypeConfig> Shard<O> {
             needs_ticks |= partition.has_transactions() || partition.replica().is_damaged();
             // The transfer is first, because each change of the members would delay it.
             partition.hand_over_if_full()
+                | partition.can_free_space()
                 | partition.hand_over_if_slow()
                 | partition.hand_over_if_drained()
                 | partition.change_members(&mut token, out)

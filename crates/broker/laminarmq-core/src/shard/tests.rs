@@ -209,11 +209,20 @@ impl Bench {
 
     /// Runs the jobs in flight and returns their results to the shard.
     pub(super) fn persist(&mut self) -> Vec<Seen> {
+        self.complete_jobs(SyncTicket::run)
+    }
+
+    /// As [`Self::persist`], as if a journal had taken their appends.
+    pub(super) fn journal(&mut self) -> Vec<Seen> {
+        self.complete_jobs(|ticket| ticket.journaled().0)
+    }
+
+    fn complete_jobs(&mut self, complete: fn(SyncTicket<MemEnv>) -> SyncDone) -> Vec<Seen> {
         let jobs = std::mem::take(&mut self.jobs);
         assert!(!jobs.is_empty(), "there is a job to run");
         let run = |(group, job): (GroupId, PersistJob<MemEnv>)| Input::Persisted {
             group,
-            done: PersistDone::new(job.id(), job.ticket.map(SyncTicket::run), Ok(())),
+            done: PersistDone::new(job.id(), job.ticket.map(complete), Ok(())),
         };
         let inputs: Vec<_> = jobs.into_iter().map(run).collect();
         self.step(inputs)

@@ -2,7 +2,7 @@
 
 use std::hash::Hasher;
 
-use laminarmq::{Crc32cHasher, TailPosition};
+use laminarmq::{Crc32cHasher, LogEnv, SyncTicket, TailPosition};
 
 use crate::GroupId;
 use crate::wire::{Cursor, Decode, Short};
@@ -95,6 +95,40 @@ pub(super) fn records_length(salt: u64, header: &[u8]) -> Option<usize> {
     (found == salt && (1..=FRAME_BYTES_MAX).contains(&length)).then_some(length)
 }
 
+/// Appends a [`Record::Copy`] with the tail of a ticket. Returns false, without a change, if that cannot be read.
+pub(super) fn put_copy<E: LogEnv>(
+    out: &mut Vec<u8>,
+    group: GroupId,
+    name: &str,
+    ticket: &SyncTicket<E>,
+) -> bool {
+    let Some((at, length)) = ticket.tail_position().zip(ticket.tail_bytes()) else {
+        return false;
+    };
+    let before = out.len();
+    out.push(COPY);
+    for field in [group.get(), at.segment, at.position, at.previous_at] {
+        out.extend_from_slice(&field.to_le_bytes());
+    }
+    out.extend_from_slice(&at.previous_crc.to_le_bytes());
+    let name_length = u16::try_from(name.len()).expect("the name of a directory");
+    out.extend_from_slice(&name_length.to_le_bytes());
+    out.extend_from_slice(name.as_bytes());
+    let length = u32::try_from(length).expect("it fits into a frame");
+    out.extend_from_slice(&length.to_le_bytes());
+    let is_read = ticket.read_tail_into(out);
+    if !is_read {
+        out.truncate(before);
+    }
+    is_read
+}
+
+/// Appends a [`Record::Revocation`].
+pub(super) fn put_revocation(out: &mut Vec<u8>, group: GroupId) {
+    out.push(REVOCATION);
+    out.extend_from_slice(&group.get().to_le_bytes());
+}
+
 pub(super) enum Record<'a> {
     Copy {
         group: GroupId,
@@ -107,39 +141,6 @@ pub(super) enum Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        match *self {
-            Self::Copy {
-                group,
-                name,
-                at,
-                bytes,
-            } => {
-                out.push(COPY);
-                for field in [group.get(), at.segment, at.position, at.previous_at] {
-                    out.extend(field.to_le_bytes());
-                }
-                out.extend(at.previous_crc.to_le_bytes());
-                out.extend(
-                    u16::try_from(name.len())
-                        .expect("the name of a directory")
-                        .to_le_bytes(),
-                );
-                out.extend_from_slice(name.as_bytes());
-                out.extend(
-                    u32::try_from(bytes.len())
-                        .expect("it fits into a frame")
-                        .to_le_bytes(),
-                );
-                out.extend_from_slice(bytes);
-            }
-            Self::Revocation(group) => {
-                out.push(REVOCATION);
-                out.extend(group.get().to_le_bytes());
-            }
-        }
-    }
-
     pub(super) fn decode(cursor: &mut Cursor<'a>) -> Result<Self, Short> {
         let (kind, group) = (cursor.u8()?, GroupId(cursor.u64()?));
         match kind {

@@ -1,13 +1,14 @@
 //! The journal of a node: one sync makes the small appends of many logs durable (ADR 0033).
 //!
 //! - A frame is written only after the one before it was synced. So only the last one can be a partial write.
-//! - A part is released only after the stores with copies in it were synced, and before the part that follows it.
+//! - A part is released only after the stores with copies in it were written and synced, and before the part that follows it.
 //! - The newest part always has allocated space to revoke the copies of every log.
 //! - After a failed write or sync, nothing is written again.
 
 mod checkpoint;
 mod format;
 mod part_file;
+mod pieces;
 mod replay;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use crate::StateWriteError;
 
 pub use checkpoint::Checkpoint;
 pub use part_file::{Extended, Extension};
+pub use pieces::{PieceLimits, PieceSchedule, PieceWrites, WriteBacks};
 pub use replay::{JournalContents, JournaledLog, Replayed};
 pub use writer::{Journal, JournalLimits};
 
@@ -49,10 +51,10 @@ pub trait JournalFs {
     type File: JournalFile;
     /// Opens a file for reading; `None` if it does not exist.
     fn open(&self, name: &str) -> io::Result<Option<Self::File>>;
-    /// Creates an empty file with a durable name. `None`: the space or the descriptors do not allow that now.
+    /// Creates a file or empties it, durably. `None`: the space or the descriptors do not allow that now.
     fn create(&mut self, name: &str) -> io::Result<Option<Self::File>>;
-    /// Removes a file durably.
-    fn remove(&mut self, name: &str) -> io::Result<()>;
+    /// Empties a file durably. It stays, because a missing file counts as lost.
+    fn clear(&mut self, name: &str) -> io::Result<()>;
     /// Whether the journal may take this many more bytes of the disk.
     fn has_room(&self, bytes: u64) -> bool;
 }

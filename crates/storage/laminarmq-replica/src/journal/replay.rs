@@ -127,7 +127,7 @@ impl<F: JournalFile> JournalContents<F> {
         Ok(replayed)
     }
 
-    /// Ends a replay: saves that the replicas for which `may_lack` is true are in doubt, and then removes the journal.
+    /// Ends a replay: saves that the replicas for which `may_lack` is true are in doubt, and then empties the journal.
     pub fn finish(
         self,
         fs: &mut impl JournalFs,
@@ -143,9 +143,12 @@ impl<F: JournalFile> JournalContents<F> {
             .collect();
         states.save(doubted).map_err(io::Error::other)?;
         // The newer part has revocations of the older one, so it goes last.
-        self.files
-            .into_iter()
-            .try_for_each(|(name, _)| fs.remove(name))
+        let names: Vec<_> = self.files.into_iter().map(|(name, _)| name).collect();
+        names.iter().try_for_each(|name| fs.clear(name))?;
+        for name in JOURNAL_FILES.iter().filter(|name| !names.contains(name)) {
+            fs.create(name)?;
+        }
+        Ok(())
     }
 
     fn corrupt(&mut self, name: &str, position: u64) {

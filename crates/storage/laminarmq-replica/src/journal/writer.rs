@@ -6,26 +6,29 @@ use std::io;
 use laminarmq::{DeferredSync, LogEnv};
 
 use super::format::{
-    COPY_HEADER_BYTES, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Header, REVOCATION_BYTES, Record,
-    SECTOR, frame_header,
+    COPY_HEADER_BYTES, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Header, REVOCATION_BYTES, SECTOR,
+    frame_header, put_copy, put_revocation,
 };
 use super::part_file::{GROWTH_BYTES, PartFile};
-use super::{Checkpoint, Extended, Extension, JOURNAL_FILES, JournalFs, Written, failed};
+use super::{
+    Checkpoint, Extended, Extension, JOURNAL_FILES, JournalFs, PieceLimits, PieceSchedule, Written,
+    failed,
+};
 use crate::persist_job::JournalUse;
 use crate::{GroupId, PersistJob, PersistStep, RandomSource, StateWriteError};
 
 /// Once a part has filled half of its file, the other file is extended to this multiple of its length.
 const GROWTH_FACTOR: u64 = 4;
 
-/// The sizes of a journal, in bytes.
+/// The limits of a journal.
 #[derive(Clone, Copy, Debug)]
 pub struct JournalLimits {
-    /// Of each of the two parts.
+    /// The size of each of the two parts.
     pub part_bytes: u64,
-    /// Of one copy; at most 1 MiB.
+    /// The size of one copy; at most 1 MiB.
     pub copy_bytes: usize,
-    /// Of the copies of one log after which its store is [synced early](Journal::take_early_sync).
-    pub early_sync_bytes: usize,
+    /// When the stores of its copies are written.
+    pub pieces: PieceLimits,
 }
 
 /// A part that is not released.
@@ -36,13 +39,6 @@ struct Part<F> {
     end: u64,
     /// Its checkpoint has begun, and it takes only revocations.
     is_closed: bool,
-}
-
-/// The copies of a log that no checkpoint covers yet.
-struct Unsynced<E: LogEnv> {
-    sync: DeferredSync<E>,
-    /// Since its last early sync.
-    bytes: usize,
 }
 
 /// The journal of a running node; see the [module](super).
@@ -59,9 +55,8 @@ pub struct Journal<F: JournalFs, E: LogEnv> {
     is_extending: bool,
     generation: u64,
     /// The logs with copies. `None`: the checkpoint in progress covers all of them.
-    logs: BTreeMap<GroupId, Option<Unsynced<E>>>,
-    /// The size of a part limits their number.
-    early_syncs: VecDeque<(GroupId, DeferredSync<E>)>,
+    logs: BTreeMap<GroupId, Option<DeferredSync<E>>>,
+    pieces: PieceSchedule,
     /// The next frame, beginning with space for its header.
     frame: Vec<u8>,
     checkpoint: Option<Checkpoint<E>>,
@@ -70,7 +65,7 @@ pub struct Journal<F: JournalFs, E: LogEnv> {
 
 impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     /// An empty journal, which creates its files when it needs them. Those of an earlier process must have been
-    /// [removed](super::JournalContents::finish).
+    /// [emptied](super::JournalContents::finish).
     pub fn new(fs: F, limits: JournalLimits, random: Box<dyn RandomSource + Send>) -> Self {
         assert!(
             limits.copy_bytes <= FRAME_BYTES_MAX / 2,
@@ -86,7 +81,7 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             is_extending: false,
             generation: 0,
             logs: BTreeMap::new(),
-            early_syncs: VecDeque::new(),
+            pieces: PieceSchedule::new(limits.pieces),
             frame: vec![0; FRAME_HEADER_BYTES],
             checkpoint: None,
             failed: None,
@@ -126,12 +121,8 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     pub fn begin_checkpoint(&mut self) {
         if let Some(part) = self.parts.front_mut().filter(|part| !part.is_closed) {
             part.is_closed = true;
-            self.early_syncs.clear();
-            let stores = self
-                .logs
-                .values_mut()
-                .filter_map(|it| Some(it.take()?.sync));
-            self.checkpoint = Some(Checkpoint::new(stores.collect(), part.end));
+            let stores = self.logs.values_mut().filter_map(Option::take);
+            self.checkpoint = Some(Checkpoint::new(stores.collect()));
         }
     }
 
@@ -148,7 +139,9 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             let mut stored = part.expect("a checkpoint is in progress").stored;
             stored.write_durably(0, &Header::RELEASED.encode())?;
             journal.unused.push(stored);
-            journal.logs.retain(|_, sync| sync.is_some());
+            for (group, _) in journal.logs.extract_if(.., |_, sync| sync.is_none()) {
+                journal.pieces.lock().forget(group);
+            }
             Ok(())
         })
     }
@@ -160,15 +153,9 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             .map_or(0, |part| part.end * 100 / self.limits.part_bytes)
     }
 
-    /// Returns the sync of a store with many copies, for another thread. It releases nothing, but keeps the next sync of that store
-    /// short, for which clients wait at a roll.
-    pub fn take_early_sync(&mut self) -> Option<DeferredSync<E>> {
-        self.early_syncs.pop_front().map(|(_, sync)| sync)
-    }
-
-    /// Takes the result of such a sync, before that of a later checkpoint.
-    pub fn synced_early(&mut self, synced: io::Result<()>) -> Written {
-        self.unless_failed(|_| synced.map_err(failed("syncing a segment")))
+    /// Says when the appends that wait in memory must be written. Without it, only checkpoints write them.
+    pub fn pieces(&self) -> &PieceSchedule {
+        &self.pieces
     }
 
     /// Returns the next step of extending the unused file. If nobody runs these, commits write the zeros.
@@ -193,13 +180,13 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
         })
     }
 
-    /// Removes the files that have no copies, to free their space.
-    pub fn remove_unused(&mut self) -> Written {
+    /// Empties the files that have no copies, to free their space.
+    pub fn clear_unused(&mut self) -> Written {
         self.unless_failed(|journal| {
             let mut unused = journal.unused.drain(..);
             unused
-                .try_for_each(|stored| journal.fs.remove(stored.name))
-                .map_err(failed("removing a file"))
+                .try_for_each(|stored| journal.fs.clear(stored.name))
+                .map_err(failed("emptying a file"))
         })
     }
 
@@ -228,7 +215,6 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
     }
 
     fn stage(&mut self, job: &mut PersistJob<E>) -> Written {
-        let copy = job.copy.take();
         if job.next_step() == PersistStep::Revoke {
             job.journal = JournalUse::None;
             return self.stage_revocation(job.group);
@@ -240,39 +226,22 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             return Ok(());
         };
         if self.make_room(COPY_HEADER_BYTES + name.len() + length)?
-            && let Some((at, bytes)) = copy.or_else(|| job.ticket.as_ref()?.read_tail())
+            && let Some(ticket) =
+                (job.ticket).take_if(|ticket| put_copy(&mut self.frame, job.group, name, ticket))
         {
-            Record::Copy {
-                group: job.group,
-                name,
-                at,
-                bytes: &bytes,
-            }
-            .encode(&mut self.frame);
-            let (done, sync) = job.ticket.take().expect("it was just read").journaled();
+            let (done, sync) = ticket.journaled();
             job.synced = Some(done);
-            self.defer(job.group, sync, length);
+            self.pieces.lock().add(job.group, length, &sync);
+            self.logs.insert(job.group, Some(sync));
         }
         Ok(())
     }
 
-    fn defer(&mut self, group: GroupId, sync: DeferredSync<E>, mut bytes: usize) {
-        let unsynced = self.logs.entry(group).or_default();
-        match unsynced.take() {
-            Some(earlier) if earlier.bytes >= self.limits.early_sync_bytes => {
-                self.early_syncs.push_back((group, earlier.sync));
-            }
-            Some(earlier) => bytes += earlier.bytes,
-            None => {}
-        }
-        *unsynced = Some(Unsynced { sync, bytes });
-    }
-
     fn stage_revocation(&mut self, group: GroupId) -> Written {
         if self.logs.remove(&group).is_some() {
-            self.early_syncs.retain(|(it, _)| *it != group);
+            self.pieces.lock().forget(group);
             self.limit_frame(REVOCATION_BYTES)?;
-            Record::Revocation(group).encode(&mut self.frame);
+            put_revocation(&mut self.frame, group);
         }
         Ok(())
     }

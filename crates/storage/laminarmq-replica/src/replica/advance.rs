@@ -129,7 +129,7 @@ impl<E: LogEnv> Replica<E> {
                 effects.more = true;
                 break;
             }
-            if !self.settle(effects) {
+            if !self.settle(effects)? {
                 break;
             }
         }
@@ -137,7 +137,7 @@ impl<E: LogEnv> Replica<E> {
         self.settle_doubt(effects);
         self.send_compaction_progress(effects);
         if self.persisting.doubt == EndOfDoubt::Unsaved {
-            self.settle(effects);
+            self.settle(effects)?;
         }
         if self.persisting.doubt == EndOfDoubt::Saved {
             self.persisting.doubt = EndOfDoubt::No;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use laminarmq::{Append, AppendError, LogEnv, poll_ready};
 use laminarmq_kafka::batch::{BatchHeader, HEAD_BYTES, NO_TIMESTAMP};
 
-use crate::config::RECORD_OVERHEAD_BYTES;
+use crate::config::{Flush, RECORD_OVERHEAD_BYTES};
 use crate::consensus::NewEntry;
 use crate::payload_queue::{Queued, Waiting};
 use crate::replica::{Answered, Replica, Tracked};
@@ -270,7 +270,11 @@ impl<E: LogEnv> Replica<E> {
                 .skip(1)
                 .position(|record| record.flags & FLAG_ROLL != 0);
             let (run, after) = rest.split_at(run.map_or(rest.len(), |at| at + 1));
-            match poll_ready(log.append_many(run)) {
+            let appended = match (&self.config.write_behind, self.config.flush) {
+                (Some(limits), Flush::Sync) => poll_ready(log.append_behind(run, limits)),
+                _ => poll_ready(log.append_many(run)),
+            };
+            match appended {
                 Err(error) if error.is_out_of_room() => {
                     no_room = Some(error);
                     break;

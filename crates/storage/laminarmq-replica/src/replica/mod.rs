@@ -278,6 +278,20 @@ impl<E: LogEnv> Replica<E> {
             .set_write_ahead(write_ahead);
     }
 
+    /// Ensures that the appended entries survive the end of the process, also those that are not persisted.
+    pub fn write_buffer(&mut self) -> Result<(), Fatal> {
+        let written = self.consensus.store_mut().log_mut().write_buffer();
+        self.ended |= written.is_err();
+        Ok(written?)
+    }
+
+    /// See [`Log::release_spare_blocks`].
+    pub fn release_spare_blocks(&mut self) -> Result<(), Fatal> {
+        let released = poll_ready(self.consensus.store_mut().log_mut().release_spare_blocks());
+        self.ended |= released.is_err();
+        Ok(released?)
+    }
+
     /// Advances the clock by one tick. The caller chooses the length of a tick, which must be equal
     /// on all replicas.
     ///

@@ -232,21 +232,22 @@ impl<E: LogEnv> Replica<E> {
             has_ticket: ticket.is_some(),
             has_state: true,
         });
-        effects.persist = Some(PersistJob::new(
+        let job = PersistJob::new(
             PersistId(seen),
             self.config.group,
             ticket,
             Some(state),
             journal,
-        ));
+        );
+        effects.persist = Some(Box::new(job));
         true
     }
 
     /// Starts a persist job, or reports `Ready`s that need none as persisted. Returns true if the
     /// caller must check for new ones.
-    pub(super) fn settle(&mut self, effects: &mut Effects<E>) -> bool {
+    pub(super) fn settle(&mut self, effects: &mut Effects<E>) -> Result<bool, Fatal> {
         if self.persisting.out.is_some() || self.persisting.state_waits {
-            return false;
+            return Ok(false);
         }
         let installs = self.wants_snapshot_saved();
         let doubt = self.persisting.doubt == EndOfDoubt::Unsaved
@@ -258,12 +259,17 @@ impl<E: LogEnv> Replica<E> {
         let is_over = self.persisting.done == done && self.persisting.vote_states == seen;
         let revokes = self.log().has_stale_copies();
         if is_over && !self.uninitialized && !installs && !doubt && !revokes {
-            return false;
+            return Ok(false);
         }
         let want_log = std::mem::take(&mut self.persisting.log) && self.config.flush == Flush::Sync;
         let has_marker = std::mem::take(&mut self.persisting.marker);
         let want_state =
             std::mem::take(&mut self.persisting.state) || self.uninitialized || installs;
+        // A saved state refers only to entries that the segments have, so that a copy of the running node can be opened. And
+        // entries that were appended before a change to `Flush::Os` get no sync.
+        if want_state || self.config.flush == Flush::Os {
+            self.write_buffer()?;
+        }
         // Only durable entries can be deleted without waiting for the disk.
         let trims_unsynced = want_state && self.start.index.get() > self.log().durable_index();
         let ticket = if want_log || has_marker || trims_unsynced || revokes {
@@ -283,7 +289,7 @@ impl<E: LogEnv> Replica<E> {
         if ticket.is_none() && state.is_none() && !revokes {
             self.persisting.vote_states = seen;
             self.persisted(done);
-            return true;
+            return Ok(true);
         }
         self.persisting.out = Some(Out {
             vote_states: seen,
@@ -295,13 +301,8 @@ impl<E: LogEnv> Replica<E> {
             self.consensus.store_mut().log_mut(),
             self.config.journal_name.as_ref(),
         );
-        effects.persist = Some(PersistJob::new(
-            PersistId(seen),
-            self.config.group,
-            ticket,
-            state,
-            journal,
-        ));
-        false
+        let job = PersistJob::new(PersistId(seen), self.config.group, ticket, state, journal);
+        effects.persist = Some(Box::new(job));
+        Ok(false)
     }
 }

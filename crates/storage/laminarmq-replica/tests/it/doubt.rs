@@ -411,13 +411,13 @@ fn doubt_ends_only_when_recovered_entries_are_durable() {
     let effects = node.replica.advance().unwrap();
     assert_eq!(node.replica.log().end_index(), 2);
     assert!(node.replica.is_in_doubt());
-    let done = common::run(effects.persist.expect("to be saved"), &mut node.saved);
+    let done = common::run(*effects.persist.expect("to be saved"), &mut node.saved);
     node.replica.on_persisted(done).unwrap();
     // The replica is no longer in doubt. Until that is persisted, a restart would put it in doubt again.
     let effects = node.replica.advance().unwrap();
     assert!(!node.replica.is_in_doubt() && !effects.doubt_resolved);
     assert!(node.saved.as_ref().unwrap().in_doubt);
-    let done = common::run(effects.persist.expect("to be saved"), &mut node.saved);
+    let done = common::run(*effects.persist.expect("to be saved"), &mut node.saved);
     assert!(!node.saved.as_ref().unwrap().in_doubt);
     node.replica.on_persisted(done).unwrap();
     assert!(node.replica.advance().unwrap().doubt_resolved);

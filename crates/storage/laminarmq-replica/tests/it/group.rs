@@ -477,7 +477,7 @@ fn a_new_voter_takes_part_once_its_first_state_is_saved() {
     assert!(effects.messages.is_empty(), "it says nothing yet");
     let job = effects.persist.expect("its first state");
     assert!(job.ticket.is_none() && job.state.is_some());
-    let done = run(job, &mut node.saved);
+    let done = run(*job, &mut node.saved);
     node.replica.on_persisted(done).unwrap();
     node.replica.advance().unwrap();
 

@@ -470,7 +470,7 @@ impl Target {
         self.resets += u64::from(effects.reset.is_some());
         if effects.persist.is_some() {
             assert!(self.job.is_none(), "one job at a time");
-            self.job = effects.persist;
+            self.job = effects.persist.map(|job| *job);
         }
         let applied = self.node.replica.applied_index().get();
         assert!(applied >= self.committed && applied <= self.last());

@@ -136,7 +136,7 @@ fn trim_on_a_full_disk_is_completed_later() {
     let job = node.replica.advance().unwrap().persist.unwrap();
     leave_room(&node, 0);
     node.replica
-        .on_persisted(run(job, &mut node.saved))
+        .on_persisted(run(*job, &mut node.saved))
         .unwrap();
     node.settle();
     assert_eq!(

@@ -98,7 +98,7 @@ fn a_duplicate_is_not_acknowledged_before_the_first_is() {
         panic!("it is in the log");
     };
     assert!(!node.replica.is_visible(index));
-    let done = common::run(effects.persist.unwrap(), &mut node.saved);
+    let done = common::run(*effects.persist.unwrap(), &mut node.saved);
     node.replica.on_persisted(done).unwrap();
     node.settle();
     assert!(node.replica.is_visible(index));

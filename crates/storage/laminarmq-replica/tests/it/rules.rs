@@ -18,7 +18,10 @@ fn advance(node: &mut Node) -> (Vec<PeerBody>, Option<PersistJob<MemEnv>>) {
     let Effects {
         messages, persist, ..
     } = node.replica.advance().unwrap();
-    (messages.into_iter().map(|it| it.1.body).collect(), persist)
+    (
+        messages.into_iter().map(|it| it.1.body).collect(),
+        persist.map(|job| *job),
+    )
 }
 
 fn save(node: &mut Node, job: Option<PersistJob<MemEnv>>) -> Vec<PeerBody> {

@@ -37,7 +37,7 @@ fn it_leads_at_once_and_its_vote_is_saved_together_with_its_first_entry() {
         .map(|_| ())
         .unwrap_err();
     assert!(matches!(error, FetchError::NotAvailable) && error.is_retriable());
-    replica.on_persisted(run(job, &mut None)).unwrap();
+    replica.on_persisted(run(*job, &mut None)).unwrap();
     replica.advance().unwrap();
     assert!(replica.is_watermark_known());
 }
@@ -68,7 +68,7 @@ fn appended_at_once_committed_when_saved_and_jobs_cover_all_that_came_meanwhile(
         assert_eq!(effects.appended.len(), 1);
         assert!(effects.persist.is_none(), "one job is out at a time");
     }
-    replica.on_persisted(run(job, &mut None)).unwrap();
+    replica.on_persisted(run(*job, &mut None)).unwrap();
     let second = replica.advance().unwrap();
     assert_eq!(
         second
@@ -80,7 +80,7 @@ fn appended_at_once_committed_when_saved_and_jobs_cover_all_that_came_meanwhile(
     );
     assert_eq!(second.high_watermark, Some(Offset(3)));
     replica
-        .on_persisted(run(second.persist.expect("the rest"), &mut None))
+        .on_persisted(run(*second.persist.expect("the rest"), &mut None))
         .unwrap();
     let third = replica.advance().unwrap();
     assert_eq!(
@@ -161,7 +161,7 @@ fn with_flush_os_only_the_vote_is_synced() {
         !node.replica.is_watermark_known(),
         "even here the vote comes first"
     );
-    let done = run(job, &mut node.saved);
+    let done = run(*job, &mut node.saved);
     node.replica.on_persisted(done).unwrap();
     node.replica.advance().unwrap();
     node.propose(1, 2);
@@ -194,7 +194,7 @@ fn too_much_uncommitted_is_refused_and_one_entry_always_passes() {
         }
     );
     assert!(refused.is_retriable());
-    let done = run(job, &mut node.saved);
+    let done = run(*job, &mut node.saved);
     node.replica.on_persisted(done).unwrap();
     node.settle();
     propose(&mut node, 3).unwrap();
@@ -303,7 +303,7 @@ fn many_commands_come_in_pieces() {
     }
     node.restart(false);
     let job = node.replica.advance().unwrap().persist.unwrap();
-    node.replica.on_persisted(run(job, &mut None)).unwrap();
+    node.replica.on_persisted(run(*job, &mut None)).unwrap();
     let mut pieces = 0;
     let mut commands = 0;
     loop {

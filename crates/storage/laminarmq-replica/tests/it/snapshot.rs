@@ -265,7 +265,7 @@ impl Told {
     fn hear_snapshot_and_save(&mut self) {
         self.snapshot_only();
         let job = self.replica.advance().unwrap().persist.unwrap();
-        let done = self.run(job);
+        let done = self.run(*job);
         self.replica.on_persisted(done).unwrap();
     }
 
@@ -320,7 +320,7 @@ impl Told {
             if mark {
                 self.mark();
             }
-            let done = self.run(job);
+            let done = self.run(*job);
             if mark {
                 self.mark();
             }

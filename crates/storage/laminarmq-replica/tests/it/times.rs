@@ -96,7 +96,7 @@ fn a_lookup_by_time_finds_the_first_record_that_is_left() {
                 check(&node, &times);
                 match effects.persist {
                     Some(job) => {
-                        let done = common::run(job, &mut node.saved);
+                        let done = common::run(*job, &mut node.saved);
                         node.replica.on_persisted(done).unwrap();
                     }
                     None if effects.more => {}

@@ -296,7 +296,7 @@ fn a_marker_is_synced_before_it_is_confirmed_also_with_flush_os() {
             end(node, 1, Outcome::Commit);
             let effects = node.replica.advance().unwrap();
             assert!(effects.committed.is_empty());
-            let done = run(effects.persist.unwrap(), &mut node.saved);
+            let done = run(*effects.persist.unwrap(), &mut node.saved);
             node.replica.on_persisted(done).unwrap();
             (0..5).for_each(|_| group.tick());
             assert!(group.nodes.values().all(is_synced));

@@ -117,7 +117,7 @@ fn nothing_that_is_not_committed_can_be_trimmed() {
         .replica
         .propose_trim(TrimTo::Index(LogIndex(end)), Token(1));
     assert!(matches!(refused, Err(TrimError::Uncommitted { .. })));
-    let done = run(job, &mut node.saved);
+    let done = run(*job, &mut node.saved);
     node.replica.on_persisted(done).unwrap();
     node.settle();
     assert_eq!(
@@ -166,9 +166,9 @@ fn a_crash_between_the_saved_start_and_the_cut_is_finished_at_the_next_opening()
             .as_ref()
             .is_some_and(|state| state.start.index.get() > 1)
         {
-            let _ = run(job, &mut saved);
+            let _ = run(*job, &mut saved);
         } else {
-            let done = run(job, &mut node.saved);
+            let done = run(*job, &mut node.saved);
             node.replica.on_persisted(done).unwrap();
         }
     }
@@ -200,7 +200,7 @@ fn a_crash_at_every_job_leaves_the_old_start_or_the_new_one() {
             for _ in 0..jobs {
                 let effects = node.replica.advance().unwrap();
                 if let Some(job) = effects.persist {
-                    let done = run(job, &mut node.saved);
+                    let done = run(*job, &mut node.saved);
                     node.replica.on_persisted(done).unwrap();
                 }
             }
@@ -327,7 +327,7 @@ fn a_trim_is_answered_when_the_leader_begins_there() {
     }
     assert_eq!(committed, [Token(2)], "records are, by the two others");
     assert_eq!(leader.replica.start_offset(), Offset(0));
-    let done = run(job, &mut leader.saved);
+    let done = run(*job, &mut leader.saved);
     leader.replica.on_persisted(done).unwrap();
     let effects = leader.replica.advance().unwrap();
     let committed: Vec<_> = effects.committed.iter().map(|done| done.token).collect();
@@ -365,7 +365,7 @@ fn entry_trimmed_before_it_is_sent_is_not_read() {
         let mut effects = node.replica.advance().unwrap();
         let moved = node.replica.start_offset() > Offset(0);
         if let Some(job) = effects.persist.take() {
-            let done = run(job, &mut node.saved);
+            let done = run(*job, &mut node.saved);
             node.replica.on_persisted(done).unwrap();
             answered = moved;
         }

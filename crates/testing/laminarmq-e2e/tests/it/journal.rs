@@ -15,17 +15,17 @@ use laminarmq_testkit::{
     BrokerBuilder, BrokerProcess, Client, Deadline, Finished, TestDir, eventually, laminarmq, run,
 };
 
-const PARTITIONS: i32 = 12;
+pub(crate) const PARTITIONS: i32 = 12;
 
 /// The partition and the key of each record.
-type Records = BTreeSet<String>;
+pub(crate) type Records = BTreeSet<String>;
 
-fn command(line: &str) -> Finished {
+pub(crate) fn command(line: &str) -> Finished {
     run(laminarmq().args(line.split(' ')), Deadline::seconds(120))
 }
 
 /// Sends one request for all partitions, and returns what is acknowledged. The record of partition `large` is too large for the journal.
-fn send(node: SocketAddr, topic: &str, key: &str, large: i32, acks: i16) -> Records {
+pub(crate) fn send(node: SocketAddr, topic: &str, key: &str, large: i32, acks: i16) -> Records {
     let data = |index| {
         let (mut batch, value) = (
             BatchBuilder::new(Compression::None),
@@ -65,7 +65,7 @@ fn send(node: SocketAddr, topic: &str, key: &str, large: i32, acks: i16) -> Reco
 }
 
 /// Writes several records to each partition, at least once.
-fn write(nodes: &[BrokerProcess], topic: &str, name: &str) -> Records {
+pub(crate) fn write(nodes: &[BrokerProcess], topic: &str, name: &str) -> Records {
     let round =
         |large| {
             let mut records = Records::new();
@@ -81,20 +81,20 @@ fn write(nodes: &[BrokerProcess], topic: &str, name: &str) -> Records {
 }
 
 /// Runs a command until it succeeds.
-fn ask(node: &BrokerProcess, line: &str) -> Finished {
+pub(crate) fn ask(node: &BrokerProcess, line: &str) -> Finished {
     eventually(line, Deadline::seconds(120), || {
         Some(command(&format!("{line} -b {}", node.addr()))).filter(|it| it.status.success())
     })
 }
 
-fn create(node: &BrokerProcess, topic: &str) {
+pub(crate) fn create(node: &BrokerProcess, topic: &str) {
     ask(
         node,
         &format!("topic create {topic} -p {PARTITIONS} -c retention.ms=-1 --if-not-exists"),
     );
 }
 
-fn read(node: &BrokerProcess, topic: &str) -> Records {
+pub(crate) fn read(node: &BrokerProcess, topic: &str) -> Records {
     let lines = ask(node, &format!("consume {topic} -o start -e -f %p:%k\\n"));
     lines
         .text()
@@ -104,7 +104,7 @@ fn read(node: &BrokerProcess, topic: &str) -> Records {
 }
 
 /// Whether a segment of this partition has the text.
-fn is_stored(data: &Path, partition: &str, text: &str) -> bool {
+pub(crate) fn is_stored(data: &Path, partition: &str, text: &str) -> bool {
     let mut files = fs::read_dir(data.join("topics").join(partition))
         .into_iter()
         .flatten()
@@ -164,7 +164,7 @@ fn start_and_tools_find_the_records_that_only_the_journal_has() {
     for file in ["journal-0", "journal-1"]
         .map(|name| corrupt.join(name))
         .iter()
-        .filter(|it| it.exists())
+        .filter(|it| it.metadata().unwrap().len() > 0)
     {
         let mut bytes = fs::read(file).unwrap();
         bytes[600] ^= 1;

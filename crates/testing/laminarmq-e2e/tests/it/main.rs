@@ -22,3 +22,4 @@ mod released_data;
 mod small_limits;
 mod start_without_room;
 mod sync_before_ack;
+mod write_behind;

@@ -1,4 +1,7 @@
 //! The files of the journal, and its replay at a start.
+//!
+//! Both files exist from before `boot.json` records a start until after it records a clean shutdown, also while they are empty. So
+//! one that is missing after a crash was lost, perhaps with the only copy of acknowledged records.
 
 use super::names::{TOPICS, segment_paths};
 use super::{DataDir, DataDirError, PartitionName};
@@ -7,7 +10,9 @@ use crate::disk::space::Space;
 use bytes::Bytes;
 use laminarmq::{ReadAt, sync_directory};
 use laminarmq_core::ids::METADATA_GROUP;
-use laminarmq_replica::journal::{JournalContents, JournalFile, JournalFs, JournaledLog, Replayed};
+use laminarmq_replica::journal::{
+    JOURNAL_FILES, JournalContents, JournalFile, JournalFs, JournaledLog, Replayed,
+};
 use laminarmq_replica::{RaftStateFile, StateDir};
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -15,6 +20,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// A data directory as the place of a journal.
 #[derive(Debug)]
@@ -89,10 +95,13 @@ impl JournalFs for JournalDir {
         Ok(Some(DiskFile(Arc::new(file))))
     }
 
-    fn remove(&mut self, name: &str) -> io::Result<()> {
-        match fs::remove_file(self.root.join(name)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => sync_directory(&File::open(&self.root)?).map_err(not_synced),
+    fn clear(&mut self, name: &str) -> io::Result<()> {
+        match DiskFile::open(&self.root.join(name), File::options().write(true))? {
+            Some(mut file) if file.length()? > 0 => {
+                file.0.set_len(0)?;
+                file.sync()
+            }
+            _ => Ok(()),
         }
     }
 
@@ -100,6 +109,26 @@ impl JournalFs for JournalDir {
         self.space
             .as_ref()
             .is_some_and(|space| space.takes_spare(bytes))
+    }
+}
+
+pub(super) fn is_missing(root: &Path) -> bool {
+    JOURNAL_FILES.iter().any(|name| !root.join(name).exists())
+}
+
+/// Creates the files that are missing; the next sync of the directory covers them. A failure only causes a needless doubt after a crash.
+pub(super) fn create_empty(root: &Path) {
+    for name in JOURNAL_FILES {
+        let _ = File::create_new(root.join(name));
+    }
+}
+
+/// Removes the files that are empty. One that stays does no harm.
+pub(super) fn remove_empty(root: &Path) {
+    for path in JOURNAL_FILES.map(|name| root.join(name)) {
+        if path.metadata().is_ok_and(|file| file.len() == 0) {
+            let _ = fs::remove_file(path);
+        }
     }
 }
 
@@ -119,7 +148,7 @@ pub(super) fn store_path(folder: &Path, log: &JournaledLog) -> PathBuf {
 }
 
 impl DataDir {
-    /// Completes the segments from the journal of the last process, and removes it. No log may be open.
+    /// Completes the segments from the journal of the last process, and empties it. No log may be open.
     pub fn replay_journal(&self, states: &mut RaftStateFile<StateDir>) -> Result<(), DataDirError> {
         let journal = read(&self.root)?;
         let logs: Vec<_> = journal.logs().collect();
@@ -141,19 +170,29 @@ impl DataDir {
         if let Some(reason) = journal.corruption() {
             tracing::error!(
                 reason,
-                "the journal is corrupt: replicas copy their latest records from other nodes; after a crash of the host, partitions \
-                 without another replica may have lost them; check the disk"
+                "the journal is corrupt: replicas copy their latest records from other nodes; partitions without another replica \
+                 may have lost them; check the disk"
             );
         } else if !logs.is_empty() {
             tracing::info!(partitions = logs.len(), "replayed the journal");
         }
-        let is_corrupt = journal.corruption().is_some();
+        let is_lost = self.lacks_journal.load(Ordering::Relaxed);
+        if is_lost {
+            tracing::warn!(
+                path = %self.root.display(),
+                "journal-0 or journal-1 is missing after a crash: replicas copy their latest records from other nodes; partitions \
+                 without another replica may have lost them, unless an earlier version ran last; never remove these files"
+            );
+        }
+        let is_damaged = is_lost || journal.corruption().is_some();
         let may_lack =
-            |group| (is_corrupt && group != METADATA_GROUP) || incomplete.contains(&group);
+            |group| (is_damaged && group != METADATA_GROUP) || incomplete.contains(&group);
         let mut dir = JournalDir::new(&self.root, Arc::clone(&self.space));
         journal
             .finish(&mut dir, states, may_lack)
-            .map_err(|error| DataDirError::io("empty the journal in", &self.root, error))
+            .map_err(|error| DataDirError::io("empty the journal in", &self.root, error))?;
+        self.lacks_journal.store(false, Ordering::Relaxed);
+        Ok(())
     }
 
     fn replay_log(

@@ -1,9 +1,10 @@
 //! The log of a partition as the next start would see it, without a change to any file: the journal is replayed in memory.
 
-use super::DataDirError;
 use super::journal::{self, DiskFile, store_path};
 use super::lock::DirLock;
 use super::names::TOPICS;
+use super::restore::is_partial_copy;
+use super::{DataDirError, ShutdownState};
 use bytes::Bytes;
 use laminarmq::{OpenError, ReadAt, StoredLog};
 use laminarmq_replica::journal::{JournalContents, JournalFile};
@@ -14,14 +15,17 @@ use std::path::Path;
 
 /// The journal of a stopped broker.
 #[derive(Debug)]
-pub struct StoppedJournal(JournalContents<DiskFile>);
+pub struct StoppedJournal {
+    contents: JournalContents<DiskFile>,
+    is_lost: bool,
+}
 
 /// A log for inspection.
 #[derive(Debug)]
 pub struct InspectedLog {
     /// With the records that only the journal has.
     pub log: StoredLog,
-    /// Where the journal is corrupt, if it is.
+    /// Where the journal is corrupt, or that it is lost.
     pub journal_corruption: Option<String>,
 }
 
@@ -41,7 +45,7 @@ impl InspectedLog {
             else {
                 continue;
             };
-            // While the broker runs, the files have everything.
+            // While the broker runs, the journal changes, and the files lack at most the last second.
             if let Err(DataDirError::InUse { .. }) = DirLock::share(root) {
                 break;
             }
@@ -57,18 +61,25 @@ impl InspectedLog {
 
 impl StoppedJournal {
     pub(super) fn read(root: &Path) -> Result<Self, DataDirError> {
-        journal::read(root).map(Self)
+        let has_crashed = ShutdownState::last_clean(root).is_none() && !is_partial_copy(root);
+        Ok(Self {
+            contents: journal::read(root)?,
+            is_lost: has_crashed && journal::is_missing(root),
+        })
     }
 
     pub fn corruption(&self) -> Option<&str> {
-        self.0.corruption()
+        let loss = self
+            .is_lost
+            .then_some("journal-0 or journal-1 is missing after a crash");
+        self.contents.corruption().or(loss)
     }
 
     /// The log in the directory of a partition.
     pub fn log_in(&self, folder: &Path) -> Result<StoredLog, OpenError> {
         let stored = StoredLog::in_dir(folder)?;
         let name = folder.file_name().unwrap_or_default();
-        let Some(log) = self.0.logs().find(|log| name == &*log.name) else {
+        let Some(log) = self.contents.logs().find(|log| name == &*log.name) else {
             return Ok(stored);
         };
         let path = store_path(folder, log);
@@ -81,7 +92,7 @@ impl StoppedJournal {
                 path: path.clone().into(),
                 patches: Vec::new(),
             };
-            self.0.replay(log, &mut store)?;
+            self.contents.replay(log, &mut store)?;
             let length = store.length()?;
             Ok(match store.patches.is_empty() {
                 true => stored,

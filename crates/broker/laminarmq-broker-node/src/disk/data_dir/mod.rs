@@ -70,6 +70,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 /// An open, locked data directory.
@@ -79,6 +80,8 @@ pub struct DataDir {
     meta: Meta,
     is_new: bool,
     shutdown_state: ShutdownState,
+    /// A file of the journal was missing after a crash, and the replicas are not in doubt yet.
+    lacks_journal: AtomicBool,
     space: Arc<Space>,
     budget: Arc<DiskBudget>,
     removals: Arc<Removals>,
@@ -125,6 +128,11 @@ impl DataDir {
         // `boot.json` records no clean shutdown while a replica of a cluster is in doubt.
         let was_closed = was_clean || epochs.has_received() && epochs.origin().was_closed;
         let restore = Restore::open(root, restore::Provenance::of(root, is_copied, was_closed))?;
+        // The backup of a running node has no journal, and counts as an older copy anyway.
+        let lacks_journal = !(is_new || was_closed || lacks_files) && journal::is_missing(root);
+        if !lacks_journal {
+            journal::create_empty(root);
+        }
         let shutdown_state = ShutdownState::open(root, env, mount::Mount::of(root), is_new)?;
         let time = Timekeeper::open(env, SavedClock::read(root).as_ref());
         let budget = Arc::new(DiskBudget::new(env.clone()));
@@ -133,6 +141,7 @@ impl DataDir {
             meta,
             is_new,
             shutdown_state,
+            lacks_journal: AtomicBool::new(lacks_journal),
             removals: Arc::new(Removals::new(Arc::clone(&space), Arc::clone(&budget))),
             space,
             budget,
@@ -338,9 +347,15 @@ impl DataDir {
 
     /// Records a clean shutdown: everything is synced.
     pub fn close(&self) -> Result<(), DataDirError> {
+        if self.lacks_journal.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         self.space.make_room(0);
         let closed = self.epochs.close();
         let closed = closed.and_then(|()| self.shutdown_state.close());
+        if closed.is_ok() && ShutdownState::last_clean(&self.root).is_some() {
+            journal::remove_empty(&self.root);
+        }
         self.not_for_lack_of_room(closed)
     }
 

@@ -19,9 +19,10 @@ mod reserve;
 use laminarmq_core::space::{DiskSpace, Level, Need};
 
 use crate::limits::{
-    PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN, RESERVE_PART, SPACE_WARNING_PART,
+    NEARLY_FULL_BYTES, PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN, RESERVE_PART,
+    SPACE_WARNING_PART,
 };
-use laminarmq::is_out_of_room;
+use laminarmq::{WriteBehind, is_out_of_room};
 use laminarmq_core::ids::NodeId;
 use reserve::Reserve;
 use std::fmt;
@@ -79,6 +80,7 @@ pub struct Space {
     level: AtomicU8,
     /// Remaining bytes of batches that may be accepted before the next check.
     budget: AtomicI64,
+    is_nearly_full: AtomicBool,
     /// Size of the largest rejected batch.
     rejected: AtomicU64,
     /// Accepted batches wait for space.
@@ -138,6 +140,10 @@ impl DiskSpace for Space {
         }
     }
 
+    fn is_nearly_full(&self) -> bool {
+        self.is_nearly_full.load(Ordering::Relaxed) || self.level() != Level::Open
+    }
+
     fn is_short(&self, need: Need) {
         let waits = match need {
             Need::Data => &self.data_waits,
@@ -192,6 +198,7 @@ impl Space {
             probe,
             level: AtomicU8::new(Level::Open as u8),
             budget: AtomicI64::new(0),
+            is_nearly_full: AtomicBool::new(false),
             rejected: AtomicU64::new(0),
             data_waits: AtomicBool::new(false),
             upkeep_waits: AtomicBool::new(false),
@@ -226,6 +233,14 @@ impl Space {
                 .budget
                 .fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest)
                 .is_ok()
+    }
+
+    /// The limits of the appends that wait in this much memory. Their blocks on the disk count as spare.
+    pub fn write_behind(self: &Arc<Self>, memory_bytes: usize) -> WriteBehind {
+        let space = Arc::clone(self);
+        WriteBehind::new(memory_bytes, move |bytes| {
+            !space.is_nearly_full() && space.takes_spare(bytes)
+        })
     }
 
     pub fn set_full_nodes(&self, nodes: Arc<[NodeId]>) {
@@ -278,6 +293,9 @@ impl Space {
                 return false;
             }
         }
+        let Measure { free, total } = state.measure;
+        let is_nearly_full = free < NEARLY_FULL_BYTES.min(total / SPACE_WARNING_PART);
+        self.is_nearly_full.store(is_nearly_full, Ordering::Relaxed);
         let data_waits = self.data_waits.swap(false, Ordering::Relaxed);
         let upkeep_waits = self.upkeep_waits.swap(false, Ordering::Relaxed);
         if data_waits || upkeep_waits {

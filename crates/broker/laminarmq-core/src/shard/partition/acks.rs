@@ -10,8 +10,8 @@
 use super::{Outputs, Partition, Waiting};
 use crate::limits::DELAYED_APPENDS_MAX;
 use crate::shard::delayed_appends::DelayedAppend;
-use crate::shard::{Ack, Output, ShardError, ShardTypeConfig, replica_replacement};
-use laminarmq_replica::ReplicaId;
+use crate::shard::{Ack, Appended, Output, ShardError, ShardTypeConfig, replica_replacement};
+use laminarmq_replica::{Fatal, ReplicaId};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Checks that enough replicas are in sync for the append, and that the limit of delayed appends is not
@@ -46,6 +46,22 @@ impl<O: ShardTypeConfig> Partition<O> {
         } else {
             self.delayed.push(delayed);
         }
+    }
+
+    /// Acknowledges an append with [`Ack::Leader`]. It is not in the journal yet, and must survive the end of the process.
+    pub(super) fn answer_as_written(
+        &mut self,
+        appended: Appended,
+        reply: O::AppendReply,
+        out: &mut Outputs<O>,
+    ) -> Result<(), Fatal> {
+        let written = self.replica.write_buffer();
+        let result = written.as_ref().map(|()| appended);
+        out.push(Output::Appended {
+            reply,
+            result: result.map_err(|_| ShardError::Failed),
+        });
+        written
     }
 
     pub(super) fn answer(&self, delayed: DelayedAppend<O>, out: &mut Outputs<O>) {

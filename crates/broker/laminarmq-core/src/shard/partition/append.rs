@@ -17,11 +17,11 @@ impl<O: ShardTypeConfig> Partition<O> {
         out: &mut Outputs<O>,
     ) -> Result<(), Fatal> {
         if self.backlog.is_empty() {
-            if let Some(unsettled) = self.propose(append, token, out) {
+            if let Some(unsettled) = self.propose(append, token, out)? {
                 // The batch may be a duplicate of one that is still pending. It is recognised once that one
                 // is in the log.
                 self.settle(token, out)?;
-                let again = self.propose(unsettled, token, out);
+                let again = self.propose(unsettled, token, out)?;
                 assert!(again.is_none(), "all proposed entries are in the log");
             }
         } else {
@@ -38,7 +38,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         append: Append<O>,
         token: &mut Token,
         out: &mut Outputs<O>,
-    ) -> Option<Append<O>> {
+    ) -> Result<Option<Append<O>>, Fatal> {
         let stamp = append.batch.producer();
         let checked = self
             .check_in_sync(append.ack)
@@ -57,7 +57,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 reply: append.reply,
                 result: Err(error),
             });
-            return None;
+            return Ok(None);
         }
         if self
             .observed
@@ -82,10 +82,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             }) => {
                 let min_in_sync = match append.ack {
                     Ack::Leader => {
-                        let result = Ok(self.placed(base_offset, Some(timestamp)));
-                        let reply = append.reply;
-                        out.push(Output::Appended { reply, result });
-                        return None;
+                        let appended = self.placed(base_offset, Some(timestamp));
+                        self.answer_as_written(appended, append.reply, out)?;
+                        return Ok(None);
                     }
                     Ack::Quorum { min_in_sync } => min_in_sync,
                 };
@@ -102,7 +101,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 );
             }
             Err(ProposeError::Full { .. }) => self.backlog.push_front(append),
-            Err(ProposeError::Unsettled) => return Some(append),
+            Err(ProposeError::Unsettled) => return Ok(Some(append)),
             Err(error) => {
                 if matches!(error, ProposeError::NoRoom) {
                     self.comes_again(stamp);
@@ -125,7 +124,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 });
             }
         }
-        None
+        Ok(None)
     }
 
     /// Records that a batch was rejected with a retriable error.

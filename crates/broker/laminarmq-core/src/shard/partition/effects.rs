@@ -15,7 +15,7 @@ impl<O: ShardTypeConfig> Partition<O> {
         token: &mut Token,
         out: &mut Outputs<O>,
     ) -> Result<(), Fatal> {
-        self.spare_reserve();
+        self.spare_reserve()?;
         // First, so that outcomes share a write with the batches of this step.
         self.run_share_groups(out);
         loop {
@@ -29,9 +29,9 @@ impl<O: ShardTypeConfig> Partition<O> {
             let got_on = !effects.committed.is_empty()
                 || !effects.dropped.is_empty()
                 || effects.leadership.is_some();
-            self.act_on(effects, out);
+            self.act_on(effects, out)?;
             self.answer_delayed(out);
-            if got_on && self.retry_backlog(token, out) {
+            if got_on && self.retry_backlog(token, out)? {
                 continue;
             }
             if !more && !self.run_share_groups(out) {
@@ -54,21 +54,21 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Proposes queued appends again. Returns whether any was proposed.
-    fn retry_backlog(&mut self, token: &mut Token, out: &mut Outputs<O>) -> bool {
+    fn retry_backlog(&mut self, token: &mut Token, out: &mut Outputs<O>) -> Result<bool, Fatal> {
         let before = self.backlog.len();
         while let Some(append) = self.backlog.pop_front() {
             let left = self.backlog.len();
-            if let Some(unsettled) = self.propose(append, token, out) {
+            if let Some(unsettled) = self.propose(append, token, out)? {
                 self.backlog.push_front(unsettled);
             }
             if self.backlog.len() > left {
                 break;
             }
         }
-        self.backlog.len() < before
+        Ok(self.backlog.len() < before)
     }
 
-    fn act_on(&mut self, effects: Effects<O::Env>, out: &mut Outputs<O>) {
+    fn act_on(&mut self, effects: Effects<O::Env>, out: &mut Outputs<O>) -> Result<(), Fatal> {
         let (group, from) = (self.group, self.replica.id());
         let sent = effects.messages.into_iter();
         let replica = &self.replica;
@@ -90,7 +90,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             let entries = ticket.map_or(0, |ticket| ticket.up_to().saturating_sub(durable));
             out.push(Output::Persist {
                 group: self.group,
-                job: Box::new(job),
+                job,
                 entries,
             });
         }
@@ -114,7 +114,7 @@ impl<O: ShardTypeConfig> Partition<O> {
                 }),
         );
         for appended in effects.appended {
-            self.appended(appended.token, appended.base_offset, out);
+            self.appended(appended.token, appended.base_offset, out)?;
         }
         for committed in effects.committed {
             self.committed(committed.token, committed.index, committed.base_offset, out);
@@ -128,28 +128,25 @@ impl<O: ShardTypeConfig> Partition<O> {
                 waiting.refuse(error, out);
             }
         }
+        Ok(())
     }
 
-    fn appended(&mut self, token: Token, base_offset: Offset, out: &mut Outputs<O>) {
-        let result = self.placed(base_offset, None);
-        let Some(waiting) = self.waiting.get_mut(&token) else {
-            return;
-        };
-        if matches!(
-            waiting,
-            Waiting::Append {
-                ack: Ack::Leader,
-                ..
-            }
-        ) {
-            let before = std::mem::replace(waiting, Waiting::Answered);
-            if let Waiting::Append { reply, .. } = before {
-                out.push(Output::Appended {
-                    reply,
-                    result: Ok(result),
-                });
-            }
+    fn appended(
+        &mut self,
+        token: Token,
+        base_offset: Offset,
+        out: &mut Outputs<O>,
+    ) -> Result<(), Fatal> {
+        if let Some(
+            waiting @ Waiting::Append {
+                ack: Ack::Leader, ..
+            },
+        ) = self.waiting.get_mut(&token)
+            && let Waiting::Append { reply, .. } = std::mem::replace(waiting, Waiting::Answered)
+        {
+            self.answer_as_written(self.placed(base_offset, None), reply, out)?;
         }
+        Ok(())
     }
 
     fn committed(

@@ -11,7 +11,7 @@ use crate::ids::{METADATA_GROUP, NodeId};
 use crate::shard::{ShardError, ShardTypeConfig};
 use crate::space::{Level, Need};
 use laminarmq_kafka::batch::CheckedBatch;
-use laminarmq_replica::{FLAG_MARKER, PeerBody, PeerMessage, ReplicaId};
+use laminarmq_replica::{FLAG_MARKER, Fatal, PeerBody, PeerMessage, ReplicaId};
 
 impl<O: ShardTypeConfig> Partition<O> {
     /// Checks that there is disk space for a batch. Duplicates need none. A replica that is not the leader
@@ -48,9 +48,18 @@ impl<O: ShardTypeConfig> Partition<O> {
     }
 
     /// Preallocated blocks would use up the reserve, which is for outcomes, offsets and deletions.
-    pub(super) fn spare_reserve(&mut self) {
+    pub(super) fn spare_reserve(&mut self) -> Result<(), Fatal> {
         self.replica
             .set_write_ahead(self.space.level() == Level::Open);
+        if self.can_free_space() {
+            self.replica.release_spare_blocks()?;
+        }
+        Ok(())
+    }
+
+    /// Whether the disk is nearly full, and the next run of the partition returns blocks that it has allocated for later batches.
+    pub(in crate::shard) fn can_free_space(&self) -> bool {
+        self.space.is_nearly_full() && self.replica.log().has_spare_blocks()
     }
 
     fn quorum_has_room(&self) -> bool {

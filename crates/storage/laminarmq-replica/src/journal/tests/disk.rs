@@ -87,9 +87,8 @@ impl JournalFs for Dir {
         Ok(Some(file))
     }
 
-    fn remove(&mut self, name: &str) -> io::Result<()> {
-        self.files.borrow_mut().remove(name);
-        Ok(())
+    fn clear(&mut self, name: &str) -> io::Result<()> {
+        self.create(name).map(drop)
     }
 
     fn has_room(&self, _bytes: u64) -> bool {

@@ -1,6 +1,9 @@
 mod disk;
+mod pieces;
 
-use laminarmq::{Append, Log, LogOptions, MemEnv, Part, SyncNow, poll_ready};
+use std::time::Duration;
+
+use laminarmq::{Append, Log, LogOptions, MemEnv, Part, WriteBehind, poll_ready};
 
 use super::*;
 use crate::persist_job::{JournalUse, PersistId};
@@ -12,14 +15,20 @@ const GROUP: GroupId = GroupId(1);
 const LIMITS: JournalLimits = JournalLimits {
     part_bytes: 4096,
     copy_bytes: 400,
-    early_sync_bytes: 300,
+    pieces: PieceLimits {
+        bytes: 1000,
+        delay: Duration::from_secs(1),
+        total_bytes: 10_000,
+    },
 };
 
 /// A journal with one log. A record is a letter; capitals are too large for the journal.
 struct Node {
     dir: Dir,
     journal: Journal<Dir, MemEnv>,
+    group: GroupId,
     log: Log<MemEnv>,
+    write_behind: WriteBehind,
 }
 
 fn open(env: MemEnv) -> Log<MemEnv> {
@@ -43,7 +52,9 @@ impl Node {
         let mut node = Self {
             dir,
             journal,
+            group: GROUP,
             log: open(MemEnv::new()),
+            write_behind: WriteBehind::new(1 << 20, |_| true),
         };
         node.write(records);
         node
@@ -59,11 +70,11 @@ impl Node {
                     100
                 }
             ];
-            poll_ready(self.log.append(Append {
+            let record = Append {
                 value: &[&value],
                 ..Append::default()
-            }))
-            .is_ok()
+            };
+            poll_ready(self.log.append_behind(&[record], &self.write_behind)).is_ok()
         })
     }
 
@@ -74,7 +85,13 @@ impl Node {
     fn job(&mut self) -> Box<PersistJob<MemEnv>> {
         let ticket = self.log.sync_ticket();
         let journal = JournalUse::next(&mut self.log, Some(&"t-0".into()));
-        Box::new(PersistJob::new(PersistId(0), GROUP, ticket, None, journal))
+        Box::new(PersistJob::new(
+            PersistId(0),
+            self.group,
+            ticket,
+            None,
+            journal,
+        ))
     }
 
     fn run(&mut self, mut job: Box<PersistJob<MemEnv>>) {
@@ -101,9 +118,22 @@ impl Node {
     fn checkpoint(&mut self) {
         self.journal.begin_checkpoint();
         if let Some(mut checkpoint) = self.journal.take_checkpoint() {
-            while checkpoint.step().unwrap() {}
+            while checkpoint.step(1).unwrap() {}
             self.journal.release(Ok(())).unwrap();
         }
+    }
+
+    fn write_pieces(&mut self, now: Duration) {
+        self.journal.pieces().update(now);
+        if let Some(pieces) = self.journal.pieces().take_due(now) {
+            pieces.run().unwrap();
+        }
+    }
+
+    /// Continues with a new log, and returns the previous one.
+    fn switch_log(&mut self, group: GroupId) -> Log<MemEnv> {
+        self.group = group;
+        std::mem::replace(&mut self.log, open(MemEnv::new()))
     }
 
     fn extend(&mut self) {
@@ -138,6 +168,11 @@ impl Node {
 
     fn in_segments(&self) -> String {
         letters(&open(self.log.env().crashed_copy(|_| false)))
+    }
+
+    /// The records in the page cache of the segments.
+    fn written(&self) -> String {
+        letters(&open(self.log.env().copy()))
     }
 
     fn flip(&self, name: &str, byte: usize) {
@@ -213,6 +248,7 @@ fn job_whose_log_was_truncated_meanwhile_syncs_the_segment() {
 fn append_after_a_failed_write_syncs_the_segment() {
     let mut node = Node::with("ab");
     node.log.env().fail_call(Some(0));
+    node.write_behind = WriteBehind::new(0, |_| false);
     assert!(!node.append("x"));
     node.write("c");
     assert_eq!(node.in_segments(), "abc");
@@ -282,7 +318,7 @@ fn flipped_bit_before_the_last_frame_is_reported_or_harmless() {
 }
 
 #[test]
-fn doubts_are_saved_when_the_journal_is_removed() {
+fn doubts_are_saved_when_the_journal_is_emptied() {
     let (mut node, root) = (Node::with("abc"), tempfile::tempdir().unwrap());
     let states = || RaftStateFile::open(StateDir::new(root.path())).unwrap();
     states().save([sample(1, 1), sample(2, 1)]).unwrap();
@@ -290,7 +326,8 @@ fn doubts_are_saved_when_the_journal_is_removed() {
         .finish(&mut node.dir, &mut states(), |group| group == GROUP)
         .unwrap();
     assert!(states().groups().map(|it| it.in_doubt).eq([true, false]));
-    assert!(node.dir.files.borrow().is_empty());
+    let lengths = JOURNAL_FILES.map(|name| node.dir.files.borrow()[name].synced.borrow().len());
+    assert_eq!(lengths, [0, 0]);
 }
 
 #[test]
@@ -304,8 +341,8 @@ fn power_loss_after_any_change_keeps_persisted_entries() {
             (state >> 33) % bound
         };
         let (mut node, mut promised) = (Node::with(""), String::new());
-        for letter in ('a'..='z').cycle().take(60) {
-            match below(12) {
+        for (second, letter) in (0..60).zip(('a'..='z').cycle()) {
+            match below(13) {
                 0 => {
                     node.truncate(node.log.end_index().saturating_sub(below(4)));
                     promised.truncate(letters(&node.log).len());
@@ -314,6 +351,7 @@ fn power_loss_after_any_change_keeps_persisted_entries() {
                 2 => node.checkpoint(),
                 3 => assert!(node.append(&letter.to_uppercase().to_string())),
                 4 => node.extend(),
+                5 => node.write_pieces(Duration::from_secs(second)),
                 _ => assert!(node.append(&letter.to_string())),
             }
             let found = node.after_crash(|| below(2) == 0);
@@ -328,44 +366,6 @@ fn power_loss_after_any_change_keeps_persisted_entries() {
             }
         }
     }
-}
-
-#[test]
-fn store_with_many_copies_is_synced_early_and_again_by_the_checkpoint() {
-    let mut node = Node::with("abc");
-    assert!(node.journal.take_early_sync().is_none());
-    node.write("d");
-    node.journal.take_early_sync().unwrap().sync().unwrap();
-    assert!(node.in_segments().starts_with("abc"));
-    node.write("e");
-    node.checkpoint();
-    assert_eq!(node.in_segments(), "abcde");
-}
-
-#[test]
-fn nothing_is_released_after_a_failed_early_sync() {
-    let mut node = Node::with("abcd");
-    node.journal.begin_checkpoint();
-    assert!(
-        node.journal
-            .synced_early(Err(io::Error::other("the disk is gone")))
-            .is_err()
-    );
-    assert!(node.journal.release(Ok(())).is_err());
-    assert_eq!(node.durable(), "abcd");
-}
-
-#[test]
-fn copy_that_was_read_before_a_truncation_is_revoked() {
-    let mut node = Node::with("a");
-    node.append("bc");
-    let mut job = node.job();
-    job.read_copy();
-    node.truncate(2);
-    node.run(job);
-    assert!(node.durable().starts_with("ab"));
-    node.persist();
-    assert_eq!(node.durable(), "ab");
 }
 
 #[test]

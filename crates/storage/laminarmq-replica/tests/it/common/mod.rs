@@ -171,7 +171,7 @@ impl Node {
             self.jobs.append(&mut effects.jobs);
             match effects.persist {
                 Some(job) => {
-                    let done = run(job, &mut self.saved);
+                    let done = run(*job, &mut self.saved);
                     self.replica.on_persisted(done).unwrap();
                 }
                 None if effects.must_reopen => {

@@ -1,0 +1,143 @@
+//! SIGKILL and full disks while acknowledged records wait in memory for their write.
+
+use std::fs;
+
+use laminarmq_e2e::chaos::Disk;
+use laminarmq_testkit::cluster::TestCluster;
+use laminarmq_testkit::{BrokerProcess, Deadline, SmallDisk, TestDir, eventually};
+
+use crate::journal::{PARTITIONS, Records, ask, command, create, is_stored, read, send};
+
+const TOPIC: &str = "t";
+const ALL: i16 = -1;
+const NO_LARGE_RECORD: i32 = -1;
+const LOST_JOURNAL: &str = "is missing after a crash";
+
+fn write(node: &BrokerProcess, key: &str, acks: i16) -> Records {
+    let records = send(node.addr(), TOPIC, key, NO_LARGE_RECORD, acks);
+    assert_eq!(records.len(), PARTITIONS as usize, "{}", node.output());
+    records
+}
+
+fn is_in_segments(node: &BrokerProcess, key: &str) -> bool {
+    (0..PARTITIONS).all(|number| is_stored(node.data_dir(), &format!("{TOPIC}-{number}"), key))
+}
+
+/// Writes until the node is frozen while a segment lacks an acknowledged record. Returns the key of that record.
+fn freeze_with_pieces(node: &BrokerProcess, written: &mut Records) -> String {
+    eventually("a piece that waits", Deadline::seconds(120), || {
+        let key = format!("<{}>", written.len());
+        written.extend(write(node, &key, ALL));
+        node.sigstop();
+        if is_in_segments(node, &key) {
+            node.sigcont();
+            return None;
+        }
+        Some(key)
+    })
+}
+
+#[test]
+fn sigkill_loses_nothing_with_any_acknowledgement() {
+    let dir = TestDir::new("write-behind-kill");
+    let (mut node, mut written) = (BrokerProcess::start(&dir.join("data")), Records::new());
+    create(&node, TOPIC);
+    for (flush, acks) in [("sync", ALL), ("sync", 1), ("os", ALL), ("os", 1)] {
+        ask(&node, &format!("topic alter-config {TOPIC} -c flush=sync"));
+        freeze_with_pieces(&node, &mut written);
+        if (flush, acks) != ("sync", ALL) {
+            node.sigcont();
+            ask(
+                &node,
+                &format!("topic alter-config {TOPIC} -c flush={flush}"),
+            );
+            let key = format!("<{flush}{acks}>");
+            written.extend(write(&node, &key, acks));
+            assert!(is_in_segments(&node, &key), "{key}");
+        }
+        node.kill9();
+        node.restart();
+        assert_eq!(read(&node, TOPIC), written, "{flush} {acks}");
+        assert!(!node.output().contains(LOST_JOURNAL));
+    }
+}
+
+#[test]
+fn disk_that_fills_while_pieces_wait_stops_neither_their_write_nor_their_replay() {
+    let disk = SmallDisk::mount("write-behind", 128 << 20);
+    let (filler, mut written) = (Disk::new(disk.path()), Records::new());
+    let mut node = BrokerProcess::start(&disk.path().join("data"));
+    create(&node, TOPIC);
+    freeze_with_pieces(&node, &mut written);
+    node.kill9();
+    filler.fill();
+    node.restart();
+    assert_eq!(read(&node, TOPIC), written);
+
+    node.kill9();
+    filler.free();
+    node.restart();
+    let key = freeze_with_pieces(&node, &mut written);
+    filler.fill();
+    node.sigcont();
+    eventually("the write", Deadline::seconds(120), || {
+        is_in_segments(&node, &key).then_some(())
+    });
+    assert_eq!(read(&node, TOPIC), written);
+    node.sigterm();
+    assert!(node.wait_for_exit().success(), "{}", node.output());
+}
+
+#[test]
+fn journal_that_is_missing_after_a_crash_is_reported() {
+    let dir = TestDir::new("write-behind-lost");
+    let data = dir.join("data");
+    let mut node = BrokerProcess::start(&data);
+    create(&node, TOPIC);
+    node.sigterm();
+    assert!(node.wait_for_exit().success());
+    assert!(!data.join("journal-0").exists() && !data.join("journal-1").exists());
+    node.restart();
+    node.kill9();
+    node.restart();
+    assert!(!node.output().contains(LOST_JOURNAL), "{}", node.output());
+
+    let mut written = Records::new();
+    freeze_with_pieces(&node, &mut written);
+    node.kill9();
+    fs::remove_file(data.join("journal-0")).unwrap();
+    let (old, new) = (data.display(), dir.join("recovered"));
+    for line in [
+        format!("log verify {old}/topics/{TOPIC}-0"),
+        format!(
+            "cluster recover --dry-run --data-dir {} {old}",
+            new.display()
+        ),
+    ] {
+        let output = format!("{:?}", command(&line));
+        assert!(output.contains(LOST_JOURNAL), "{output}");
+    }
+    node.restart();
+    assert!(read(&node, TOPIC).is_subset(&written));
+    for expected in [LOST_JOURNAL, "it may lack its latest records"] {
+        assert!(node.output().contains(expected), "{}", node.output());
+    }
+}
+
+#[test]
+fn node_that_has_lost_its_journal_recovers_from_the_others_before_it_votes() {
+    let dir = TestDir::new("write-behind-lost-cluster");
+    let mut cluster = TestCluster::start(&dir);
+    create(&cluster.brokers[0], TOPIC);
+    let written = crate::journal::write(&cluster.brokers, TOPIC, "first");
+    cluster.brokers[0].kill9();
+    fs::remove_file(cluster.brokers[0].data_dir().join("journal-0")).unwrap();
+    cluster.restart(&[0]);
+    eventually("the end of each doubt", Deadline::seconds(120), || {
+        let output = cluster.brokers[0].output();
+        let recovered = output.matches("recovered all entries that may have been lost");
+        (recovered.count() >= PARTITIONS as usize).then_some(())
+    });
+    cluster.brokers[1].kill9();
+    assert_eq!(read(&cluster.brokers[0], TOPIC), written);
+}
