@@ -48,8 +48,8 @@ def live_copy(nodes: list[Node]) -> None:
     """Omits the file `http-api`, as the backup scripts of earlier versions do."""
     for node in nodes:
         os.mkdir(backup_of(node))
-        states, topics = (f"cp -a {files} {backup_of(node)}"
-                          for files in (f"{node.data}/raft-state {node.data}/*.json", f"{node.data}/topics"))
+        states = f"cp -a {node.data}/raft-state {node.data}/*.json {backup_of(node)}"
+        topics = f"cp -a {node.data}/topics {backup_of(node)}"
         for command in (states, "sleep 2", topics):
             if (done := common.copy_running(command)).returncode:
                 raise Failed(done.stderr)

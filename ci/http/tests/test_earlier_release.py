@@ -1,19 +1,21 @@
-"""Queues and backups survive an upgrade, and the way back.
+"""Queues, backups and the journal survive an upgrade, and the way back.
 
-OLD_BIN names the binary of a release that has both. Without it, the nodes are only restarted.
+OLD_BIN names the binary of a release that has all three. Without it, the nodes are only restarted.
 """
 
 import json
 import os
+import signal
 import subprocess
 
 import pytest
 from backups import Backup
-from brokers import BINARY, Node, cluster, healthy, values
+from brokers import BINARY, Node, cluster, eventually, healthy, known_to_all, values
 from queues import Queue
 
 OLD = os.environ.get("OLD_BIN", BINARY)
 DAY_SECONDS = 86_400
+PARTITIONS = 12
 
 
 def recovered_queue(binary, backup, point, directory):
@@ -67,3 +69,43 @@ def test_queues_and_backups_continue_with_either_version(tmp_path, size):
     for binary, step in (OLD, size - 1), (BINARY, 2 * size - 1):
         restored = recovered_queue(binary, backup, points[step], tmp_path / f"restored-{step}")
         assert restored == ([f"ready {step}"], step + 1, letters[: step + 1])
+
+
+def append_to_each_partition(node, written):
+    value = f"<{len(written)}>"
+    node.append("topics/many/records", [{"partition": number, "value": value} for number in range(PARTITIONS)])
+    written.append(value)
+
+
+def freeze_with_unwritten_records(node, written):
+    """Returns whether the node is frozen, and has acknowledged a record that its segment lacks."""
+    append_to_each_partition(node, written)
+    node.process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+    segments = list((node.directory / "data/topics").glob("many-*/*.log"))
+    if all(written[-1].encode() in segment.read_bytes() for segment in segments):
+        node.process.send_signal(signal.SIGCONT)
+        return False
+    return True
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("size", [1, 3])
+def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path, size):
+    with cluster(tmp_path, size, binary=OLD) as nodes:
+        path, written = nodes[0].create("many", PARTITIONS), []
+        known_to_all(nodes, "many")
+        for binary in (BINARY, OLD, BINARY):
+            for _ in range(5):
+                append_to_each_partition(nodes[0], written)
+            if nodes[0].binary == BINARY:
+                eventually("a record that waits in memory", lambda: freeze_with_unwritten_records(nodes[0], written))
+            for node in nodes:
+                node.kill()
+            for node in nodes:
+                node.binary = binary
+                node.start()
+            healthy([node.ready() for node in nodes])
+            records = nodes[0].read(path)
+            for number in range(PARTITIONS):
+                assert values(record for record in records if record["partition"] == number) == written
