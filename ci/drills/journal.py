@@ -17,6 +17,8 @@ OLD = os.environ.get("OLD_BIN")
 # As in the commands of the page.
 DATA, BACKUP = "/var/lib/laminarmq", "/backup"
 TOPIC, PARTITIONS = "many", 24
+# The length of a file of the journal that is not in use.
+BLANK_BYTES = 512
 
 
 class Writer:
@@ -30,7 +32,7 @@ class Writer:
         self.ends = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
-        common.eventually("the journals", lambda: all(Path(node.data, "journal-0").stat().st_size for node in nodes))
+        common.eventually("the journals", lambda: all(Path(node.data, "journal-0").stat().st_size > BLANK_BYTES for node in nodes))
         count = len(self.acknowledged)
         common.eventually("writes", lambda: len(self.acknowledged) > count + 1000)
 

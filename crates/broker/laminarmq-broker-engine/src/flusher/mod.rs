@@ -113,7 +113,7 @@ impl Flusher {
             pool: pool.collect::<io::Result<_>>()?,
             upkeep: self.spawn("checkpoint", upkeep::run)?,
             pieces: self.spawn("write-behind", move |it| {
-                pieces::write(it, &schedule, &write_behind)
+                pieces::write(it, &schedule, &write_behind);
             })?,
             write_backs: self.spawn("write-back", pieces::start_write_backs)?,
             journal: self.spawn("journal", |it| journal::run(it, journal))?,

@@ -253,7 +253,7 @@ fn is_journaled(is_enabled: bool, logs: u64, sizes: &[usize]) -> bool {
     bench.flusher.submit(&mut jobs);
     (0..logs).for_each(|_| drop(bench.result()));
     let file = bench.root.path().join("journal-0");
-    let is_used = || file.metadata().is_ok_and(|it| it.len() > 0);
+    let is_used = || file.metadata().is_ok_and(|it| it.len() > 512);
     let was_used = is_used();
     bench.threads.finish();
     assert!(!is_used(), "a clean shutdown empties the journal");

@@ -164,7 +164,7 @@ fn start_and_tools_find_the_records_that_only_the_journal_has() {
     for file in ["journal-0", "journal-1"]
         .map(|name| corrupt.join(name))
         .iter()
-        .filter(|it| it.metadata().unwrap().len() > 0)
+        .filter(|it| it.metadata().unwrap().len() > 512)
     {
         let mut bytes = fs::read(file).unwrap();
         bytes[600] ^= 1;

@@ -125,13 +125,13 @@ fn journal_that_is_missing_after_a_crash_is_reported() {
 }
 
 #[test]
-fn node_that_has_lost_its_journal_recovers_from_the_others_before_it_votes() {
+fn node_whose_journal_was_emptied_recovers_from_the_others_before_it_votes() {
     let dir = TestDir::new("write-behind-lost-cluster");
     let mut cluster = TestCluster::start(&dir);
     create(&cluster.brokers[0], TOPIC);
     let written = crate::journal::write(&cluster.brokers, TOPIC, "first");
     cluster.brokers[0].kill9();
-    fs::remove_file(cluster.brokers[0].data_dir().join("journal-0")).unwrap();
+    fs::write(cluster.brokers[0].data_dir().join("journal-0"), "").unwrap();
     cluster.restart(&[0]);
     eventually("the end of each doubt", Deadline::seconds(120), || {
         let output = cluster.brokers[0].output();

@@ -1,7 +1,8 @@
 //! The files of the journal, and its replay at a start.
 //!
-//! Both files exist from before `boot.json` records a start until after it records a clean shutdown, also while they are empty. So
-//! one that is missing after a crash was lost, perhaps with the only copy of acknowledged records.
+//! Both files exist from before `boot.json` records a start until after it records a clean shutdown. While they are not in use, they are
+//! *blank*: one sector of zeros. So a file that is missing or has no bytes after a crash was lost, perhaps with the only copy of
+//! acknowledged records.
 
 use super::names::{TOPICS, segment_paths};
 use super::{DataDir, DataDirError, PartitionName};
@@ -21,6 +22,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+
+/// The length of a blank file. One in use is longer, because a frame follows its header.
+const BLANK_BYTES: u64 = 512;
 
 /// A data directory as the place of a journal.
 #[derive(Debug)]
@@ -85,24 +89,20 @@ impl JournalFs for JournalDir {
     }
 
     fn create(&mut self, name: &str) -> io::Result<Option<DiskFile>> {
-        let opened =
-            File::open(&self.root).and_then(|root| Ok((root, File::create(self.root.join(name))?)));
+        let path = self.root.join(name);
+        let opened = File::open(&self.root).and_then(|root| Ok((root, open_or_create(&path)?)));
         // The logs are synced instead, and report a disk that has failed.
         let Ok((root, file)) = opened else {
             return Ok(None);
         };
+        make_blank(&file)?;
         sync_directory(&root).map_err(not_synced)?;
         Ok(Some(DiskFile(Arc::new(file))))
     }
 
     fn clear(&mut self, name: &str) -> io::Result<()> {
-        match DiskFile::open(&self.root.join(name), File::options().write(true))? {
-            Some(mut file) if file.length()? > 0 => {
-                file.0.set_len(0)?;
-                file.sync()
-            }
-            _ => Ok(()),
-        }
+        let file = DiskFile::open(&self.root.join(name), File::options().write(true))?;
+        file.map_or(Ok(()), |file| make_blank(&file.0))
     }
 
     fn has_room(&self, bytes: u64) -> bool {
@@ -112,21 +112,45 @@ impl JournalFs for JournalDir {
     }
 }
 
+fn open_or_create(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.write(true).create(true).truncate(false).open(path)
+}
+
+/// Makes a file blank, durably. That needs no free space.
+fn make_blank(file: &File) -> io::Result<()> {
+    if file.metadata()?.len() == BLANK_BYTES {
+        return Ok(());
+    }
+    file.set_len(0)?;
+    file.set_len(BLANK_BYTES)?;
+    file.sync_data().map_err(not_synced)
+}
+
+/// 0 for a file that is missing.
+fn length(path: &Path) -> u64 {
+    path.metadata().map_or(0, |file| file.len())
+}
+
 pub(super) fn is_missing(root: &Path) -> bool {
-    JOURNAL_FILES.iter().any(|name| !root.join(name).exists())
+    JOURNAL_FILES
+        .iter()
+        .any(|name| length(&root.join(name)) == 0)
 }
 
 /// Creates the files that are missing; the next sync of the directory covers them. A failure only causes a needless doubt after a crash.
-pub(super) fn create_empty(root: &Path) {
-    for name in JOURNAL_FILES {
-        let _ = File::create_new(root.join(name));
+pub(super) fn create_blank(root: &Path) {
+    for path in JOURNAL_FILES.map(|name| root.join(name)) {
+        if length(&path) == 0 {
+            let _ = open_or_create(&path).and_then(|file| make_blank(&file));
+        }
     }
 }
 
-/// Removes the files that are empty. One that stays does no harm.
-pub(super) fn remove_empty(root: &Path) {
+/// Removes the files that are blank. One that stays does no harm.
+pub(super) fn remove_blank(root: &Path) {
     for path in JOURNAL_FILES.map(|name| root.join(name)) {
-        if path.metadata().is_ok_and(|file| file.len() == 0) {
+        if length(&path) == BLANK_BYTES {
             let _ = fs::remove_file(path);
         }
     }
@@ -177,11 +201,12 @@ impl DataDir {
             tracing::info!(partitions = logs.len(), "replayed the journal");
         }
         let is_lost = self.lacks_journal.load(Ordering::Relaxed);
-        if is_lost {
+        // The backup of a running node has no journal.
+        if is_lost && !self.is_partial_copy {
             tracing::warn!(
                 path = %self.root.display(),
-                "journal-0 or journal-1 is missing after a crash: replicas copy their latest records from other nodes; partitions \
-                 without another replica may have lost them, unless an earlier version ran last; never remove these files"
+                "journal-0 or journal-1 is missing after a crash, or was emptied: replicas copy their latest records from other nodes; partitions \
+                 without another replica may have lost them, unless an earlier version ran last; never remove or shorten these files"
             );
         }
         let is_damaged = is_lost || journal.corruption().is_some();

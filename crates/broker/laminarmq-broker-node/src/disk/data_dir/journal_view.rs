@@ -71,7 +71,7 @@ impl StoppedJournal {
     pub fn corruption(&self) -> Option<&str> {
         let loss = self
             .is_lost
-            .then_some("journal-0 or journal-1 is missing after a crash");
+            .then_some("journal-0 or journal-1 is missing after a crash, or was emptied");
         self.contents.corruption().or(loss)
     }
 

@@ -82,6 +82,8 @@ pub struct DataDir {
     shutdown_state: ShutdownState,
     /// A file of the journal was missing after a crash, and the replicas are not in doubt yet.
     lacks_journal: AtomicBool,
+    /// It had only the files that the backup of a running node has.
+    is_partial_copy: bool,
     space: Arc<Space>,
     budget: Arc<DiskBudget>,
     removals: Arc<Removals>,
@@ -128,10 +130,9 @@ impl DataDir {
         // `boot.json` records no clean shutdown while a replica of a cluster is in doubt.
         let was_closed = was_clean || epochs.has_received() && epochs.origin().was_closed;
         let restore = Restore::open(root, restore::Provenance::of(root, is_copied, was_closed))?;
-        // The backup of a running node has no journal, and counts as an older copy anyway.
-        let lacks_journal = !(is_new || was_closed || lacks_files) && journal::is_missing(root);
+        let lacks_journal = !(is_new || was_closed) && journal::is_missing(root);
         if !lacks_journal {
-            journal::create_empty(root);
+            journal::create_blank(root);
         }
         let shutdown_state = ShutdownState::open(root, env, mount::Mount::of(root), is_new)?;
         let time = Timekeeper::open(env, SavedClock::read(root).as_ref());
@@ -142,6 +143,7 @@ impl DataDir {
             is_new,
             shutdown_state,
             lacks_journal: AtomicBool::new(lacks_journal),
+            is_partial_copy: lacks_files,
             removals: Arc::new(Removals::new(Arc::clone(&space), Arc::clone(&budget))),
             space,
             budget,
@@ -354,7 +356,7 @@ impl DataDir {
         let closed = self.epochs.close();
         let closed = closed.and_then(|()| self.shutdown_state.close());
         if closed.is_ok() && ShutdownState::last_clean(&self.root).is_some() {
-            journal::remove_empty(&self.root);
+            journal::remove_blank(&self.root);
         }
         self.not_for_lack_of_room(closed)
     }
