@@ -32,7 +32,8 @@ class Writer:
         self.ends = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
-        common.eventually("the journals", lambda: all(Path(node.data, "journal-0").stat().st_size > BLANK_BYTES for node in nodes))
+        journals = [Path(node.data, "journal-0") for node in nodes]
+        common.eventually("the journals", lambda: all(file.stat().st_size > BLANK_BYTES for file in journals))
         count = len(self.acknowledged)
         common.eventually("writes", lambda: len(self.acknowledged) > count + 1000)
 
