@@ -149,10 +149,11 @@ class KafkaProtocol(System):
         Kafka.install()
         tools = kafka_tools.Tools(JAVA, self.address, self.topic)
         per_second = kafka_tools.ROUND_TRIPS_PER_SECOND if load.tool == "latency" else kafka_tools.RECORDS_PER_SECOND
-        records = int(seconds * per_second) // 10 * 10 or 10
+        # Whole batches, of about the size that Kafka's producer makes.
+        batch = 16
+        records = max(1, int(seconds * per_second) // batch) * batch
         if load.tool == "consumer":
-            # Batches of about the size that Kafka's producer makes.
-            self.command("bench", "--topic", self.topic, "--records", records, "--record-size", load.size, "--batch-size", 15,
+            self.command("bench", "--topic", self.topic, "--records", records, "--record-size", load.size, "--batch-size", batch,
                          "--producers", 4, "--verify", "false")
             os.sync()
         tests = {"producer": lambda: tools.producer(records, load.size), "consumer": lambda: tools.consumer(records),
