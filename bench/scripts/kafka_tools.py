@@ -39,7 +39,11 @@ class Tools:
 
     def consumer(self, records: int) -> Result:
         """`kafka-consumer-perf-test.sh`, without the time in which it joins its group: Kafka delays that by three seconds."""
-        header, row = self.output("ConsumerPerformance", "--num-records", records).splitlines()[-2:]
+        text = self.output("ConsumerPerformance", "--num-records", records)
+        # The test prints its header at the start and its row at the end, with warnings between them.
+        if not (table := re.search(r"^(start\.time, .*)$(?s:.*)^(\d{4}-.*)$", text, re.MULTILINE)):
+            raise Failed(f"a performance test of Kafka printed no result: {text[-1000:]}")
+        header, row = table.groups()
         cells = dict(zip(header.split(", "), row.split(", "), strict=True))
         return checked(records, Result(int(cells["data.consumed.in.nMsg"]), int(cells["fetch.time.ms"]) / 1000))
 
