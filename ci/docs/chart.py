@@ -20,6 +20,7 @@ MANY_PARTITIONS = {
     "100-small": "100 partitions, batches of 10 × 100 bytes",
     "1000-small": "1000 partitions, batches of 10 × 100 bytes",
     "100-medium": "100 partitions, batches of 16 × 1 KiB",
+    "kafka-producer": "12 partitions, Kafka's producer test",
     "java-txn-100ms": "100 partitions, transactions of 100 ms",
 }
 # By heading: the first cell of each row in the page, and the label of its bar. Only loads with a warm Kafka belong here.
