@@ -143,7 +143,7 @@ impl<E: LogEnv> SyncTicket<E> {
         self.tail.as_ref().map(|tail| tail.at)
     }
 
-    /// As [`Self::read_tail`], and appends the bytes to `out`. After false, discard what it has appended.
+    /// Appends the bytes of [`Self::read_tail`] to `out`. If it returns `false`, the caller must discard the appended bytes.
     #[must_use]
     pub fn read_tail_into(&self, out: &mut Vec<u8>) -> bool {
         self.tail.as_ref().is_some_and(|tail| {

@@ -45,7 +45,7 @@ impl<E: LogEnv> Consensus<E> {
         self.send_read();
     }
 
-    /// Whether this replica leads a group without other members, so that it commits what it has persisted, and tells nobody.
+    /// Whether this replica is the leader and only member of its group. It then commits persisted entries without sending messages.
     pub(crate) fn leads_alone(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader && raft.prs().iter().len() == 1
