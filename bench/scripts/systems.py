@@ -312,8 +312,9 @@ class Kafka(KafkaProtocol):
                 **self.more_settings,
             }
             if self.load.replicas == 1:
-                # With the defaults, transactions need three brokers.
-                settings |= {"transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1}
+                # With the defaults, groups and transactions need three brokers.
+                settings |= {"offsets.topic.replication.factor": 1, "transaction.state.log.replication.factor": 1,
+                             "transaction.state.log.min.isr": 1}
             settings |= {} if self.load.defaults else {
                 # The kernel sizes the socket buffers, as for the other systems. Kafka's default is 100 KiB.
                 "socket.send.buffer.bytes": -1,
