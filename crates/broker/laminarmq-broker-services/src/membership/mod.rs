@@ -139,8 +139,11 @@ pub(super) async fn set_state(
     state: NodeState,
 ) -> Handled<()> {
     let cluster = founded_cluster(context)?;
+    // An operator repeats a removal to wait for its end, which can also come while the command is on its way.
+    let is_done =
+        |image: &Image| state == NodeState::Leaving && image.registry().removed.contains(&node);
     let image = context.node.image();
-    if state == NodeState::Leaving && image.registry().removed.contains(&node) {
+    if is_done(&image) {
         return Ok(());
     }
     let view = observe(cluster, &image, &ReplicaSizes::new());
@@ -149,6 +152,7 @@ pub(super) async fn set_state(
     });
     match change_nodes(context, planned.map_err(ControlError::refused)?).await? {
         Applied::NodesChanged => Ok(()),
+        _ if is_done(&context.node.image()) => Ok(()),
         Applied::Rejected(reason) => Err(ControlError::refused(reason)),
         _ => Err(ControlError::unavailable(
             "the nodes were changed at the same time; try again",
