@@ -8,7 +8,7 @@ from processes import Failed, run
 
 # A round lasts about a second for this many records.
 RECORDS_PER_SECOND = 100_000
-ROUND_TRIPS_PER_SECOND = 1000
+ROUND_TRIPS_PER_SECOND = 200
 
 
 @dataclass(frozen=True)
