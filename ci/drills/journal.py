@@ -109,8 +109,8 @@ def kill(nodes: list[Node], writer: Writer) -> None:
     if OLD:
         refused_by(OLD, nodes)
     check(nodes, acknowledged)
-    if left := [file for node in nodes for file in Path(node.data).glob("journal-*")]:
-        raise Failed(f"a clean shutdown has left {left}")
+    if left := [file for node in nodes for file in Path(node.data).glob("journal-*") if any(file.read_bytes())]:
+        raise Failed(f"a clean shutdown has left copies in {left}")
 
 
 def main(directory: str) -> str:

@@ -166,6 +166,17 @@ def lost_directory(directory):
 
 
 @contextlib.contextmanager
+def lost_partition(directory):
+    with cluster(directory, 3) as nodes:
+        topic_on_last_node(nodes)
+        nodes[0].append("topics/single/records", [{"value": "lost"}])
+        nodes[2].kill()
+        shutil.rmtree(nodes[2].directory / "data/topics/single-0")
+        nodes[2].start()
+        yield nodes[0]
+
+
+@contextlib.contextmanager
 def overdue_transaction(directory):
     with cluster(directory, 3) as nodes:
         topic_on_last_node(nodes)
@@ -223,6 +234,7 @@ def long(*values):
         long(corrupt_records, {"corrupt": "discard-corrupt t -p 0"}),
         long(many_producers, {"full_share": "idempotent producers"}),
         long(lost_directory, {"missing_directory": "single/0"}),
+        long(lost_partition, {"lost_records": "on node 3: single/0"}),
         long(overdue_transaction, {"overdue_transaction": "billing"}),
         long(hidden_topic, {"hidden": "1 have replicas missing"}),
     ],

@@ -10,8 +10,8 @@ use laminarmq_core::ids::{METADATA_GROUP, NodeId};
 use laminarmq_core::limits::TRANSACTIONAL_ID_RETENTION;
 use laminarmq_core::metadata::{
     Applied, Command, DeletedGroups, Leftover, LocalChange, LocalReplicas, MetadataMachine,
-    OpenReplicas, Outcome, Reassignment, StoredReplica, Topic, TopicPartition, local_changes,
-    tuning,
+    OpenReplicas, Outcome, Reassignment, StoredReplica, Topic, TopicPartition, lacks_end,
+    local_changes, tuning,
 };
 use laminarmq_core::queues::QueueBudget;
 use laminarmq_core::shard::{AssignedPartition, CacheLimits, Input, Readiness, Shard};
@@ -185,6 +185,14 @@ impl World {
             promises
                 .check(&log)
                 .map_err(|error| format!("group {group}: {error}"))?;
+        }
+        let is_intact = directory.partitions[&group].promises.is_some();
+        if is_intact
+            && placed.is_some_and(TopicPartition::is_alone)
+            && let Some(saved) = &saved
+            && lacks_end(&log, saved, config.flush, directory.was_unclean)
+        {
+            return Err(format!("group {group} would be offline after a crash"));
         }
         config.possible_data_loss |= saved.is_some()
             && replicas.possible_data_loss(

@@ -68,7 +68,7 @@ impl Serving {
         out.family(
             "laminarmq_partitions_without_directory",
             Kind::Gauge,
-            "Partitions of this node that are offline because the data directory with their records is missing.",
+            "Partitions of this node that are offline because their records are lost, or in a data directory that is missing.",
         )
         .sample(
             &Labels::NONE,

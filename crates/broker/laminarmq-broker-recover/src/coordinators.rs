@@ -6,9 +6,9 @@ use super::error::RecoverError;
 use laminarmq_core::features::Feature;
 use laminarmq_core::groups::{self, EndOffsets, Gaps, LoweredOffset, OffsetKey, RecoveredGroups};
 use laminarmq_core::metadata::NewMetadata;
-use laminarmq_core::restore::FinalEntry;
 use laminarmq_core::topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use laminarmq_core::transactions;
+use laminarmq_replica::FinalEntry;
 use std::collections::BTreeMap;
 
 /// Returns the commands to append to each log, and notes the lowered offsets at their partitions. `gaps` is set for a point of a backup.

@@ -108,6 +108,12 @@ pub(super) fn log_options(initial_index: u64) -> LogOptions {
     }
 }
 
+/// A directory without a segment would count as one that has lost its records.
+pub(super) fn create_empty_log(to: &Path) -> Result<(), RecoverError> {
+    let created = Log::open_dir(to, log_options(1)).map(drop);
+    created.map_err(|error| RecoverError::io("create a log in", to, io::Error::other(error)))
+}
+
 /// Copies the entries of `from` to a new log in the directory `to`, and appends `last`.
 pub(super) fn copy_log(
     from: &Candidate,

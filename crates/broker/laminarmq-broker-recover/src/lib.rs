@@ -27,7 +27,7 @@ mod sources;
 mod write;
 
 pub use error::RecoverError;
-use laminarmq_core::restore::{FinalEntry, term_after};
+use laminarmq_core::restore::term_after;
 use paths::{absolute, running};
 pub use point::{OffsetGap, PointError, PointRecovery, PointRequest};
 use progress::Meter;
@@ -41,7 +41,7 @@ use laminarmq_broker_node::base::parallel::in_parallel;
 use laminarmq_broker_node::disk::data_dir::{StoppedDir, UnfinishedDir, recovered_cluster_id};
 use laminarmq_core::ids::{self, METADATA_GROUP};
 use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
-use laminarmq_replica::{GroupId, Term};
+use laminarmq_replica::{FinalEntry, GroupId, Term};
 use security::Inherited;
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! Writes the data directories of the recovered cluster.
 
 use super::candidate::Candidate;
-use super::copy::{can_link, copy_log, segment_file};
+use super::copy::{can_link, copy_log, create_empty_log, segment_file};
 use super::paths::free_bytes;
 use super::{Meter, OnProgress, RecoverError, RecoveryPlan};
 use laminarmq::{Append, Log, LogOptions, poll_ready};
@@ -183,7 +183,10 @@ impl RecoveryPlan {
                 state.commit.0 += self.appended[number].len() as u64;
             }
             states.push((new.node, state));
-            let Some(log) = &from else { continue };
+            let Some(log) = &from else {
+                create_empty_log(&path)?;
+                continue;
+            };
             let values = Vec::from_iter(self.appended[number].iter().map(|it| [&it.value[..]]));
             let last = self.appended[number]
                 .iter()

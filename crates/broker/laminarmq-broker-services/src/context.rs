@@ -123,7 +123,7 @@ pub struct Disk {
 impl NodeContext {
     /// The error for a partition that is in the metadata but not open on this node.
     pub fn elsewhere(&self) -> ShardError {
-        match self.cluster.is_alone() {
+        match self.cluster.is_alone() && self.cluster.leaders.offline.own_count() == 0 {
             false => ShardError::NotLeader,
             // The partition is being deleted.
             true => ShardError::NoPartition,

@@ -80,6 +80,9 @@ pub enum Feature {
     Queues,
     /// Backups to a bucket, and restores from it: their metadata commands, their configs, and their requests between nodes.
     Backups,
+    /// Partitions with one replica that stay offline after a loss: the doubt of a sole voter, and its report to other nodes. Only from
+    /// this level on does a journal that is missing after a crash prove a loss, because earlier programs create it when they need it.
+    LostPartitions,
 }
 
 impl Feature {
@@ -113,6 +116,7 @@ impl Feature {
             Self::MergedSegments => FeatureLevel(16),
             Self::Queues => FeatureLevel(17),
             Self::Backups => FeatureLevel(18),
+            Self::LostPartitions => FeatureLevel(19),
         }
     }
 }
@@ -121,7 +125,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(18);
+    pub const SUPPORTED: Self = Self(19);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

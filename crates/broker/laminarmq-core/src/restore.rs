@@ -7,8 +7,7 @@ use crate::limits::{
     RECOVERED_TERMS,
 };
 use crate::metadata::{Command, MetadataState};
-use laminarmq_kafka::batch::BatchHeader;
-use laminarmq_replica::{EntryKind, Offset, Term};
+use laminarmq_replica::{Offset, Term};
 use std::ops::Range;
 
 /// The time from which the clock counts, 2026-01-01, in milliseconds since 1970.
@@ -42,43 +41,10 @@ pub fn offset_after(known: Offset, point_ms: i64, wall_ms: i64) -> Offset {
     Offset(known.get() + RECOVERED_OFFSETS + age_ms * RECOVERED_OFFSETS_PER_MS)
 }
 
-/// An entry that a recovery appends to a log, in the first term of the new cluster. It has no flags and no timestamp.
-#[derive(Debug, Clone)]
-pub struct FinalEntry {
-    pub kind: EntryKind,
-    pub offset: Offset,
-    pub value: Vec<u8>,
-}
-
-impl FinalEntry {
-    pub fn command(value: Vec<u8>) -> Self {
-        Self {
-            kind: EntryKind::Command,
-            offset: Offset(0),
-            value,
-        }
-    }
-
-    /// Skips these offsets as if compaction had removed them. The batch without records moves consumers to the end.
-    pub fn gap(offsets: Range<Offset>, term: Term) -> Vec<Self> {
-        if offsets.is_empty() {
-            return Vec::new();
-        }
-        let last = offsets.end.get() - 1;
-        let batch = BatchHeader::empty_batch(last.cast_signed(), 0, term.leader_epoch());
-        vec![
-            Self {
-                kind: EntryKind::Filler,
-                offset: offsets.start,
-                value: Vec::new(),
-            },
-            Self {
-                kind: EntryKind::Data,
-                offset: Offset(last),
-                value: batch.to_vec(),
-            },
-        ]
-    }
+/// The offset with which a partition continues after it has lost records of unknown offsets and times. `known` is the end of the rest.
+pub fn offset_after_loss(known: Offset, wall_ms: i64) -> Offset {
+    let by_clock = elapsed_ms(wall_ms) * RECOVERED_OFFSETS_PER_MS;
+    Offset(known.get().max(by_clock) + RECOVERED_OFFSETS)
 }
 
 /// Allocates the blocks of producer ids for one process. Each start may follow a restore that nobody has noticed.
@@ -127,6 +93,16 @@ impl ProducerIdAllocator {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn offsets_after_a_loss_are_above_those_after_an_earlier_one() {
+        let (day_ms, known) = (86_400_000, Offset(7));
+        let first = offset_after_loss(known, ORIGIN_MS + day_ms);
+        // The entries that skipped the offsets may be lost too, with a day of records at almost a million a second.
+        let used = Offset(first.get() + 86_400 * 999_999);
+        assert!(offset_after_loss(known, ORIGIN_MS + 2 * day_ms) > used);
+        assert!(offset_after_loss(used, 0) > used, "with a wrong clock");
+    }
     use crate::features::FeatureLevel;
     use crate::metadata::Applied;
 

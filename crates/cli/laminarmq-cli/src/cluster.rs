@@ -12,6 +12,7 @@ use laminarmq_text::output::{self, Out, human};
 use serde_json::{Value, json};
 
 use super::demo::{self, DemoArgs};
+use super::discard_lost::{self, DiscardLostArgs};
 use super::finalize_upgrade::{self, FinalizeArgs};
 use super::health;
 use super::membership::{self, NodeArgs, RebalanceArgs};
@@ -69,6 +70,9 @@ pub(super) enum ClusterCommand {
     /// Enable the features of a new version, after all nodes were upgraded
     #[command(after_help = finalize_upgrade::EXAMPLES)]
     FinalizeUpgrade(FinalizeArgs),
+    /// Let partitions continue whose only replica has lost records
+    #[command(after_help = discard_lost::EXAMPLES)]
+    DiscardLost(DiscardLostArgs),
     /// Recover the data of a cluster after the loss of most nodes, or from backups
     #[command(after_help = recover::EXAMPLES)]
     Recover(RecoverArgs),
@@ -110,6 +114,7 @@ impl ClusterCommand {
             Self::Health(args) => args.cluster.json.json,
             Self::Connections(args) => args.json.json,
             Self::FinalizeUpgrade(args) => args.json.json,
+            Self::DiscardLost(args) => args.json.json,
             Self::Recover(args) => args.json.json,
             Self::Drain(args) | Self::Remove(args) => args.common.json.json,
             Self::Rebalance(args) => args.json.json,
@@ -136,6 +141,7 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Remove(args) => membership::leave(&args, NodeState::Leaving).await,
         ClusterCommand::Rebalance(args) => membership::rebalance(&args).await,
         ClusterCommand::FinalizeUpgrade(args) => finalize_upgrade::run(&args).await,
+        ClusterCommand::DiscardLost(args) => discard_lost::run(&args).await,
         ClusterCommand::Recover(args) => (data_dirs::get().recover)(&args),
         ClusterCommand::Token(args) => token::run(args).await,
         ClusterCommand::Ca(args) => authority::run(args).await,

@@ -168,7 +168,12 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
         // The other kinds are printed in more detail.
         if matches!(
             problem.kind,
-            Kind::FullDisk | Kind::FullShare | Kind::Queue | Kind::Backup | Kind::Hidden
+            Kind::FullDisk
+                | Kind::LostRecords
+                | Kind::FullShare
+                | Kind::Queue
+                | Kind::Backup
+                | Kind::Hidden
         ) {
             out.line(format_args!("  {} {}", problem.summary, problem.next_step))?;
         }

@@ -20,6 +20,7 @@ mod connections;
 mod consume;
 mod data_dirs;
 mod demo;
+mod discard_lost;
 mod disks;
 mod finalize_upgrade;
 mod gaps;

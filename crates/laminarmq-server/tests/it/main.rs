@@ -14,6 +14,7 @@ mod groups;
 mod health;
 mod input;
 mod log;
+mod lost_partitions;
 mod messages;
 mod migration;
 mod one_node_away;

@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
+use crate::error::is_out_of_room;
 use crate::limits::{BUFFER_BLOCK_BYTES, BUFFER_PIECE_BYTES_MAX};
 
 /// The memory and the disk space that [`Log::append_behind`](crate::Log::append_behind) may use. Clones share the same limits.
@@ -26,16 +27,28 @@ struct Limits {
     bytes_max: usize,
     bytes: AtomicUsize,
     has_room: Box<dyn Fn(u64) -> bool + Send + Sync>,
+    make_room: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl WriteBehind {
     /// All buffers together take at most `bytes_max` of memory. Before a store allocates blocks for its next appends, it asks
     /// `has_room` whether it may take that many bytes of the disk.
     pub fn new(bytes_max: usize, has_room: impl Fn(u64) -> bool + Send + Sync + 'static) -> Self {
+        Self::with_reserve(bytes_max, has_room, || false)
+    }
+
+    /// As [`Self::new`]. A buffer can find the disk full although its store has the blocks, if a copy of the file shares them (a
+    /// reflink). Its write is then repeated each time that `make_room` has freed some space and returned true.
+    pub fn with_reserve(
+        bytes_max: usize,
+        has_room: impl Fn(u64) -> bool + Send + Sync + 'static,
+        make_room: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
         Self(Arc::new(Limits {
             bytes_max,
             bytes: AtomicUsize::new(0),
             has_room: Box::new(has_room),
+            make_room: Box::new(make_room),
         }))
     }
 
@@ -133,6 +146,19 @@ impl Piece {
             self.blocks[number].extend_from_slice(fitting);
             self.length += fitting.len();
             bytes = rest;
+        }
+    }
+
+    fn write(
+        &self,
+        mut write_at: impl FnMut(u64, &mut [IoSlice<'_>]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        loop {
+            let mut slices = Vec::from_iter(self.blocks.iter().map(|block| IoSlice::new(block)));
+            match write_at(self.position, &mut slices) {
+                Err(error) if is_out_of_room(&error) && (self.limits.0.make_room)() => {}
+                written => return written,
+            }
         }
     }
 
@@ -241,7 +267,7 @@ impl WriteBuffer {
     pub(super) fn write(
         &self,
         end: u64,
-        write_at: impl FnOnce(u64, &mut [IoSlice<'_>]) -> io::Result<()>,
+        write_at: impl FnMut(u64, &mut [IoSlice<'_>]) -> io::Result<()>,
     ) -> io::Result<()> {
         if !self.starts_before(end) {
             return Ok(());
@@ -250,8 +276,7 @@ impl WriteBuffer {
         let Some(piece) = self.begin_write(end)? else {
             return Ok(());
         };
-        let mut slices: Vec<_> = piece.blocks.iter().map(|it| IoSlice::new(it)).collect();
-        let written = write_at(piece.position, &mut slices);
+        let written = piece.write(write_at);
         let mut pieces = self.lock();
         if let Err(error) = written {
             let failure = format!("cannot write buffered records: {error}");

@@ -13,10 +13,10 @@ use bytes::Bytes;
 use laminarmq_core::access::Denied;
 use laminarmq_core::features::Feature;
 pub use laminarmq_core::ids::{InvalidNodeId, NodeId};
-pub use laminarmq_core::metadata::{NodeState, Registry};
+pub use laminarmq_core::metadata::{Loss, NodeState, Registry};
 pub use laminarmq_core::topics::is_internal;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -81,6 +81,11 @@ pub enum Request {
         /// From the [`CorruptReplica`] that lists the records.
         fingerprint: u64,
     },
+    /// Lets partitions that the node reports as [`LostPartitions`] continue at higher offsets. Returns nothing.
+    DiscardLost {
+        topic: String,
+        partitions: BTreeSet<u32>,
+    },
     /// Returns a [`ConnectionPage`] of the node that responds, at any feature level. A single node responds too.
     Connections {
         /// [`ConnectionPage::next`] of the previous page.
@@ -139,6 +144,8 @@ pub struct DiskReport {
     pub slow: Option<SlowDisk>,
     pub corrupt: Vec<CorruptReplica>,
     #[serde(default)]
+    pub lost: Vec<LostPartitions>,
+    #[serde(default)]
     pub full_shares: Vec<Share>,
     #[serde(default)]
     pub hidden: Hidden,
@@ -154,6 +161,22 @@ pub struct DiskReport {
     /// The values of the settings that should be the same on all nodes.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
+}
+
+/// Partitions of one topic that are offline, because their only replica has lost records.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostPartitions {
+    pub topic: String,
+    pub partitions: Vec<u32>,
+    pub loss: Loss,
+}
+
+impl LostPartitions {
+    /// The partitions as `topic/number`.
+    pub fn names(&self) -> impl Iterator<Item = String> {
+        let name = |number| format!("{}/{number}", self.topic);
+        self.partitions.iter().map(name)
+    }
 }
 
 /// A share of the memory for state that clients leave behind.

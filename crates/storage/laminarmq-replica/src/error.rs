@@ -69,6 +69,9 @@ pub enum OpenError {
     /// The entries before the saved start cannot be deleted.
     #[error("truncating the start of the log: {0}")]
     Truncate(#[from] TruncateError),
+    /// The entries that skip lost offsets cannot be written.
+    #[error("skipping the lost offsets: {0}")]
+    Skip(AppendError),
     /// The Raft module rejected the state.
     #[error("{0}")]
     Consensus(String),

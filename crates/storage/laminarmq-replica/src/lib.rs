@@ -34,6 +34,7 @@ mod derived_state;
 mod directory;
 mod effects;
 mod error;
+mod final_entry;
 pub mod import;
 mod jobs;
 pub mod journal;
@@ -64,6 +65,7 @@ pub use consensus::Role;
 pub use directory::{DirectoryEpoch, DirectoryOrigin, DirectoryState, EpochReply};
 pub use effects::{Appended, Committed, DropReason, Effects, Leadership};
 pub use error::{DiscardError, Fatal, FetchError, OpenError, PeerError, ProposeError, TrimError};
+pub use final_entry::FinalEntry;
 pub use jobs::{DiskJob, JobDone};
 pub use kind::{
     EntryKind, FLAG_ABORT, FLAG_MARKER, FLAG_PRODUCER, FLAG_ROLL, FLAG_TRANSACTION, FLAGS_KNOWN,

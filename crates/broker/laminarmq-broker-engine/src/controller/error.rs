@@ -4,6 +4,7 @@ use super::opener::OpenError;
 use laminarmq_broker_node::cluster::REPLACED;
 use laminarmq_broker_node::disk::data_dir::DataDirError;
 use laminarmq_core::shard::ShardError;
+use laminarmq_replica::StateWriteError;
 
 /// Why the controller cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -46,4 +47,17 @@ impl ControllerError {
             Self::Open(OpenError::DataDir(DataDirError::SameName { .. }))
         )
     }
+}
+
+/// Why lost records were not discarded.
+#[derive(Debug, thiserror::Error)]
+pub enum DiscardLostError {
+    #[error("there is no such topic")]
+    UnknownTopic,
+    #[error(transparent)]
+    Save(#[from] StateWriteError),
+    #[error(transparent)]
+    Open(#[from] ControllerError),
+    #[error(transparent)]
+    Shard(#[from] ShardError),
 }

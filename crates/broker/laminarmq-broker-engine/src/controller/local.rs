@@ -1,7 +1,7 @@
 //! This node's partitions: opens them, assigns them to shards, and removes them.
 
 use super::error::ControllerError;
-use super::opener::{OpenError, Opener};
+use super::opener::{OpenError, Opened, Opener};
 use crate::flusher::Flusher;
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::parallel::in_parallel;
@@ -10,7 +10,9 @@ use laminarmq_broker_node::cluster::LeaderCache;
 use laminarmq_broker_node::disk::data_dir::PartitionName;
 use laminarmq_broker_node::limits::LEADERS_WAIT_MAX;
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{OpenReplicas, Reassignment, Topic, TopicImage, tuning};
+use laminarmq_core::metadata::{
+    LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage, tuning,
+};
 use laminarmq_core::moves::Target;
 use laminarmq_core::shard::{AssignedPartition, Input, OnRecovered, Readiness, ShardError};
 use laminarmq_replica::{GroupId, Replica};
@@ -25,13 +27,11 @@ type Ready = oneshot::Receiver<Result<(), ShardError>>;
 /// A partition to open: the index of its topic in a list, and its number.
 type Job = (usize, u32);
 
-/// An opened replica; `None`: it stays offline.
-type Opened = Result<Option<Replica<FileEnv>>, OpenError>;
-
 /// The partitions of a topic that are to be opened, as far as they are on this node.
 pub(super) struct ToOpen {
     pub(super) image: Arc<TopicImage>,
     pub(super) numbers: BTreeSet<u32>,
+    pub(super) on_loss: OnLoss,
 }
 
 impl ToOpen {
@@ -46,6 +46,7 @@ impl ToOpen {
                 .take(image.topic.partitions.len())
                 .skip(first)
                 .collect(),
+            on_loss: OnLoss::Continue,
         }
     }
 
@@ -106,7 +107,7 @@ impl LocalPartitions {
         self.opener.dir().space().make_room(partitions.sum());
         let mut results: Vec<_> = topics.iter().map(|_| Ok(())).collect();
         let mut waiting = Vec::new();
-        let mut offline = BTreeSet::new();
+        let (mut elsewhere, mut lost) = (BTreeSet::new(), Vec::new());
         for ((topic, partition), replica) in self.open_replicas(topics) {
             let placed = &topics[topic].image.topic.partitions[partition as usize];
             let group = &placed.group;
@@ -122,12 +123,16 @@ impl LocalPartitions {
                 self.router.set_coordinator(*group, kind);
             }
             let assigned = match replica {
-                Ok(None) => {
-                    offline.insert(*group);
+                Ok(Opened::Elsewhere) => {
+                    elsewhere.insert(*group);
                     continue;
                 }
-                Ok(Some(replica)) => self
-                    .assign(*group, replica, answer)
+                Ok(Opened::Lost(replica)) => {
+                    lost.push(replica);
+                    continue;
+                }
+                Ok(Opened::Replica(replica)) => self
+                    .assign(*group, *replica, answer)
                     .await
                     .map_err(ControllerError::from),
                 Err(error) => Err(error.into()),
@@ -137,7 +142,8 @@ impl LocalPartitions {
                 Err(error) => results[topic] = Err(error),
             }
         }
-        self.add_offline(offline);
+        self.record_losses(&lost).await;
+        self.add_offline(elsewhere, lost);
         for (topic, ready) in waiting {
             if let Err(error) = ready.await.unwrap_or(Err(ShardError::Closing)) {
                 results[topic] = Err(error.into());
@@ -146,20 +152,20 @@ impl LocalPartitions {
         results
     }
 
-    /// Records the partitions of this node whose data is in another data directory.
-    fn add_offline(&self, groups: BTreeSet<GroupId>) {
-        if !groups.is_empty() {
+    /// Records the partitions of this node whose data is in another data directory, and those that are lost.
+    fn add_offline(&self, elsewhere: BTreeSet<GroupId>, lost: Vec<LostReplica>) {
+        if !elsewhere.is_empty() {
             tracing::error!(
-                partitions = groups.len(),
+                partitions = elsewhere.len(),
                 "partitions are offline: their data is in another data directory of this node, and no other node can replace it; \
                  restart the node with that directory, or use `laminarmq cluster recover` if it is lost; \
                  `laminarmq cluster health` lists them"
             );
         }
-        self.leaders.offline.add_own(groups);
+        self.leaders.offline.add_own(elsewhere, lost);
     }
 
-    fn open_replicas(&self, topics: &[ToOpen]) -> Vec<(Job, Opened)> {
+    fn open_replicas(&self, topics: &[ToOpen]) -> Vec<(Job, Result<Opened, OpenError>)> {
         let jobs: Vec<Job> = topics
             .iter()
             .enumerate()
@@ -170,10 +176,12 @@ impl LocalPartitions {
             })
             .collect();
         let open = |&(topic, partition): &Job| {
-            let TopicImage { topic, settings } = &*topics[topic].image;
+            let ToOpen { image, on_loss, .. } = &topics[topic];
+            let TopicImage { topic, settings } = &**image;
             let (disk, root) = (&self.router.disk, self.opener.dir().root());
             let _watched = disk.once_started("opening a partition in", root);
-            self.opener.open_partition(topic, partition, settings)
+            self.opener
+                .open_partition(topic, partition, settings, *on_loss)
         };
         let opened = in_parallel(&jobs, open);
         jobs.into_iter().zip(opened).collect()
@@ -287,8 +295,8 @@ impl LocalPartitions {
         if !open.is_empty() {
             tracing::info!(topic = topic.name, partitions = ?open, "copying partitions that move to this node");
             let to_open = ToOpen {
-                image: Arc::clone(image),
                 numbers: open.into_iter().collect(),
+                ..ToOpen::all(image)
             };
             result = self.open(&[to_open]).await.remove(0);
         }

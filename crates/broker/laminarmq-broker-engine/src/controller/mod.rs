@@ -17,6 +17,7 @@ mod events;
 mod level_request;
 mod levels;
 mod local;
+mod losses;
 mod opener;
 mod producer_ids;
 mod proposer;
@@ -25,7 +26,7 @@ mod reassign;
 mod security;
 mod service;
 
-pub use error::ControllerError;
+pub use error::{ControllerError, DiscardLostError};
 pub use events::Events;
 use laminarmq_core::metadata::{
     AlterError, Alteration, Applied, Command, CreateError, DeleteError, GrowError, Growth,
@@ -42,6 +43,7 @@ pub use service::{Controller, ControllerWiring};
 use laminarmq_broker_node::cluster::SlowDisks;
 use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::shard::ShardError;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -84,6 +86,11 @@ pub enum Request {
     Propose {
         command: Command,
         reply: oneshot::Sender<Result<Applied, ShardError>>,
+    },
+    DiscardLost {
+        topic: String,
+        partitions: BTreeSet<u32>,
+        reply: oneshot::Sender<Result<(), DiscardLostError>>,
     },
     /// Stops the controller.
     Stop,
@@ -180,6 +187,20 @@ impl ControllerHandle {
     pub async fn propose(&self, command: Command) -> Result<Applied, ShardError> {
         self.ask(|reply| Request::Propose { command, reply })
             .await?
+    }
+
+    /// Discards the lost records of those of these partitions that are offline on this node because of them. They can be used at once.
+    pub async fn discard_lost(
+        &self,
+        topic: String,
+        partitions: BTreeSet<u32>,
+    ) -> Result<(), DiscardLostError> {
+        self.ask(|reply| Request::DiscardLost {
+            topic,
+            partitions,
+            reply,
+        })
+        .await?
     }
 
     /// Allocates a range of unique producer ids.

@@ -1,16 +1,22 @@
 //! Opens the replicas of this node's partitions: directory, log, and persisted Raft state.
 
-use laminarmq::{FileEnv, Log, OpenFiles, Recovery, WriteBehind};
+use laminarmq::{FileEnv, Log, OpenFiles, Recovery, WriteBehind, poll_ready};
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::disk::data_dir::{
     DataDir, DataDirError, Expected, PartitionMeta, PartitionName,
 };
 use laminarmq_broker_node::limits::PARTITION_TAIL_BYTES_MAX;
 use laminarmq_core::ids::NodeId;
-use laminarmq_core::metadata::{LocalReplicas, Registry, StoredReplica, Topic, TopicPartition};
+use laminarmq_core::metadata::{
+    LocalReplicas, Loss, LostReplica, OnLoss, Registry, StoredReplica, Topic, TopicPartition,
+    has_led, lacks_end,
+};
+use laminarmq_core::restore::{offset_after_loss, term_after};
 use laminarmq_core::time::millis;
-use laminarmq_core::topics::TopicSettings;
-use laminarmq_replica::{Flush, GroupId, GroupState, Replica, ReplicaConfig, ReplicaId};
+use laminarmq_core::topics::{TopicSettings, is_internal};
+use laminarmq_replica::{
+    Flush, GroupId, GroupState, LogIndex, LogStart, Offset, Replica, ReplicaConfig, ReplicaId,
+};
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::PathBuf;
@@ -71,6 +77,22 @@ impl OpenError {
             }
         )
     }
+}
+
+/// The result of opening a partition.
+pub(crate) enum Opened {
+    Replica(Box<Replica<FileEnv>>),
+    /// It stays offline, because its data is in another data directory of this node.
+    Elsewhere,
+    Lost(LostReplica),
+}
+
+/// A replica whose log is open.
+struct Recovered {
+    path: PathBuf,
+    config: ReplicaConfig,
+    log: Log<FileEnv>,
+    saved: Option<GroupState>,
 }
 
 /// See the module's documentation. Shared by the threads that open partitions in parallel.
@@ -147,7 +169,7 @@ impl Opener {
                 source: laminarmq_replica::OpenError::StateLost { entries: 0 },
             });
         }
-        self.open(&name, &meta, config, None)
+        self.start(self.recover(&name, &meta, config, None)?)
     }
 
     /// Repairs the `partition.meta` files of a topic, before any directory is removed or renamed because of its file.
@@ -198,13 +220,14 @@ impl Opener {
         )
     }
 
-    /// Opens the replica of a partition. `None`: it stays offline, because its data is in another data directory of this node.
+    /// Opens the replica of a partition.
     pub(crate) fn open_partition(
         &self,
         topic: &Topic,
         partition: u32,
         settings: &TopicSettings,
-    ) -> Result<Option<Replica<FileEnv>>, OpenError> {
+        on_loss: OnLoss,
+    ) -> Result<Opened, OpenError> {
         let placed = &topic.partitions[partition as usize];
         let mut config = self.replicas.partition_config(topic, placed, settings);
         let name = PartitionName::new(&topic.name, partition);
@@ -217,7 +240,7 @@ impl Opener {
                 .map(|id| id.map(ReplicaId))
         };
         if self.replicas.is_offline(placed, stored)? {
-            return Ok(None);
+            return Ok(Opened::Elsewhere);
         }
         if placed.revision > 0 && stored()?.is_some_and(|id| self.replicas.is_obsolete(placed, id))
         {
@@ -228,8 +251,112 @@ impl Opener {
         if !config.state_machine {
             config.tail_cache_bytes = PARTITION_TAIL_BYTES_MAX;
         }
-        self.open(&name, &meta, config, Some((placed, settings)))
-            .map(Some)
+        let only_copy = self.state_of_only_copy(placed);
+        let watched = only_copy.clone().filter(|_| on_loss == OnLoss::StayOffline);
+        if let Some(state) = watched.clone()
+            && stored()?.is_none()
+        {
+            return Ok(self.lost(&name, Loss::Directory, state));
+        }
+        let mut recovered = self.recover(&name, &meta, config, Some((placed, settings)))?;
+        let (log, flush) = (&recovered.log, recovered.config.flush);
+        let was_unclean = self.dir.shutdown_state().was_unclean();
+        if let Some(state) = watched.filter(|state| lacks_end(log, state, flush, was_unclean)) {
+            return Ok(self.lost(&name, Loss::End, state));
+        }
+        if on_loss == OnLoss::StayOffline
+            && placed.is_alone()
+            && let Some(state) = self.loss_without_state(&mut recovered)?
+        {
+            return Ok(self.lost(&name, Loss::End, state));
+        }
+        if let Some(state) = only_copy.filter(|_| on_loss == OnLoss::Discard) {
+            tracing::warn!(partition = %name, "discarding the lost records");
+            let next = |known| match settings.queue.has_jobs() {
+                true => known,
+                false => offset_after_loss(known, self.env.now_ms()),
+            };
+            self.discard(&name, placed, &mut recovered, state, next)?;
+        }
+        Ok(Opened::Replica(Box::new(self.start(recovered)?)))
+    }
+
+    /// The saved state of a partition that has no other replica, if it can have had records.
+    fn state_of_only_copy(&self, placed: &TopicPartition) -> Option<GroupState> {
+        let saved = self.saved.lock().expect("no holder panics");
+        let state = saved.get(&placed.group)?;
+        let is_current = !self.replicas.is_obsolete(placed, state.replica);
+        (placed.is_alone() && is_current && has_led(state)).then(|| state.clone())
+    }
+
+    /// Returns a state for the only replica of a partition if `raft-state` is lost together with its directory, its last segment or the journal.
+    fn loss_without_state(
+        &self,
+        recovered: &mut Recovered,
+    ) -> Result<Option<GroupState>, OpenError> {
+        let is_short =
+            recovered.log.recovery().lacks_last_segment || self.dir.was_journal_damaged();
+        if recovered.saved.is_some() || !self.dir.epochs().lost_files().raft_state || !is_short {
+            return Ok(None);
+        }
+        let path = recovered.path.clone();
+        let state = Replica::state_of_log(&recovered.config, &mut recovered.log);
+        let state = state.map_err(|source| OpenError::Replica { path, source })?;
+        // Clients may know a later term.
+        let term = term_after(state.term, self.env.now_ms());
+        Ok(Some(GroupState { term, ..state }))
+    }
+
+    fn lost(&self, name: &PartitionName, loss: Loss, state: GroupState) -> Opened {
+        // An unclaimed state would be deleted.
+        let mut saved = self.saved.lock().expect("no holder panics");
+        saved.remove(&state.group);
+        let what = match loss {
+            Loss::Directory => "its directory is missing",
+            Loss::End => "its last segment or the journal is missing or damaged",
+        };
+        tracing::error!(
+            partition = %name,
+            "the partition is offline: {what}, and there is no other replica; `laminarmq cluster health` says how to continue"
+        );
+        Opened::Lost(LostReplica { loss, state })
+    }
+
+    /// Returns the state of a lost replica, before that is opened with [`OnLoss::Discard`].
+    pub(crate) fn put_back(&self, state: GroupState) {
+        let mut saved = self.saved.lock().expect("no holder panics");
+        saved.insert(state.group, state);
+    }
+
+    /// Lets a lost replica continue. `state` is its saved state, also if its directory is new.
+    fn discard(
+        &self,
+        name: &PartitionName,
+        placed: &TopicPartition,
+        recovered: &mut Recovered,
+        state: GroupState,
+        next: impl FnOnce(Offset) -> Offset,
+    ) -> Result<(), OpenError> {
+        let Recovered {
+            path,
+            config,
+            log,
+            saved,
+        } = recovered;
+        let stored = StoredReplica {
+            state: Some(state),
+            has_directory: true,
+            is_compacted: false,
+        };
+        let state = self.replicas.saved_state(Some(placed), config, stored);
+        let state = state.ok().flatten().expect("it is current and alone");
+        let skipped = match is_internal(&name.topic) {
+            true => continue_internal(log, state),
+            false => Replica::skip_lost_offsets(config, log, &state, next),
+        };
+        let path = path.clone();
+        *saved = Some(skipped.map_err(|source| OpenError::Replica { path, source })?);
+        Ok(())
     }
 
     /// Removes and returns the groups with persisted Raft state that were not opened.
@@ -251,13 +378,14 @@ impl Opener {
         }
     }
 
-    fn open(
+    /// Opens the directory and the log of a replica, and takes its saved state.
+    fn recover(
         &self,
         name: &PartitionName,
         meta: &PartitionMeta,
         mut config: ReplicaConfig,
         partition: Option<(&TopicPartition, &TopicSettings)>,
-    ) -> Result<Replica<FileEnv>, OpenError> {
+    ) -> Result<Recovered, OpenError> {
         let (placed, settings) = partition.unzip();
         let folder = self.dir.open_partition(name, meta)?;
         let path = folder.path;
@@ -316,6 +444,21 @@ impl Opener {
         if saved.is_some() {
             self.check_for_loss(name, placed, &mut config, &log)?;
         }
+        Ok(Recovered {
+            path,
+            config,
+            log,
+            saved,
+        })
+    }
+
+    fn start(&self, recovered: Recovered) -> Result<Replica<FileEnv>, OpenError> {
+        let Recovered {
+            path,
+            config,
+            log,
+            saved,
+        } = recovered;
         let env = self.env.clone();
         Replica::open(config, log, saved, Box::new(move || env.next_u64()))
             .map_err(|source| OpenError::Replica { path, source })
@@ -372,6 +515,18 @@ impl Opener {
         }
         Ok(())
     }
+}
+
+/// No client has offsets in an internal partition. One without entries begins again, because its saved start expects a checkpoint.
+fn continue_internal(
+    log: &mut Log<FileEnv>,
+    mut state: GroupState,
+) -> Result<GroupState, laminarmq_replica::OpenError> {
+    if log.end_index() == log.start_index() {
+        (state.start, state.commit) = (LogStart::default(), LogIndex(0));
+        poll_ready(log.reset(state.start.index.get()))?;
+    }
+    Ok(state)
 }
 
 /// Logs the recovery of a log, unless the log had been closed cleanly.

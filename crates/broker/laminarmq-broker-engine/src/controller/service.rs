@@ -240,6 +240,11 @@ impl Controller {
             Request::FinalizeLevel { requested, reply } => {
                 let _ = reply.send(self.finalize_level(requested).await);
             }
+            Request::DiscardLost {
+                topic,
+                partitions,
+                reply,
+            } => drop(reply.send(self.discard_lost(&topic, &partitions).await)),
             Request::ProducerIds { reply } => {
                 let _ = reply.send(self.producer_ids().await);
             }
@@ -338,7 +343,12 @@ impl Controller {
         // Their directories still exist, if this node was down when the topics were deleted.
         dir.set_deleted(DeletedGroups::of(self.metadata.state(), local.node));
         local.clear_leftovers(&topics)?;
-        let to_open: Vec<_> = topics.iter().map(ToOpen::all).collect();
+        let on_loss = self.on_loss();
+        let whole = |image| ToOpen {
+            on_loss,
+            ..ToOpen::all(image)
+        };
+        let to_open: Vec<_> = topics.iter().map(whole).collect();
         let mut published = Vec::with_capacity(topics.len());
         for (topic, result) in topics.into_iter().zip(local.open(&to_open).await) {
             match result {
@@ -361,6 +371,9 @@ impl Controller {
         self.publish_nodes().await;
         self.publish_topics(published);
         self.reassign().await;
+        if let Err(error) = self.reconcile_losses().await {
+            tracing::error!(%error, "cannot open the coordinators of transactions that have lost entries; check the disk, and restart the node");
+        }
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use laminarmq::FileEnv;
 use laminarmq_broker_node::disk::data_dir::DiskFile;
 use laminarmq_broker_node::limits::journal::{COPY_BYTES_MAX, ENTRY_BYTES_MAX};
 use laminarmq_replica::journal::{Checkpoint, Extended, Extension};
-use laminarmq_replica::{GroupId, GroupState, PersistJob};
+use laminarmq_replica::{GroupId, GroupState, PersistJob, StateWriteError};
 use std::io;
 use tokio::sync::oneshot;
 
@@ -56,6 +56,10 @@ pub(super) enum UpkeepDone {
 
 pub(super) enum StateJob {
     Save(FlushJob),
-    SaveLast(Box<GroupState>),
+    /// The states of groups that are not open, and the receiver of the result.
+    SaveClosed(
+        Vec<GroupState>,
+        oneshot::Sender<Result<(), StateWriteError>>,
+    ),
     Forget(Forget),
 }

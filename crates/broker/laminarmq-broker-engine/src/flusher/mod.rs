@@ -32,7 +32,7 @@ use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::limits::PARTITIONS_MAX;
 use laminarmq_broker_node::limits::journal::WRITE_BACKS_LEN;
 use laminarmq_broker_node::metrics::Metrics;
-use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs};
+use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateFs, StateWriteError};
 use shared::Shared;
 use std::fmt;
 use std::io;
@@ -152,7 +152,17 @@ impl Flusher {
 
     /// Saves the state of a closed partition. There is no result.
     pub(crate) fn save_last(&self, state: GroupState) {
-        self.0.states.push(StateJob::SaveLast(Box::new(state)));
+        drop(self.save_closed(vec![state]));
+    }
+
+    /// Saves the states of partitions that are not open. There is no result if the list is empty, or the broker is stopping.
+    pub(crate) fn save_closed(
+        &self,
+        states: Vec<GroupState>,
+    ) -> oneshot::Receiver<Result<(), StateWriteError>> {
+        let (done, result) = oneshot::channel();
+        self.0.states.push(StateJob::SaveClosed(states, done));
+        result
     }
 
     /// Removes closed groups from the journal and from the raft-state file.

@@ -15,20 +15,28 @@ pub(super) fn run<F: StateFs>(shared: &Shared, mut file: RaftStateFile<F>) {
             return;
         }
         let (mut saved, mut states, mut forgets) = (Vec::new(), Vec::new(), Vec::new());
+        let mut waiting = Vec::new();
         for job in jobs {
             match job {
                 StateJob::Save(mut it) => {
                     states.extend(it.job.state.take());
                     saved.push(it);
                 }
-                StateJob::SaveLast(state) => states.push(*state),
+                StateJob::SaveClosed(closed, done) => {
+                    states.extend(closed);
+                    waiting.push(done);
+                }
                 StateJob::Forget(forget) => forgets.push(forget),
             }
         }
         if !states.is_empty() {
             let (began, groups) = (metrics.now(), states.len());
-            if let Err(error) = probe.during(|| file.save(states)) {
+            let result = probe.during(|| file.save(states));
+            if let Err(error) = &result {
                 saved.iter_mut().for_each(|it| it.job.fail(error.clone()));
+            }
+            for done in waiting {
+                let _ = done.send(result.clone());
             }
             metrics.flush.saved(groups, metrics.since(began));
         }

@@ -29,9 +29,9 @@ use laminarmq_broker_node::disk::data_dir::{DownloadDir, PointId, recovered_clus
 use laminarmq_bucket::Location;
 use laminarmq_core::groups::Gaps;
 use laminarmq_core::metadata::{NewMetadata, RecoveredMetadata, Topic};
-use laminarmq_core::restore::{FinalEntry, offset_after, term_after};
+use laminarmq_core::restore::{offset_after, term_after};
 use laminarmq_core::topics::{TopicDefaults, TopicSettings, is_internal};
-use laminarmq_replica::{GroupId, LogIndex, LogStart, Offset};
+use laminarmq_replica::{FinalEntry, GroupId, LogIndex, LogStart, Offset};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
@@ -166,8 +166,7 @@ impl PointRecovery {
             ..
         } = &self.request;
         let settings = settings_of(topic, point)?;
-        // Jobs and dead letters are counted by their offsets, and their workers keep no positions.
-        let has_jobs = settings.queue.is_declared || settings.queue.takes_dead_letters;
+        let has_jobs = settings.queue.has_jobs();
         let has_gap = *gap == OffsetGap::Leave && !has_jobs && !is_internal(&topic.name);
         let is_skipped = self.request.skipped_topics.contains(&topic.name);
         for (partition, group) in (0..).zip(topic.partitions.iter().map(|it| it.group)) {

@@ -52,6 +52,7 @@ fn name(request: &Request) -> &'static str {
         Request::AlterReplication { .. } => "AlterReplication",
         Request::Disk => "DescribeDisk",
         Request::Discard { .. } => "DiscardCorrupt",
+        Request::DiscardLost { .. } => "DiscardLost",
         Request::Connections { .. } => "ListConnections",
         Request::Token(_) => "Token",
         Request::Authority(_) => "Authority",
@@ -158,10 +159,10 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
             topic,
             partition,
             fingerprint,
-        } => {
-            let detail = format!("partition={partition}");
-            let permit = context.permit_for(op::DeleteRecords, Topic(&*topic), &detail)?;
-            json!(disks::discard(context, permit, partition, fingerprint).await?)
+        } => discard_corrupt(context, &topic, partition, fingerprint).await?,
+        Request::DiscardLost { topic, partitions } => {
+            let permit = alter(format!("topic={topic} partitions={}", partitions.len()))?;
+            json!(disks::discard_partitions(context, permit, topic, partitions).await?)
         }
         Request::Connections { before } => json!(connections::list(context, describe()?, before)),
         Request::Token(request) => tokens::handle(context, request).await?,
@@ -173,6 +174,18 @@ async fn handle(context: RequestContext<'_>, request: Request) -> Result<Value, 
         Request::Backup(request) => Box::pin(backup::handle(context, request)).await?,
         Request::Restore(request) => Box::pin(topic_restore::handle(context, request)).await?,
     })
+}
+
+async fn discard_corrupt(
+    context: RequestContext<'_>,
+    topic: &str,
+    partition: i32,
+    fingerprint: u64,
+) -> Result<Value, ControlError> {
+    let detail = format!("partition={partition}");
+    let permit = context.permit_for(op::DeleteRecords, Topic(topic), &detail)?;
+    disks::discard(context, permit, partition, fingerprint).await?;
+    Ok(Value::Null)
 }
 
 /// The asking node has authorized its client. No ACL allows a client to send the request itself.

@@ -1,8 +1,11 @@
 //! Describes a slow disk and corrupt segments, and discards lost records.
 
 pub mod free_space;
+mod losses;
 pub mod scrub;
 pub mod watchdog;
+
+pub(crate) use losses::discard_partitions;
 
 use super::backup;
 use super::monitoring::health;
@@ -70,6 +73,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         node: node.node_id,
         slow: slow_disk(node),
         corrupt,
+        lost: losses::report(node, &image),
         full_shares,
         hidden,
         queues: queue_troubles(context),

@@ -139,7 +139,7 @@ pub(super) async fn set_state(
     state: NodeState,
 ) -> Handled<()> {
     let cluster = founded_cluster(context)?;
-    // An operator repeats a removal to wait for its end, which can also come while the command is on its way.
+    // An operator repeats a removal to wait for its end, which can also come while the command is in flight.
     let is_done =
         |image: &Image| state == NodeState::Leaving && image.registry().removed.contains(&node);
     let image = context.node.image();

@@ -43,6 +43,23 @@ async fn leader_epoch(client: &mut Client) -> i32 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_coordinator_that_may_have_lost_an_abort_fences_its_producer() {
+    let (dir, mut producer) = with_open_transaction().await;
+    // This looks like a crash after which the journal was deleted.
+    for name in ["boot.json", "journal-0"] {
+        fs::remove_file(dir.path().join(name)).unwrap();
+    }
+    let (broker, mut client) = open(dir.path()).await;
+    let refused = producer.end(&mut client, true).await;
+    let fenced = [
+        ErrorCode::PRODUCER_FENCED,
+        ErrorCode::INVALID_PRODUCER_EPOCH,
+    ];
+    assert!(fenced.contains(&refused), "{refused:?}");
+    stop(broker).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_single_node_ends_a_transaction_whose_marker_is_missing() {
     let (dir, mut producer) = with_open_transaction().await;
     let backup = copy_of(&dir);

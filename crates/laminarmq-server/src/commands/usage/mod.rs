@@ -22,11 +22,12 @@ use super::Cli;
 use crate::config::file;
 
 /// Commands that delete data. They are never suggested for a misspelt command.
-const DESTRUCTIVE: [&str; 11] = [
+const DESTRUCTIVE: [&str; 12] = [
     "clear",
     "decommission",
     "delete",
     "discard-corrupt",
+    "discard-lost",
     "empty",
     "purge",
     "remove",

@@ -212,7 +212,7 @@ impl Slot {
             let (_, written) = write_all::<Direct>(pin.file(), position, slices);
             self.wrote();
             let path = self.path.display();
-            written.map_err(|error| io::Error::other(format!("{path}: {error}")))
+            written.map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
         })
     }
 

@@ -1,7 +1,6 @@
 use std::cell::RefCell;
 
 use super::*;
-use crate::is_out_of_room;
 
 const BLOCK: usize = BUFFER_BLOCK_BYTES;
 
@@ -35,7 +34,7 @@ impl Store {
         is_taken
     }
 
-    fn write(&self, end: u64, meanwhile: impl FnOnce()) -> io::Result<()> {
+    fn write(&self, end: u64, meanwhile: impl Fn()) -> io::Result<()> {
         self.buffer.write(end, |position, slices| {
             meanwhile();
             let mut file = self.file.borrow_mut();
@@ -119,4 +118,27 @@ fn failed_write_is_not_repeated_and_its_bytes_stay_readable() {
     assert_eq!(again.unwrap_err().to_string(), error.to_string());
     assert!(!store.push(1));
     store.assert_readable();
+}
+
+#[test]
+fn write_that_finds_the_disk_full_is_repeated_while_the_reserve_lasts() {
+    for (needed, succeeds) in [(2, true), (3, false)] {
+        let released = Arc::new(AtomicUsize::new(0));
+        let reserve = Arc::clone(&released);
+        let make_room = move || reserve.fetch_add(1, Ordering::Relaxed) < 2;
+        let store = Store {
+            limits: WriteBehind::with_reserve(1 << 20, |_| true, make_room),
+            ..Store::within(0)
+        };
+        assert!(store.push(BLOCK + 1));
+        let written = store.buffer.write(WriteBuffer::ALL, |position, slices| {
+            assert_eq!((position, slices[0].len()), (7, BLOCK));
+            slices[0].advance(1);
+            match released.load(Ordering::Relaxed) < needed {
+                true => Err(io::ErrorKind::StorageFull.into()),
+                false => Ok(()),
+            }
+        });
+        assert_eq!(written.is_ok(), succeeds);
+    }
 }

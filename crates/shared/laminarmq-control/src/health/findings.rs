@@ -6,9 +6,9 @@ use super::observation::{Observation, is_overdue};
 use super::queues::{QueueCause, QueueTrouble};
 use crate::backups::RestoredTopics;
 use crate::messages::{
-    BlockedNode, CorruptReplica, DiskReport, Hidden, Share, SlowDisk, is_internal,
+    BlockedNode, CorruptReplica, DiskReport, Hidden, Loss, Share, SlowDisk, is_internal,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Everything that makes a cluster unhealthy. Partitions are named `topic/number`, those of users first.
 #[derive(Debug, Default)]
@@ -25,6 +25,8 @@ pub struct Findings {
     pub replicas: Vec<String>,
     /// Partitions without a leader whose data is in a data directory that is missing, by node.
     pub directories: BTreeMap<i32, Vec<String>>,
+    /// Partitions whose only replica has lost records, by node and kind of loss.
+    pub lost: BTreeMap<(i32, Loss), Vec<String>>,
     pub addresses: Vec<SharedAddress>,
     /// Nodes whose drain or removal cannot end.
     pub blocked: Vec<BlockedNode>,
@@ -72,7 +74,6 @@ impl Findings {
             found.voters = lagging.map(|it| it.get()).collect();
             found.blocked.clone_from(&members.blocked);
         }
-        found.add_partitions(seen);
         for (node, report) in &seen.reports {
             match report {
                 Ok(report) if report.node == *node => found.add_report(report),
@@ -81,6 +82,7 @@ impl Findings {
                 Err(reason) => found.unknown_disks.push((*node, reason.clone())),
             }
         }
+        found.add_partitions(seen);
         found
     }
 
@@ -90,13 +92,16 @@ impl Findings {
             .partitions
             .iter()
             .partition(|it| is_internal(&it.topic));
+        let lost = BTreeSet::from_iter(self.lost.values().flatten());
         for partition in of_users.into_iter().chain(internal) {
             let name = || format!("{}/{}", partition.topic, partition.number);
             self.leaders
                 .extend(partition.is_leaderless(is_up).then(name));
             self.replicas
                 .extend(partition.is_under_replicated(is_up).then(name));
-            for node in &partition.without_directory {
+            // Metadata does not tell a lost partition from one whose data directory is missing.
+            let waiting = partition.without_directory.iter();
+            for node in waiting.filter(|_| !lost.contains(&name())) {
                 self.directories.entry(*node).or_default().push(name());
             }
         }
@@ -107,6 +112,7 @@ impl Findings {
             node,
             slow,
             corrupt,
+            lost,
             full_shares,
             hidden,
             queues,
@@ -118,6 +124,10 @@ impl Findings {
         for (name, value) in settings {
             let values = self.settings.entry(name.clone()).or_default();
             values.entry(value.clone()).or_default().push(*node);
+        }
+        for partitions in lost {
+            let names = self.lost.entry((*node, partitions.loss)).or_default();
+            names.extend(partitions.names());
         }
         self.backups.by_node.insert(*node, backup.clone());
         self.backups.abandoned.clone_from(abandoned_backup);
@@ -150,6 +160,8 @@ impl Findings {
         if !self.directories.is_empty() {
             "restart the node with the missing data directory (is its disk mounted?); if that is lost, `laminarmq cluster recover` \
              restores the cluster from the copies on the other nodes"
+        } else if !self.lost.is_empty() {
+            "put the missing files back and restart the node, or discard their records with `laminarmq cluster discard-lost`"
         } else if !self.addresses.is_empty() {
             "give each node an address of its own"
         } else if !self.nodes.is_empty() && (self.controller || !self.leaders.is_empty()) {

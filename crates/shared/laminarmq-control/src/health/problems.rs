@@ -2,7 +2,7 @@
 
 use super::findings::Findings;
 use crate::backups::RestoredTopics;
-use crate::messages::{CorruptReplica, Hidden, Share, SlowDisk};
+use crate::messages::{CorruptReplica, Hidden, Loss, Share, SlowDisk};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -16,6 +16,7 @@ pub enum Kind {
     NodeDown,
     FullDisk,
     MissingDirectory,
+    LostRecords,
     Leaderless,
     NoController,
     FullShare,
@@ -88,6 +89,7 @@ impl Findings {
         let mut all = Problems::default();
         self.describe_nodes(&mut all);
         self.describe_resources(&mut all);
+        self.describe_missing_data(&mut all);
         self.describe_partitions(&mut all);
         for trouble in &self.queues {
             let (summary, step) = trouble.texts();
@@ -230,13 +232,21 @@ impl Findings {
         }
     }
 
-    fn describe_partitions(&self, all: &mut Problems) {
+    fn describe_missing_data(&self, all: &mut Problems) {
+        for ((node, loss), names) in &self.lost {
+            let (what, step) = loss_texts(*loss);
+            let title = format!("partitions that are offline because {what} on node {node}");
+            all.add_list(Kind::LostRecords, &title, names, step);
+        }
         for (node, names) in &self.directories {
             let title =
                 format!("partitions that wait for the previous data directory of node {node}");
             let step = "restart the node with it; if it is lost, see `laminarmq cluster recover`";
             all.add_list(Kind::MissingDirectory, &title, names, step);
         }
+    }
+
+    fn describe_partitions(&self, all: &mut Problems) {
         let step = match self.nodes.is_empty() {
             true => "resolve the other problems, or wait for the elections",
             false => {
@@ -287,6 +297,22 @@ impl Findings {
                 "repeat the check as an administrator",
             );
         }
+    }
+}
+
+/// What has happened to the only replica of a partition, and the ways on.
+fn loss_texts(loss: Loss) -> (&'static str, &'static str) {
+    match loss {
+        Loss::Directory => (
+            "their only directory is missing",
+            "put the directories back and restart the node; or run `laminarmq cluster discard-lost`, which discards their records \
+             and lets them continue",
+        ),
+        Loss::End => (
+            "their only replica may have lost its latest records",
+            "the log of the node names the cause; `laminarmq cluster discard-lost` keeps the records that are left, and lets \
+             the partitions continue",
+        ),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use laminarmq::is_out_of_room;
 
+use super::format::SECTOR;
 use super::{JournalFile, JournalFs, Written, failed};
 
 /// A file grows by this many zeros at a time.
@@ -39,17 +40,18 @@ impl<F: JournalFile> PartFile<F> {
         self.write_zeros(end)
     }
 
-    /// Returns false if the disk is full.
+    /// Returns false if the disk is full. One more sector of zeros follows, so that a file that ends with a frame was cut short.
     fn write_zeros(&mut self, end: u64) -> Written<bool> {
-        static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+        const STEP_BYTES: usize = 64 << 10;
+        static ZEROS: [u8; STEP_BYTES + SECTOR] = [0; STEP_BYTES + SECTOR];
         while self.allocated < end {
             let left = usize::try_from(end - self.allocated).unwrap_or(usize::MAX);
-            let zeros = &ZEROS[..left.min(ZEROS.len())];
-            match self.file.write_at(self.allocated, zeros) {
+            let step = left.min(STEP_BYTES);
+            match self.file.write_at(self.allocated, &ZEROS[..step + SECTOR]) {
                 Err(error) if is_out_of_room(&error) => return Ok(false),
                 written => written.map_err(failed("extending"))?,
             }
-            self.allocated += zeros.len() as u64;
+            self.allocated += step as u64;
         }
         Ok(true)
     }

@@ -23,6 +23,7 @@ pub struct JournalContents<F> {
     files: Vec<(&'static str, F)>,
     logs: BTreeMap<GroupId, JournaledLog>,
     corruption: Option<String>,
+    is_cut_short: bool,
 }
 
 /// The copies of one log.
@@ -68,6 +69,7 @@ impl<F: JournalFile> JournalContents<F> {
             files: Vec::new(),
             logs: BTreeMap::new(),
             corruption: None,
+            is_cut_short: false,
         };
         let mut parts = Vec::new();
         for name in JOURNAL_FILES {
@@ -96,6 +98,11 @@ impl<F: JournalFile> JournalContents<F> {
     /// Where synced bytes are corrupt, if any are. Each log may then lack acknowledged entries.
     pub fn corruption(&self) -> Option<&str> {
         self.corruption.as_deref()
+    }
+
+    /// Whether a file ends in or directly after a frame. Only a crash of the host, or an earlier version, leaves it so without a loss.
+    pub fn is_cut_short(&self) -> bool {
+        self.is_cut_short
     }
 
     /// The logs with copies.
@@ -188,6 +195,7 @@ impl<F: JournalFile> JournalContents<F> {
             position += (FRAME_HEADER_BYTES + records.len()).next_multiple_of(SECTOR) as u64;
             end = position;
         }
+        self.is_cut_short |= lacks_sector_after(file, salt, end)?;
         Ok(end)
     }
 
@@ -248,6 +256,16 @@ impl JournaledLog {
             }),
         }
     }
+}
+
+/// Whether the file ends before the sector at `end`, or before the end of a frame that begins there.
+fn lacks_sector_after(file: &impl JournalFile, salt: u64, end: u64) -> io::Result<bool> {
+    let length = file.length()?;
+    if length < end + SECTOR as u64 {
+        return Ok(true);
+    }
+    let records = records_length(salt, &file.read_at(end, FRAME_HEADER_BYTES)?);
+    Ok(records.is_some_and(|records| end + (FRAME_HEADER_BYTES + records) as u64 > length))
 }
 
 /// The records of the frame at this position, if there is a valid one.

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use laminarmq::{Log, LogEnv, poll_ready};
+use laminarmq::{Append, Log, LogEnv, poll_ready};
+use laminarmq_kafka::batch::NO_TIMESTAMP;
 
 use crate::config::Flush;
 use crate::consensus::{Consensus, Saved, VoteState};
@@ -22,8 +23,8 @@ use crate::replica::trim::drop_prefix;
 use crate::state::LogStart;
 use crate::tail_cache::TailCache;
 use crate::{
-    GroupId, GroupState, Leadership, LogIndex, Offset, OpenError, RandomSource, ReplicaConfig,
-    Role, Term,
+    FinalEntry, GroupId, GroupState, Leadership, LogIndex, Offset, OpenError, RandomSource,
+    ReplicaConfig, Role, Term,
 };
 
 impl<E: LogEnv> Replica<E> {
@@ -52,6 +53,42 @@ impl<E: LogEnv> Replica<E> {
         Self::open_or_resume(config, log, saved, random, None)
     }
 
+    /// The state with which a sole voter would continue that has no saved one, with the last term of its log.
+    pub fn state_of_log(config: &ReplicaConfig, log: &mut Log<E>) -> Result<GroupState, OpenError> {
+        let (Start { state, .. }, facts) = recover(config, log, None, None)?;
+        let term = facts.terms.last();
+        Ok(GroupState { term, ..state })
+    }
+
+    /// Prepares the log of a sole voter that may have lost its end, so that no offset is used twice: `next` gets the end offset of what
+    /// is left, and returns the offset of the next record. Returns the state for [`Self::open`].
+    pub fn skip_lost_offsets(
+        config: &ReplicaConfig,
+        log: &mut Log<E>,
+        saved: &GroupState,
+        next: impl FnOnce(Offset) -> Offset,
+    ) -> Result<GroupState, OpenError> {
+        let (Start { state, .. }, facts) = recover(config, log, Some(saved), None)?;
+        let term = state.term.max(facts.terms.last());
+        for entry in FinalEntry::gap(facts.end_offset..next(facts.end_offset), term) {
+            let record = Append {
+                term: term.get(),
+                kind: entry.kind.as_u8(),
+                flags: 0,
+                key: entry.offset.get(),
+                timestamp: NO_TIMESTAMP,
+                value: &[&entry.value],
+            };
+            poll_ready(log.append(record)).map_err(OpenError::Skip)?;
+        }
+        poll_ready(log.sync())?;
+        Ok(GroupState {
+            // If a leader committed the gap, rates would count it as new records.
+            commit: LogIndex(log.end_index() - 1),
+            ..state
+        })
+    }
+
     #[expect(clippy::needless_pass_by_value, reason = "each attempt takes a copy")]
     pub(super) fn open_or_resume(
         config: ReplicaConfig,
@@ -63,22 +100,7 @@ impl<E: LogEnv> Replica<E> {
         config.validate()?;
         let uninitialized = (saved.is_none() || config.discards_log)
             && !config.members.is_sole_voter(config.replica);
-        let (start, facts) = loop {
-            let read =
-                Start::prepare(&config, &mut log, saved.clone(), resumed).and_then(|mut start| {
-                    let end_offset = resumed.and_then(|it| it.end_offset_of(&log));
-                    let facts =
-                        LogFacts::read(&log, &mut start.state.start, start.commit, end_offset)?;
-                    Ok((start, facts))
-                });
-            match read {
-                Ok(read) => break read,
-                Err(error) => match error.corruption() {
-                    Some(found) if inspect_now(&mut log, found)? => {}
-                    _ => return Err(error),
-                },
-            }
-        };
+        let (start, facts) = recover(&config, &mut log, saved.as_ref(), resumed)?;
         let mut replica = Self::assemble(config, log, start, facts, random)?;
         replica.uninitialized = uninitialized;
         replica.derived.settle(replica.visible);
@@ -163,6 +185,26 @@ impl<E: LogEnv> Replica<E> {
             retries: false,
             ended: false,
         })
+    }
+}
+
+/// Brings the log in line with the saved state, and reads it. Segments that turn out to be corrupt are inspected on the way.
+fn recover<E: LogEnv>(
+    config: &ReplicaConfig,
+    log: &mut Log<E>,
+    saved: Option<&GroupState>,
+    resumed: Option<&Resumed>,
+) -> Result<(Start, LogFacts), OpenError> {
+    loop {
+        let read = Start::prepare(config, log, saved.cloned(), resumed).and_then(|mut start| {
+            let end_offset = resumed.and_then(|resumed| resumed.end_offset_of(log));
+            let facts = LogFacts::read(log, &mut start.state.start, start.commit, end_offset)?;
+            Ok((start, facts))
+        });
+        match read.as_ref().err().and_then(OpenError::corruption) {
+            Some(found) if inspect_now(log, found)? => {}
+            _ => return read,
+        }
     }
 }
 

@@ -171,6 +171,7 @@ fn start_and_tools_find_the_records_that_only_the_journal_has() {
         fs::write(file, bytes).unwrap();
     }
     let damaged = BrokerProcess::start(&corrupt);
+    ask(&damaged, "cluster discard-lost --yes");
     assert!(read(&damaged, "t").is_subset(&written));
     assert!(damaged.output().contains("the journal is corrupt"));
 

@@ -1,6 +1,7 @@
 //! SIGKILL and full disks while acknowledged records wait in memory for their write.
 
 use std::fs;
+use std::path::Path;
 
 use laminarmq_e2e::chaos::Disk;
 use laminarmq_testkit::cluster::TestCluster;
@@ -89,14 +90,14 @@ fn disk_that_fills_while_pieces_wait_stops_neither_their_write_nor_their_replay(
 }
 
 #[test]
-fn journal_that_is_missing_after_a_crash_is_reported() {
+fn journal_that_is_missing_after_a_crash_takes_single_replicas_offline() {
     let dir = TestDir::new("write-behind-lost");
     let data = dir.join("data");
     let mut node = BrokerProcess::start(&data);
     create(&node, TOPIC);
     node.sigterm();
     assert!(node.wait_for_exit().success());
-    assert!(!data.join("journal-0").exists() && !data.join("journal-1").exists());
+    fs::remove_file(data.join("journal-1")).unwrap();
     node.restart();
     node.kill9();
     node.restart();
@@ -118,10 +119,62 @@ fn journal_that_is_missing_after_a_crash_is_reported() {
         assert!(output.contains(LOST_JOURNAL), "{output}");
     }
     node.restart();
+    assert!(node.output().contains(LOST_JOURNAL), "{}", node.output());
+    let health = format!(
+        "{:?}",
+        command(&format!("cluster health -b {}", node.addr()))
+    );
+    assert!(health.contains("cluster discard-lost"), "{health}");
+    ask(&node, "cluster discard-lost --yes");
+    ask(&node, "cluster health");
     assert!(read(&node, TOPIC).is_subset(&written));
-    for expected in [LOST_JOURNAL, "it may lack its latest records"] {
-        assert!(node.output().contains(expected), "{}", node.output());
+}
+
+/// Damages the files of a killed node whose journal has the only copy of records. It must not call itself healthy.
+fn assert_loss_is_noticed(damage: impl Fn(&Path)) {
+    let dir = TestDir::new("write-behind-damaged");
+    let (mut node, mut written) = (BrokerProcess::start(&dir.join("data")), Records::new());
+    create(&node, TOPIC);
+    freeze_with_pieces(&node, &mut written);
+    node.kill9();
+    damage(node.data_dir());
+    node.restart();
+    let health = format!(
+        "{:?}",
+        command(&format!("cluster health -b {}", node.addr()))
+    );
+    assert!(health.contains("cluster discard-lost"), "{health}");
+    ask(&node, "cluster discard-lost --yes");
+    let new = write(&node, "new", ALL);
+    assert!(read(&node, TOPIC).is_superset(&new));
+}
+
+#[test]
+fn journal_that_was_shortened_is_noticed() {
+    for length in [100, 600] {
+        assert_loss_is_noticed(|data| {
+            for name in ["journal-0", "journal-1"] {
+                let file = fs::File::options()
+                    .write(true)
+                    .open(data.join(name))
+                    .unwrap();
+                file.set_len(length.min(file.metadata().unwrap().len()))
+                    .unwrap();
+            }
+        });
     }
+}
+
+#[test]
+fn loss_is_noticed_without_raft_state() {
+    assert_loss_is_noticed(|data| {
+        fs::remove_file(data.join("raft-state")).unwrap();
+        fs::remove_file(data.join("journal-0")).unwrap();
+    });
+    assert_loss_is_noticed(|data| {
+        fs::remove_file(data.join("raft-state")).unwrap();
+        fs::remove_dir_all(data.join("topics/t-0")).unwrap();
+    });
 }
 
 #[test]

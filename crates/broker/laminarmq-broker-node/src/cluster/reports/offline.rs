@@ -1,12 +1,10 @@
 //! Tells the other nodes about the offline replicas of this one.
 
 use super::{Next, Recipient, Report, Scope, change_of, to_each_node};
-use crate::cluster::offline::encode;
+use crate::cluster::offline::OfflineGroups;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::{LEADER_UPDATE_FULL_INTERVAL, LEADER_UPDATE_RETRY};
 use laminarmq_core::features::Feature;
-use laminarmq_replica::GroupId;
-use std::collections::BTreeSet;
 use tokio::sync::watch;
 
 pub async fn report(cluster: Cluster) {
@@ -20,7 +18,7 @@ pub async fn report(cluster: Cluster) {
 
 struct OwnReplicas {
     to: Recipient,
-    groups: watch::Receiver<Option<BTreeSet<GroupId>>>,
+    groups: watch::Receiver<Option<OfflineGroups>>,
 }
 
 impl Report for OwnReplicas {
@@ -29,10 +27,10 @@ impl Report for OwnReplicas {
             return Next::AtChange;
         };
         if !self.to.supports(Feature::OfflineReplicas)
-            || !self.to.update(Rpc::OfflineReplicas, encode(&groups)).await
+            || !self.to.update(Rpc::OfflineReplicas, groups.encode()).await
         {
             Next::Within(LEADER_UPDATE_RETRY)
-        } else if groups.is_empty() {
+        } else if groups.len() == 0 {
             Next::AtChange
         } else {
             Next::Within(LEADER_UPDATE_FULL_INTERVAL)

@@ -1,7 +1,7 @@
 //! The files of the journal, and its replay at a start.
 //!
-//! Both files exist from before `boot.json` records a start until after it records a clean shutdown. While they are not in use, they are
-//! *blank*: one sector of zeros. So a file that is missing or has no bytes after a crash was lost, perhaps with the only copy of
+//! Both files exist from before `boot.json` first records a start. They stay after a clean shutdown, in case that record is lost. While they are not in use, they are
+//! *blank*: one sector of zeros. So a file that is missing or shorter than that after a crash was lost, perhaps with the only copy of
 //! acknowledged records.
 
 use super::names::{TOPICS, segment_paths};
@@ -9,14 +9,15 @@ use super::{DataDir, DataDirError, PartitionName};
 use crate::base::parallel::in_parallel;
 use crate::disk::space::Space;
 use bytes::Bytes;
-use laminarmq::{ReadAt, sync_directory};
+use laminarmq::{ReadAt, is_out_of_room, sync_directory};
 use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_core::space::DiskSpace;
 use laminarmq_replica::journal::{
     JOURNAL_FILES, JournalContents, JournalFile, JournalFs, JournaledLog, Replayed,
 };
 use laminarmq_replica::{RaftStateFile, StateDir};
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -73,6 +74,39 @@ impl JournalFile for DiskFile {
 
     fn sync(&mut self) -> io::Result<()> {
         self.0.sync_data().map_err(not_synced)
+    }
+}
+
+/// A store on a nearly full disk. If a copy shares its blocks (a reflink), even a write of the same bytes takes space.
+struct SparingFile<'a>(DiskFile, &'a Space);
+
+impl ReadAt for SparingFile<'_> {
+    fn read_at(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        self.0.read_at(position, length)
+    }
+}
+
+impl JournalFile for SparingFile<'_> {
+    fn length(&self) -> io::Result<u64> {
+        self.0.length()
+    }
+
+    /// The start has dropped the cached pages of the file, so what is read here is on the disk.
+    fn write_at(&mut self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        let stored = usize::try_from(self.length()? - position).unwrap_or(usize::MAX);
+        let stored = self.read_at(position, stored.min(bytes.len()))?;
+        let pairs = stored.iter().zip(bytes);
+        let same = pairs.take_while(|(old, new)| old == new).count();
+        loop {
+            match self.0.write_at(position + same as u64, &bytes[same..]) {
+                Err(error) if is_out_of_room(&error) && self.1.release_step() => {}
+                written => return written,
+            }
+        }
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        self.0.sync()
     }
 }
 
@@ -135,7 +169,7 @@ fn length(path: &Path) -> u64 {
 pub(super) fn is_missing(root: &Path) -> bool {
     JOURNAL_FILES
         .iter()
-        .any(|name| length(&root.join(name)) == 0)
+        .any(|name| length(&root.join(name)) < BLANK_BYTES)
 }
 
 /// Creates the files that are missing; the next sync of the directory covers them. A failure only causes a needless doubt after a crash.
@@ -143,15 +177,6 @@ pub(super) fn create_blank(root: &Path) {
     for path in JOURNAL_FILES.map(|name| root.join(name)) {
         if length(&path) == 0 {
             let _ = open_or_create(&path).and_then(|file| make_blank(&file));
-        }
-    }
-}
-
-/// Removes the files that are blank. One that stays does no harm.
-pub(super) fn remove_blank(root: &Path) {
-    for path in JOURNAL_FILES.map(|name| root.join(name)) {
-        if length(&path) == BLANK_BYTES {
-            let _ = fs::remove_file(path);
         }
     }
 }
@@ -186,7 +211,7 @@ impl DataDir {
                 tracing::warn!(
                     partition = ?log.name,
                     "the journal has records that do not continue the segment: the replica compares its log with the others; if there \
-                     are none, check it with `laminarmq log verify`"
+                     are none, see `laminarmq cluster health`"
                 );
                 incomplete.insert(log.group);
             }
@@ -200,16 +225,19 @@ impl DataDir {
         } else if !logs.is_empty() {
             tracing::info!(partitions = logs.len(), "replayed the journal");
         }
-        let is_lost = self.lacks_journal.load(Ordering::Relaxed);
+        let is_cut_short = journal.is_cut_short() && !self.shutdown_state.was_unclean();
+        let is_lost = is_cut_short || self.lacks_journal.load(Ordering::Relaxed);
         // The backup of a running node has no journal.
         if is_lost && !self.is_partial_copy {
             tracing::warn!(
                 path = %self.root.display(),
-                "journal-0 or journal-1 is missing after a crash, or was emptied: replicas copy their latest records from other nodes; partitions \
+                "journal-0 or journal-1 is missing after a crash, or was shortened: replicas copy their latest records from other nodes; partitions \
                  without another replica may have lost them, unless an earlier version ran last; never remove or shorten these files"
             );
         }
         let is_damaged = is_lost || journal.corruption().is_some();
+        self.was_journal_damaged
+            .store(is_damaged, Ordering::Relaxed);
         let may_lack =
             |group| (is_damaged && group != METADATA_GROUP) || incomplete.contains(&group);
         let mut dir = JournalDir::new(&self.root, Arc::clone(&self.space));
@@ -218,6 +246,11 @@ impl DataDir {
             .map_err(|error| DataDirError::io("empty the journal in", &self.root, error))?;
         self.lacks_journal.store(false, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Whether the replay has found the journal missing or corrupt. The replicas that have a saved state are in doubt then.
+    pub fn was_journal_damaged(&self) -> bool {
+        self.was_journal_damaged.load(Ordering::Relaxed)
     }
 
     fn replay_log(
@@ -230,7 +263,8 @@ impl DataDir {
         }
         let path = store_path(&self.root.join(TOPICS).join(&log.name), log);
         let replay = || match DiskFile::open(&path, File::options().write(true))? {
-            Some(mut store) => journal.replay(log, &mut store),
+            Some(mut store) if !self.space.is_nearly_full() => journal.replay(log, &mut store),
+            Some(file) => journal.replay(log, &mut SparingFile(file, &self.space)),
             None => Ok(Replayed::Incomplete),
         };
         replay().map_err(|error| DataDirError::io("replay the journal into", &path, error))

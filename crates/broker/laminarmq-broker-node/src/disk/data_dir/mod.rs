@@ -82,6 +82,7 @@ pub struct DataDir {
     shutdown_state: ShutdownState,
     /// A file of the journal was missing after a crash, and the replicas are not in doubt yet.
     lacks_journal: AtomicBool,
+    was_journal_damaged: AtomicBool,
     /// It had only the files that the backup of a running node has.
     is_partial_copy: bool,
     space: Arc<Space>,
@@ -143,6 +144,7 @@ impl DataDir {
             is_new,
             shutdown_state,
             lacks_journal: AtomicBool::new(lacks_journal),
+            was_journal_damaged: AtomicBool::new(false),
             is_partial_copy: lacks_files,
             removals: Arc::new(Removals::new(Arc::clone(&space), Arc::clone(&budget))),
             space,
@@ -355,9 +357,6 @@ impl DataDir {
         self.space.make_room(0);
         let closed = self.epochs.close();
         let closed = closed.and_then(|()| self.shutdown_state.close());
-        if closed.is_ok() && ShutdownState::last_clean(&self.root).is_some() {
-            journal::remove_blank(&self.root);
-        }
         self.not_for_lack_of_room(closed)
     }
 

@@ -208,6 +208,11 @@ impl Restore {
         }
     }
 
+    /// Makes a step pending. Blocks.
+    pub fn begin(&self, step: RestoreStep) {
+        self.change(|pending| _ = pending.insert(step));
+    }
+
     /// Blocks.
     pub(super) fn finish(&self, step: RestoreStep) {
         self.change(|it| _ = it.remove(&step));

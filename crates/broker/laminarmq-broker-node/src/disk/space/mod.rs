@@ -32,6 +32,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
+/// XFS copies a shared block together with its neighbours, 128 KiB by default.
+const RESERVE_STEP_BYTES: u64 = 128 << 10;
+
 /// Free and total size of a file system, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Measure {
@@ -237,10 +240,18 @@ impl Space {
 
     /// The limits of the appends that wait in this much memory. Their blocks on the disk count as spare.
     pub fn write_behind(self: &Arc<Self>, memory_bytes: usize) -> WriteBehind {
-        let space = Arc::clone(self);
-        WriteBehind::new(memory_bytes, move |bytes| {
-            !space.is_nearly_full() && space.takes_spare(bytes)
-        })
+        let (space, reserve) = (Arc::clone(self), Arc::clone(self));
+        let has_room = move |bytes| !space.is_nearly_full() && space.takes_spare(bytes);
+        WriteBehind::with_reserve(memory_bytes, has_room, move || reserve.release_step())
+    }
+
+    /// Releases a part of the reserve for acknowledged records that cannot wait for space. Returns false if it is used up.
+    pub(crate) fn release_step(&self) -> bool {
+        let mut state = lock(&self.state);
+        self.stop(&state);
+        let before = state.reserve.bytes();
+        (state.reserve).shrink_to(before.saturating_sub(RESERVE_STEP_BYTES));
+        state.reserve.bytes() < before
     }
 
     pub fn set_full_nodes(&self, nodes: Arc<[NodeId]>) {

@@ -23,6 +23,12 @@ pub struct QueueSettings {
 }
 
 impl QueueSettings {
+    /// Whether the records are jobs or dead letters. These are counted by their offsets, and their workers keep no positions, so their
+    /// logs skip no offsets after a restore or a loss.
+    pub fn has_jobs(&self) -> bool {
+        self.is_declared || self.takes_dead_letters
+    }
+
     /// How far ahead a record may be due. `None`: its due time has no effect.
     pub fn delay_max(&self) -> Option<Duration> {
         (self.delay_max_ms > 0).then(|| Duration::from_millis(self.delay_max_ms))

@@ -43,6 +43,7 @@ fn needs(request: &Request) -> Needs {
         Request::Join { .. } => (ClusterAction, Cluster),
         Request::SetState { .. }
         | Request::Rebalance { .. }
+        | Request::DiscardLost { .. }
         | Request::Restore(_)
         | Request::Backup(
             BackupRequest::Point | BackupRequest::Restart { .. } | BackupRequest::End,
@@ -117,12 +118,6 @@ fn requests() -> Vec<Request> {
             replicas: 1,
             dry_run: true,
         },
-        Request::Disk,
-        Request::Discard {
-            topic: SECRET.to_owned(),
-            partition: 0,
-            fingerprint: 0,
-        },
         Request::Connections { before: None },
         Request::Usage(UsageRequest::Node),
         Request::Usage(UsageRequest::History),
@@ -154,6 +149,21 @@ fn requests() -> Vec<Request> {
         question(None, None, Read, "t"),
         Request::Explain(ExplainRequest::StoredFlaws),
         Request::Explain(ExplainRequest::Flaw(denying_rule())),
+    ]
+}
+
+fn disk_requests() -> Vec<Request> {
+    vec![
+        Request::Disk,
+        Request::Discard {
+            topic: SECRET.to_owned(),
+            partition: 0,
+            fingerprint: 0,
+        },
+        Request::DiscardLost {
+            topic: SECRET.to_owned(),
+            partitions: [0].into(),
+        },
     ]
 }
 
@@ -246,7 +256,14 @@ async fn denial(client: &mut Client, request: &Request) -> Option<String> {
 #[tokio::test]
 async fn each_control_request_needs_a_login_and_its_right() {
     let mut world = World::start().await;
-    for request in [requests(), backup_requests(), queue_requests()].concat() {
+    for request in [
+        requests(),
+        disk_requests(),
+        backup_requests(),
+        queue_requests(),
+    ]
+    .concat()
+    {
         let response = call(&mut world.node.connect().await, &request).await;
         let is_refused = matches!(response, None | Some(Err(ControlError::Denied(_))));
         assert!(is_refused, "{request:?}: {response:?}");

@@ -271,7 +271,7 @@ fn full_journal_and_full_disk_still_take_revocations() {
             .values()
             .map(|it| it.synced.borrow().len())
             .sum();
-        assert_eq!(bytes, if is_full { 4096 } else { 8192 });
+        assert_eq!(bytes, if is_full { 1 } else { 2 } * (4096 + 512));
     }
 }
 
@@ -396,6 +396,6 @@ fn journal_continues_in_an_extended_file_instead_of_writing_zeros() {
         node.extend();
     }
     let lengths = JOURNAL_FILES.map(|name| node.dir.files.borrow()[name].synced.borrow().len());
-    assert_eq!(lengths, [512 << 10, 2 << 20]);
+    assert_eq!(lengths, [(512 << 10) + 512, (2 << 20) + 512]);
     assert_eq!([node.in_segments().len(), node.durable().len()], [1, 1101]);
 }

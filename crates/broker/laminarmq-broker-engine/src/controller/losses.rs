@@ -1,0 +1,117 @@
+//! Partitions that have lost records and have no other replica: keeps them offline, and opens them when an operator accepts the loss.
+//!
+//! Opening a log removes the signs of its loss: it creates the missing segment. So the replica is saved as being in doubt, until it has
+//! skipped the lost offsets.
+
+use super::error::DiscardLostError;
+use super::local::{LocalPartitions, ToOpen};
+use super::service::Controller;
+use laminarmq_broker_node::disk::data_dir::RestoreStep;
+use laminarmq_core::features::Feature;
+use laminarmq_core::metadata::{Loss, LostReplica, OnLoss, Topic};
+use laminarmq_core::shard::ShardError;
+use laminarmq_core::topics::{SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
+use laminarmq_replica::GroupState;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl LocalPartitions {
+    /// Saves the losses that were found. That of a directory is not saved, so that it ends when the directory is put back.
+    pub(super) async fn record_losses(&self, lost: &[LostReplica]) {
+        let ends = lost.iter().filter(|lost| lost.loss == Loss::End);
+        let states = ends.map(|lost| lost.state.clone()).collect();
+        if let Err(error) = self.save_doubts(states).await {
+            tracing::error!(%error, "cannot save that partitions have lost records, so the next start may not notice it; check the disk");
+        }
+    }
+
+    async fn save_doubts(&self, mut states: Vec<GroupState>) -> Result<(), DiscardLostError> {
+        if states.is_empty() {
+            return Ok(());
+        }
+        for state in &mut states {
+            state.in_doubt = true;
+        }
+        self.opener.dir().space().make_room(0);
+        let saved = self.flusher.save_closed(states).await;
+        Ok(saved.map_err(|_| ShardError::Closing)??)
+    }
+}
+
+impl Controller {
+    /// What happens to the replicas that are found to be lost at the start.
+    pub(super) fn on_loss(&self) -> OnLoss {
+        let restore = self.wiring.local.opener.dir().restore();
+        let has_level = self.metadata.state().level().has(Feature::LostPartitions);
+        match has_level && !restore.is_pending(RestoreStep::LowerOffsets) {
+            true => OnLoss::StayOffline,
+            false => OnLoss::Continue,
+        }
+    }
+
+    /// The lost replicas of a topic, with the numbers of their partitions.
+    fn lost_of<'a>(&'a self, topic: &'a Topic) -> impl Iterator<Item = (u32, LostReplica)> {
+        let offline = &self.wiring.local.leaders.offline;
+        let partitions = (0..).zip(&topic.partitions);
+        partitions.filter_map(|(number, placed)| Some((number, offline.lost(placed.group)?)))
+    }
+
+    /// Prepares the steps of a restore for internal partitions that have lost entries. Call it before clients are admitted.
+    ///
+    /// The registry may have assigned the ids of lost schemas. A coordinator may have forgotten an abort, and its producer could then commit
+    /// the aborted records. So the coordinators of transactions do not wait for an operator: they continue now, and fence all producers.
+    pub(super) async fn reconcile_losses(&mut self) -> Result<(), DiscardLostError> {
+        let restore = Arc::clone(self.wiring.local.opener.dir().restore());
+        let lost_in = |name| {
+            let topic = self.metadata.state().topic(name).into_iter();
+            BTreeSet::from_iter(
+                topic
+                    .flat_map(|topic| self.lost_of(topic))
+                    .map(|(number, _)| number),
+            )
+        };
+        if !lost_in(SCHEMAS_TOPIC).is_empty() {
+            restore.begin(RestoreStep::SkipSchemaIds);
+        }
+        let coordinators = lost_in(TRANSACTIONS_TOPIC);
+        if coordinators.is_empty() {
+            return Ok(());
+        }
+        restore.begin(RestoreStep::FenceProducers);
+        self.discard_lost(TRANSACTIONS_TOPIC, &coordinators).await
+    }
+
+    /// Opens those of these partitions that are lost, at higher offsets.
+    pub(super) async fn discard_lost(
+        &mut self,
+        topic: &str,
+        partitions: &BTreeSet<u32>,
+    ) -> Result<(), DiscardLostError> {
+        let image = self.wiring.image.borrow().topic(topic).cloned();
+        let image = image.ok_or(DiscardLostError::UnknownTopic)?;
+        let chosen = self.lost_of(&image.topic);
+        let chosen = chosen.filter(|(number, _)| partitions.contains(number));
+        let (numbers, states): (_, Vec<_>) =
+            chosen.map(|(number, lost)| (number, lost.state)).unzip();
+        let local = &self.wiring.local;
+        local.save_doubts(states.clone()).await?;
+        for state in &states {
+            local.opener.put_back(state.clone());
+        }
+        let to_open = ToOpen {
+            image: Arc::clone(&image),
+            numbers,
+            on_loss: OnLoss::Discard,
+        };
+        let result = local.open(&[to_open]).await.remove(0);
+        for GroupState { group, .. } in states {
+            if local.router.route(group).is_some() {
+                local.leaders.offline.forget(group);
+            }
+        }
+        // The shards do not know yet whether the partitions are to move.
+        self.to_reassign.insert(image.topic.id);
+        self.reassign().await;
+        Ok(result?)
+    }
+}

@@ -1,0 +1,54 @@
+//! Decides whether a partition without another replica has lost acknowledged records (`docs/adr/0015-recovery-after-unclean-shutdown.md`).
+//!
+//! It then stays offline. If it continued, it would give the lost offsets to new records, and its consumers would skip those.
+
+use laminarmq::{Log, LogEnv};
+use laminarmq_replica::{Flush, GroupState};
+use serde::{Deserialize, Serialize};
+
+/// What a partition has lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Loss {
+    /// Its directory is missing, or is that of another partition.
+    Directory,
+    /// The end of its log may be missing, because a segment or the journal is.
+    #[serde(other)]
+    End,
+}
+
+/// A replica that is not opened until its files return, or an operator accepts the loss.
+#[derive(Debug, Clone)]
+pub struct LostReplica {
+    pub loss: Loss,
+    pub state: GroupState,
+}
+
+/// What happens to a replica that is found to have lost records when it is opened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OnLoss {
+    /// It continues at the end of what is left. After a restore, its groups are lowered to that.
+    Continue,
+    StayOffline,
+    /// An operator has accepted the loss. It continues at higher offsets.
+    Discard,
+}
+
+/// Whether the replica of this state has led its partition. Only then can it have acknowledged anything.
+pub fn has_led(saved: &GroupState) -> bool {
+    saved.term.get() > 0
+}
+
+/// Whether the log of an only replica may lack entries that it has acknowledged. No crash leads to that, except for one of the host with
+/// `flush=os`, which permits the loss.
+pub fn lacks_end<E: LogEnv>(
+    log: &Log<E>,
+    saved: &GroupState,
+    flush: Flush,
+    was_unclean: bool,
+) -> bool {
+    // A dropped segment proves nothing: SIGKILL during a roll leaves one without a header.
+    let is_short = saved.commit.get() >= log.end_index() || log.recovery().lacks_last_segment;
+    let is_permitted = flush == Flush::Os && was_unclean;
+    has_led(saved) && (saved.in_doubt || (is_short && !is_permitted))
+}

@@ -1,0 +1,136 @@
+//! `laminarmq cluster discard-lost`: lets partitions continue whose only replica has lost records.
+
+use clap::Args;
+use laminarmq_client::{Client, Node};
+use laminarmq_control::messages::{ControlError, Loss, LostPartitions, Request};
+use laminarmq_text::failure::Failure;
+use laminarmq_text::output::page::Page;
+use laminarmq_text::output::{Out, human};
+use serde_json::{Value, json};
+
+use super::brokers::control;
+use super::confirm::ConfirmArgs;
+use super::gaps::Gaps;
+use super::{BrokerArgs, JsonArgs, disks, moves};
+
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  laminarmq cluster discard-lost                list the lost partitions, and ask
+  laminarmq cluster discard-lost --topic orders --yes
+
+This is for partitions with one replica whose directory, last segment or journal is missing; `laminarmq cluster health`
+names them. They keep the records that are left, and continue at much higher offsets, so that consumers skip no new record.
+To keep the records of a missing directory, put it back and restart the node instead.";
+
+/// The number of partitions in one request. Each is opened and synced before the response.
+const REQUEST_PARTITIONS_MAX: usize = 64;
+
+#[derive(Debug, Args)]
+pub(super) struct DiscardLostArgs {
+    /// Only the partitions of these topics; may be repeated or separated by commas
+    #[arg(short, long, value_name = "NAME", value_delimiter = ',')]
+    topic: Vec<String>,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    #[command(flatten)]
+    pub(super) json: JsonArgs,
+}
+
+/// Lost partitions, and the node that has reported them.
+type Listed = (Node, LostPartitions);
+
+pub(super) async fn run(args: &DiscardLostArgs) -> Result<(), Failure> {
+    let client = args.brokers.connect().await?;
+    let (mut listed, gaps) = list(&client).await?;
+    listed.retain(|(_, lost)| args.topic.is_empty() || args.topic.contains(&lost.topic));
+    let mut out = Out::stdout();
+    if listed.is_empty() {
+        match args.json.json {
+            true => out.json(&json!({ "discarded": false, "lost": [] }))?,
+            false => out.line("no lost partitions are known")?,
+        }
+        out.flush()?;
+        return gaps.report("the list is incomplete");
+    }
+    let question = "Discard the lost records permanently?";
+    let decision = (args.confirm).decide(&plan(&listed), question, args.json, &mut out)?;
+    if decision.applies() {
+        discard(&client, &listed).await?;
+    }
+    if args.json.json {
+        let lost: Vec<_> = listed.iter().map(lost_json).collect();
+        out.json(&json!({ "discarded": decision.applies(), "lost": lost }))?;
+    } else if decision.applies() {
+        let count = listed.iter().map(|(_, lost)| lost.partitions.len() as u64);
+        let partitions = human::plural(count.sum(), "partition");
+        out.line(format_args!("discarded the lost records of {partitions}"))?;
+    }
+    decision.finish("discard the lost records", &mut out)?;
+    gaps.report("the list is incomplete")
+}
+
+async fn list(client: &Client) -> Result<(Vec<Listed>, Gaps), Failure> {
+    // Kafka has no levels, and would log the request as an error.
+    if client.feature_levels().await?.is_none() {
+        let what =
+            "the broker does not report lost partitions: it is not laminarmq, or an early version";
+        return Err(Failure::failed(what));
+    }
+    let nodes = client.cluster().await?.nodes;
+    let mut reports = disks::reports(client, &nodes).await;
+    let (mut listed, mut gaps) = (Vec::new(), Gaps::default());
+    for node in nodes {
+        match reports.remove(&node.id).expect("each node was asked") {
+            Ok(report) => listed.extend(report.lost.into_iter().map(|lost| (node.clone(), lost))),
+            Err(ControlError::Denied(reason)) => return Err(Failure::failed(reason)),
+            Err(error) => gaps.node(node.id, &error),
+        }
+    }
+    Ok((listed, gaps))
+}
+
+fn plan(listed: &[Listed]) -> Page {
+    let mut plan = Page::default();
+    for (node, lost) in listed {
+        let what = match lost.loss {
+            Loss::Directory => "the directory is missing, and all records are lost",
+            Loss::End => "the latest records may be missing, and the others are kept",
+        };
+        let noun = match lost.partitions.len() {
+            1 => "partition",
+            _ => "partitions",
+        };
+        let (numbers, topic) = (moves::list(&lost.partitions), &lost.topic);
+        plan.line(format_args!(
+            "{noun} {numbers} of `{topic}` on node {}: {what}",
+            node.id
+        ));
+    }
+    plan
+}
+
+fn lost_json((node, lost): &Listed) -> Value {
+    json!({ "node": node.id, "topic": lost.topic, "partitions": lost.partitions, "loss": lost.loss })
+}
+
+async fn discard(client: &Client, listed: &[Listed]) -> Result<(), Failure> {
+    for (node, lost) in listed {
+        for partitions in lost.partitions.chunks(REQUEST_PARTITIONS_MAX) {
+            let request = Request::DiscardLost {
+                topic: lost.topic.clone(),
+                partitions: partitions.iter().copied().collect(),
+            };
+            let result = control::call::<()>(client, &node.address, &request).await;
+            result.map_err(|error| {
+                let (topic, node) = (&lost.topic, node.id);
+                Failure::failed(format_args!(
+                    "cannot discard the lost records of `{topic}` on node {node}: {error}"
+                ))
+                .hint("resolve that, and repeat the command for the partitions that are left")
+            })?;
+        }
+    }
+    Ok(())
+}
