@@ -21,14 +21,17 @@ MANY_PARTITIONS = {
     "1000-small": "1000 partitions, batches of 10 × 100 bytes",
     "100-medium": "100 partitions, batches of 16 × 1 KiB",
     "kafka-producer": "12 partitions, Kafka's producer test",
+    "kafka-consumer": "12 partitions, Kafka's consumer test",
     "java-txn-100ms": "100 partitions, transactions of 100 ms",
 }
 # By heading: the first cell of each row in the page, and the label of its bar. Only loads with a warm Kafka belong here.
 GROUPS = {
-    "Writes with default settings, one replica: laminarmq syncs, Kafka does not": {
+    "Default settings, one replica: laminarmq syncs, Kafka does not": {
         f"{load}-r1": label for load, label in MANY_PARTITIONS.items()
     },
-    "The same with three replicas": {"100-small-r3": MANY_PARTITIONS["100-small"]},
+    "The same with three replicas": {
+        f"{load}-r3": MANY_PARTITIONS[load] for load in ("100-small", "kafka-producer", "kafka-consumer")
+    },
 }
 
 # Lengths in pixels.
