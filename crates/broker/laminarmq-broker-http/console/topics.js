@@ -98,6 +98,7 @@ function create() {
   const fields = [
     field("Name", "name", { required: true }),
     pair(field("Partitions", "partitions", number), field("Replicas", "replicas", number)),
+    hint("Two replicas need both of their nodes. Three survive the loss of one."),
     choice("Old records", "cleanup.policy", [
       ["", "are deleted by the retention"],
       ["compact", "are kept until their key has a newer one"],

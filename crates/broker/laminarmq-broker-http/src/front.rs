@@ -191,7 +191,7 @@ async fn with_login(
         return Ok((
             [(header::CONNECTION, "close")],
             interface.reject(Problem::unavailable(
-                "the node has its most connections; try again, or raise --max-connections",
+                "the node has its most connections; try again, or raise the lowest of its limits: --max-connections, --memory and the limit of open files",
             )),
         )
             .into_response());

@@ -15,6 +15,7 @@ use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::failure::{BrokerFailure, FailStop};
 use laminarmq_broker_node::base::log_levels::LogLevels;
 use laminarmq_broker_node::base::supervisor::Supervisor;
+use laminarmq_broker_node::cluster::control::health::TWO_REPLICAS;
 use laminarmq_broker_node::cluster::peer::PeerLimits;
 use laminarmq_broker_node::cluster::{self, BootstrapError, Cluster, ClusterHandle, StartingNodes};
 use laminarmq_broker_node::config::{BrokerConfig, Memory};
@@ -192,6 +193,10 @@ impl Start {
             data_dir = %config.data_dir.display(),
             "starting the broker"
         );
+        let cluster = config.cluster.as_ref();
+        if nodes > 2 && cluster.is_some_and(|cluster| cluster.default_replication == 2) {
+            tracing::warn!("new topics get two replicas by default: {TWO_REPLICAS}");
+        }
         let failure = FailStop::new();
         let health = Health::new(failure.clone());
         let metrics = Arc::new(Metrics::new(&env, config.build.clone()));

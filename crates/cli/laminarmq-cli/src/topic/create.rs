@@ -58,7 +58,7 @@ fn refuse_count(args: &CreateArgs) -> Result<(), Failure> {
 pub(super) async fn run(args: CreateArgs) -> Result<(), Failure> {
     refuse_count(&args)?;
     let client = args.brokers.connect().await?;
-    let mut out = Out::stdout();
+    let (mut out, mut replicas) = (Out::stdout(), None);
     for name in args.names {
         let topic = NewTopic {
             name,
@@ -83,6 +83,7 @@ pub(super) async fn run(args: CreateArgs) -> Result<(), Failure> {
                 return Err(typed_setting::refused(error, names));
             }
         };
+        replicas = replicas.or(created.replicas);
         if args.json.json {
             out.json(&json!({
                 "topic": name,
@@ -108,5 +109,6 @@ pub(super) async fn run(args: CreateArgs) -> Result<(), Failure> {
         };
         out.line(format_args!("{verb} topic `{name}`{size}"))?;
     }
+    super::two_replicas::warn(&client, replicas.unwrap_or(0)).await;
     out.flush()
 }

@@ -14,6 +14,7 @@ mod reassign;
 mod restore;
 mod sizes;
 mod trim;
+mod two_replicas;
 pub(super) mod typed_setting;
 
 use clap::Subcommand;

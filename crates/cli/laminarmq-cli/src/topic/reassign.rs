@@ -148,6 +148,7 @@ pub(super) async fn alter_replication(args: &ReplicationArgs) -> Result<(), Fail
     } = *args;
     let client = args.common.brokers.connect().await?;
     let mut control = Control::open(&client).await?;
+    super::two_replicas::warn(&client, replicas).await;
     for name in &args.names {
         existing::topic(&client, name).await?;
         let plan: Vec<PartitionMove> = control

@@ -16,3 +16,7 @@ pub use findings::Findings;
 pub use observation::{LONG_TRANSACTION, Observation, PartitionView, TransactionView, is_overdue};
 pub use problems::{Kind, Problem, corrupt_step, slow_step};
 pub use queues::{QueueCause, QueueTrouble};
+
+/// The warning for the choice of two replicas.
+pub const TWO_REPLICAS: &str = "a partition with two replicas needs both of its nodes, unlike in Kafka, because a majority of two is two; \
+                                choose three replicas to survive the loss of a node";
