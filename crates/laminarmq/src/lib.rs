@@ -66,9 +66,9 @@ pub mod test_util;
 pub use checksum::{ChecksumKind, Crc32cHasher, ValueChecksum};
 pub use env::{
     BufferWriter, Calls, CrashPoint, DirEnv, Direct, FileEnv, FileSlice, InstallError, LocalFile,
-    LocalReader, LocalSync, LogEnv, LogFile, MemEnv, MemFile, MemReader, MemSync, NewFile,
-    OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, SyncNow, WriteBehind, poll_ready,
-    sync_directory,
+    LocalReader, LocalSync, LogEnv, LogFile, LostFile, MemEnv, MemFile, MemReader, MemSync,
+    NewFile, OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, SyncNow, WriteBehind,
+    poll_ready, sync_directory,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use env::{Uring, UringEnv};
@@ -79,10 +79,10 @@ pub use error::{
 pub use format::FormatError;
 pub use log::{
     Commit, CommitError, DeferredSync, FlushPolicy, IndexCache, Installed, Log, LogOptions,
-    LogReader, PrefixRemoval, ReadPlan, ReaderStream, RecordReader, RecordRef, RecordStream,
-    RecordWriter, RepairWriter, Rewrite, RewriteError, RewrittenSegment, ScrubStep, SegmentRecords,
-    SegmentRepair, SegmentRewrite, SegmentScrub, SegmentSurvey, SharedLog, SurveyedSegment,
-    SyncDone, SyncTicket, TailPosition,
+    LogReader, PrefixRemoval, ReadPlan, ReaderStream, ReclaimError, RecordReader, RecordRef,
+    RecordStream, RecordWriter, RepairWriter, Rewrite, RewriteError, RewrittenSegment, ScrubStep,
+    SegmentRecords, SegmentRepair, SegmentRewrite, SegmentScrub, SegmentSurvey, SharedLog,
+    SurveyedSegment, SyncDone, SyncTicket, TailPosition,
 };
 pub use record::{Append, EntryInfo, LostRecords, PartialRecord, Record, Recovery, SegmentInfo};
 pub use stored::{

@@ -34,8 +34,8 @@ use crate::error::sync_failed;
 pub(crate) use file::Mapped;
 pub(crate) use file::names::{self, bases_in, file_name};
 pub use file::{
-    Calls, DirEnv, Direct, FileEnv, FileSlice, LocalFile, LocalReader, LocalSync, OpenFiles,
-    sync_directory,
+    Calls, DirEnv, Direct, FileEnv, FileSlice, LocalFile, LocalReader, LocalSync, LostFile,
+    OpenFiles, sync_directory,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use file::{Uring, UringEnv};

@@ -69,7 +69,7 @@ pub use record_reader::RecordReader;
 pub use record_writer::RecordWriter;
 pub use removal::PrefixRemoval;
 pub use rewrite::{
-    Installed, RepairWriter, Rewrite, RewriteError, RewrittenSegment, SegmentRecords,
+    Installed, ReclaimError, RepairWriter, Rewrite, RewriteError, RewrittenSegment, SegmentRecords,
     SegmentRepair, SegmentRewrite,
 };
 pub use scrub::{ScrubStep, SegmentScrub};

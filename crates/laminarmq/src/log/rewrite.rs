@@ -17,8 +17,10 @@
 
 mod copy;
 mod merge;
+mod reclaim;
 mod repair;
 
+pub use reclaim::ReclaimError;
 pub use repair::{RepairWriter, SegmentRepair};
 
 use std::fmt;
@@ -28,6 +30,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
+use self::copy::Gap;
 use super::Log;
 use super::lookup::Segments;
 use super::new_part::NewPart;
@@ -334,13 +337,23 @@ impl<E: LogEnv> SegmentRewrite<E> {
     ///
     /// See [`RewriteError`]. The new files are removed.
     pub fn run(
+        self,
+        is_compacted: bool,
+        change: impl FnMut(&RecordRef<'_>) -> Rewrite,
+    ) -> Result<RewrittenSegment, RewriteError> {
+        self.run_after(None, is_compacted, change)
+    }
+
+    /// As [`Self::run`]. The records of `gap` are removed without being read.
+    fn run_after(
         mut self,
+        gap: Option<Gap>,
         is_compacted: bool,
         change: impl FnMut(&RecordRef<'_>) -> Rewrite,
     ) -> Result<RewrittenSegment, RewriteError> {
         let absorbed = std::mem::take(&mut self.absorbed);
         let (old, files, token) = self.create()?;
-        let written = old.write(files, token.clone(), is_compacted, change);
+        let written = old.write(files, token.clone(), gap, is_compacted, change);
         let is_changed = !token.is_valid() || absorbed.iter().any(Tokens::is_closed);
         match written {
             // The error may be due to the change.

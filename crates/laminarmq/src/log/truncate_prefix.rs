@@ -34,7 +34,7 @@ use crate::segment::Fence;
 impl<E: SegmentEnv> Log<E> {
     /// Deletes all records before `index`, durably: no crash can restore them after this returns. Does nothing
     /// if the log already starts at or after `index`. The disk space of a segment is released once all of its
-    /// records are deleted and another segment follows it.
+    /// records are deleted and another segment follows it, or by [`Log::reclaim`].
     ///
     /// Records below `index` that are not durable yet are synced first. After a crash during the call, the log
     /// starts at its old start, at `index`, or at the base of a segment in between.

@@ -159,6 +159,7 @@ impl<C> Drop for LocalFile<C> {
     /// The next owner must find all appends.
     fn drop(&mut self) {
         self.slot.write_last_buffer();
+        self.slot.disown();
     }
 }
 

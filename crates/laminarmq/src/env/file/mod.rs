@@ -11,6 +11,7 @@ mod allocation;
 mod calls;
 mod directory;
 mod local;
+mod lost_file;
 #[cfg(target_os = "linux")]
 mod map;
 #[cfg(target_os = "linux")]
@@ -40,6 +41,7 @@ use crate::error::sync_failed;
 pub use calls::{Calls, Direct};
 pub use directory::sync_directory;
 pub use local::{LocalFile, LocalReader, LocalSync};
+pub use lost_file::LostFile;
 #[cfg(target_os = "linux")]
 pub(crate) use mapped::Mapped;
 use new_file::NewLocalFile;
@@ -271,7 +273,7 @@ impl<C: Calls> SegmentEnv for DirEnv<C> {
             self.path(base_index, Part::Store),
             self.path(base_index, Part::Index),
         );
-        self.change_names(|| std::fs::remove_file(&store))?;
+        self.change_names(|| names::remove_if_there(&store))?;
         self.change_names(|| names::remove_if_there(&index))?;
         // A rewrite of the segment may have been in progress.
         names::remove_if_there(&names::new_name(&store))?;

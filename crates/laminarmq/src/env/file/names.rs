@@ -86,7 +86,7 @@ pub(crate) fn create_dir_durably(dir: &Path) -> io::Result<()> {
 }
 
 /// Returns the base index in a store's file name, or `None` for any other file.
-fn base_of_store(path: &Path) -> Option<u64> {
+pub(super) fn base_of_store(path: &Path) -> Option<u64> {
     base_in(path, STORE_EXTENSION)
 }
 

@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Weak};
 
+use super::lost_file::LostFile;
 use super::slot::{Kind, Pin, Slot};
 use crate::limits::{
     DESCRIPTOR_WAIT, DESCRIPTOR_WAITS_MAX, FILES_SEARCHED_MAX, FILES_SHED, HELD_FILES_PART,
@@ -152,6 +153,30 @@ impl OpenFiles {
             Some(failure) => Err(io::Error::other(failure.clone())),
             None => Ok(()),
         }
+    }
+
+    /// Returns the open stores that are being written, and that another program has removed, moved, replaced or emptied. Their
+    /// logs do not notice that, and report records as durable that the next open will not find. Call it about once a second: it takes three
+    /// system calls for each such store.
+    ///
+    /// A log that is replacing a store itself can appear once. A file that is lost appears in each call.
+    #[must_use]
+    pub fn lost_stores(&self) -> Vec<LostFile> {
+        let slots: Vec<_> = lock(&self.shared.listed)
+            .iter()
+            .filter_map(Weak::upgrade)
+            .collect();
+        slots.iter().filter_map(|slot| slot.lost()).collect()
+    }
+
+    /// Returns the directories of open logs that do not exist. It takes a system call for each log. Only [`OpenFiles::within`] knows them.
+    #[must_use]
+    pub fn lost_directories(&self) -> Vec<PathBuf> {
+        let mut directories = Vec::from_iter(lock(&self.shared.owned).iter().cloned());
+        directories.retain(|dir| {
+            dir.try_exists().is_ok_and(|exists| !exists) && lock(&self.shared.owned).contains(dir)
+        });
+        directories
     }
 
     /// Whether owners release their files after each change.

@@ -1,6 +1,6 @@
 //! Deletes files of a log's directory on another thread than the owner's.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 
@@ -27,11 +27,10 @@ impl Remover for DirRemover {
 
     fn remove_segment(&mut self, base_index: u64) -> io::Result<()> {
         let [store, index] = self.store_and_index(base_index);
-        fs::remove_file(&store)?;
-        // A rewrite of the segment may have been in progress.
-        let rest = [names::new_name(&store), names::new_name(&index), index];
-        rest.iter()
-            .try_for_each(|path| names::remove_if_there(path))
+        // A rewrite of the segment may have been in progress, and an operator may have removed files.
+        let rewritten = [names::new_name(&store), names::new_name(&index)];
+        let mut paths = [store, index].into_iter().chain(rewritten);
+        paths.try_for_each(|path| names::remove_if_there(&path))
     }
 
     fn store_start(&mut self, bytes: &[u8]) -> io::Result<()> {

@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::os::unix::fs::FileExt;
 #[cfg(target_os = "linux")]
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,8 @@ use std::sync::{Arc, Mutex};
 use super::calls::Direct;
 use super::directory::sync_directory;
 use super::local::write_all;
+use super::lost_file::LostFile;
+use super::names;
 use super::open_files::{Held, OpenFiles, lock};
 use super::read_ahead::Window;
 use crate::env::write_buffer::{BufferedFile, WriteBuffer};
@@ -68,6 +71,10 @@ pub(super) struct Slot {
     replaced: AtomicBool,
     /// Whether the slot is in the list of `files`; changed under the lock of that list.
     listed: AtomicBool,
+    /// Whether it is a store that its log may still write.
+    is_watched: AtomicBool,
+    /// The number of writes at the last search that found the file in its place.
+    found_at: AtomicU64,
     files: OpenFiles,
     pub(super) read_ahead: Window,
     /// It needs no descriptor until it is written.
@@ -77,6 +84,8 @@ pub(super) struct Slot {
 impl Slot {
     pub(super) fn new(path: PathBuf, kind: Kind, file: File, files: OpenFiles) -> Arc<Self> {
         Arc::new(Self {
+            is_watched: AtomicBool::new(names::base_of_store(&path).is_some()),
+            found_at: AtomicU64::new(0),
             path,
             kind,
             file: Mutex::new(Some(Arc::new(file))),
@@ -177,6 +186,30 @@ impl Slot {
     /// Records whether another file replaces this one. From then on it is not opened again.
     pub(super) fn set_replaced(&self, replaced: bool) {
         self.replaced.store(replaced, Ordering::SeqCst);
+    }
+
+    /// Records that the owner is gone. It may then remove the file.
+    pub(super) fn disown(&self) {
+        self.is_watched.store(false, Ordering::SeqCst);
+    }
+
+    /// Returns the file if it is a store that is being written, and has lost its name or its content.
+    pub(super) fn lost(&self) -> Option<LostFile> {
+        let is_watched =
+            || self.is_watched.load(Ordering::SeqCst) && !self.replaced.load(Ordering::SeqCst);
+        let writes = self.writes.load(Ordering::Acquire);
+        let is_in_use = writes > 0 && !self.resting.load(Ordering::Relaxed);
+        let is_unchanged = writes == self.found_at.load(Ordering::Relaxed);
+        if (is_unchanged && !is_in_use) || !is_watched() {
+            return None;
+        }
+        let file = lock(&self.file).clone()?;
+        let emptied = || was_emptied(&file).then(|| LostFile::new(&self.path, &file));
+        let lost = LostFile::check(&self.path, &file).or_else(emptied);
+        if lost.is_none() {
+            self.found_at.store(writes, Ordering::Relaxed);
+        }
+        lost.filter(|_| is_watched())
     }
 
     /// Closes the file unless it must stay open; returns whether it was closed.
@@ -310,6 +343,12 @@ impl Slot {
         self.listed.store(is_open, Ordering::Relaxed);
         is_open
     }
+}
+
+/// Whether a store has a hole in the place of its header. The next write leaves one after another program has truncated it.
+fn was_emptied(store: &File) -> bool {
+    let mut start = [1; 8];
+    store.read_exact_at(&mut start, 0).is_ok() && start == [0; 8]
 }
 
 impl BufferedFile for Slot {

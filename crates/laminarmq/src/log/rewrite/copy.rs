@@ -15,10 +15,10 @@ use crate::record::Append;
 use crate::segment::{Run, Segment, SegmentEnd, Survey, Token};
 
 /// Removed records that are not written yet, because the next one may extend the gap.
-struct Gap {
-    placeholder: Append<'static>,
+pub(super) struct Gap {
+    pub(super) placeholder: Append<'static>,
     /// One past the last of them.
-    end: u64,
+    pub(super) end: u64,
 }
 
 /// The new segment while it is written.
@@ -103,6 +103,7 @@ impl<E: LogEnv> Old<E> {
         &self,
         files: SegmentFiles<NewPart>,
         token: Token,
+        gap: Option<Gap>,
         is_compacted: bool,
         mut change: impl FnMut(&RecordRef<'_>) -> Rewrite,
     ) -> Result<RewrittenSegment, RewriteError> {
@@ -116,11 +117,10 @@ impl<E: LogEnv> Old<E> {
         };
         let mut new = Segment::new(files, header, self.values);
         poll_ready(write_headers(&mut new)).map_err(io)?;
-        let mut output = Output {
-            segment: new,
-            gap: None,
-        };
-        let mut records = self.records()?;
+        let mut output = Output { segment: new, gap };
+        let segment = &self.segment;
+        let cursor = Cursor::new(segment, output.end()..).map_err(ReadError::from)?;
+        let mut records = SegmentRecords::<E> { segment, cursor };
         while let Some(record) = records.next()? {
             let max = self.value_bytes_max;
             let written = match change(&record) {
