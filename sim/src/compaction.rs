@@ -60,6 +60,8 @@ impl Compacting {
             segments: replica.compactable(),
             compacted_by_all: replica.compacted_by_all(),
             checkpoint: replica.durable_checkpoint(),
+            start: replica.start_index(),
+            is_start_final: true,
             aborts: replica.abort_search(),
             unsynced: None,
         })

@@ -286,7 +286,7 @@ impl World {
             }
             LocalChange::Configure(topics) => {
                 for topic in topics {
-                    let tuning = tuning(&settings_of(&topic));
+                    let tuning = tuning(&settings_of(&topic), u64::MAX);
                     let inputs = topic.partitions.iter().map(|it| Input::Tune {
                         group: it.group,
                         tuning,
@@ -374,7 +374,7 @@ impl World {
                 self.check_deleted(placed.group, obsolete)?;
                 self.node(id).directory.partitions.remove(&placed.group);
             }
-            let mut config = replicas.partition_config(topic, placed, &settings);
+            let mut config = replicas.partition_config(topic, placed, tuning(&settings, u64::MAX));
             config.journal_name = Some(placed.group.to_string().into());
             config.write_behind = Some(self.running(id).write_behind.clone());
             config.tail_cache_bytes = self.random.pick(&[0, 3_000]);

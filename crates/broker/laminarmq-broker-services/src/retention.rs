@@ -5,25 +5,90 @@
 
 use crate::partitions::PartitionService;
 use crate::{NodeContext, RequestContext};
+use laminarmq_broker_node::limits::URGENT_RETENTION_CHECK;
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::shard::Scarcity;
+use laminarmq_replica::GroupId;
 use std::sync::Arc;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Interval, MissedTickBehavior, interval};
 
-/// Runs the check periodically until the broker stops.
-pub async fn run(context: Arc<NodeContext>) {
-    let mut ticks = interval(context.config.retention_check);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        check_all(&context).await;
+/// Why expired records are looked for now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Check {
+    Regular,
+    /// One between the regular ones, for what cannot wait.
+    Urgent,
+}
+
+/// The times of the checks. The first one is regular, and is due at once.
+pub(crate) struct Checks {
+    regular: Interval,
+    urgent: Interval,
+}
+
+impl Checks {
+    pub(crate) fn new(context: &NodeContext) -> Self {
+        let every = |period| {
+            let mut ticks = interval(period);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            ticks
+        };
+        Self {
+            regular: every(context.config.retention_check),
+            urgent: every(URGENT_RETENTION_CHECK),
+        }
+    }
+
+    pub(crate) async fn next(&mut self) -> Check {
+        tokio::select! {
+            biased;
+            _ = self.regular.tick() => {
+                self.urgent.reset();
+                Check::Regular
+            }
+            _ = self.urgent.tick() => Check::Urgent,
+        }
     }
 }
 
-async fn check_all(context: &NodeContext) {
+/// Runs the checks until the broker stops.
+pub async fn run(context: Arc<NodeContext>) {
+    let mut checks = Checks::new(&context);
+    loop {
+        let check = checks.next().await;
+        check_all(&context, check).await;
+    }
+}
+
+/// Whether this node leads the partition, and it has a segment more than its `retention.bytes`. A topic that sets `segment.bytes` waits for the
+/// regular check, as in Kafka.
+fn is_too_large(context: &NodeContext, topic: &TopicImage, group: GroupId) -> bool {
+    let settings = &topic.settings;
+    let limit = settings.retention_in_effect().bytes;
+    let limit = limit.filter(|_| !settings.has_own_segment_bytes() && !settings.queue.is_declared);
+    limit
+        .zip(context.router.route(group))
+        .is_some_and(|(limit, route)| {
+            let segment = settings.segment_bytes_on(context.disk.space.numbers().measure.total);
+            let status = route.watch.status();
+            status.leads && status.log_bytes > limit.saturating_add(segment)
+        })
+}
+
+async fn check_all(context: &NodeContext, check: Check) {
     let image = context.image();
     let service = PartitionService::new(RequestContext::internal(context), &image);
+    let is_for_all =
+        check == Check::Regular || Scarcity::of(&*context.disk.space) == Scarcity::Short;
     for topic in image.topics() {
         let (name, retention) = (&topic.topic.name, topic.settings.retention_in_effect());
+        if !is_for_all && retention.bytes.is_none() {
+            continue;
+        }
         for (number, partition) in topic.topic.partitions.iter().enumerate() {
+            if !is_for_all && !is_too_large(context, topic, partition.group) {
+                continue;
+            }
             match service.retain(name, partition.group, retention).await {
                 Ok(Some(start)) => {
                     tracing::info!(topic = name, partition = number, %start, "deleted expired records; `start` is the new log start offset");

@@ -180,6 +180,26 @@ pub const SEGMENT_AGE_DEFAULT_MS: u64 = 7 * 24 * 3600 * 1000;
 /// Default of the topic config `segment.bytes`.
 pub const SEGMENT_BYTES_DEFAULT: u64 = 1 << 30;
 
+/// Unless `segment.bytes` is set, a segment has at most this fraction (1/n) of `retention.bytes`.
+pub const SEGMENTS_PER_RETENTION: u64 = 4;
+
+/// The same for the size of the disk.
+const SEGMENTS_PER_DISK: u64 = 128;
+
+/// Neither of them makes segments smaller than this, in bytes.
+pub const FITTED_SEGMENT_BYTES_MIN: u64 = 1 << 20;
+
+/// The size of a segment on a disk of this size, unless a config lowers or sets it.
+pub fn segment_bytes_of_disk(disk_bytes: u64) -> u64 {
+    match disk_bytes {
+        // Some file systems report no size.
+        0 => SEGMENT_BYTES_DEFAULT,
+        _ => {
+            (disk_bytes / SEGMENTS_PER_DISK).clamp(FITTED_SEGMENT_BYTES_MIN, SEGMENT_BYTES_DEFAULT)
+        }
+    }
+}
+
 /// The same in a declared queue, where one unfinished job keeps its whole segment.
 pub const QUEUE_SEGMENT_BYTES_DEFAULT: u64 = 64 << 20;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use laminarmq_client::clock;
-use laminarmq_control::health::{Findings, Kind, Observation};
+use laminarmq_control::health::{Findings, Kind, Observation, PartitionView};
 use laminarmq_control::messages::BlockedNode;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::{self, Out, human};
@@ -213,7 +213,21 @@ fn allows_restarts(found: &Findings) -> bool {
     found.problems().iter().all(|it| it.kind == Kind::Backup)
 }
 
-/// The nodes of which any one may stop now: each partition keeps a majority of its replicas, and so does the metadata.
+/// The partitions whose `min.insync.replicas` needs all of their in-sync replicas, although a majority does not.
+fn without_spare_replica<'a>(
+    seen: &'a Observation,
+    found: &Findings,
+) -> impl Iterator<Item = &'a PartitionView> {
+    seen.partitions.iter().filter(|partition| {
+        let (min, in_sync) = (
+            found.min_in_sync.get(&partition.topic),
+            partition.in_sync.len(),
+        );
+        in_sync >= 3 && min.is_some_and(|min| *min as usize >= in_sync)
+    })
+}
+
+/// The nodes of which any one may stop now: each partition keeps a majority of its replicas and its `min.insync.replicas`, and the metadata a majority.
 fn may_stop(seen: &Observation, found: &Findings) -> Vec<i32> {
     if !allows_restarts(found) {
         return Vec::new();
@@ -228,7 +242,8 @@ fn may_stop(seen: &Observation, found: &Findings) -> Vec<i32> {
         .iter()
         .map(|it| &it.in_sync)
         .chain([&voters]);
-    let needed: BTreeSet<_> = groups.filter(|nodes| nodes.len() < 3).flatten().collect();
+    let mut needed: BTreeSet<_> = groups.filter(|nodes| nodes.len() < 3).flatten().collect();
+    needed.extend(without_spare_replica(seen, found).flat_map(|partition| &partition.in_sync));
     all.into_iter()
         .filter(|node| !needed.contains(node))
         .collect()
@@ -236,8 +251,18 @@ fn may_stop(seen: &Observation, found: &Findings) -> Vec<i32> {
 
 fn advice(seen: &Observation, found: &Findings) -> String {
     let may_stop = &may_stop(seen, found)[..];
+    let blocked = without_spare_replica(seen, found).map(|partition| &partition.topic);
+    let blocked = Vec::from_iter(BTreeSet::from_iter(blocked));
     match may_stop {
         _ if !allows_restarts(found) => String::from("no further node may stop now"),
+        _ if !blocked.is_empty() => {
+            let allowed = match may_stop {
+                [] => String::from("no node may stop now"),
+                some => format!("only one of the nodes {} may stop now", moves::list(some)),
+            };
+            let topics = moves::list(&blocked);
+            format!("{allowed}: min.insync.replicas would block writes to {topics}; lower it first")
+        }
         _ if may_stop.len() == seen.nodes.len() => String::from("any one node may stop now"),
         [] => String::from(
             "a node that stops takes partitions or the metadata offline: they have fewer than three replicas",
@@ -246,5 +271,28 @@ fn advice(seen: &Observation, found: &Findings) -> String {
             "one of the nodes {} may stop now; the others have data with fewer than three replicas",
             moves::list(some)
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_node_may_stop_that_min_insync_replicas_needs() {
+        let seen = Observation {
+            nodes: (1..=4).map(|node| (node, String::new())).collect(),
+            partitions: vec![PartitionView {
+                topic: "ledger".to_owned(),
+                in_sync: vec![1, 2, 3],
+                ..PartitionView::default()
+            }],
+            ..Observation::default()
+        };
+        let mut found = Findings::default();
+        assert_eq!(advice(&seen, &found), "any one node may stop now");
+        found.min_in_sync.insert("ledger".to_owned(), 3);
+        assert_eq!(may_stop(&seen, &found), [4]);
+        assert!(advice(&seen, &found).contains("block writes to ledger"));
     }
 }

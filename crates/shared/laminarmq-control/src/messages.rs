@@ -145,6 +145,12 @@ pub struct DiskReport {
     pub corrupt: Vec<CorruptReplica>,
     #[serde(default)]
     pub lost: Vec<LostPartitions>,
+    /// Whether the file system has too few inodes for a new partition.
+    #[serde(default)]
+    pub lacks_inodes: bool,
+    /// The `min.insync.replicas` of the topics that the caller may describe, where it is more than a majority of three.
+    #[serde(default)]
+    pub min_in_sync: BTreeMap<String, u32>,
     #[serde(default)]
     pub full_shares: Vec<Share>,
     #[serde(default)]

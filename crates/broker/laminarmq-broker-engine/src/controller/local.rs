@@ -11,7 +11,7 @@ use laminarmq_broker_node::disk::data_dir::PartitionName;
 use laminarmq_broker_node::limits::LEADERS_WAIT_MAX;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{
-    LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage, tuning,
+    LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage,
 };
 use laminarmq_core::moves::Target;
 use laminarmq_core::shard::{AssignedPartition, Input, OnRecovered, Readiness, ShardError};
@@ -191,7 +191,7 @@ impl LocalPartitions {
     pub(super) async fn tune(&self, topics: &[Arc<TopicImage>]) -> Result<(), ShardError> {
         let mut waiting = Vec::new();
         for image in topics {
-            let tuning = tuning(&image.settings);
+            let tuning = self.opener.tuning(&image.settings);
             for partition in &image.topic.partitions {
                 let group = partition.group;
                 // A partition that could not be opened gets them when it is opened.

@@ -9,13 +9,14 @@ use laminarmq_broker_node::limits::PARTITION_TAIL_BYTES_MAX;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{
     LocalReplicas, Loss, LostReplica, OnLoss, Registry, StoredReplica, Topic, TopicPartition,
-    has_led, lacks_end,
+    has_led, lacks_end, tuning,
 };
 use laminarmq_core::restore::{offset_after_loss, term_after};
 use laminarmq_core::time::millis;
 use laminarmq_core::topics::{TopicSettings, is_internal};
 use laminarmq_replica::{
     Flush, GroupId, GroupState, LogIndex, LogStart, Offset, Replica, ReplicaConfig, ReplicaId,
+    Tuning,
 };
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -146,6 +147,10 @@ impl Opener {
         &self.dir
     }
 
+    pub(crate) fn tuning(&self, settings: &TopicSettings) -> Tuning {
+        tuning(settings, self.dir.space().numbers().measure.total)
+    }
+
     /// Opens the replica of the metadata group.
     pub(crate) fn open_metadata(&self) -> Result<Replica<FileEnv>, OpenError> {
         let mut config = self.replicas.metadata_config(&self.registry.founders);
@@ -229,7 +234,9 @@ impl Opener {
         on_loss: OnLoss,
     ) -> Result<Opened, OpenError> {
         let placed = &topic.partitions[partition as usize];
-        let mut config = self.replicas.partition_config(topic, placed, settings);
+        let mut config = self
+            .replicas
+            .partition_config(topic, placed, self.tuning(settings));
         let name = PartitionName::new(&topic.name, partition);
         config.journal_name = Some(name.to_string().into());
         config.write_behind = Some(self.write_behind.clone());

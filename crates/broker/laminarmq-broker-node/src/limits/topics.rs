@@ -58,6 +58,9 @@ pub const RETENTION_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// Default interval of the retention check.
 pub const RETENTION_CHECK_DEFAULT: Duration = Duration::from_secs(30);
 
+/// Interval of the checks that do not wait for that: of partitions above their size, and of all while disk space is short.
+pub const URGENT_RETENTION_CHECK: Duration = Duration::from_secs(2);
+
 /// The pause between attempts to create a topic of the settings on a full disk.
 pub const INITIAL_TOPIC_RETRY_WAIT: Duration = Duration::from_secs(2);
 

@@ -6,26 +6,29 @@
 //! - The memory is a share of `limits.memory`, and the time a share of the budget of the disk (`Pace`).
 //! - A segment is rewritten only if there is space for a copy of it that producers do not need.
 //!
+//! The same thread frees the space of trimmed records in all topics (`reclaim`), which is a rewrite of a segment too.
+//!
 //! What is retained, and why a crash loses nothing: [`laminarmq_replica::compaction`].
 
 mod pace;
 mod partition;
+mod reclaim;
 
 use crate::NodeContext;
+use crate::retention::{Check, Checks};
 use laminarmq::FileEnv;
 use laminarmq_broker_node::base::supervisor::Work;
 use laminarmq_broker_node::disk::data_dir::DataDir;
 use laminarmq_broker_node::limits::COMPACTION_RESUMES_MAX;
 use laminarmq_core::features::Feature;
-use laminarmq_core::shard::{CompactableSegments, Input, ShardError};
+use laminarmq_core::shard::{CompactableSegments, Input, Scarcity, ShardError};
 use laminarmq_core::topics::TopicSettings;
 use laminarmq_replica::compaction::{Backlog, CompactionPolicy, ResumePoint, Tombstones};
-use laminarmq_replica::{GroupId, LogIndex};
+use laminarmq_replica::{GroupId, LogIndex, Offset};
 use pace::Pace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{MissedTickBehavior, interval};
 
 /// The state between two checks.
 struct Compactor {
@@ -38,13 +41,20 @@ struct Compactor {
     tombstones: BTreeMap<GroupId, Option<Tombstones>>,
     /// Partitions whose last compaction failed. The same warning is not repeated.
     failing: BTreeSet<GroupId>,
+    /// Partitions whose first segment is not worth a copy, while their start offset and the scarcity of space stay the same.
+    reclaimed: BTreeMap<GroupId, (Offset, Scarcity)>,
+}
+
+/// A partition of this node.
+struct Local {
+    topic: String,
+    partition: usize,
+    group: GroupId,
 }
 
 /// A partition that is due.
 struct Due {
-    topic: String,
-    partition: usize,
-    group: GroupId,
+    local: Local,
     backlog: Backlog,
 }
 
@@ -53,23 +63,27 @@ struct Due {
 pub fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) -> Work {
     Box::pin(async move {
         let mut stopping = context.stopping.clone();
-        let mut ticks = interval(context.config.retention_check);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut checks = Checks::new(&context);
         let mut compactor = Compactor {
             context,
             dir,
             resume: BTreeMap::new(),
             tombstones: BTreeMap::new(),
             failing: BTreeSet::new(),
+            reclaimed: BTreeMap::new(),
         };
         let mut round = Duration::ZERO;
         loop {
-            tokio::select! {
-                _ = ticks.tick() => {}
+            let check = tokio::select! {
+                check = checks.next() => check,
                 // An error means that the broker has stopped.
                 _ = stopping.wait_for(|stop| *stop) => return,
-            }
+            };
             let mut pace = Pace::new(Arc::clone(&compactor.context), round);
+            compactor.reclaim(check, &mut pace).await;
+            if check == Check::Urgent {
+                continue;
+            }
             for due in compactor.find_due().await {
                 if !pace.goes_on() {
                     return;
@@ -121,12 +135,12 @@ impl Compactor {
                 let has_expired =
                     self.may_have_expired(group, now_ms, compactable.compacted_by_all);
                 if backlog.is_due(&policy) || (has_expired && backlog.compacted > 0) {
-                    due.push(Due {
+                    let local = Local {
                         topic: topic.topic.name.clone(),
                         partition,
                         group,
-                        backlog,
-                    });
+                    };
+                    due.push(Due { local, backlog });
                 }
             }
         }
@@ -136,7 +150,7 @@ impl Compactor {
             let Backlog { is_overdue, .. } = due.backlog;
             std::cmp::Reverse((is_overdue, due.backlog.dirty_millionths()))
         });
-        let groups: BTreeSet<_> = due.iter().map(|due| due.group).collect();
+        let groups: BTreeSet<_> = due.iter().map(|due| due.local.group).collect();
         self.resume.retain(|group, _| groups.contains(group));
         self.failing.retain(|group| groups.contains(group));
         due
@@ -173,16 +187,16 @@ impl Compactor {
     /// Compacts a partition, in several passes if its keys do not fit into memory.
     async fn compact(&mut self, due: &Due, pace: &mut Pace) {
         for _ in 0..COMPACTION_RESUMES_MAX {
-            let resume = self.resume.remove(&due.group);
+            let resume = self.resume.remove(&due.local.group);
             match self.pass(due, resume, pace).await {
                 Ok(None) => {
-                    self.failing.remove(&due.group);
+                    self.failing.remove(&due.local.group);
                     return;
                 }
                 Ok(Some(resume)) => {
-                    self.resume.insert(due.group, resume);
+                    self.resume.insert(due.local.group, resume);
                 }
-                Err(error) => return self.report(due, &error),
+                Err(error) => return self.report(&due.local, &error),
             }
         }
     }

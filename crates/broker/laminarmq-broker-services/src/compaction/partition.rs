@@ -1,6 +1,6 @@
 //! One pass over a partition: reads the keys, then rewrites the segments one by one.
 
-use super::{Compactor, Due, Pace, policy};
+use super::{Compactor, Due, Local, Pace, policy};
 use laminarmq::{RewriteError, RewrittenSegment, sync_directory};
 use laminarmq_broker_node::disk::data_dir::{PartitionName, segment_paths};
 use laminarmq_broker_node::limits::{
@@ -58,11 +58,13 @@ impl Compactor {
         let context = &self.context;
         let image = context.image();
         // The topic may have been deleted or changed since the check.
-        let topic = image.topic(&due.topic).ok_or(ShardError::NoPartition)?;
+        let topic = image
+            .topic(&due.local.topic)
+            .ok_or(ShardError::NoPartition)?;
         let settings = &topic.settings;
         let now_ms = context.time.now().earliest_ms;
         let began = context.env.monotonic();
-        let compactable = self.segments(due.group).await?;
+        let compactable = self.segments(due.local.group).await?;
         let segments = compactable.segments;
         let infos = segments.iter().map(|segment| segment.info());
         let backlog = Backlog::of(infos, &policy(settings), now_ms);
@@ -71,7 +73,7 @@ impl Compactor {
         }
         // Removing tombstones takes another read of the compacted segments.
         let compacted_by_all = Some(compactable.compacted_by_all)
-            .filter(|by_all| self.may_have_expired(due.group, now_ms, *by_all));
+            .filter(|by_all| self.may_have_expired(due.local.group, now_ms, *by_all));
         let rules = PassRules {
             now_ms,
             delete_retention_ms: settings.compaction.delete_retention_ms,
@@ -113,7 +115,8 @@ impl Compactor {
             };
             let new_bytes = rewritten.segment.store_bytes();
             // Before the next segment is rewritten, so that they become durable in this order.
-            self.install(due, base, rewritten.segment, pace).await?;
+            self.install(&due.local, base, rewritten.segment, pace)
+                .await?;
             after += new_bytes;
             removed += rewritten.removed;
             let freed = old_bytes.saturating_sub(new_bytes);
@@ -121,8 +124,8 @@ impl Compactor {
         }
         let took = context.env.monotonic().saturating_sub(began);
         tracing::info!(
-            topic = due.topic,
-            partition = due.partition,
+            topic = due.local.topic,
+            partition = due.local.partition,
             keys = pass.keys(),
             removed,
             before_bytes = before,
@@ -132,30 +135,30 @@ impl Compactor {
         );
         if let Some(offset) = pass.undecodable() {
             tracing::warn!(
-                topic = due.topic,
-                partition = due.partition,
+                topic = due.local.topic,
+                partition = due.local.partition,
                 offset = offset.get(),
                 "cannot decode the batch at this offset: it stays as it is, and so do all tombstones; check the partition with \
                  `laminarmq log verify`"
             );
         }
-        self.tombstones.insert(due.group, pass.tombstones());
+        self.tombstones.insert(due.local.group, pass.tombstones());
         Ok(pass.resume_point())
     }
 
     /// Puts a rewritten segment in place, and has the old files freed.
-    async fn install(
+    pub(super) async fn install(
         &self,
-        due: &Due,
+        local: &Local,
         base: u64,
         segment: RewrittenSegment,
         pace: &mut Pace,
     ) -> Result<(), CompactError> {
-        let (group, removals) = (due.group, self.dir.removals());
-        let number = u32::try_from(due.partition).expect("the number of partitions is limited");
+        let (group, removals) = (local.group, self.dir.removals());
+        let number = u32::try_from(local.partition).expect("the number of partitions is limited");
         let folder = self
             .dir
-            .partition_path(&PartitionName::new(&due.topic, number));
+            .partition_path(&PartitionName::new(&local.topic, number));
         let old_files = removals.retire(&segment_paths(&folder, base), LARGE_FILE_BYTES);
         // The path may be that of another topic afterwards.
         let directory = (!old_files.is_empty()).then(|| File::open(&folder));
@@ -176,16 +179,16 @@ impl Compactor {
     }
 
     /// Reports an error. After a failed sync, the broker stops.
-    pub(super) fn report(&mut self, due: &Due, error: &CompactError) {
-        let (topic, partition) = (&due.topic, due.partition);
-        let is_gone = self.context.router.route(due.group).is_none();
+    pub(super) fn report(&mut self, local: &Local, error: &CompactError) {
+        let (topic, partition) = (&local.topic, local.partition);
+        let is_gone = self.context.router.route(local.group).is_none();
         if let CompactError::Pass(
             PassError::Read(error)
             | PassError::Aborts(FetchError::Read(error))
             | PassError::Rewrite(RewriteError::Read(error)),
         ) = error
         {
-            self.context.router.report_unreadable(due.group, error);
+            self.context.router.report_unreadable(local.group, error);
         }
         match error {
             CompactError::Pass(PassError::Rewrite(RewriteError::Sync { .. }))
@@ -202,7 +205,7 @@ impl Compactor {
             }
             _ => {
                 self.context.metrics.compaction.failed();
-                if self.failing.insert(due.group) {
+                if self.failing.insert(local.group) {
                     tracing::warn!(topic, partition, %error, "cannot compact the partition, retrying at each check; until then its log grows");
                 }
             }

@@ -12,6 +12,7 @@ use super::monitoring::health;
 use super::queues::troubles::queue_troubles;
 use super::security::access::{Cluster, Permit, Topic, op};
 use super::{NodeContext, RequestContext, configs};
+use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_broker_node::cluster::control::{ControlError, CorruptReplica, DiskReport, SlowDisk};
 use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
 use laminarmq_core::cluster::DiskState;
@@ -21,6 +22,7 @@ use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::topics::{METADATA_TOPIC, is_internal};
 use laminarmq_replica::{Damage, DiscardError, GroupId};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -69,11 +71,15 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
     let (full_shares, hidden) = timeout(DISK_REPORT_WAIT_MAX, coordinators)
         .await
         .unwrap_or_default();
+    let space = Arc::clone(&node.disk.space);
+    let inodes = blocking(move || space.lacks_inodes());
     DiskReport {
         node: node.node_id,
         slow: slow_disk(node),
         corrupt,
         lost: losses::report(node, &image),
+        lacks_inodes: matches!(timeout(DISK_REPORT_WAIT_MAX, inodes).await, Ok(Some(true))),
+        min_in_sync: health::high_min_in_sync(context),
         full_shares,
         hidden,
         queues: queue_troubles(context),

@@ -9,6 +9,7 @@ use laminarmq_control::health::{PartitionView, is_overdue};
 use laminarmq_control::messages::{Hidden, Share};
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::transactions::{Description, StateName};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -57,6 +58,19 @@ fn partitions_of<'a>(
                 _ => Vec::new(),
             },
         })
+}
+
+/// See [`DiskReport::min_in_sync`](laminarmq_control::messages::DiskReport::min_in_sync).
+pub(crate) fn high_min_in_sync(caller: RequestContext<'_>) -> BTreeMap<String, u32> {
+    let image = caller.node.image();
+    let topics = image
+        .topics()
+        .map(|topic| (&topic.topic.name, topic.settings.min_insync_replicas));
+    let is_visible = |name| caller.may_in(&image, op::Describe, Topic(name)).is_some();
+    topics
+        .filter(|(name, min)| *min > 2 && is_visible(*name))
+        .map(|(name, min)| (name.clone(), min))
+        .collect()
 }
 
 /// Counts the problems that the caller cannot find with Kafka's requests.

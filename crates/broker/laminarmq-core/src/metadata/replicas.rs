@@ -75,7 +75,7 @@ impl LocalReplicas {
         &self,
         topic: &Topic,
         placed: &TopicPartition,
-        settings: &TopicSettings,
+        tuning: Tuning,
     ) -> ReplicaConfig {
         let replica = self.assignment(placed).id;
         let members = match placed.is_alone() {
@@ -85,7 +85,7 @@ impl LocalReplicas {
         let group = placed.group;
         let mut config = replica_config(group, replica, members);
         config.members_index = placed.members.index;
-        config.tune(tuning(settings));
+        config.tune(tuning);
         // The first replica campaigns first, so that it leads a new partition without waiting for an election
         // timeout.
         config.campaigns_first = placed.revision == 0
@@ -252,11 +252,11 @@ fn replica_config(group: GroupId, replica: ReplicaId, members: Membership) -> Re
     config
 }
 
-/// Returns the replica settings that follow from topic configs.
-pub fn tuning(settings: &TopicSettings) -> Tuning {
+/// Returns the replica settings that follow from topic configs and the size of the disk.
+pub fn tuning(settings: &TopicSettings, disk_bytes: u64) -> Tuning {
     Tuning {
         flush: settings.flush,
-        segment_bytes: settings.segment_bytes,
+        segment_bytes: settings.segment_bytes_on(disk_bytes),
         entry_bytes_max: settings.max_message_bytes,
     }
 }

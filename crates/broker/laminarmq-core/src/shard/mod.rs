@@ -20,6 +20,7 @@ mod output;
 mod partition;
 mod producer_share;
 mod queue_capacity;
+mod reclaim;
 mod reconfiguration;
 mod replica_replacement;
 mod retention;
@@ -59,6 +60,7 @@ pub use caches::CacheLimits;
 pub use error::ShardError;
 pub use output::{Output, QueueOutput};
 pub use producer_share::{ProducerShare, ProducerUsage};
+pub use reclaim::Scarcity;
 pub use replica_replacement::next_step as next_membership_change;
 pub use retention::Retention;
 pub use step::Shard;
@@ -114,6 +116,10 @@ pub type DescribeReply = Box<dyn FnOnce(Result<ReplicaDescription, ShardError>) 
 pub struct CompactableSegments<E: LogEnv> {
     /// Full segments whose entries are committed, applied and durable on this replica, oldest first.
     pub segments: Vec<SegmentRewrite<E>>,
+    /// The start of the log, which the state of the replica has saved.
+    pub start: LogIndex,
+    /// False while a later start is committed and not saved yet.
+    pub is_start_final: bool,
     /// Finds the aborted transactions in them.
     pub aborts: AbortSearch<E>,
     /// All members have compacted the entries below this index.

@@ -27,6 +27,7 @@ use super::delayed_appends::DelayedAppends;
 use super::in_sync::InSync;
 use super::log_size::LogSize;
 use super::queue_capacity::QueueCapacity;
+use super::reclaim::{self, Scarcity};
 use super::retention::{Observed, RetentionTime};
 use super::share_groups::{Outbox, QueueResources, ShareGroups};
 use super::{
@@ -250,6 +251,17 @@ impl<O: ShardTypeConfig> Partition<O> {
             ..*rules
         };
         let mut plan = retention::plan(&segments, time, since, &rules);
+        let scarcity = Scarcity::of(&*self.space);
+        if scarcity == Scarcity::Short
+            && plan.trim.is_none()
+            && self.replica.is_leader()
+            && let Ok((end, _)) = self.replica.start_after(TrimTo::HighWatermark)
+        {
+            plan.trim = reclaim::trim_inside(self.replica.log(), end, time, &rules);
+        }
+        if self.replica.is_leader() && reclaim::needs_roll(self.replica.log(), scarcity) {
+            self.replica.roll_now();
+        }
         if rules.is_suspended {
             plan.trim = None;
         } else if let Some(capacity) = &self.queue_capacity {

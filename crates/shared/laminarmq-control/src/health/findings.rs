@@ -31,6 +31,10 @@ pub struct Findings {
     /// Nodes whose drain or removal cannot end.
     pub blocked: Vec<BlockedNode>,
     pub full_disks: Vec<i32>,
+    /// Nodes whose file system has no free inodes.
+    pub without_inodes: Vec<i32>,
+    /// See [`DiskReport::min_in_sync`]. It is no problem, but limits which nodes may stop.
+    pub min_in_sync: BTreeMap<String, u32>,
     pub slow_disks: Vec<(i32, SlowDisk)>,
     pub corrupt: Vec<(i32, CorruptReplica)>,
     /// Nodes that respond to other requests, with the error of their report.
@@ -113,6 +117,8 @@ impl Findings {
             slow,
             corrupt,
             lost,
+            lacks_inodes,
+            min_in_sync,
             full_shares,
             hidden,
             queues,
@@ -129,6 +135,8 @@ impl Findings {
             let names = self.lost.entry((*node, partitions.loss)).or_default();
             names.extend(partitions.names());
         }
+        self.without_inodes.extend(lacks_inodes.then_some(*node));
+        self.min_in_sync.extend(min_in_sync.clone());
         self.backups.by_node.insert(*node, backup.clone());
         self.backups.abandoned.clone_from(abandoned_backup);
         // It is from the metadata, which all nodes have.
@@ -174,7 +182,9 @@ impl Findings {
         } else if self.nodes.is_empty() && !self.overdue.is_empty() {
             "check the leaders and the disks of the transaction's partitions, and the clock of this machine"
         } else if self.nodes.is_empty()
-            && !(self.full_disks.is_empty() && self.full_shares.is_empty())
+            && !(self.full_disks.is_empty()
+                && self.without_inodes.is_empty()
+                && self.full_shares.is_empty())
         {
             "make room on the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.queues.is_empty() {

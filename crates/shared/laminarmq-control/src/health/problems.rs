@@ -181,7 +181,15 @@ impl Findings {
     }
 
     fn describe_resources(&self, all: &mut Problems) {
-        for node in &self.full_disks {
+        for node in &self.without_inodes {
+            all.add(
+                Kind::FullDisk,
+                format!("the file system of node {node} has no free inodes"),
+                "delete topics or other files on it, or move the node to one with more inodes",
+            );
+        }
+        let lacks_only_space = |node: &&i32| !self.without_inodes.contains(node);
+        for node in self.full_disks.iter().filter(lacks_only_space) {
             all.add(
                 Kind::FullDisk,
                 format!("the disk of node {node} is full"),

@@ -47,6 +47,14 @@ impl<E: LogEnv> Replica<E> {
         Ok(TrimProposed::Queued)
     }
 
+    /// As leader: rolls the write segment on all replicas now, so that they can free the space of its trimmed entries.
+    pub fn roll_now(&mut self) {
+        if self.may_propose(0).is_ok() {
+            self.roll_next();
+            self.propose_checkpoint();
+        }
+    }
+
     /// The first entry that was not trimmed.
     pub fn start_index(&self) -> LogIndex {
         self.start.index

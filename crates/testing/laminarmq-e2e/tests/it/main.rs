@@ -18,6 +18,7 @@ mod node_identity;
 mod power_cut;
 mod rdkafka_roundtrip;
 mod real_text_roundtrip;
+mod reclaim;
 mod released_data;
 mod small_limits;
 mod start_without_room;

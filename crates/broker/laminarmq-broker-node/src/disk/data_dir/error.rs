@@ -1,3 +1,4 @@
+use crate::disk::space::lacks_inodes;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -183,6 +184,19 @@ pub enum DataDirError {
 impl DataDirError {
     #[doc(hidden)]
     pub fn io(what: &'static str, path: &Path, source: io::Error) -> Self {
+        // The system has one error for blocks and for inodes.
+        let has_no_inodes = source.kind() == io::ErrorKind::StorageFull
+            && path
+                .ancestors()
+                .find(|path| path.exists())
+                .is_some_and(lacks_inodes);
+        let source = match has_no_inodes {
+            true => io::Error::new(
+                source.kind(),
+                format!("the file system has no free inodes: {source}"),
+            ),
+            false => source,
+        };
         Self::Io {
             what,
             path: path.to_owned(),

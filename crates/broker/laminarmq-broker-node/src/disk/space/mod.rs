@@ -9,6 +9,7 @@
 //! - The margin is for batches that were accepted and are not written yet.
 //! - The reserve is a preallocated file. When a write finds no space, the keeper shrinks this file and
 //!   the replicas retry their writes.
+//! - Batches also leave room for a copy of one segment, which frees the space of trimmed records.
 //! - When space is available again, the reserve is refilled first. Then produce requests are accepted.
 //!
 //! Margin and reserve are proportional to the size of the disk, within limits.
@@ -24,6 +25,7 @@ use crate::limits::{
 };
 use laminarmq::{WriteBehind, is_out_of_room};
 use laminarmq_core::ids::NodeId;
+use laminarmq_core::limits::segment_bytes_of_disk;
 use reserve::Reserve;
 use std::fmt;
 use std::io;
@@ -84,6 +86,10 @@ pub struct Space {
     /// Remaining bytes of batches that may be accepted before the next check.
     budget: AtomicI64,
     is_nearly_full: AtomicBool,
+    /// See [`Space::keep_room_for_copy`].
+    copy_room: AtomicU64,
+    /// The size of the copy that uses that room now.
+    copying: AtomicU64,
     /// Size of the largest rejected batch.
     rejected: AtomicU64,
     /// Accepted batches wait for space.
@@ -96,6 +102,16 @@ pub struct Space {
     /// Wakes the keeper.
     pub wake: Notify,
     state: Mutex<State>,
+}
+
+/// The room of a copy that is being written. Drop it when the old file is deleted.
+#[derive(Debug)]
+pub struct CopyRoom<'a>(&'a Space);
+
+impl Drop for CopyRoom<'_> {
+    fn drop(&mut self) {
+        self.0.copying.store(0, Ordering::Relaxed);
+    }
 }
 
 /// State of the keeper.
@@ -202,6 +218,8 @@ impl Space {
             level: AtomicU8::new(Level::Open as u8),
             budget: AtomicI64::new(0),
             is_nearly_full: AtomicBool::new(false),
+            copy_room: AtomicU64::new(0),
+            copying: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
             data_waits: AtomicBool::new(false),
             upkeep_waits: AtomicBool::new(false),
@@ -217,6 +235,38 @@ impl Space {
         let measure = self.probe.0().unwrap_or_default();
         let needed = bytes.saturating_add(3 * measure.reserve());
         self.level() == Level::Open && measure.free >= needed
+    }
+
+    /// Keeps batches from using the space for a copy of one segment. No segment is larger than `log_bytes`, the size of the largest log.
+    pub fn keep_room_for_copy(&self, log_bytes: u64) {
+        let measure = lock(&self.state).measure;
+        let segment = log_bytes.min(segment_bytes_of_disk(measure.total));
+        // The margin is free too, once the writes in progress have ended.
+        let room = segment.saturating_sub(measure.reserve() / 2);
+        self.copy_room.store(room, Ordering::Relaxed);
+    }
+
+    /// Takes the room for one file of this size that frees more space afterwards, if it fits. It may get most of the reserve.
+    pub fn take_room_for_copy(&self, bytes: u64) -> Option<CopyRoom<'_>> {
+        let mut state = lock(&self.state);
+        let measure = self.probe.0().ok()?;
+        let missing = (bytes + PARTITION_BYTES).saturating_sub(measure.free);
+        let left = state.reserve.bytes().checked_sub(missing);
+        let left = left.filter(|left| missing == 0 || *left >= measure.reserve() / 4);
+        state.reserve.shrink_to(left?);
+        self.copying.store(bytes.max(1), Ordering::Relaxed);
+        Some(CopyRoom(self))
+    }
+
+    /// The free space that batches must leave.
+    fn kept_bytes(&self, measure: Measure) -> u64 {
+        let room = self.copy_room.load(Ordering::Relaxed);
+        measure.reserve() + room.saturating_sub(self.copying.load(Ordering::Relaxed))
+    }
+
+    /// Whether the file system has too few inodes for the files of a partition.
+    pub fn lacks_inodes(&self) -> bool {
+        lacks_inodes(&self.root)
     }
 
     /// Whether the disk is full or nearly full, so that work which frees space has priority.
@@ -325,13 +375,16 @@ impl Space {
                     state.reserve.grow(missing);
                     state.measure.free -= state.reserve.bytes() - before;
                 }
-                if state.measure.free < margin + rejected {
+                let kept = self.kept_bytes(state.measure);
+                if state.measure.free < kept + rejected {
                     self.stop(&state);
                 } else {
                     warn_early(&mut state);
-                    self.open_for(state.measure.free - margin);
+                    self.open_for(state.measure.free - kept);
                 }
             }
+            // The reserve would take its space back.
+            _ if self.copying.load(Ordering::Relaxed) > 0 => {}
             Level::Stopped | Level::Exhausted => self.recover(&mut state, rejected),
         }
         false
@@ -349,6 +402,12 @@ impl Space {
             return;
         }
         self.set_level(Level::Stopped);
+        if self.lacks_inodes() {
+            return tracing::warn!(
+                path = %self.root.display(),
+                "the file system has no free inodes: rejecting produce requests, reads still work; delete topics, or other files on it"
+            );
+        }
         tracing::warn!(
             free_bytes = state.measure.free,
             total_bytes = state.measure.total,
@@ -386,7 +445,8 @@ impl Space {
             return;
         }
         let free = state.measure.free.saturating_sub(missing);
-        if free < 2 * wanted + rejected {
+        let kept = self.kept_bytes(state.measure);
+        if free < kept + wanted + rejected {
             return;
         }
         if state.was_refused && !state.reserve.can_grow(wanted) {
@@ -394,13 +454,18 @@ impl Space {
         }
         state.was_refused = false;
         state.warned = false;
-        self.open_for(free - wanted);
+        self.open_for(free - kept);
         tracing::info!(
             free_bytes = free,
             total_bytes = state.measure.total,
             "disk space is available again: accepting produce requests"
         );
     }
+}
+
+/// Whether the file system of a path has too few inodes for a partition: a directory and four files. Some have no limit, and report a total of 0.
+pub(crate) fn lacks_inodes(path: &Path) -> bool {
+    rustix::fs::statvfs(path).is_ok_and(|stat| stat.f_files > 0 && stat.f_favail < 5)
 }
 
 /// Logs one warning when the disk is nearly full.

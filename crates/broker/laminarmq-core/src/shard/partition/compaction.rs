@@ -3,7 +3,7 @@
 use super::Partition;
 use crate::shard::{CompactableSegments, ShardTypeConfig};
 use laminarmq::{RewrittenSegment, SyncDone};
-use laminarmq_replica::Fatal;
+use laminarmq_replica::{Fatal, LogIndex};
 
 impl<O: ShardTypeConfig> Partition<O> {
     pub(in crate::shard) fn compactable(&mut self) -> CompactableSegments<O::Env> {
@@ -11,6 +11,8 @@ impl<O: ShardTypeConfig> Partition<O> {
             compacted_by_all: self.replica.compacted_by_all(),
             checkpoint: self.replica.durable_checkpoint(),
             unsynced: self.replica.sync_sealed(),
+            start: LogIndex(self.replica.log().start_index()),
+            is_start_final: self.replica.log().start_index() == self.replica.start_index().get(),
             aborts: self.replica.abort_search(),
             segments: self.offer_segments(),
         }

@@ -169,6 +169,25 @@ impl TopicSettings {
         retention
     }
 
+    /// Whether `segment.bytes` differs from its default. Tools that copy all configs set the default value too.
+    pub fn has_own_segment_bytes(&self) -> bool {
+        let is_of_queue =
+            self.queue.is_declared && self.segment_bytes == limits::QUEUE_SEGMENT_BYTES_DEFAULT;
+        self.segment_bytes != limits::SEGMENT_BYTES_DEFAULT && !is_of_queue
+    }
+
+    /// The size at which a leader with a disk of this size rolls a segment. Unless the size is set, a segment is a small part of both the
+    /// disk and the retention, because its space returns only as a whole, or by a copy.
+    pub fn segment_bytes_on(&self, disk_bytes: u64) -> u64 {
+        if self.has_own_segment_bytes() {
+            return self.segment_bytes;
+        }
+        let retained = self.retention_in_effect().bytes.unwrap_or(u64::MAX);
+        let of_retention = retained / limits::SEGMENTS_PER_RETENTION;
+        let of_retention = of_retention.max(limits::FITTED_SEGMENT_BYTES_MIN);
+        (self.segment_bytes.min(of_retention)).min(limits::segment_bytes_of_disk(disk_bytes))
+    }
+
     /// Returns how many replicas must have a batch before it is acknowledged with acks=all, for a partition with this
     /// number of replicas.
     ///

@@ -471,3 +471,29 @@ fn delayed_records_do_not_expire_before_they_are_due() {
         assert_eq!(settings.unwrap().retention_in_effect().age_ms, Some(age_ms));
     }
 }
+
+#[test]
+fn segments_fit_the_disk_and_the_retention_unless_their_size_is_set() {
+    const MIB: u64 = 1 << 20;
+    let size = |pairs: &[(&str, &str)], disk_bytes| {
+        let pairs = pairs
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let settings = TopicSettings::resolve(&pairs.collect(), TopicDefaults::default());
+        settings.unwrap().segment_bytes_on(disk_bytes) / MIB
+    };
+    assert_eq!(
+        [0, 1 << 40, 10 << 30, 24 * MIB].map(|disk| size(&[], disk)),
+        [1024, 1024, 80, 1]
+    );
+    let retention = ("retention.bytes", "104857600");
+    assert_eq!(size(&[retention], 1 << 40), 25);
+    assert_eq!(
+        size(&[retention, ("cleanup.policy", "compact")], 1 << 40),
+        1024
+    );
+    assert_eq!(
+        size(&[retention, ("segment.bytes", "536870912")], 24 * MIB),
+        512
+    );
+}
