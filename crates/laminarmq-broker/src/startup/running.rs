@@ -154,8 +154,13 @@ impl Running {
         if let Some(http) = self.http.take() {
             http.close().await;
         }
-        if let Some(failure) = self.failure.get() {
-            record_failure(&self.dir, &failure).await;
+        let failure = self.failure.get();
+        if let Some(failure) = &failure {
+            record_failure(&self.dir, failure).await;
+        }
+        let dir = Arc::clone(&self.dir);
+        let lost_directory = blocking(move || dir.put_back_lost_files()).await;
+        if let Some(failure) = lost_directory.flatten().or(failure) {
             return Err(failure);
         }
         let dir = Arc::clone(&self.dir);

@@ -12,14 +12,13 @@ use laminarmq_broker_engine::coordinators::{
 use laminarmq_broker_engine::errands::{Errand, Errands};
 use laminarmq_broker_engine::flusher::{FlushThreads, Flusher, NodeJournal};
 use laminarmq_broker_engine::shards::{DiskJobs, ShardThread, ShardWiring};
-use laminarmq_broker_node::base::disk_watch::Probe;
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::base::failure::FailStop;
 use laminarmq_broker_node::base::routing::Router;
-use laminarmq_broker_node::base::supervisor::spawn_thread;
+use laminarmq_broker_node::base::supervisor::{Work, spawn_thread};
 use laminarmq_broker_node::cluster::Cluster;
 use laminarmq_broker_node::config::{BrokerConfig, HostPort, Memory};
-use laminarmq_broker_node::disk::data_dir::{DataDir, JournalDir};
+use laminarmq_broker_node::disk::data_dir::{DataDir, FileWatch, JournalDir};
 use laminarmq_broker_node::limits::journal;
 use laminarmq_broker_node::limits::{
     APPLIED_QUEUE_LEN, FILES_TEND_EVERY, GROUP_EVENTS_LEN, MAILBOX_LEN, SHARDS_MAX,
@@ -72,7 +71,7 @@ impl Engine {
         files: OpenFiles,
         Joined { cluster, clients }: Joined,
     ) -> Result<(Self, Started), StartError> {
-        let shared = SharedFiles::open(config, env, dir)?;
+        let shared = SharedFiles::open(config, env, dir, &files)?;
 
         let policy = policy(config, &cluster);
         let saved = shared.states.groups().cloned().collect();
@@ -204,10 +203,16 @@ struct SharedFiles {
     states: RaftStateFile<StateDir>,
     journal: NodeJournal,
     write_behind: WriteBehind,
+    watch: FileWatch,
 }
 
 impl SharedFiles {
-    fn open(config: &BrokerConfig, env: &Env, dir: &DataDir) -> Result<Self, StartError> {
+    fn open(
+        config: &BrokerConfig,
+        env: &Env,
+        dir: &Arc<DataDir>,
+        logs: &OpenFiles,
+    ) -> Result<Self, StartError> {
         let mut states = RaftStateFile::open(StateDir::new(dir.root()))?;
         dir.replay_journal(&mut states)?;
         dir.restore().raise_terms(&mut states, env.now_ms())?;
@@ -223,6 +228,7 @@ impl SharedFiles {
             states,
             journal,
             write_behind: dir.space().write_behind(pieces_bytes),
+            watch: FileWatch::new(Arc::clone(dir), logs.clone())?,
         })
     }
 }
@@ -237,10 +243,7 @@ struct Storage {
     flusher: Flusher,
     /// The files of all partitions.
     files: OpenFiles,
-    files_thread: JoinHandle<()>,
-    removals_thread: JoinHandle<()>,
-    /// Stops these two threads.
-    stop_files: watch::Sender<bool>,
+    file_threads: FileThreads,
     errands: Errands,
     /// Until the task that runs them has started.
     errands_to_run: Option<mpsc::Receiver<Errand>>,
@@ -306,19 +309,14 @@ impl Storage {
             .enumerate()
             .map(shard)
             .collect::<io::Result<_>>()?;
-        let (stop_files, stopping) = watch::channel(false);
-        let removing = Box::pin(removals.run(failure.clone(), stopping.clone()));
-        let probe = router.disk.probe("syncing idle log files", None);
-        let tending = Box::pin(tend_files(files.clone(), probe, failure.clone(), stopping));
+        let file_threads = FileThreads::start(dir, files.clone(), shared.watch, &router, failure)?;
         let storage = Self {
             router,
             shards,
             flush,
             flusher,
             files,
-            files_thread: spawn_thread("files", failure, tending)?,
-            removals_thread: spawn_thread("removals", failure, removing)?,
-            stop_files,
+            file_threads,
             errands,
             errands_to_run: Some(errands_to_run),
             jobs,
@@ -329,6 +327,7 @@ impl Storage {
     }
 
     fn stop(self) {
+        self.file_threads.watch.keep_lost_files();
         let mut closing = Vec::with_capacity(self.shards.len());
         for shard in 0..self.shards.len() {
             let (reply, closed) = oneshot::channel();
@@ -347,27 +346,70 @@ impl Storage {
             let _ = thread.join();
         }
         self.flush.finish();
-        let _ = self.stop_files.send(true);
-        let _ = self.files_thread.join();
-        let _ = self.removals_thread.join();
+        self.file_threads.stop();
     }
 }
 
-/// Periodically syncs and closes idle files. Full segments are synced first.
-async fn tend_files(
-    files: OpenFiles,
-    probe: Arc<Probe>,
-    failure: FailStop,
-    mut stopping: watch::Receiver<bool>,
-) {
-    while timeout(FILES_TEND_EVERY, stopping.wait_for(|stop| *stop))
-        .await
-        .is_err()
-    {
-        if let Err(error) = probe.during(|| files.tend()) {
-            return failure.set(&error.to_string());
+/// The threads that watch, close and delete files.
+#[derive(Debug)]
+struct FileThreads {
+    watch: FileWatch,
+    threads: [JoinHandle<()>; 2],
+    stop: watch::Sender<bool>,
+}
+
+impl FileThreads {
+    fn start(
+        dir: &DataDir,
+        files: OpenFiles,
+        watched: FileWatch,
+        router: &Router,
+        failure: &FailStop,
+    ) -> io::Result<Self> {
+        let (stop, stopping) = watch::channel(false);
+        let removing = Box::pin(Arc::clone(dir.removals()).run(failure.clone(), stopping.clone()));
+        let tending = tend_files(files, watched.clone(), router, failure, stopping);
+        Ok(Self {
+            watch: watched,
+            threads: [
+                spawn_thread("files", failure, tending)?,
+                spawn_thread("removals", failure, removing)?,
+            ],
+            stop,
+        })
+    }
+
+    fn stop(self) {
+        let _ = self.stop.send(true);
+        for thread in self.threads {
+            let _ = thread.join();
         }
     }
+}
+
+/// Periodically looks for lost files, and syncs and closes idle ones. Full segments are synced first.
+fn tend_files(
+    files: OpenFiles,
+    mut watched: FileWatch,
+    router: &Router,
+    failure: &FailStop,
+    mut stopping: watch::Receiver<bool>,
+) -> Work {
+    let (probe, failure) = (
+        router.disk.probe("syncing idle log files", None),
+        failure.clone(),
+    );
+    Box::pin(async move {
+        while timeout(FILES_TEND_EVERY, stopping.wait_for(|stop| *stop))
+            .await
+            .is_err()
+        {
+            let tend = || files.tend().err().map(|error| error.to_string());
+            if let Some(reason) = probe.during(|| watched.check().or_else(tend)) {
+                return failure.set(&reason);
+            }
+        }
+    })
 }
 
 async fn run_controller(

@@ -2,7 +2,7 @@
 
 mod secured;
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 use std::net::{IpAddr, SocketAddr};
 
 use laminarmq_broker::{BrokerConfig, FlushMode, ListenerConfig, Running};
@@ -12,6 +12,7 @@ use laminarmq_cli::values::quantity;
 use laminarmq_text::{development_build, output};
 use serde_json::json;
 
+use super::log_queue::{self, Kind};
 use crate::commands;
 use crate::config::{LogFormat, ServeSettings};
 use secured::Secured;
@@ -64,9 +65,7 @@ pub(super) fn print(settings: &ServeSettings, broker: &Running) {
         LogFormat::Text => facts.text(styled),
         LogFormat::Json => facts.json(),
     };
-    let mut stdout = io::stdout().lock();
-    let _ = stdout.write_all(text.as_bytes());
-    let _ = stdout.flush();
+    log_queue::write(Kind::Banner, text.into());
 }
 
 /// The addresses that clients receive, if they are configured. With several listeners, each has its name.

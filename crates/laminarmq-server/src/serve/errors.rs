@@ -55,6 +55,16 @@ pub(super) fn explain_failure(failure: &BrokerFailure) -> Failure {
     if failure.reason.contains("was removed from its cluster") {
         return Failure::failed(&failure.reason);
     }
+    if failure.is_lost_directory() {
+        return Failure::failed(failure).hint(
+            "put it back before the next start. Otherwise that creates a new one, and only the records that other nodes have return",
+        );
+    }
+    if failure.is_lost_file() {
+        return Failure::failed(failure).hint(
+            "keep other programs out of the data directory, and restart the broker; `laminarmq cluster health` then names what is lost",
+        );
+    }
     // The reason is only available as text here. It contains either the system's error number, or the error kind if a
     // log returned the error again later.
     let errno = [Errno::NOSPC, Errno::DQUOT].map(|no| format!("(os error {})", no.raw_os_error()));

@@ -9,6 +9,7 @@ mod banner;
 mod errors;
 mod exposure;
 pub(crate) mod local_login;
+mod log_queue;
 mod logging;
 mod notify;
 mod open_files;
@@ -18,7 +19,7 @@ mod threads;
 use std::pin::pin;
 use std::time::Duration;
 
-use laminarmq_broker::{Broker, Running, temporary_data_dir};
+use laminarmq_broker::{Broker, BrokerFailure, Running, temporary_data_dir};
 use laminarmq_text::failure::Failure;
 use rustix::fs::Mode;
 use tokio::time::timeout;
@@ -30,6 +31,16 @@ use signals::Signals;
 
 /// After a signal, a temporary broker gets this long to finish its start.
 const TEMPORARY_START_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// How often the broker starts again after it has lost files, before the process leaves that to its supervisor.
+const RESTARTS_MAX: u32 = 10;
+
+/// Why a broker that has started no longer runs.
+enum Ended {
+    Stopped,
+    /// It is shut down, and a start repairs or reports the loss.
+    LostFile(BrokerFailure),
+}
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +78,10 @@ pub(crate) fn run(flags: &ServeFlags) -> Result<(), Failure> {
     }
     allocator::tune(resolved.settings.broker.limits.memory);
 
-    run_with(resolved.settings).map_err(|failure| logging::log_failure(failure, format))
+    let result =
+        run_with(resolved.settings).map_err(|failure| logging::log_failure(failure, format));
+    log_queue::flush();
+    result
 }
 
 fn run_with(mut settings: ServeSettings) -> Result<(), Failure> {
@@ -94,6 +108,22 @@ fn run_with(mut settings: ServeSettings) -> Result<(), Failure> {
 }
 
 async fn serve(settings: &ServeSettings, mut signals: Signals) -> Result<(), Failure> {
+    // The ports of a temporary broker would change.
+    let mut restarts = if settings.is_temporary {
+        0
+    } else {
+        RESTARTS_MAX
+    };
+    while let Ended::LostFile(failure) = run_broker(settings, &mut signals).await? {
+        restarts = (restarts.checked_sub(1)).ok_or_else(|| errors::explain_failure(&failure))?;
+        warn!(
+            "starting the broker again, which repairs the loss or reports it in `laminarmq cluster health`; keep other programs out of the data directory"
+        );
+    }
+    Ok(())
+}
+
+async fn run_broker(settings: &ServeSettings, signals: &mut Signals) -> Result<Ended, Failure> {
     let mut config = settings.broker.clone();
     config.log_levels = settings.log_filter.levels();
     let mut starting = pin!(Broker::start(config));
@@ -109,7 +139,7 @@ async fn serve(settings: &ServeSettings, mut signals: Signals) -> Result<(), Fai
             {
                 let _ = broker.shutdown().await;
             }
-            return Ok(());
+            return Ok(Ended::Stopped);
         }
     };
     tokio::spawn(logging::follow(broker.log_levels()));
@@ -126,12 +156,21 @@ async fn serve(settings: &ServeSettings, mut signals: Signals) -> Result<(), Fai
         name = signals.next() => Ok(name),
     };
     match ended {
+        Err(failure) if failure.is_lost_file() => tokio::select! {
+            done = broker.shutdown() => match done {
+                Err(worse) if !worse.is_lost_file() => Err(errors::explain_failure(&worse)),
+                _ => Ok(Ended::LostFile(failure)),
+            },
+            _ = signals.next() => Err(errors::explain_failure(&failure)),
+        },
         Err(failure) => Err(errors::explain_failure(&failure)),
-        Ok(name) => shut_down(broker, name, signals).await,
+        Ok(name) => shut_down(broker, name, signals)
+            .await
+            .map(|()| Ended::Stopped),
     }
 }
 
-async fn shut_down(broker: Running, name: &str, mut signals: Signals) -> Result<(), Failure> {
+async fn shut_down(broker: Running, name: &str, signals: &mut Signals) -> Result<(), Failure> {
     notify::send(notify::STOPPING);
     info!(
         "received {name}, shutting down: finishing requests and syncing to disk; send it again to exit immediately"

@@ -25,6 +25,7 @@ mod queues;
 mod search;
 mod security;
 mod serve;
+mod stalled_log;
 mod topics;
 mod tour;
 mod transactions;

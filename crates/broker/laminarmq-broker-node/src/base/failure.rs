@@ -4,6 +4,12 @@ use tokio::sync::watch;
 
 use std::sync::Arc;
 
+/// Follows the path of a file in the reason of a failure.
+pub(crate) const LOST_FILE: &str = "was removed, replaced or emptied by another program";
+/// Follows the path of the data directory.
+pub(crate) const LOST_DIRECTORY: &str =
+    "is no longer the data directory of this node: it was removed, moved or emptied";
+
 #[derive(Debug, Clone)]
 pub struct FailStop(Arc<watch::Sender<Option<BrokerFailure>>>);
 
@@ -70,6 +76,20 @@ impl BrokerFailure {
     #[must_use]
     pub fn is_failed_sync(&self) -> bool {
         names_failed_sync(&self.reason)
+    }
+
+    /// Whether a file of the data directory has disappeared. After a shutdown, the next start repairs that or reports what is lost.
+    #[must_use]
+    pub fn is_lost_file(&self) -> bool {
+        let not_found = format!("(os error {})", rustix::io::Errno::NOENT.raw_os_error());
+        let is_named = self.reason.contains(LOST_FILE) || self.reason.contains(&not_found);
+        is_named && !self.is_failed_sync()
+    }
+
+    /// Whether the whole data directory has disappeared. The next start would create a new one.
+    #[must_use]
+    pub fn is_lost_directory(&self) -> bool {
+        self.reason.contains(LOST_DIRECTORY)
     }
 }
 

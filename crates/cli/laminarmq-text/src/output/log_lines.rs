@@ -16,7 +16,8 @@ pub enum LogLines {
 }
 
 impl LogLines {
-    fn line(self, event: &[u8]) -> Vec<u8> {
+    /// The event as it is written.
+    pub fn line(self, event: &[u8]) -> Vec<u8> {
         let text = event.strip_suffix(b"\n").unwrap_or(event);
         let mut line = Vec::with_capacity(event.len() + 8);
         match (self, std::str::from_utf8(text)) {

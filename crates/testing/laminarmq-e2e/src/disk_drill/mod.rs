@@ -1,8 +1,8 @@
 //! Damages one file after another in a cluster of three brokers under load, and lets a disk hang.
 //!
 //! - No step needs an operator: the node starts, its log verifies, and the cluster becomes healthy.
-//! - A file that is damaged while its node runs does not stop the node. The node is restarted afterwards, because it reads most
-//!   files only at a start.
+//! - A file that is damaged while its node runs does not end its process, although the node starts again if it writes a file that was
+//!   deleted. The process is restarted afterwards, because it reads most files only at a start.
 //! - At the end every acknowledged record and offset is read back, and all logs verify.
 
 mod clients;
@@ -35,6 +35,8 @@ const WAIT_SECONDS: u64 = 90;
 const ASK_EVERY: Duration = Duration::from_millis(200);
 /// A disk hangs at least this long.
 const HUNG_TIME: Duration = Duration::from_secs(15);
+/// A node notices a deleted file within two checks of a second each.
+const NOTICE_TIME: Duration = Duration::from_secs(5);
 const SERVE: [&str; 4] = ["--scrub-interval", "500ms", "--scrub-rate", "256MiB"];
 
 /// A topic whose log starts inside a segment, so that it has a `log.start`.
@@ -106,6 +108,9 @@ impl DiskDrill {
         if step.moment == Moment::Running {
             if step.file == File::SealedSegment && step.damage != Damage::Deleted {
                 self.wait_until_verified(place, &log);
+            }
+            if step.damage == Damage::Deleted {
+                pause(NOTICE_TIME);
             }
             self.wait_until_healthy();
             shut_down(&mut self.cluster, place);

@@ -14,6 +14,7 @@ mod idempotent;
 mod journal;
 mod kcat_group;
 mod kill_under_load;
+mod lost_files;
 mod node_identity;
 mod power_cut;
 mod rdkafka_roundtrip;

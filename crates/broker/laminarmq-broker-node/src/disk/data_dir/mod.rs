@@ -14,6 +14,7 @@ mod contents;
 mod download;
 mod epoch;
 mod error;
+mod file_watch;
 mod files;
 mod http_api;
 mod journal;
@@ -42,6 +43,7 @@ pub(crate) use clock::{SavedClock, SavedTime};
 pub use download::{DownloadDir, PointId};
 pub(crate) use epoch::DirectoryEpochs;
 pub use error::DataDirError;
+pub use file_watch::FileWatch;
 pub use journal::{DiskFile, JournalDir};
 pub use journal_view::InspectedLog;
 use laminarmq_core::metadata::DeletedGroups;
@@ -95,6 +97,8 @@ pub struct DataDir {
     time: Arc<Timekeeper>,
     epochs: Arc<DirectoryEpochs>,
     restore: Arc<Restore>,
+    /// What [`FileWatch`] has found.
+    lost_files: Mutex<Vec<laminarmq::LostFile>>,
     /// Dropping it releases the lock.
     _lock: DirLock,
 }
@@ -154,6 +158,7 @@ impl DataDir {
             time: Arc::new(time),
             epochs: Arc::new(epochs),
             restore: Arc::new(restore),
+            lost_files: Mutex::default(),
             _lock: lock,
         };
         if !dir.partition_path(&PartitionName::metadata()).is_dir() {
