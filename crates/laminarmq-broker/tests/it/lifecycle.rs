@@ -225,7 +225,7 @@ async fn unknown_partition_data_is_renamed_and_kept() {
     let broker = start(dir.path()).await;
     let mut client = Client::connect(broker.kafka_addr()).await;
     let offline = client.fetch("t", 0, 0).await.error_code;
-    assert_eq!(offline, laminarmq_kafka::ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(offline, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert!(topics.join("1.0.stray/00000000000000000001.log").is_file());
     stop(broker).await;
 }
