@@ -30,6 +30,10 @@ pub(crate) fn check(
     let started = BrokerBuilder::new(data_dir).try_start();
     let mut broker = started.map_err(|why| Broken::new(Kind::Unusable, why))?;
     let done = || -> Result<Compared, Broken> {
+        // The broker may notice a loss itself. Reading that partition would only time out.
+        if broker.output().contains("the partition is offline") {
+            return Err(Broken::new(Kind::LostRecords, "a partition is offline"));
+        }
         let mut found = read_all(&broker)?;
         let compared = judge(expected, sent, moment, &found)?;
         let more = append_everywhere(&broker, &found)?;
