@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use laminarmq_e2e::chaos::Disk;
 use laminarmq_kafka::ErrorCode;
 use laminarmq_kafka::batch::{BatchBuilder, Compression, NewRecord};
 use laminarmq_kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -9,10 +10,11 @@ use laminarmq_testkit::{BrokerProcess, Client, Deadline, SmallDisk, eventually};
 
 use crate::journal::ask;
 
-const DISK_BYTES: u64 = 16 << 20;
+const DISK_BYTES: u64 = 128 << 20;
 const VALUE_BYTES: usize = 40_000;
-/// So many that the disk is full before any of them has filled a segment.
-const PARTITIONS: i32 = 20;
+const PARTITIONS: i32 = 4;
+/// Those of one partition.
+const RECORDS: usize = 70;
 
 /// Writes a record with this timestamp, and returns whether it is accepted.
 fn write(client: &mut Client, partition: i32, timestamp: i64) -> bool {
@@ -48,24 +50,21 @@ fn now_ms() -> i64 {
     now.as_millis().try_into().expect("it fits")
 }
 
-/// The first ten records of each partition are a year old. Without syncs, no preallocated zeros fill the disk instead.
+/// All but the last two records of each partition are a year old.
 fn follow(remedy: &str) {
     let disk = SmallDisk::mount("reclaim", DISK_BYTES);
     let mut node = BrokerProcess::start(&disk.path().join("data"));
-    ask(
-        &node,
-        &format!("topic create t -p {PARTITIONS} -c retention.ms=-1 -c flush=os"),
-    );
+    let configs = "-c retention.ms=-1 -c segment.bytes=512MiB";
+    ask(&node, &format!("topic create t -p {PARTITIONS} {configs}"));
     let mut client = Client::connect(node.addr()).expect("connected");
-    let mut rounds = 0;
+    for remaining in (0..RECORDS).rev() {
+        let timestamp = now_ms() - i64::from(remaining >= 2) * 365 * 86_400_000;
+        assert!((0..PARTITIONS).all(|partition| write(&mut client, partition, timestamp)));
+    }
+    Disk::new(disk.path()).fill();
     eventually("a full disk", Deadline::seconds(120), || {
-        let timestamp = now_ms() - i64::from(rounds < 10) * 365 * 86_400_000;
-        if (0..PARTITIONS).all(|partition| write(&mut client, partition, timestamp)) {
-            rounds += 1;
-        }
         node.output().contains("the disk is full").then_some(())
     });
-    assert!(rounds > 10, "{}", node.output());
     let newest = "consume t -p 3 -o -2 -e -f %o:%S\\n";
     let before = ask(&node, newest).text().to_owned();
 
@@ -75,7 +74,7 @@ fn follow(remedy: &str) {
             .output()
             .matches("freed the space of deleted records")
             .count();
-        (freed > 0 && write(&mut client, 0, now_ms())).then_some(())
+        (freed == PARTITIONS as usize && write(&mut client, 0, now_ms())).then_some(())
     });
     node.kill9();
     node.restart();
