@@ -69,7 +69,9 @@ impl LostFile {
     }
 
     fn copy_to(&self, path: &Path) -> io::Result<()> {
-        let (copy, mut buffer, mut position) = (File::create(path)?, vec![0; COPY_BYTES], 0);
+        let copy = File::create(path)?;
+        let mut buffer = vec![0; COPY_BYTES];
+        let mut position = 0;
         while let length @ 1.. = self.file.read_at(&mut buffer, position)? {
             copy.write_all_at(&buffer[..length], position)?;
             position += length as u64;
