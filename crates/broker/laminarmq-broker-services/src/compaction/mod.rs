@@ -43,6 +43,8 @@ struct Compactor {
     failing: BTreeSet<GroupId>,
     /// Partitions whose first segment is not worth a copy, while their start offset and the scarcity of space stay the same.
     reclaimed: BTreeMap<GroupId, (Offset, Scarcity)>,
+    /// The partitions whose trim waits for room for a copy, and has been reported.
+    waiting_for_room: BTreeSet<GroupId>,
 }
 
 /// A partition of this node.
@@ -71,6 +73,7 @@ pub fn run(context: Arc<NodeContext>, dir: Arc<DataDir>) -> Work {
             tombstones: BTreeMap::new(),
             failing: BTreeSet::new(),
             reclaimed: BTreeMap::new(),
+            waiting_for_room: BTreeSet::new(),
         };
         let mut round = Duration::ZERO;
         loop {

@@ -22,6 +22,9 @@ impl Compactor {
             return;
         }
         let trimmed = self.trimmed_partitions();
+        let router = &self.context.router;
+        self.waiting_for_room
+            .retain(|group| router.route(*group).is_some());
         let mut before = std::mem::take(&mut self.reclaimed);
         for (local, start) in trimmed {
             let is_done = match before.remove(&local.group) {
@@ -33,6 +36,7 @@ impl Compactor {
                 },
             };
             if is_done {
+                self.waiting_for_room.remove(&local.group);
                 self.reclaimed.insert(local.group, (start, scarcity));
             }
         }
@@ -40,7 +44,9 @@ impl Compactor {
 
     /// The partitions of this node that no longer start at offset 0, with their start. Also keeps room for the largest segment.
     fn trimmed_partitions(&self) -> Vec<(Local, Offset)> {
-        let (image, mut trimmed, mut largest) = (self.context.image(), Vec::new(), 0);
+        let image = self.context.image();
+        let mut trimmed = Vec::new();
+        let mut largest = 0;
         for topic in image.topics().map(|image| &image.topic) {
             for (partition, group) in topic.partitions.iter().map(|it| it.group).enumerate() {
                 let Some(route) = self.context.router.route(group) else {
@@ -113,6 +119,10 @@ impl Compactor {
             | CompactError::Sync(..) => {
                 self.report(local, error);
                 true
+            }
+            CompactError::NoRoom(_) if self.waiting_for_room.insert(local.group) => {
+                tracing::warn!(topic, partition, %error, "cannot free the space of deleted records; trim more of the partition, or free other space");
+                false
             }
             _ => {
                 tracing::debug!(topic, partition, %error, "cannot free the space of deleted records, retrying at the next check");

@@ -88,6 +88,27 @@ fn trim_frees_a_full_disk() {
 }
 
 #[test]
+fn trim_without_room_for_its_copy_warns_and_a_larger_trim_frees_the_disk() {
+    let disk = SmallDisk::mount("reclaim", DISK_BYTES);
+    let node = BrokerProcess::start(&disk.path().join("data"));
+    ask(&node, "topic create t -p 1 -c segment.bytes=512MiB");
+    let mut client = Client::connect(node.addr()).expect("connected");
+    assert!((0..1200).all(|_| write(&mut client, 0, now_ms())));
+    Disk::new(disk.path()).fill();
+    let wait_for_line = |text: &str| {
+        eventually(text, Deadline::seconds(120), || {
+            node.output().contains(text).then_some(())
+        });
+    };
+    wait_for_line("the disk is full");
+
+    ask(&node, "topic trim t --to -900");
+    wait_for_line("trim more of the partition");
+    ask(&node, "topic trim t --to -2");
+    wait_for_line("freed the space of deleted records");
+}
+
+#[test]
 fn lower_size_frees_a_full_disk() {
     follow("topic alter-config t -c retention.bytes=100000");
 }
