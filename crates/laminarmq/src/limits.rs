@@ -150,6 +150,9 @@ pub(crate) const BUFFER_PIECE_BYTES_MAX: usize = 2 << 20;
 pub(crate) const ALLOCATION_APPENDS: u64 = 16;
 pub(crate) const ALLOCATION_STEP_MIN: u64 = 16 << 10;
 
+/// Each step becomes an extent of its own if several stores are written in turn, and freeing an extent holds up the syncs of a disk.
+pub(crate) const ALLOCATION_STEP_MAX: u64 = 4 << 20;
+
 /// Number of short appends with a system call after which the following ones write to preallocated, memory-mapped
 /// space; and the maximum length of a short append in bytes, including the header.
 #[cfg(target_os = "linux")]

@@ -6,7 +6,7 @@ use std::fs::{File, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 
-use crate::limits::{ALLOCATION_APPENDS, ALLOCATION_STEP_MIN, WRITE_AHEAD_STEP_MAX};
+use crate::limits::{ALLOCATION_APPENDS, ALLOCATION_STEP_MAX, ALLOCATION_STEP_MIN};
 
 /// The size of a block of most file systems, in bytes.
 const BLOCK_BYTES: u64 = 4096;
@@ -50,8 +50,8 @@ impl Allocation {
 
 /// The end of the blocks for an append of `bytes` that ends at `aim`. Short stores waste little, and long ones need few calls.
 pub(super) fn end_for(aim: u64, bytes: u64) -> u64 {
-    let step = (bytes * ALLOCATION_APPENDS).max(aim / 4);
-    (aim + step.clamp(ALLOCATION_STEP_MIN, WRITE_AHEAD_STEP_MAX)).next_multiple_of(BLOCK_BYTES)
+    let step = (bytes * ALLOCATION_APPENDS).max(aim / 2);
+    (aim + step.clamp(ALLOCATION_STEP_MIN, ALLOCATION_STEP_MAX)).next_multiple_of(BLOCK_BYTES)
 }
 
 #[cfg(target_os = "linux")]

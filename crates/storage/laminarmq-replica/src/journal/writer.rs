@@ -20,6 +20,9 @@ use crate::{GroupId, PersistJob, PersistStep, RandomSource, StateWriteError};
 /// Once a part has filled half of its file, the other file is extended to this multiple of its length.
 const GROWTH_FACTOR: u64 = 4;
 
+/// The unit of the page cache on most systems, in bytes.
+const PAGE_BYTES: u64 = 4096;
+
 /// The limits of a journal.
 #[derive(Clone, Copy, Debug)]
 pub struct JournalLimits {
@@ -339,6 +342,10 @@ impl<F: JournalFs, E: LogEnv> Journal<F, E> {
             .resize(self.frame.len().next_multiple_of(SECTOR), 0);
         let end = part.end + self.frame.len() as u64;
         assert!(end <= part.stored.allocated, "the space was reserved");
+        // The system would first read a page that is written in part and is no longer cached.
+        let page_end = end.next_multiple_of(PAGE_BYTES).min(part.stored.allocated);
+        let padded = usize::try_from(page_end - part.end).expect("a frame is in memory");
+        self.frame.resize(padded, 0);
         part.stored.write_durably(part.end, &self.frame)?;
         if end > part.stored.allocated / 2 {
             let length = part.stored.allocated * GROWTH_FACTOR;
