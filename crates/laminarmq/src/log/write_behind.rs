@@ -23,7 +23,7 @@ impl<E: SegmentEnv> Log<E> {
         records: &[Append<'_>],
         limits: &WriteBehind,
     ) -> Result<Range<u64>, AppendError> {
-        let behind = self.journaling.is_in_use.then_some(limits);
+        let behind = (self.journaling.is_in_use && limits.is_enabled()).then_some(limits);
         self.append_all(records, behind).await
     }
 
@@ -41,12 +41,10 @@ impl<E: SegmentEnv> Log<E> {
     #[must_use]
     pub fn has_spare_blocks(&self) -> bool {
         let segment = self.write_segment();
-        segment.files.store.has_spare_blocks()
-            && segment.damage.is_none()
-            && self.poisoned.is_none()
+        segment.has_spare_blocks() && segment.damage.is_none() && self.poisoned.is_none()
     }
 
-    /// Frees the blocks that [`Log::append_behind`] has allocated for later records, at most 1 MiB.
+    /// Frees the blocks that are allocated or preallocated for later records, at most 4 MiB.
     ///
     /// # Errors
     ///

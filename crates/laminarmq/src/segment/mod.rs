@@ -357,12 +357,17 @@ impl<F: LogFile> Segment<F> {
 
     /// Releases preallocated space after the last record. Returns whether the store has to be synced for that.
     pub(crate) async fn give_back(&mut self) -> std::io::Result<bool> {
-        let store = &mut self.files.store;
-        let is_longer = store.reserved() > self.store_length || store.has_spare_blocks();
+        let is_longer = self.has_spare_blocks();
         if is_longer {
-            store.truncate(self.store_length).await?;
+            self.files.store.truncate(self.store_length).await?;
         }
         Ok(is_longer)
+    }
+
+    /// Whether the store takes space after its last record.
+    pub(crate) fn has_spare_blocks(&self) -> bool {
+        let store = &self.files.store;
+        store.reserved() > self.store_length || store.has_spare_blocks()
     }
 
     /// Notifies the files that no appends are expected for now.

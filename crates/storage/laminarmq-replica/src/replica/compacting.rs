@@ -47,11 +47,9 @@ impl<E: LogEnv> Replica<E> {
     /// Run it on another thread, then call [`Replica::on_sealed_synced`].
     #[must_use]
     pub fn sync_sealed(&mut self) -> Option<SyncTicket<E>> {
-        let durable = self.log().durable_index();
-        let waits = self.config.flush == Flush::Os
-            && self
-                .settled_segments()
-                .any(|segment| segment.end_index > durable);
+        // A segment whose records are durable needs a sync too if its roll has shortened the file.
+        let is_unsynced = |segment: SegmentInfo| self.log().rewrite(segment.base_index).is_none();
+        let waits = self.config.flush == Flush::Os && self.settled_segments().any(is_unsynced);
         if waits || self.log().has_unsynced_install() {
             self.consensus.store_mut().log_mut().sync_ticket()
         } else {

@@ -49,8 +49,7 @@ impl<O: ShardTypeConfig> Partition<O> {
 
     /// Preallocated blocks would use up the reserve, which is for outcomes, offsets and deletions.
     pub(super) fn spare_reserve(&mut self) -> Result<(), Fatal> {
-        self.replica
-            .set_write_ahead(self.space.level() == Level::Open);
+        self.replica.set_write_ahead(!self.space.is_nearly_full());
         if self.can_free_space() {
             self.replica.release_spare_blocks()?;
         }
