@@ -16,7 +16,7 @@ SERIES = {
     "TooFewReplicas": {"laminarmq_partition_under_min_in_sync": (0, 1)},
     "UnderReplicated": {"kafka_topic_partition_under_replicated_partition": (0, 1)},
     "ReplicasInDoubt": {"laminarmq_partitions_in_doubt": (0, 1)},
-    "ConsumerLagGrows": {"kafka_consumergroup_lag_sum": (20000, "20000+5")},
+    "ConsumerLagGrows": {"laminarmq_group_unread_records": (20000, "20000+5")},
     "CorruptSegments": {"laminarmq_corrupt_segments": (0, 1)},
     "DiskHangs": {"laminarmq_disk_hung_seconds": (0, "5+60")},
     "DiskHungRecently": {"laminarmq_disk_slow": (0, 1)},

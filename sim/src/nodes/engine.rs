@@ -374,6 +374,7 @@ impl World {
                 result: Ok(_),
             } => self.on_keys_stored(end)?,
             Output::Backup(output) => output.deliver(),
+            Output::TrimPreview { reply, result } => reply(result),
             Output::Compactable { reply, result } => reply(result),
             Output::Installed { reply, result } => reply(result),
             Output::Queue(group, output) => self.on_queue_output(id, group, *output)?,

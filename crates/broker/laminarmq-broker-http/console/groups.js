@@ -32,7 +32,7 @@ export const groupTable = (page, empty) => [
     ["Name", ({ name }) => link(path`#/groups/${name}`, name || "(empty)"), "wrap"],
     ["State", (group) => state(group.state)],
     ["Members", (group) => group.members, "number"],
-    ["Lag", (group) => count(group.lag), "number"],
+    ["Lag", (group) => count(group.unread ?? group.lag), "number"],
   ]),
 ];
 
@@ -78,7 +78,7 @@ export function groupPage({ root, signal, reload, path: [, name] }) {
     facts({
       State: state(group.state),
       Members: group.members.length,
-      Lag: count(totalLag(group)),
+      Lag: count(group.unread),
       Coordinator: `node ${group.coordinator}`,
     }),
     chart("Lag over time", samples, { Records: (sample) => sample.lag }, short),
@@ -86,12 +86,6 @@ export function groupPage({ root, signal, reload, path: [, name] }) {
     card("Members", members(group)),
   ]);
   update(root, content);
-}
-
-/** @param {Group} group */
-function totalLag({ partitions }) {
-  if (partitions.some((row) => row.end_offset === null)) return null;
-  return partitions.reduce((sum, row) => sum + (row.lag ?? 0), 0);
 }
 
 /** @param {GroupPartition} row */
@@ -108,12 +102,12 @@ const partitions = (group, reload) =>
     ["Partition", (row) => row.partition, "number"],
     ["Committed", (row) => count(row.committed), "number"],
     ["End", (row) => count(row.end_offset), "number"],
-    ["Lag", (row) => count(row.lag), "number"],
+    ["Lag", (row) => count(row.unread), "number"],
     ["Member", (row) => row.member, "mono clip"],
     [
       "",
       (row) => [
-        Boolean(row.lag) && button("Skip", () => skipRecords(group, reload, row), "small"),
+        Boolean(row.unread) && button("Skip", () => skipRecords(group, reload, row), "small"),
         button("Set offset", () => resetOffsets(group, reload, row), "small"),
       ],
       "actions",

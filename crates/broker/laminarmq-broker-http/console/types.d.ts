@@ -129,6 +129,7 @@ interface GroupSummary {
   state: string;
   members: number;
   lag: number | null;
+  unread: number | null;
 }
 interface Coordinated {
   silent_nodes: number[];
@@ -145,6 +146,7 @@ interface GroupPartition {
   committed: number | null;
   end_offset: number | null;
   lag: number | null;
+  unread: number | null;
 }
 interface Member {
   id: string;
@@ -159,6 +161,7 @@ interface Group {
   coordinator: number;
   members: Member[];
   partitions: GroupPartition[];
+  unread: number | null;
 }
 interface Transaction {
   transactional_id: string;

@@ -181,18 +181,16 @@ async fn with_login(
     }
     let login = Login::begin(api.node(), Arc::clone(&peer), claim?).await?;
     peer.trust();
-    if timeout(
-        SPACE_WAIT_MAX,
-        peer.become_client(&api.node().clients.admission),
-    )
-    .await
-    .is_err()
-    {
+    let entering = peer.become_client(&api.node().clients.admission, request.uri().path());
+    if timeout(SPACE_WAIT_MAX, entering).await.is_err() {
+        let limit = api.node().clients.limit;
         return Ok((
             [(header::CONNECTION, "close")],
-            interface.reject(Problem::unavailable(
-                "the node has its most connections; try again, or raise the lowest of its limits: --max-connections, --memory and the limit of open files",
-            )),
+            interface.reject(Problem::unavailable(format!(
+                "the node has reached its limit of {} connections; try again, {}",
+                limit.connections,
+                limit.next_step()
+            ))),
         )
             .into_response());
     }

@@ -59,10 +59,17 @@ impl Peer {
     }
 
     /// Waits for a place among the clients, and leaves its slot to the probes.
-    pub(super) async fn become_client(&self, admission: &Arc<Admission>) {
-        self.place
-            .get_or_init(|| admission.enter_with(Arc::clone(&self.activity)))
-            .await;
+    ///
+    /// A check of the health from this machine counts as a command, because it names the limit that keeps others waiting.
+    pub(super) async fn become_client(&self, admission: &Arc<Admission>, path: &str) {
+        let entering = async || {
+            let activity = Arc::clone(&self.activity);
+            match path == "/v1/cluster" && self.remote.ip().to_canonical().is_loopback() {
+                true => admission.enter_as_command(activity).await,
+                false => admission.enter(activity).await,
+            }
+        };
+        self.place.get_or_init(entering).await;
         self.standing.is_client.store(true, Ordering::Relaxed);
         self.slot.lock().expect("no holder panics").take();
     }

@@ -26,6 +26,7 @@ use laminarmq_broker_node::limits::Limits;
 use laminarmq_broker_node::metrics::Metrics;
 use laminarmq_broker_node::net::Admission;
 use laminarmq_broker_node::net::listeners::{Listener, Listeners};
+use laminarmq_control::messages::ConnectionLimit;
 use laminarmq_core::access::{Enforcement, Principal};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
@@ -84,6 +85,7 @@ pub struct Clients {
     /// Where the HTTP API and the schema registry listen, if they are on.
     pub api_address: Option<SocketAddr>,
     pub admission: Arc<Admission>,
+    pub limit: ConnectionLimit,
 }
 
 /// The memory that requests take while they are served. At a limit, they wait.
@@ -115,6 +117,8 @@ impl RequestBudgets {
 /// The disk of the data directory.
 #[derive(Debug)]
 pub struct Disk {
+    /// The directory that has those of the partitions.
+    pub topics: std::path::PathBuf,
     pub space: Arc<Space>,
     /// The time of the disk that background work may use.
     pub budget: Arc<DiskBudget>,

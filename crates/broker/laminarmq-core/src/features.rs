@@ -83,6 +83,8 @@ pub enum Feature {
     /// Partitions with one replica that stay offline after a loss: the doubt of a sole voter, and its report to other nodes. Only from
     /// this level on does a journal that is missing after a crash prove a loss, because earlier programs create it when they need it.
     LostPartitions,
+    /// Requests between nodes that pass a third one, that return start offsets, and that say what a deletion frees.
+    Detours,
 }
 
 impl Feature {
@@ -117,6 +119,7 @@ impl Feature {
             Self::Queues => FeatureLevel(17),
             Self::Backups => FeatureLevel(18),
             Self::LostPartitions => FeatureLevel(19),
+            Self::Detours => FeatureLevel(20),
         }
     }
 }
@@ -125,7 +128,7 @@ impl FeatureLevel {
     /// The level of the first version, and of every cluster until another one is finalized.
     pub const FIRST: Self = Self(1);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self(19);
+    pub const SUPPORTED: Self = Self(20);
 
     /// Whether the feature is part of this level.
     pub const fn has(self, feature: Feature) -> bool {

@@ -95,6 +95,7 @@ fn health_json(survey: &Survey, found: &Findings) -> Value {
         "controller": survey.seen.controller,
         "nodes": survey.seen.nodes.len(),
         "nodes_down": down.collect::<Vec<_>>(),
+        "broken_links": found.broken_links,
         "leaderless_partitions": found.leaders,
         "under_replicated_partitions": found.replicas,
         "partitions_without_directory": found.directories,
@@ -168,7 +169,9 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
         // The other kinds are printed in more detail.
         if matches!(
             problem.kind,
-            Kind::FullDisk
+            Kind::BrokenLink
+                | Kind::ConnectionLimit
+                | Kind::FullDisk
                 | Kind::LostRecords
                 | Kind::FullShare
                 | Kind::Queue
@@ -208,9 +211,12 @@ fn health_text(seen: &Observation, found: &Findings, out: &mut Out) -> Result<()
     Ok(())
 }
 
-/// A failing backup is no reason against a restart, and often needs one.
+/// A failing backup and a limit that is too low are no reason against a restart, and often need one.
 fn allows_restarts(found: &Findings) -> bool {
-    found.problems().iter().all(|it| it.kind == Kind::Backup)
+    found
+        .problems()
+        .iter()
+        .all(|it| matches!(it.kind, Kind::Backup | Kind::ConnectionLimit))
 }
 
 /// The partitions whose `min.insync.replicas` needs all of their in-sync replicas, although a majority does not.

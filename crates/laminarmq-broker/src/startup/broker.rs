@@ -16,6 +16,7 @@ use laminarmq_broker_node::base::failure::{BrokerFailure, FailStop};
 use laminarmq_broker_node::base::log_levels::LogLevels;
 use laminarmq_broker_node::base::supervisor::Supervisor;
 use laminarmq_broker_node::cluster::control::health::TWO_REPLICAS;
+use laminarmq_broker_node::cluster::control::{ConnectionLimit, LimitSource};
 use laminarmq_broker_node::cluster::peer::PeerLimits;
 use laminarmq_broker_node::cluster::{self, BootstrapError, Cluster, ClusterHandle, StartingNodes};
 use laminarmq_broker_node::config::{BrokerConfig, Memory};
@@ -155,6 +156,7 @@ struct Start {
     /// By the monotonic clock.
     began: Duration,
     descriptors: Descriptors,
+    connection_limit: ConnectionLimit,
     memory: Memory,
     failure: FailStop,
     health: Health,
@@ -164,6 +166,21 @@ struct Start {
     http_address: Option<SocketAddr>,
     tls: Arc<ServerTls>,
     backup: Option<Arc<Backup>>,
+}
+
+/// Finds out what has set the limit, from the setting and from what the memory and then the descriptors have left of it.
+fn connection_limit(wanted: usize, by_memory: usize, connections: usize) -> ConnectionLimit {
+    let set_by = if connections < by_memory {
+        LimitSource::OpenFiles
+    } else if by_memory < wanted {
+        LimitSource::Memory
+    } else {
+        LimitSource::Setting
+    };
+    ConnectionLimit {
+        connections,
+        set_by,
+    }
 }
 
 impl Start {
@@ -176,10 +193,17 @@ impl Start {
         let nodes = config
             .expected_nodes()
             .max(discovery.map_or(1, Discovery::nodes));
+        let wanted_connections = config.limits.connections;
         let memory = Memory::share_out(&mut config, nodes);
         let descriptors = config
             .share_descriptors(nodes)?
-            .with_pending_logins(memory.pending_logins);
+            .with_pending_logins(memory.pending_logins)
+            .with_commands();
+        let connection_limit = connection_limit(
+            wanted_connections,
+            config.limits.connections,
+            descriptors.connections,
+        );
         tracing::info!(
             memory = config.limits.memory,
             connections = descriptors.connections,
@@ -216,6 +240,7 @@ impl Start {
             config,
             env,
             descriptors,
+            connection_limit,
             memory,
             failure,
             health,
@@ -387,10 +412,12 @@ impl Start {
                 api_address: self
                     .http_address
                     .filter(|_| self.config.has_http_api(dir.knows_http_api())),
-                admission: Admission::with_lobby(
+                admission: Admission::new(
                     self.descriptors.connections,
                     self.descriptors.pending_logins,
+                    self.descriptors.commands,
                 ),
+                limit: self.connection_limit,
             },
             stopping: tasks.stopping(),
             failure: self.failure.clone(),
@@ -400,6 +427,7 @@ impl Start {
             schemas: Schemas::new(self.memory.schema_bytes, self.memory.schema_jobs),
             serve: relay::serve,
             disk: Disk {
+                topics: dir.topics(),
                 space: Arc::clone(dir.space()),
                 budget: Arc::clone(dir.budget()),
             },

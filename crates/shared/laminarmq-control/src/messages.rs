@@ -151,6 +151,17 @@ pub struct DiskReport {
     /// The `min.insync.replicas` of the topics that the caller may describe, where it is more than a majority of three.
     #[serde(default)]
     pub min_in_sync: BTreeMap<String, u32>,
+    /// Partitions as `topic/number` whose replica here knows no leader. Other nodes may still name this one.
+    #[serde(default)]
+    pub leaderless: BTreeSet<String>,
+    /// The nodes from which it receives no heartbeats. `None` from earlier versions.
+    #[serde(default)]
+    pub unreachable: Option<BTreeSet<i32>>,
+    /// Its limit, while clients wait for a connection.
+    #[serde(default)]
+    pub connection_limit: Option<ConnectionLimit>,
+    #[serde(default)]
+    pub growth: Option<Growth>,
     #[serde(default)]
     pub full_shares: Vec<Share>,
     #[serde(default)]
@@ -169,7 +180,45 @@ pub struct DiskReport {
     pub settings: BTreeMap<String, String>,
 }
 
-/// Partitions of one topic that are offline, because their only replica has lost records.
+/// The number of client connections that a node serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConnectionLimit {
+    pub connections: usize,
+    pub set_by: LimitSource,
+}
+
+/// The lowest of the limits on connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LimitSource {
+    Memory,
+    OpenFiles,
+    #[serde(other)]
+    Setting,
+}
+
+impl ConnectionLimit {
+    /// What an operator can do about it.
+    pub fn next_step(self) -> &'static str {
+        match self.set_by {
+            LimitSource::Memory => "close connections, or raise --memory, which sets this limit",
+            LimitSource::OpenFiles => {
+                "close connections, or raise the limit of open files, which sets this limit"
+            }
+            LimitSource::Setting => "close connections, or raise --max-connections",
+        }
+    }
+}
+
+/// A disk that is full within a day, if its topics go on growing as in the last minutes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Growth {
+    pub seconds_left: u64,
+    /// The topics that take most of the space until then, the largest first. Only those that the caller may describe.
+    pub topics: Vec<String>,
+}
+
+/// Partitions of one topic that have lost records, which no other replica can restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostPartitions {
     pub topic: String,

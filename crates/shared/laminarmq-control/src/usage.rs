@@ -1,7 +1,12 @@
 //! Asks a node for the sizes and rates of what it leads and coordinates. Nodes know it from feature level 11.
 
+use laminarmq_core::features::Feature;
+pub use laminarmq_core::groups::read_position;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// The first feature level whose nodes know [`UsageRequest::FreedBy`].
+pub const FREED_SPACE_LEVEL: i16 = Feature::Detours.level().0.cast_signed();
 
 /// The responses leave out the topics and groups that the caller may not describe.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -28,6 +33,42 @@ pub enum UsageRequest {
     GroupHistory(String),
     /// Returns the [`GroupUsage`]s of the groups that read a topic, with their lag in it. From level 15.
     GroupsOfTopic(String),
+    /// Returns the [`FreedSpace`] that these deletions would have on this node, by topic. It deletes nothing. From level 20.
+    FreedBy(Vec<Deletion>),
+}
+
+/// What a command is about to delete.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Deletion {
+    Topic(String),
+    Records {
+        topic: String,
+        partition: i32,
+        /// The first offset that is kept.
+        before: u64,
+    },
+}
+
+/// What becomes of the space of deleted records, in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FreedSpace {
+    /// They return to the file system.
+    pub freed_bytes: u64,
+    /// A hard link or another program holds their files.
+    pub held_bytes: u64,
+    /// They share a segment with so many other records that a copy of those is not worth it yet.
+    pub shared_bytes: u64,
+    /// They share a segment with other records, and the disk has no room for a copy of those.
+    pub waiting_bytes: u64,
+}
+
+impl std::ops::AddAssign for FreedSpace {
+    fn add_assign(&mut self, other: Self) {
+        self.freed_bytes = self.freed_bytes.saturating_add(other.freed_bytes);
+        self.held_bytes = self.held_bytes.saturating_add(other.held_bytes);
+        self.shared_bytes = self.shared_bytes.saturating_add(other.shared_bytes);
+        self.waiting_bytes = self.waiting_bytes.saturating_add(other.waiting_bytes);
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -76,6 +117,9 @@ pub struct GroupUsage {
     pub members: usize,
     /// `None` if an end offset is unknown.
     pub lag: Option<u64>,
+    /// Also in the partitions without a committed offset. Missing in the responses of earlier versions.
+    #[serde(default)]
+    pub unread: Option<u64>,
 }
 
 /// Lag by milliseconds since 1970.

@@ -67,6 +67,9 @@ impl Controller {
         {
             tracing::warn!(%error, "cannot write a copy of meta.json; the next start tries again");
         }
+        // Only then is a journal missed, which may have the only copy of a record that is written behind.
+        let write_behind = self.wiring.local.opener.write_behind();
+        write_behind.set_enabled(level.has(Feature::LostPartitions));
         if level.has(Feature::Journal) {
             self.wiring.local.flusher.enable_journal();
         }

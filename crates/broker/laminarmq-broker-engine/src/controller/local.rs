@@ -14,7 +14,7 @@ use laminarmq_core::metadata::{
     LostReplica, OnLoss, OpenReplicas, Reassignment, Topic, TopicImage,
 };
 use laminarmq_core::moves::Target;
-use laminarmq_core::shard::{AssignedPartition, Input, OnRecovered, Readiness, ShardError};
+use laminarmq_core::shard::{AssignedPartition, Input, Readiness, ShardError};
 use laminarmq_replica::{GroupId, Replica};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -81,13 +81,11 @@ impl LocalPartitions {
         group: GroupId,
         replica: Replica<FileEnv>,
         answer: Readiness,
+        on_loss: OnLoss,
     ) -> Result<Ready, ShardError> {
         let (reply, ready) = oneshot::channel();
         let shard = self.router.add(group).shard;
-        let doubt = replica
-            .is_in_doubt()
-            .then(|| self.opener.dir().shutdown_state().doubt())
-            .map(|doubt| Box::new(|| doubt.mark_recovered()) as OnRecovered);
+        let doubt = replica.is_in_doubt().then(|| self.doubt(group, on_loss));
         let assigned = Box::new(AssignedPartition {
             replica,
             group,
@@ -132,7 +130,7 @@ impl LocalPartitions {
                     continue;
                 }
                 Ok(Opened::Replica(replica)) => self
-                    .assign(*group, *replica, answer)
+                    .assign(*group, *replica, answer, topics[topic].on_loss)
                     .await
                     .map_err(ControllerError::from),
                 Err(error) => Err(error.into()),

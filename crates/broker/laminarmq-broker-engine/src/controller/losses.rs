@@ -5,17 +5,49 @@
 
 use super::error::DiscardLostError;
 use super::local::{LocalPartitions, ToOpen};
+use super::opener::OpenError;
 use super::service::Controller;
-use laminarmq_broker_node::disk::data_dir::RestoreStep;
+use laminarmq::FileEnv;
+use laminarmq_broker_node::disk::data_dir::{RestoreEvidence, RestoreStep};
 use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::{Loss, LostReplica, OnLoss, Topic};
-use laminarmq_core::shard::ShardError;
+use laminarmq_core::shard::{OnRecovered, ShardError};
 use laminarmq_core::topics::{SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
-use laminarmq_replica::GroupState;
+use laminarmq_replica::{DoubtOutcome, GroupId, GroupState, Replica};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl LocalPartitions {
+    /// Opens the replica of the metadata group, and saves it if that has lost entries.
+    pub(super) async fn open_metadata(&self) -> Result<Replica<FileEnv>, OpenError> {
+        let opened = self.opener.open_metadata();
+        if let Err(OpenError::MetadataShort { state, .. }) = &opened {
+            self.opener.dir().space().make_room(0);
+            // The start fails in any case, and the flusher reports its own errors.
+            let _ = self.flusher.save_closed(vec![(**state).clone()]).await;
+        }
+        opened
+    }
+
+    /// Registers a replica that is in doubt, and returns what ends that.
+    pub(super) fn doubt(&self, group: GroupId, on_loss: OnLoss) -> OnRecovered {
+        let dir = self.opener.dir();
+        let doubt = dir.shutdown_state().doubt();
+        let has_lost_journal = on_loss == OnLoss::StayOffline && dir.was_journal_damaged();
+        let leaders = Arc::clone(&self.leaders);
+        Box::new(move |outcome| {
+            if has_lost_journal && outcome == DoubtOutcome::Unproven {
+                tracing::error!(
+                    %group,
+                    "a majority of the replicas has lost the journal, so the partition may lack its latest records; \
+                     `laminarmq cluster health` names it"
+                );
+                leaders.suspects().insert(group);
+            }
+            doubt.mark_recovered();
+        })
+    }
+
     /// Saves the losses that were found. That of a directory is not saved, so that it ends when the directory is put back.
     pub(super) async fn record_losses(&self, lost: &[LostReplica]) {
         let ends = lost.iter().filter(|lost| lost.loss == Loss::End);
@@ -43,9 +75,11 @@ impl Controller {
     pub(super) fn on_loss(&self) -> OnLoss {
         let restore = self.wiring.local.opener.dir().restore();
         let has_level = self.metadata.state().level().has(Feature::LostPartitions);
-        match has_level && !restore.is_pending(RestoreStep::LowerOffsets) {
-            true => OnLoss::StayOffline,
-            false => OnLoss::Continue,
+        let evidence = Some(restore.evidence);
+        match evidence.filter(|_| restore.is_pending(RestoreStep::LowerOffsets)) {
+            Some(RestoreEvidence::Certain) => OnLoss::Continue,
+            None | Some(RestoreEvidence::CopyWithoutJournal) if has_level => OnLoss::StayOffline,
+            _ => OnLoss::RequireDirectory,
         }
     }
 

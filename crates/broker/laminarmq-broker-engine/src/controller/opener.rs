@@ -3,13 +3,13 @@
 use laminarmq::{FileEnv, Log, OpenFiles, Recovery, WriteBehind, poll_ready};
 use laminarmq_broker_node::base::env::Env;
 use laminarmq_broker_node::disk::data_dir::{
-    DataDir, DataDirError, Expected, PartitionMeta, PartitionName,
+    DataDir, DataDirError, Expected, PartitionMeta, PartitionName, RestoreStep,
 };
 use laminarmq_broker_node::limits::PARTITION_TAIL_BYTES_MAX;
 use laminarmq_core::ids::NodeId;
 use laminarmq_core::metadata::{
     LocalReplicas, Loss, LostReplica, OnLoss, Registry, StoredReplica, Topic, TopicPartition,
-    has_led, lacks_end, tuning,
+    has_led, is_short, lacks_end, tuning,
 };
 use laminarmq_core::restore::{offset_after_loss, term_after};
 use laminarmq_core::time::millis;
@@ -54,6 +54,18 @@ pub enum OpenError {
     Emptied {
         /// The directory.
         path: PathBuf,
+    },
+    /// The log of the metadata has lost its end, and has no other voter. Without that, topics would begin again at offset 0.
+    #[error(
+        "the last segment in {} is missing or incomplete, and no other node has this metadata (topics and partitions): put the files \
+         back, or restore a backup; to continue without the lost topics and settings, create the file `restored` in the data directory",
+        path.display()
+    )]
+    MetadataShort {
+        /// The directory.
+        path: PathBuf,
+        /// A state with which the next start notices the loss too.
+        state: Box<GroupState>,
     },
     /// Its replica cannot be opened.
     #[error("cannot open the partition in {}: {source}", path.display())]
@@ -147,6 +159,10 @@ impl Opener {
         &self.dir
     }
 
+    pub(crate) fn write_behind(&self) -> &WriteBehind {
+        &self.write_behind
+    }
+
     pub(crate) fn tuning(&self, settings: &TopicSettings) -> Tuning {
         tuning(settings, self.dir.space().numbers().measure.total)
     }
@@ -174,7 +190,36 @@ impl Opener {
                 source: laminarmq_replica::OpenError::StateLost { entries: 0 },
             });
         }
-        self.start(self.recover(&name, &meta, config, None)?)
+        let recovered = self.recover(&name, &meta, config, None)?;
+        self.check_metadata(&recovered)?;
+        self.start(recovered)
+    }
+
+    fn check_metadata(
+        &self,
+        Recovered {
+            path, log, saved, ..
+        }: &Recovered,
+    ) -> Result<(), OpenError> {
+        let is_lost = |state: &&GroupState| {
+            let members = &state.membership.members;
+            // With learners, the replica names a way to their copies.
+            let is_alone = members.is_sole_voter(state.replica) && members.learners.is_empty();
+            is_alone && has_led(state) && is_short(log, state)
+        };
+        match saved.as_ref().filter(is_lost) {
+            Some(state) if !self.dir.restore().is_pending(RestoreStep::LowerOffsets) => {
+                let commit = state.commit.max(LogIndex(log.end_index()));
+                Err(OpenError::MetadataShort {
+                    path: path.clone(),
+                    state: Box::new(GroupState {
+                        commit,
+                        ..state.clone()
+                    }),
+                })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Repairs the `partition.meta` files of a topic, before any directory is removed or renamed because of its file.
@@ -259,8 +304,8 @@ impl Opener {
             config.tail_cache_bytes = PARTITION_TAIL_BYTES_MAX;
         }
         let only_copy = self.state_of_only_copy(placed);
-        let watched = only_copy.clone().filter(|_| on_loss == OnLoss::StayOffline);
-        if let Some(state) = watched.clone()
+        if let Some(state) = only_copy.clone()
+            && matches!(on_loss, OnLoss::RequireDirectory | OnLoss::StayOffline)
             && stored()?.is_none()
         {
             return Ok(self.lost(&name, Loss::Directory, state));
@@ -268,6 +313,7 @@ impl Opener {
         let mut recovered = self.recover(&name, &meta, config, Some((placed, settings)))?;
         let (log, flush) = (&recovered.log, recovered.config.flush);
         let was_unclean = self.dir.shutdown_state().was_unclean();
+        let watched = only_copy.clone().filter(|_| on_loss == OnLoss::StayOffline);
         if let Some(state) = watched.filter(|state| lacks_end(log, state, flush, was_unclean)) {
             return Ok(self.lost(&name, Loss::End, state));
         }
@@ -320,7 +366,7 @@ impl Opener {
         saved.remove(&state.group);
         let what = match loss {
             Loss::Directory => "its directory is missing",
-            Loss::End => "its last segment or the journal is missing or damaged",
+            Loss::End | Loss::Journals => "its last segment or the journal is missing or damaged",
         };
         tracing::error!(
             partition = %name,

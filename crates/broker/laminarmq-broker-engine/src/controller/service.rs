@@ -21,8 +21,8 @@ use laminarmq_core::features::FeatureLevel;
 use laminarmq_core::host::{LogEvent, Output};
 use laminarmq_core::ids::METADATA_GROUP;
 use laminarmq_core::metadata::{
-    Applied, Command, CreatePolicy, DeletedGroups, Image, MetadataError, MetadataMachine, Outcome,
-    Topic, TopicImage,
+    Applied, Command, CreatePolicy, DeletedGroups, Image, MetadataError, MetadataMachine, OnLoss,
+    Outcome, Topic, TopicImage,
 };
 use laminarmq_core::restore::ProducerIdAllocator;
 use laminarmq_core::shard::{Readiness, ShardError};
@@ -69,7 +69,7 @@ impl Controller {
     ///
     /// In a cluster this waits until the metadata group has a leader.
     pub async fn open(wiring: ControllerWiring) -> Result<Self, ControllerError> {
-        let metadata = wiring.local.opener.open_metadata()?;
+        let metadata = wiring.local.open_metadata().await?;
         let env = wiring.env.clone();
         let mut controller = Self {
             producer_ids: ProducerIdAllocator::new(wiring.policy.node.number(), env.next_u64()),
@@ -88,13 +88,13 @@ impl Controller {
         match controller.wiring.clients.clone() {
             None => {
                 let ready = local
-                    .assign(METADATA_GROUP, metadata, Readiness::Leads)
+                    .assign(METADATA_GROUP, metadata, Readiness::Leads, OnLoss::Continue)
                     .await?;
                 controller.replay(ready).await?;
             }
             Some(clients) => {
                 let taken = local
-                    .assign(METADATA_GROUP, metadata, Readiness::Taken)
+                    .assign(METADATA_GROUP, metadata, Readiness::Taken, OnLoss::Continue)
                     .await?;
                 controller
                     .wiring

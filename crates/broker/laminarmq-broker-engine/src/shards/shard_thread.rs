@@ -178,6 +178,7 @@ impl Runner {
             Output::Lookup { reply, result } => drop(reply.send(result)),
             Output::Measured { reply, results } => drop(reply.send(results)),
             Output::Described { reply, result } => reply(result),
+            Output::TrimPreview { reply, result } => reply(result),
             Output::Compactable { reply, result } => reply(result),
             Output::Scrub { reply, result } => reply(*result),
             Output::Installed { reply, result } => reply(result),

@@ -11,6 +11,7 @@ use laminarmq_broker_node::cluster::control::Request;
 use laminarmq_broker_node::cluster::control::usage::{GroupUsage, LagHistory, UsageRequest};
 use laminarmq_broker_node::limits::api::LISTED_MAX;
 use laminarmq_core::features::Feature;
+use laminarmq_core::groups::read_position;
 use laminarmq_core::groups::{SHARE_PROTOCOL, assigned_partitions};
 use laminarmq_core::topics::GROUPS_TOPIC;
 use laminarmq_kafka::messages::describe_groups::DescribedGroup;
@@ -38,8 +39,10 @@ struct GroupSummary {
     name: String,
     state: String,
     members: usize,
-    /// In the partitions with a committed offset. Null if it is unknown, and for share groups.
+    /// In the partitions with a committed offset; `unread` if there are none. Null if it is unknown, and for share groups.
     lag: Option<u64>,
+    /// The records that the group has not read, in all partitions of its topics. Null as `lag`.
+    unread: Option<u64>,
 }
 
 pub(super) async fn list(call: Call, listing: Listing, (): ()) -> Result<Json<GroupPage>, Problem> {
@@ -101,6 +104,7 @@ async fn page(call: &Call, request: UsageRequest, limit: usize) -> GroupPage {
         state: group.state,
         members: group.members,
         lag: group.lag,
+        unread: group.unread,
     });
     GroupPage {
         groups: groups.collect(),
@@ -134,6 +138,8 @@ pub(super) struct Group {
     members: Vec<Member>,
     /// Those with a committed offset or a member.
     partitions: Vec<GroupPartition>,
+    /// The records that the group has not read, in all partitions of its topics. Null if an end offset is unknown.
+    unread: Option<i64>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -155,6 +161,12 @@ struct GroupPartition {
     end_offset: Option<i64>,
     /// Null without a committed offset, as in the metrics. In a share group, the number of unfinished jobs.
     lag: Option<i64>,
+    /// As `lag`, without deleted records. All records count without a committed offset.
+    unread: Option<i64>,
+}
+
+fn total_unread(partitions: &[GroupPartition]) -> Option<i64> {
+    partitions.iter().map(|partition| partition.unread).sum()
 }
 
 pub(super) async fn describe(
@@ -186,7 +198,9 @@ async fn consumer_group(call: &Call, name: String) -> Result<Group, Problem> {
             }
         })
         .await?;
-    let partitions = partitions_of(call, &group, &call.committed(&name).await?).await;
+    let mut partitions = partitions_of(call, &group, &call.committed(&name).await?).await;
+    let unread = total_unread(&partitions);
+    partitions.retain(|partition| partition.committed.is_some() || partition.member.is_some());
     let members = group.members.into_iter().map(|member| Member {
         id: member.member_id,
         instance: member.group_instance_id,
@@ -199,6 +213,7 @@ async fn consumer_group(call: &Call, name: String) -> Result<Group, Problem> {
         protocol_type: group.protocol_type,
         protocol: group.protocol_data,
         coordinator,
+        unread,
         members: members.collect(),
         partitions,
     })
@@ -230,6 +245,7 @@ async fn share_group(call: &Call, name: String) -> Result<Group, Problem> {
         protocol_type: SHARE_PROTOCOL.to_owned(),
         protocol: group.assignor_name,
         coordinator,
+        unread: total_unread(&partitions),
         members: members.collect(),
         partitions,
     })
@@ -267,13 +283,14 @@ async fn share_partitions(call: &Call, group: &str) -> Result<Vec<GroupPartition
                 committed: known(partition.start_offset),
                 end_offset: bounds.get(&partition.partition_index).map(|it| it.end),
                 lag: known(partition.lag),
+                unread: known(partition.lag),
             }
         }));
     }
     Ok(rows)
 }
 
-/// Leaves out the topics that are deleted, or that the caller may not describe.
+/// All partitions of the group's topics. Leaves out the topics that are deleted, or that the caller may not describe.
 async fn partitions_of(
     call: &Call,
     group: &DescribedGroup,
@@ -304,6 +321,12 @@ async fn partitions_of(
             continue;
         };
         owners.retain(|number, _| topic.topic.partition(*number).is_some());
+        if owners.is_empty() {
+            continue;
+        }
+        for number in (0..).take(topic.topic.partitions.len()) {
+            owners.entry(number).or_default();
+        }
         let bounds = call
             .known_bounds(&topic, &Vec::from_iter(owners.keys().copied()))
             .await;
@@ -312,7 +335,8 @@ async fn partitions_of(
                 .get(name)
                 .and_then(|offsets| offsets.get(&partition))
                 .copied();
-            let end_offset = bounds.get(&partition).map(|bounds| bounds.end);
+            let bounds = bounds.get(&partition);
+            let end_offset = bounds.map(|bounds| bounds.end);
             let lag = end_offset
                 .zip(committed)
                 .map(|(end, committed)| end.saturating_sub(committed).max(0));
@@ -323,6 +347,8 @@ async fn partitions_of(
                 committed,
                 end_offset,
                 lag,
+                unread: bounds
+                    .map(|bounds| bounds.end - read_position(committed, bounds.start, bounds.end)),
             }
         }));
     }

@@ -1,5 +1,6 @@
 //! The life of an accepted connection: its login if the listener asks for one, its requests, and the report of its end.
 
+use super::commands;
 use super::connection::{self, CloseReason};
 use super::frame::FrameError;
 use super::login::LoginEnd;
@@ -22,6 +23,8 @@ use tokio::time::timeout;
 /// A new connection's share of the limits.
 pub(super) enum Entry {
     Admitted(Place),
+    /// It needs no login, but the node has reached its limit.
+    Waiting(Seat),
     /// It must first finish what this protocol asks for.
     Pending(Seat, SecurityProtocol),
 }
@@ -33,12 +36,13 @@ pub(super) async fn enter(
 ) -> io::Result<Entry> {
     let listener = node.clients.listeners.of(socket.local_addr()?);
     socket.set_nodelay(true)?;
+    let admission = &node.clients.admission;
     Ok(match node.config.security.protocol_of(&listener.name) {
-        SecurityProtocol::Plaintext => Entry::Admitted(node.clients.admission.enter().await),
-        protocol => Entry::Pending(
-            node.clients.admission.lobby.enter(peer.ip()).await,
-            protocol,
-        ),
+        SecurityProtocol::Plaintext => match admission.try_enter(&Arc::default()) {
+            Some(place) => Entry::Admitted(place),
+            None => Entry::Waiting(admission.lobby.enter(peer.ip()).await),
+        },
+        protocol => Entry::Pending(admission.lobby.enter(peer.ip()).await, protocol),
     })
 }
 
@@ -54,11 +58,17 @@ impl Accepted {
     pub(super) async fn serve(self, socket: TcpStream, entry: Entry) {
         let (peer, metrics) = (self.peer, &self.context.metrics.connections);
         tracing::debug!(%peer, "connected");
-        let _open = metrics.opened();
+        let plain = |socket| Established {
+            stream: Stream::Plain(socket),
+            proof: None,
+        };
+        // A connection that only waits does not count against the limit.
+        let mut open = (!matches!(entry, Entry::Waiting(_))).then(|| metrics.opened());
         let admitted = match entry {
-            Entry::Admitted(place) => {
-                let (stream, proof) = (Stream::Plain(socket), None);
-                Some((Established { stream, proof }, place))
+            Entry::Admitted(place) => Some((plain(socket), place)),
+            Entry::Waiting(seat) => {
+                let place = Box::pin(self.wait_for_place(&socket, seat)).await;
+                place.map(|place| (plain(socket), place))
             }
             // Boxed, so that a connection does not keep the state of its login.
             Entry::Pending(seat, protocol) => Box::pin(self.admit(socket, seat, protocol)).await,
@@ -66,6 +76,7 @@ impl Accepted {
         let Some((established, place)) = admitted else {
             return;
         };
+        open.get_or_insert_with(|| metrics.opened());
         let (context, activity) = (Arc::clone(&self.context), Arc::clone(&place.activity));
         let shares = self.share_sessions.connect();
         tokio::select! {
@@ -73,6 +84,31 @@ impl Accepted {
             () = place.activity.must_leave() => {
                 metrics.closed("no_room");
                 tracing::debug!(%peer, "closed an idle connection to accept another client");
+            }
+        }
+    }
+
+    /// `None`: the connection was closed.
+    async fn wait_for_place(&self, socket: &TcpStream, seat: Seat) -> Option<Place> {
+        let node = &*self.context;
+        let admission = &node.clients.admission;
+        seat.waits(Waiting::ForPlace);
+        let entering = async {
+            tokio::select! {
+                place = admission.enter(Arc::default()) => place,
+                true = commands::begins_on(socket) => admission.enter_as_command(Arc::default()).await,
+            }
+        };
+        let mut stopping = node.stopping.clone();
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stop| *stop) => None,
+            place = entering => Some(place),
+            () = seat.must_leave() => {
+                node.metrics.connections.closed("no_room");
+                let reason = format_args!("too many clients wait at the limit of connections; {}", node.clients.limit.next_step());
+                log_limited(node, &self.log, self.peer, &reason);
+                None
             }
         }
     }
@@ -88,16 +124,20 @@ impl Accepted {
         let _pending = Raised::new(&node.metrics.security.pending_logins);
         let admitting = async {
             let activity = Arc::new(Activity::default());
+            let is_local = commands::is_local(&socket);
             let establishing = pending::establish(node, socket, protocol, &activity.client, &seat);
             let established = timeout(LOGIN_WAIT_MAX, establishing).await;
             let Some(established) = established.map_err(|_| LoginEnd::Slow)?? else {
                 return Ok(None);
             };
-            seat.waits(Waiting::ForBroker);
-            Ok(Some((
-                established,
-                node.clients.admission.enter_with(activity).await,
-            )))
+            seat.waits(Waiting::ForPlace);
+            let admission = &node.clients.admission;
+            // With TLS alone, no request has been read yet.
+            let place = match is_local && activity.client.id().is_none_or(commands::has_client_id) {
+                true => admission.enter_as_command(activity).await,
+                false => admission.enter(activity).await,
+            };
+            Ok(Some((established, place)))
         };
         let mut stopping = node.stopping.clone();
         let admitted = tokio::select! {

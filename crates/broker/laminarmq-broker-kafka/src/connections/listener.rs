@@ -71,7 +71,7 @@ impl Listener {
                 log_limited(&self.context, &log, peer, &reason);
                 continue;
             };
-            // At the connection limit, one client waits here and the others wait in the listen backlog.
+            // If the lobby is full, one client waits here and the others wait in the listen backlog.
             let entry = tokio::select! {
                 biased;
                 _ = stopping.wait_for(|stop| *stop) => break,

@@ -1,4 +1,4 @@
-//! Asks the leaders of partitions for their end offsets.
+//! Asks the leaders of partitions for their start and end offsets.
 
 use super::{Cluster, Rpc};
 use crate::base::routing::Router;
@@ -18,13 +18,30 @@ pub fn end_offset(status: &PartitionStatus) -> Option<Offset> {
     status.high_watermark.map(|_| status.readable_end)
 }
 
-/// Encodes the response to [`Rpc::EndOffsets`]. It omits the groups that this node does not lead.
-pub(super) fn response(router: &Router, request: &[u8]) -> Bytes {
+/// One of the two offsets between which consumers can read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LogBound {
+    Start,
+    End,
+}
+
+impl LogBound {
+    /// The offset, as far as a replica knows it.
+    pub fn of(self, status: &PartitionStatus) -> Option<Offset> {
+        match self {
+            Self::Start => status.high_watermark.map(|_| status.start_offset),
+            Self::End => end_offset(status),
+        }
+    }
+}
+
+/// Encodes the response to [`Rpc::StartOffsets`] or [`Rpc::EndOffsets`]. It omits the groups that this node does not lead.
+pub(super) fn response(router: &Router, bound: LogBound, request: &[u8]) -> Bytes {
     let led = |group: &[u8; 8]| {
         let group = u64::from_le_bytes(*group);
         let status = router.route(GroupId(group))?.watch.status();
-        let end = end_offset(&status).filter(|_| status.leads)?;
-        Some([group, end.0])
+        let offset = bound.of(&status).filter(|_| status.leads)?;
+        Some([group, offset.0])
     };
     let groups = request.as_chunks().0.iter().take(END_OFFSETS_GROUPS_MAX);
     let numbers = groups.filter_map(led).flatten();
@@ -46,10 +63,11 @@ fn read_response(bytes: &[u8], requested: &BTreeSet<GroupId>) -> Vec<(GroupId, O
 }
 
 impl Cluster {
-    /// Returns the end offsets of groups that other nodes lead. A group is left out if its leader is unknown, does not respond, or
+    /// Returns an offset of each of the groups that other nodes lead. A group is left out if its leader is unknown, does not respond, or
     /// runs an earlier version.
-    pub async fn end_offsets(
+    pub async fn offsets(
         &self,
+        bound: LogBound,
         groups: impl IntoIterator<Item = GroupId>,
     ) -> BTreeMap<GroupId, Offset> {
         let mut by_leader = BTreeMap::<NodeId, BTreeSet<GroupId>>::new();
@@ -61,12 +79,16 @@ impl Cluster {
                 }
             }
         }
-        by_leader.retain(|leader, _| self.supports(*leader, Feature::ClusterQueries));
+        let (rpc, feature) = match bound {
+            LogBound::Start => (Rpc::StartOffsets, Feature::Detours),
+            LogBound::End => (Rpc::EndOffsets, Feature::ClusterQueries),
+        };
+        by_leader.retain(|leader, _| self.supports(*leader, feature));
         let mut calls = JoinSet::new();
         for (leader, groups) in by_leader {
             let cluster = self.clone();
             calls.spawn(async move {
-                let call = cluster.call_while_reachable(leader, Rpc::EndOffsets, request(&groups));
+                let call = cluster.call_while_reachable(leader, rpc, request(&groups));
                 read_response(&call.await.unwrap_or_default(), &groups)
             });
         }
@@ -91,10 +113,10 @@ mod tests {
             });
         }
         let groups = (1..=4).map(GroupId).collect();
-        let bytes = response(&router, &request(&groups));
+        let bytes = response(&router, LogBound::End, &request(&groups));
         assert_eq!(read_response(&bytes, &groups), [(GroupId(1), Offset(7))]);
         assert_eq!(read_response(&bytes, &BTreeSet::new()), []);
         assert_eq!(read_response(&bytes[..15], &groups), []);
-        assert!(response(&router, &[1, 0, 0]).is_empty());
+        assert!(response(&router, LogBound::End, &[1, 0, 0]).is_empty());
     }
 }

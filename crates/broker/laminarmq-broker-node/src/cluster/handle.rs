@@ -118,6 +118,7 @@ pub async fn join(
         liveness,
         rooms: Arc::new(Rooms::new(others.into_iter())),
         slow_disks: Arc::default(),
+        detours: Arc::default(),
         forwarded: Arc::default(),
         relayed: Arc::default(),
         transaction_requests: Arc::default(),
@@ -184,6 +185,7 @@ fn cluster_of(
         directories: Arc::clone(&inbox.directories),
         epochs: Arc::clone(&inbox.epochs),
         liveness: Arc::clone(&inbox.liveness),
+        detours: Arc::clone(&inbox.detours),
         rooms: Arc::clone(&inbox.rooms),
         client_addresses: Arc::clone(&inbox.client_addresses),
     }

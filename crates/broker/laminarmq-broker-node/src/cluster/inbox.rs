@@ -12,6 +12,7 @@ use super::{
     PartitionLeader, Rooms, Rpc, SlowDisks, decode_isrs, decode_leaders, end_offsets,
     leader_discovery, proposal_answer, quorum, sizes,
 };
+use super::{Detours, LogBound};
 use crate::base::routing::{
     MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here,
 };
@@ -36,6 +37,7 @@ pub(super) struct PeerInbox {
     pub(super) directories: Arc<DirectoryIds>,
     pub(super) epochs: Arc<EpochReports>,
     pub(super) liveness: Arc<NodeLiveness>,
+    pub(super) detours: Arc<Detours>,
     pub(super) rooms: Arc<Rooms>,
     pub(super) slow_disks: Arc<SlowDisks>,
     pub(super) forwarded: Arc<ForwardedHandler>,
@@ -148,11 +150,18 @@ impl Inbox for PeerInbox {
                 let answer = self.router.get().map(|it| sizes::answer(it));
                 Box::pin(async { answer.unwrap_or_default() })
             }
-            Some(Rpc::EndOffsets) => {
+            Some(rpc @ (Rpc::ReachableNodes | Rpc::Detour)) => {
+                self.detours.requests.respond(rpc, bytes)
+            }
+            Some(rpc @ (Rpc::StartOffsets | Rpc::EndOffsets)) => {
+                let bound = match rpc {
+                    Rpc::StartOffsets => LogBound::Start,
+                    _ => LogBound::End,
+                };
                 let answer = self
                     .router
                     .get()
-                    .map(|it| end_offsets::response(it, &bytes));
+                    .map(|it| end_offsets::response(it, bound, &bytes));
                 Box::pin(async { answer.unwrap_or_default() })
             }
             Some(Rpc::Quorum) => {

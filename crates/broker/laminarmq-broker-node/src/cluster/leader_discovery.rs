@@ -28,7 +28,14 @@ pub async fn run(cluster: Cluster, router: Arc<Router>) {
         if unreachable.is_empty() {
             continue;
         }
-        let leaderless_groups = leaderless_groups(&router);
+        let mut leaderless_groups = leaderless_groups(&router);
+        if cluster.detours.exist() {
+            // A node behind a broken link cannot report that it leads partitions of which this one has no replica.
+            let known = cluster.leaders.groups().into_iter();
+            let elsewhere = known.filter(|group| router.route(*group).is_none());
+            leaderless_groups
+                .extend(elsewhere.take(FIND_LEADERS_GROUPS_MAX - leaderless_groups.len()));
+        }
         if leaderless_groups.is_empty() {
             continue;
         }

@@ -11,7 +11,8 @@ use crate::base::routing::GroupMap;
 use crate::limits::LED_GROUPS_MAX;
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{GroupId, Term};
-use std::sync::{Arc, RwLock};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 use tokio::sync::watch;
 
 /// The leader of a group.
@@ -53,6 +54,7 @@ pub struct LeaderCache {
     isr_changes: watch::Sender<u64>,
     /// Replicas without which a partition has no leader.
     pub offline: OfflineReplicas,
+    suspects: Mutex<BTreeSet<GroupId>>,
 }
 
 impl Default for LeaderCache {
@@ -68,7 +70,19 @@ impl LeaderCache {
             changes: watch::Sender::new(0),
             isr_changes: watch::Sender::new(0),
             offline: OfflineReplicas::new(),
+            suspects: Mutex::default(),
         }
+    }
+
+    /// The groups of this node in which a majority has lost the journal, until an operator accepts that.
+    pub fn suspects(&self) -> MutexGuard<'_, BTreeSet<GroupId>> {
+        self.suspects.lock().expect("no holder panics")
+    }
+
+    /// The groups whose leader was known at some time.
+    pub(super) fn groups(&self) -> Vec<GroupId> {
+        let known = self.known.read().expect("no holder panics");
+        known.keys().copied().collect()
     }
 
     /// Updates the leader of a group, unless the entry is at least as new. Shards report their leader with
@@ -116,6 +130,7 @@ impl LeaderCache {
     pub fn forget(&self, group: GroupId) {
         self.known.write().expect("no holder panics").remove(&group);
         self.offline.forget(group);
+        self.suspects().remove(&group);
     }
 
     pub fn of(&self, group: GroupId) -> Option<PartitionLeader> {

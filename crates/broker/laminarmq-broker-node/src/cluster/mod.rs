@@ -14,6 +14,7 @@ mod bootstrap;
 mod client_addresses;
 #[doc(hidden)]
 pub mod control;
+mod detours;
 mod end_offsets;
 mod enrollment;
 mod epochs;
@@ -45,7 +46,8 @@ pub mod trust;
 
 pub use bootstrap::was_replaced;
 pub(crate) use client_addresses::ClientAddresses;
-pub use end_offsets::end_offset;
+pub use detours::{Detours, run as find_detours};
+pub use end_offsets::{LogBound, end_offset};
 pub(crate) use epochs::EpochReports;
 pub use epochs::report as report_epochs;
 pub use error::BootstrapError;
@@ -105,6 +107,7 @@ pub struct Cluster {
     /// Which nodes have saved the epoch of this node's data directory.
     pub epochs: Arc<EpochReports>,
     pub liveness: Arc<NodeLiveness>,
+    pub detours: Arc<Detours>,
     /// Nodes with full disks.
     pub rooms: Arc<Rooms>,
     pub slow_disks: Arc<SlowDisks>,
@@ -143,6 +146,13 @@ impl Cluster {
         let mut nodes = self.slow_disks.others(self.liveness.ticks());
         nodes.extend(self.slow_disks.is_own_slow().then_some(self.me));
         nodes.into()
+    }
+
+    /// The nodes from which neither this node nor one that it reaches receives heartbeats.
+    pub fn nodes_down(&self) -> Arc<[NodeId]> {
+        let unreachable = self.liveness.unreachable_nodes();
+        let is_down = |node: &NodeId| self.detours.via(*node).is_none();
+        unreachable.iter().copied().filter(is_down).collect()
     }
 
     /// Whether this node reaches too few others for a quorum of the metadata group.

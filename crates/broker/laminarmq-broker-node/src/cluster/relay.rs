@@ -1,7 +1,7 @@
 //! Takes a request of the HTTP API to the node that can serve it.
 
 use super::peer::{CallError, RequestKind};
-use super::{Cluster, Forwarded, Rpc};
+use super::{Cluster, Forwarded, Rpc, detours};
 use crate::limits::TICK;
 use bytes::Bytes;
 use laminarmq_core::features::Feature;
@@ -24,12 +24,37 @@ pub enum RelayError {
     Invalid(String),
 }
 
+impl RelayError {
+    /// What the node that has relayed the request gets. An empty response says that it has had no effect; the other one is invalid.
+    pub fn as_response(&self) -> Bytes {
+        match self {
+            Self::Unconfirmed => Bytes::from_static(&[0]),
+            _ => Bytes::new(),
+        }
+    }
+}
+
 impl Cluster {
     /// Returns the response with its length. Stops waiting once the node is unreachable.
     pub async fn relay(
         &self,
         node: NodeId,
         request: &Forwarded,
+        wait: Duration,
+    ) -> Result<Bytes, RelayError> {
+        let bytes = request.encode().ok_or(RelayError::NotServed)?;
+        let (next, rpc, bytes) = match self.detours.via(node) {
+            Some(via) => (via, Rpc::Detour, detours::request(node, &bytes)),
+            None => (node, Rpc::Relay, bytes),
+        };
+        self.relay_directly(next, rpc, bytes, wait).await
+    }
+
+    pub(super) async fn relay_directly(
+        &self,
+        node: NodeId,
+        rpc: Rpc,
+        bytes: Bytes,
         wait: Duration,
     ) -> Result<Bytes, RelayError> {
         let is_unreachable = || self.liveness.unreachable_nodes().contains(&node);
@@ -39,10 +64,9 @@ impl Cluster {
         if !self.supports(node, Feature::Relay) {
             return Err(RelayError::Outdated);
         }
-        let bytes = request.encode().ok_or(RelayError::NotServed)?;
         let mut call = pin!(
             self.peers
-                .forward(node, RequestKind(Rpc::Relay as u8), bytes, wait)
+                .forward(node, RequestKind(rpc as u8), bytes, wait)
         );
         loop {
             return match timeout(TICK, &mut call).await {

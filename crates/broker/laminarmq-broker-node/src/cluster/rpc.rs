@@ -93,6 +93,12 @@ pub enum Rpc {
     Reconcile = 22,
     /// Takes part in the backup.
     Backup = 23,
+    /// Returns the nodes from which the receiver gets heartbeats.
+    ReachableNodes = 24,
+    /// Asks the receiver to pass an [`Rpc::Relay`] on to a node that the sender cannot reach.
+    Detour = 25,
+    /// Returns the start offsets of partitions that the receiver leads.
+    StartOffsets = 26,
 }
 
 impl Rpc {
@@ -121,6 +127,9 @@ impl Rpc {
             Self::Relay,
             Self::Reconcile,
             Self::Backup,
+            Self::ReachableNodes,
+            Self::Detour,
+            Self::StartOffsets,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }

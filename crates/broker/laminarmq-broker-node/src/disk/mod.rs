@@ -4,6 +4,7 @@ pub mod attachments;
 pub mod authority_files;
 pub mod budget;
 pub mod data_dir;
+pub mod holders;
 pub mod removals;
 pub mod shared;
 pub mod space;

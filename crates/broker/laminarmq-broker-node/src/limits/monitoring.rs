@@ -35,3 +35,25 @@ const _: () = assert!(
 
 /// For this long after the start of a node, a check of the health waits until a new cluster has registered its nodes.
 pub const FOUNDING_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// Maximum number of replicas without a leader that the report of a node names.
+pub const LEADERLESS_REPORTED_MAX: usize = 1000;
+
+/// The sizes of the topics are first recorded this long after the start, when all partitions have published theirs.
+pub const GROWTH_FIRST_SAMPLE: Duration = Duration::from_secs(5);
+
+/// The interval of the further samples, and the number that is kept. The growth is the mean since the oldest one.
+pub const GROWTH_INTERVAL: Duration = Duration::from_secs(30);
+pub const GROWTH_SAMPLES: usize = 10;
+
+/// The growth of a shorter time says too little.
+pub const GROWTH_WINDOW_MIN: Duration = Duration::from_secs(10);
+
+/// Health warns of a disk that is full within this time.
+pub const GROWTH_HORIZON: Duration = Duration::from_hours(24);
+
+/// Maximum number of topics that this warning names.
+pub const GROWTH_TOPICS_NAMED: usize = 5;
+
+/// Maximum number of descriptors of other processes that are looked at, to find those that hold a file.
+pub(crate) const FOREIGN_DESCRIPTORS_MAX: usize = 200_000;

@@ -20,6 +20,21 @@ pub const ADMISSION_ROUND: Duration = Duration::from_secs(1);
 /// one.
 pub const IDLE_ROUNDS_MIN: u32 = 2;
 
+/// Time for which a connection keeps its seat while it waits at the limit, and others wait for a seat. An idle connection makes room sooner.
+pub(crate) const PLACE_GRACE: Duration = Duration::from_secs(4);
+
+/// Maximum number of seats for such connections on a node without logins. A command waits behind those that have none.
+pub(crate) const WAITING_SEATS_MAX: usize = 512;
+
+/// Maximum number of connections beyond the limit for commands on the node's own machine.
+pub(crate) const COMMAND_PLACES_MAX: usize = 8;
+
+/// Number of intervals after which such a connection makes way for another command.
+pub(crate) const COMMAND_PLACE_ROUNDS: u64 = 5;
+
+/// Number of intervals for which health reports that a client has waited.
+pub(crate) const WAITING_REPORT_ROUNDS: u64 = 5;
+
 /// Default limit of the request bytes in memory, over all connections.
 pub const BYTES_IN_FLIGHT_DEFAULT: u32 = 512 << 20;
 

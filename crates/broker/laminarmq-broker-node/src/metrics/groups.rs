@@ -22,6 +22,7 @@ pub fn write(groups: Option<&[GroupLag]>, out: &mut Exposition) {
     }
     let groups = groups.unwrap_or_default();
     write_share_members(groups, out);
+    write_unread(groups, out);
     let mut members = out.family(
         "kafka_consumergroup_members",
         Kind::Gauge,
@@ -73,6 +74,21 @@ pub fn write(groups: Option<&[GroupLag]>, out: &mut Exposition) {
     }
 }
 
+fn write_unread(groups: &[GroupLag], out: &mut Exposition) {
+    let mut family = out.family(
+        "laminarmq_group_unread_records",
+        Kind::Gauge,
+        "Records of the topic that the group has not read, also in partitions without a committed offset.",
+    );
+    for group in groups {
+        for (topic, partitions) in &group.topics {
+            let labels = Labels::of(&[("consumergroup", &group.group), ("topic", topic)]);
+            let known = partitions.iter().filter_map(|partition| partition.unread);
+            family.sample(&labels, known.sum::<u64>());
+        }
+    }
+}
+
 fn write_share_members(groups: &[GroupLag], out: &mut Exposition) {
     let mut members = out.family(
         "laminarmq_share_group_members",
@@ -89,12 +105,17 @@ fn consumed(group: &GroupLag) -> Vec<Consumed> {
     let topic = |(topic, partitions): (&String, &Vec<PartitionLag>)| {
         let row = |(number, it): (usize, &PartitionLag)| {
             let labels = Labels::of(&[name, ("topic", topic), ("partition", &number.to_string())]);
-            (labels, it.committed, it.lag)
+            (labels, it.committed, it.after_commit)
         };
         Consumed {
             labels: Labels::of(&[name, ("topic", topic)]),
             rows: partitions.iter().enumerate().map(row).collect(),
         }
     };
-    group.topics.iter().map(topic).collect()
+    let has_commit = |(_, partitions): &(&String, &Vec<PartitionLag>)| {
+        partitions
+            .iter()
+            .any(|partition| partition.committed.is_some())
+    };
+    group.topics.iter().filter(has_commit).map(topic).collect()
 }

@@ -179,7 +179,8 @@ fn group_metrics_include_lag() {
                 .collect(),
         };
         GroupLag::of(overview, &image, |it| {
-            router.route(it)?.watch.status().high_watermark
+            let status = router.route(it).map(|route| route.watch.status());
+            [None, status.and_then(|status| status.high_watermark)]
         })
     };
     // Past the end of `b`, and in a deleted topic.

@@ -2,7 +2,7 @@
 //!
 //! At the limit, the connection that has been idle longest is closed; those that never sent a request are closed first.
 //! A connection that has a request in progress, or was used within the last two seconds, is not closed: the new client
-//! waits.
+//! waits, in a seat of the lobby. Commands on the node's own machine have a few further places, so that an operator can look for the cause.
 
 mod lobby;
 mod per_address;
@@ -12,7 +12,9 @@ pub use per_address::{Counted, PerAddress};
 
 use super::ClientInfo;
 use crate::base::env::pause;
-use crate::limits::{ADMISSION_ROUND, IDLE_ROUNDS_MIN};
+use crate::limits::{
+    ADMISSION_ROUND, COMMAND_PLACE_ROUNDS, IDLE_ROUNDS_MIN, WAITING_REPORT_ROUNDS,
+};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -50,6 +52,11 @@ impl Activity {
     /// Waits until this connection must close to make room for another.
     pub async fn must_leave(&self) {
         self.leave.notified().await;
+    }
+
+    fn ask_to_leave(&self) {
+        self.leaving.store(true, Ordering::Relaxed);
+        self.leave.notify_one();
     }
 
     /// The number of requests that have begun.
@@ -98,6 +105,7 @@ impl Activity {
 pub struct Admission {
     pub lobby: Arc<lobby::Lobby>,
     places: Arc<Semaphore>,
+    command_places: Arc<Semaphore>,
     served: Mutex<Served>,
 }
 
@@ -106,6 +114,12 @@ struct Served {
     last: u64,
     /// Ordered by age, oldest first.
     connections: BTreeMap<u64, Arc<Activity>>,
+    /// The number of checks for idle connections so far.
+    round: u64,
+    /// The connections in the places for commands, with the round in which they began.
+    commands: BTreeMap<u64, u64>,
+    /// The last round in which a client had waited for longer than a connection needs to become idle.
+    waited_in: Option<u64>,
 }
 
 /// A connection's share of the limit. Dropping it frees the slot for another connection.
@@ -118,10 +132,11 @@ pub struct Place {
 }
 
 impl Admission {
-    pub fn with_lobby(connections: usize, pending_logins: usize) -> Arc<Self> {
+    pub fn new(connections: usize, lobby_seats: usize, command_places: usize) -> Arc<Self> {
         Arc::new(Self {
-            lobby: lobby::Lobby::new(pending_logins),
+            lobby: lobby::Lobby::new(lobby_seats),
             places: Arc::new(Semaphore::new(connections)),
+            command_places: Arc::new(Semaphore::new(command_places)),
             served: Mutex::default(),
         })
     }
@@ -135,29 +150,84 @@ impl Admission {
     }
 
     fn look(&self) {
-        for activity in self.served().connections.values() {
+        let mut served = self.served();
+        served.round += 1;
+        for activity in served.connections.values() {
             activity.look();
         }
     }
 
-    /// Waits until the limit admits another connection.
-    pub async fn enter(self: &Arc<Self>) -> Place {
-        self.enter_with(Arc::default()).await
+    /// Returns a place if the limit admits another connection now.
+    pub fn try_enter(self: &Arc<Self>, activity: &Arc<Activity>) -> Option<Place> {
+        let permit = Arc::clone(&self.places).try_acquire_owned().ok()?;
+        Some(self.place(permit, Arc::clone(activity)))
     }
 
-    /// Like [`Self::enter`], for a connection that has logged in.
-    pub async fn enter_with(self: &Arc<Self>, activity: Arc<Activity>) -> Place {
-        let permit = loop {
-            let places = Arc::clone(&self.places);
-            if let Ok(permit) = Arc::clone(&places).try_acquire_owned() {
-                break permit;
+    /// Waits until the limit admits another connection.
+    pub async fn enter(self: &Arc<Self>, activity: Arc<Activity>) -> Place {
+        let began = self.served().round;
+        loop {
+            if let Some(place) = self.try_enter(&activity) {
+                return place;
             }
-            self.make_room();
+            if !self.make_room() {
+                self.record_wait(began);
+            }
             // If no connection has been idle long enough, check again after a round.
-            if let Ok(permit) = timeout(ADMISSION_ROUND, places.acquire_owned()).await {
-                break permit.expect("the semaphore is never closed");
+            let acquiring = Arc::clone(&self.places).acquire_owned();
+            if let Ok(permit) = timeout(ADMISSION_ROUND, acquiring).await {
+                return self.place(permit.expect("the semaphore is never closed"), activity);
             }
-        };
+        }
+    }
+
+    /// As [`Self::enter`], for a command on this machine. At the limit, it takes one of the places for commands.
+    pub async fn enter_as_command(self: &Arc<Self>, activity: Arc<Activity>) -> Place {
+        loop {
+            if let Some(place) = self.try_enter(&activity) {
+                return place;
+            }
+            let acquiring = Arc::clone(&self.command_places).acquire_owned();
+            if let Ok(permit) = timeout(ADMISSION_ROUND, acquiring).await {
+                let place = self.place(permit.expect("the semaphore is never closed"), activity);
+                let mut served = self.served();
+                let round = served.round;
+                served.commands.insert(place.number, round);
+                drop(served);
+                return place;
+            }
+            if !self.make_room() {
+                self.end_oldest_command();
+            }
+        }
+    }
+
+    /// A command that runs for long, such as a consumer, must not keep the others out.
+    fn end_oldest_command(&self) {
+        let served = self.served();
+        if let Some((number, began)) = served.commands.first_key_value()
+            && served.round - began >= COMMAND_PLACE_ROUNDS
+        {
+            served.connections[number].ask_to_leave();
+        }
+    }
+
+    fn record_wait(&self, began: u64) {
+        let mut served = self.served();
+        if served.round - began > u64::from(IDLE_ROUNDS_MIN) {
+            served.waited_in = Some(served.round);
+        }
+    }
+
+    /// Whether a client has recently waited because all connections were in use.
+    pub fn keeps_clients_waiting(&self) -> bool {
+        let served = self.served();
+        served
+            .waited_in
+            .is_some_and(|round| served.round - round <= WAITING_REPORT_ROUNDS)
+    }
+
+    fn place(self: &Arc<Self>, permit: OwnedSemaphorePermit, activity: Arc<Activity>) -> Place {
         let mut served = self.served();
         served.last += 1;
         let number = served.last;
@@ -180,8 +250,7 @@ impl Admission {
         let Some((_, idle)) = idle.max_by_key(|(idleness, _)| *idleness) else {
             return false;
         };
-        idle.leaving.store(true, Ordering::Relaxed);
-        idle.leave.notify_one();
+        idle.ask_to_leave();
         true
     }
 
@@ -199,7 +268,9 @@ impl Admission {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.admission.served().connections.remove(&self.number);
+        let mut served = self.admission.served();
+        served.connections.remove(&self.number);
+        served.commands.remove(&self.number);
     }
 }
 

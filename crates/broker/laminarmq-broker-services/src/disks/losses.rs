@@ -1,20 +1,25 @@
-//! Lists the partitions whose only replica is on this node and has lost records, and lets an operator discard those.
+//! Lists the partitions that have lost records on this node, which no other replica can restore, and lets an operator discard those.
 
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_engine::controller::DiscardLostError;
 use laminarmq_control::messages::{ControlError, Loss, LostPartitions};
+use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::topics::is_internal;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The topics of users come first.
 pub(super) fn report(node: &NodeContext, image: &Image) -> Vec<LostPartitions> {
+    let leaders = &node.cluster.leaders;
+    let suspects = leaders.suspects().clone();
     let mut found = BTreeMap::<(bool, &str, Loss), Vec<u32>>::new();
     for topic in image.topics().map(|image| &image.topic) {
         for (number, placed) in (0..).zip(&topic.partitions) {
-            if let Some(lost) = node.cluster.leaders.offline.lost(placed.group) {
-                let key = (is_internal(&topic.name), &*topic.name, lost.loss);
+            let offline = leaders.offline.lost(placed.group).map(|lost| lost.loss);
+            let is_suspect = suspects.contains(&placed.group);
+            if let Some(loss) = offline.or(is_suspect.then_some(Loss::Journals)) {
+                let key = (is_internal(&topic.name), &*topic.name, loss);
                 found.entry(key).or_default().push(number);
             }
         }
@@ -34,6 +39,19 @@ pub(crate) async fn discard_partitions(
     topic: String,
     partitions: BTreeSet<u32>,
 ) -> Result<(), ControlError> {
+    let image = context.node.image();
+    if !image.level().has(Feature::LostPartitions) {
+        return Err(ControlError::refused(super::NOT_FINALIZED));
+    }
+    let placed = |number: &u32| image.partition(&topic, number.cast_signed());
+    for partition in partitions.iter().filter_map(placed) {
+        context
+            .node
+            .cluster
+            .leaders
+            .suspects()
+            .remove(&partition.group);
+    }
     let result = context.node.controller.discard_lost(topic, partitions);
     result.await.map_err(|error| match error {
         DiscardLostError::Shard(_) => ControlError::unavailable(error),

@@ -1,6 +1,8 @@
 //! Describes a slow disk and corrupt segments, and discards lost records.
 
 pub mod free_space;
+pub(crate) mod freed_space;
+pub mod growth;
 mod losses;
 pub mod scrub;
 pub mod watchdog;
@@ -25,6 +27,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
+
+const NOT_FINALIZED: &str =
+    "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`";
 
 /// Describes what is wrong on this node. It waits only briefly for shards and coordinators, which may be blocked.
 pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster>) -> DiskReport {
@@ -80,6 +85,10 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         lost: losses::report(node, &image),
         lacks_inodes: matches!(timeout(DISK_REPORT_WAIT_MAX, inodes).await, Ok(Some(true))),
         min_in_sync: health::high_min_in_sync(context),
+        leaderless: health::leaderless_replicas(context),
+        unreachable: Some(health::unreachable_peers(node)),
+        connection_limit: health::reached_connection_limit(node),
+        growth: growth::forecast(context),
         full_shares,
         hidden,
         queues: queue_troubles(context),
@@ -118,9 +127,7 @@ pub(crate) async fn discard(
         return Err(ControlError::refused(DiscardError::NotRecords));
     }
     if !image.level().has(Feature::Repair) {
-        return Err(ControlError::refused(
-            "the upgrade of the cluster is not finalized; run `laminarmq cluster finalize-upgrade`",
-        ));
+        return Err(ControlError::refused(NOT_FINALIZED));
     }
     let found = image.partition(topic, partition);
     let found = found.ok_or_else(|| ControlError::refused("there is no such partition"))?;

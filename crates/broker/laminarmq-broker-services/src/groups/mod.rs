@@ -11,6 +11,7 @@ use super::security::access::{Cluster, Group, Permit, op};
 use super::topics::internal;
 use crate::queues::groups::delete_share_group;
 pub use consumers::{HeartbeatError, describe_consumers, heartbeat};
+use laminarmq_broker_node::cluster::LogBound;
 use laminarmq_core::groups::{
     Answer, Description, GROUPS_PARTITIONS, GroupError, GroupLag, GroupSummary, Request,
 };
@@ -91,6 +92,9 @@ pub async fn lag(
 ) -> Result<Vec<GroupLag>, GroupError> {
     let groups = context.node.groups.overview().await?;
     let image = context.node.image();
-    let lag = |group| GroupLag::of(group, &image, |partition| ends.of(context, partition));
+    let bounds = |partition| {
+        [LogBound::Start, LogBound::End].map(|bound| ends.of(context, partition, bound))
+    };
+    let lag = |group| GroupLag::of(group, &image, bounds);
     Ok(groups.into_iter().map(lag).collect())
 }

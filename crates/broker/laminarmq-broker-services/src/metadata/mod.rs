@@ -146,9 +146,9 @@ pub fn describe_partitions<'a>(
     })
 }
 
-/// The nodes from which this one receives no heartbeats.
+/// The nodes that this one reaches neither directly nor through another one.
 pub fn unreachable_nodes(context: RequestContext<'_>) -> Arc<[NodeId]> {
-    context.node.cluster.liveness.unreachable_nodes()
+    context.node.cluster.nodes_down()
 }
 
 /// The nodes that are missing the data directory of their replica, without which the partition has no leader.

@@ -11,6 +11,7 @@ use super::state::{Behind, CatchUp};
 use crate::RequestContext;
 use crate::metadata::leader;
 use laminarmq_broker_node::base::env::pause;
+use laminarmq_broker_node::cluster::LogBound;
 use laminarmq_broker_node::cluster::{Cluster, end_offset};
 use laminarmq_broker_node::limits::{CATCH_UP_CHECK_INTERVAL, CATCH_UP_ELECTION_CHECKS};
 use laminarmq_core::features::{Feature, FeatureLevel};
@@ -145,7 +146,11 @@ impl Checks<'_> {
             is_outdated.then_some((*group, term))
         };
         let terms: BTreeMap<_, _> = groups.iter().filter_map(outdated).collect();
-        for (group, end) in self.cluster.end_offsets(terms.keys().copied()).await {
+        for (group, end) in self
+            .cluster
+            .offsets(LogBound::End, terms.keys().copied())
+            .await
+        {
             self.progress(group).target = Some((terms[&group], end));
         }
     }

@@ -5,11 +5,12 @@ use crate::metadata::{NoLeader, describe_partitions, unreachable_nodes};
 use crate::security::access::{Topic, TransactionalId, op};
 use crate::transactions;
 use laminarmq_broker_engine::coordinators::ServiceRequest;
+use laminarmq_broker_node::limits::LEADERLESS_REPORTED_MAX;
 use laminarmq_control::health::{PartitionView, is_overdue};
-use laminarmq_control::messages::{Hidden, Share};
+use laminarmq_control::messages::{ConnectionLimit, Hidden, Share};
 use laminarmq_core::metadata::TopicImage;
 use laminarmq_core::transactions::{Description, StateName};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -71,6 +72,41 @@ pub(crate) fn high_min_in_sync(caller: RequestContext<'_>) -> BTreeMap<String, u
         .filter(|(name, min)| *min > 2 && is_visible(*name))
         .map(|(name, min)| (name.clone(), min))
         .collect()
+}
+
+/// See [`DiskReport::leaderless`](laminarmq_control::messages::DiskReport::leaderless). Only of topics that the caller may describe.
+pub(crate) fn leaderless_replicas(caller: RequestContext<'_>) -> BTreeSet<String> {
+    let image = caller.node.image();
+    let mut names = BTreeSet::new();
+    for topic in image.topics().map(|image| &image.topic) {
+        for (number, placed) in topic.partitions.iter().enumerate() {
+            let route = caller.node.router.route(placed.group);
+            let status = route.map(|route| route.watch.status());
+            if status.is_some_and(|status| !status.leads && status.leader.is_none())
+                && names.len() < LEADERLESS_REPORTED_MAX
+                && caller
+                    .may_in(&image, op::Describe, Topic(&topic.name))
+                    .is_some()
+            {
+                names.insert(format!("{}/{number}", topic.name));
+            }
+        }
+    }
+    names
+}
+
+/// The nodes whose heartbeats do not arrive here.
+pub(crate) fn unreachable_peers(node: &NodeContext) -> BTreeSet<i32> {
+    let nodes = node.cluster.liveness.unreachable_nodes();
+    nodes.iter().map(|other| other.get()).collect()
+}
+
+pub(crate) fn reached_connection_limit(node: &NodeContext) -> Option<ConnectionLimit> {
+    let clients = &node.clients;
+    clients
+        .admission
+        .keeps_clients_waiting()
+        .then_some(clients.limit)
 }
 
 /// Counts the problems that the caller cannot find with Kafka's requests.

@@ -14,19 +14,6 @@ use std::sync::MutexGuard;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The sum over the partitions with a committed offset. `None` if an end offset is unknown.
-pub(super) fn total_lag(group: &GroupLag) -> Option<u64> {
-    if group.is_share_group {
-        return None;
-    }
-    let committed = group
-        .topics
-        .values()
-        .flatten()
-        .filter(|it| it.committed.is_some());
-    committed.map(|it| it.lag).sum()
-}
-
 #[expect(clippy::cast_precision_loss, reason = "a rate need not be exact")]
 fn rate(before: u64, now: u64, elapsed: Duration) -> f64 {
     now.saturating_sub(before) as f64 / elapsed.max(HISTORY_INTERVAL / 2).as_secs_f64()
@@ -143,7 +130,7 @@ impl Recorded {
                 .for_each(|it| push(it, it.back().copied().unwrap_or(0)));
             return self.samples.back().map_or(0, |it| it.lag);
         };
-        let mut lags = BTreeMap::from_iter(groups.iter().map(|it| (&it.group, total_lag(it))));
+        let mut lags = BTreeMap::from_iter(groups.iter().map(|it| (&it.group, it.unread())));
         let sum = lags.values().flatten().sum();
         self.lags.retain(|group, series| {
             let Some(lag) = lags.remove(group) else {

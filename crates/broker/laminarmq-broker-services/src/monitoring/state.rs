@@ -1,24 +1,36 @@
 //! What the background tasks of the monitoring keep. The context of the node has it, so it must not depend on that.
 
+use laminarmq_broker_node::cluster::LogBound;
 use laminarmq_broker_node::cluster::control::usage::Sample;
+use laminarmq_kafka::Uuid;
 use laminarmq_replica::{GroupId, Offset};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 #[derive(Debug, Default)]
 pub struct Monitoring {
     pub end_offsets: EndOffsets,
     pub catch_up: CatchUp,
     pub history: History,
+    /// The oldest first.
+    pub(crate) topic_sizes: Mutex<VecDeque<TopicSizes>>,
     /// Whether active idempotent producers fill their share of the memory.
     pub(crate) rejects_producers: AtomicBool,
+}
+
+/// The bytes of each topic on this node, at a time of the steady clock.
+#[derive(Debug)]
+pub(crate) struct TopicSizes {
+    pub(crate) time: Duration,
+    pub(crate) bytes: BTreeMap<Uuid, u64>,
 }
 
 #[derive(Debug, Default)]
 pub struct EndOffsets {
     /// What the leaders have reported; only of existing partitions.
-    pub(super) reported: Mutex<BTreeMap<GroupId, Offset>>,
+    pub(super) reported: Mutex<BTreeMap<(GroupId, LogBound), Offset>>,
 }
 
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Reports the sizes and rates of the partitions that this node leads, and the lag of the groups that it coordinates.
 
-use super::history::total_lag;
+use crate::disks::freed_space;
 use crate::security::access::{Cluster, Group, Topic, op};
 use crate::{NodeContext, RequestContext, groups};
 use laminarmq_broker_node::cluster::control::ControlError;
@@ -56,6 +56,7 @@ pub(crate) async fn handle(
             context.permit(op::Describe, Topic(&topic))?;
             json!(of_groups(context, |_| true, Some(&topic), LISTED_MAX + 1).await?)
         }
+        UsageRequest::FreedBy(deletions) => json!(freed_space::preview(context, deletions).await?),
         UsageRequest::GroupHistory(group) => json!(
             context
                 .permit(op::Describe, Group(&group))
@@ -153,7 +154,8 @@ async fn of_groups(
         GroupUsage {
             state: it.state.as_str().to_owned(),
             members: lag.map_or(0, |it| it.members),
-            lag: lag.and_then(|it| total_lag(it)),
+            lag: lag.and_then(|lag| lag.after_commits()),
+            unread: lag.and_then(|lag| lag.unread()),
             name: it.group,
         }
     });

@@ -59,7 +59,7 @@ pub use coordinator::{Coordinator, GroupMemory};
 pub use hosted::Output;
 use hosted::{GroupHost, Outputs};
 pub use kafka_records::{record_times, to_batches};
-pub use lag::{GroupLag, PartitionLag};
+pub use lag::{GroupLag, PartitionLag, read_position};
 pub use partitioner::{GROUPS_PARTITIONS, partition_for};
 pub use record::{CommittedOffset, OffsetKey};
 pub use request::{

@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 pub enum Loss {
     /// Its directory is missing, or is that of another partition.
     Directory,
+    /// It has several replicas and continues, but a majority of them has lost the journal in a crash.
+    Journals,
     /// The end of its log may be missing, because a segment or the journal is.
     #[serde(other)]
     End,
@@ -29,6 +31,8 @@ pub struct LostReplica {
 pub enum OnLoss {
     /// It continues at the end of what is left. After a restore, its groups are lowered to that.
     Continue,
+    /// The same, unless its whole directory is missing. The signs of a shorter log prove nothing.
+    RequireDirectory,
     StayOffline,
     /// An operator has accepted the loss. It continues at higher offsets.
     Discard,
@@ -47,8 +51,12 @@ pub fn lacks_end<E: LogEnv>(
     flush: Flush,
     was_unclean: bool,
 ) -> bool {
-    // A dropped segment proves nothing: SIGKILL during a roll leaves one without a header.
-    let is_short = saved.commit.get() >= log.end_index() || log.recovery().lacks_last_segment;
     let is_permitted = flush == Flush::Os && was_unclean;
-    has_led(saved) && (saved.in_doubt || (is_short && !is_permitted))
+    has_led(saved) && (saved.in_doubt || (is_short(log, saved) && !is_permitted))
+}
+
+/// Whether the log shows that it once had more entries.
+pub fn is_short<E: LogEnv>(log: &Log<E>, saved: &GroupState) -> bool {
+    // A dropped segment proves nothing: SIGKILL during a roll leaves one without a header.
+    saved.commit.get() >= log.end_index() || log.recovery().lacks_last_segment
 }

@@ -39,7 +39,7 @@ pub use image::{Image, TopicImage};
 pub use local_changes::{
     DeletedGroups, Leftover, LocalChange, OpenReplicas, Reassignment, local_changes,
 };
-pub use losses::{Loss, LostReplica, OnLoss, has_led, lacks_end};
+pub use losses::{Loss, LostReplica, OnLoss, has_led, is_short, lacks_end};
 pub use machine::{MetadataError, MetadataMachine, Outcome};
 pub use move_plan::{MoveError, check_nodes_left, plan_move, plan_node_state};
 pub use partition::{Assignment, Move, TopicPartition};

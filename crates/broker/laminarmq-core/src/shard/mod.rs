@@ -60,7 +60,7 @@ pub use caches::CacheLimits;
 pub use error::ShardError;
 pub use output::{Output, QueueOutput};
 pub use producer_share::{ProducerShare, ProducerUsage};
-pub use reclaim::Scarcity;
+pub use reclaim::{Scarcity, TrimPreviewReply, TrimmedSegment};
 pub use replica_replacement::next_step as next_membership_change;
 pub use retention::Retention;
 pub use step::Shard;
@@ -106,7 +106,7 @@ pub trait ShardTypeConfig {
 }
 
 /// Called once a replica that was in doubt has recovered its entries, or was removed.
-pub type OnRecovered = Box<dyn FnOnce() + Send>;
+pub type OnRecovered = Box<dyn FnOnce(laminarmq_replica::DoubtOutcome) + Send>;
 
 /// Receives the description of a replica.
 pub type DescribeReply = Box<dyn FnOnce(Result<ReplicaDescription, ShardError>) + Send>;
@@ -202,6 +202,15 @@ pub enum Input<O: ShardTypeConfig> {
         index: u64,
         /// Receives the segment.
         reply: ScrubReply<O::Env>,
+    },
+    /// Returns the segments of which a trim would delete entries. Any replica answers.
+    PreviewTrim {
+        /// The partition.
+        group: GroupId,
+        /// The first offset that would be kept.
+        before: Offset,
+        /// Receives the segments.
+        reply: TrimPreviewReply,
     },
     /// Returns the segments of a partition that may be compacted.
     Compactable {

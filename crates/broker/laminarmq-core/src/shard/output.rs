@@ -92,6 +92,13 @@ pub enum Output<O: ShardTypeConfig> {
         /// The result.
         result: Result<ReplicaDescription, ShardError>,
     },
+    /// The segments of which a trim would delete entries.
+    TrimPreview {
+        /// Receives the result.
+        reply: super::TrimPreviewReply,
+        /// The result.
+        result: Result<Vec<super::TrimmedSegment>, ShardError>,
+    },
     /// The segments of a partition that may be compacted.
     Compactable {
         /// Receives the result.

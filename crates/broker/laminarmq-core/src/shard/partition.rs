@@ -166,7 +166,7 @@ impl<O: ShardTypeConfig> Partition<O> {
     /// Clears the in-doubt state: all entries that may have been lost are recovered or no longer matter.
     pub(super) fn forget_doubt(&mut self) {
         if let Some(on_recovered) = self.doubt.take() {
-            on_recovered();
+            on_recovered(self.replica.doubt_outcome());
         }
     }
 

@@ -48,6 +48,29 @@ fn bytes_before<E: LogEnv>(log: &Log<E>, index: u64, segment: &SegmentInfo) -> u
     }
 }
 
+/// A segment of which a trim would delete entries.
+#[derive(Debug, Clone, Copy)]
+pub struct TrimmedSegment {
+    pub info: SegmentInfo,
+    /// All of the store if no entry is left.
+    pub deleted_bytes: u64,
+}
+
+/// Receives the segments of which a trim would delete entries.
+pub type TrimPreviewReply = Box<dyn FnOnce(Result<Vec<TrimmedSegment>, super::ShardError>) + Send>;
+
+/// The segments with entries before `first`.
+pub(super) fn trimmed_segments<E: LogEnv>(log: &Log<E>, first: LogIndex) -> Vec<TrimmedSegment> {
+    let affected = log
+        .segments()
+        .take_while(|segment| segment.base_index < first.get());
+    let describe = |info| TrimmedSegment {
+        deleted_bytes: bytes_before(log, first.get(), &info),
+        info,
+    };
+    affected.map(describe).collect()
+}
+
 /// Whether the log starts far enough inside its write segment.
 pub(super) fn needs_roll<E: LogEnv>(log: &Log<E>, scarcity: Scarcity) -> bool {
     let start = log.start_index();

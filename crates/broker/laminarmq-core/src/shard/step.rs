@@ -222,6 +222,16 @@ impl<O: ShardTypeConfig> Shard<O> {
                 let result = Box::new(self.reader(group).map(|it| it.scrub(index)));
                 out.push(Output::Scrub { reply, result });
             }
+            Input::PreviewTrim {
+                group,
+                before,
+                reply,
+            } => {
+                let result = self
+                    .reader(group)
+                    .map(|partition| partition.preview_trim(before));
+                out.push(Output::TrimPreview { reply, result });
+            }
             Input::Compactable { group, reply } => {
                 let partition = self.partition(group);
                 let result = partition.map(|(partition, _)| partition.compactable());

@@ -177,7 +177,9 @@ impl Bench {
                 Seen::Lookup(reply, found.map(|found| found.map(|found| found.offset.0)))
             }
             Output::Measured { reply, results } => Seen::Measured(reply, results),
-            Output::Described { .. } => panic!("nothing asks for a description"),
+            Output::Described { .. } | Output::TrimPreview { .. } => {
+                panic!("nothing asks for a description")
+            }
             Output::Compactable { .. } | Output::Scrub { .. } | Output::Installed { .. } => {
                 panic!("nothing is compacted or scrubbed")
             }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use laminarmq_client::{Client, ClientError, DescribedMember, Topic, clock};
+use laminarmq_control::usage::read_position;
 use laminarmq_kafka::Uuid;
 use tokio::task::JoinSet;
 
@@ -158,7 +159,7 @@ impl Row {
     /// The first offset that the group has not read, and that was not deleted.
     fn position(&self) -> Option<i64> {
         let Bounds { start, end } = self.bounds?;
-        Some(self.committed.unwrap_or(start).max(start).min(end))
+        Some(read_position(self.committed, start, end))
     }
 
     pub(super) fn lag(&self) -> Option<i64> {

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use laminarmq_client::{Client, ClientError, Missing, Topic};
+use laminarmq_control::usage::Deletion;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::page::Page;
 use laminarmq_text::output::table::{Align, Table};
@@ -9,6 +10,7 @@ use laminarmq_text::output::{self, Out, human};
 use serde_json::json;
 
 use super::existing;
+use super::freed_space::FreedByTopic;
 use super::sizes::Sizes;
 use crate::confirm::ConfirmArgs;
 use crate::pattern::{self, Patterns};
@@ -64,8 +66,9 @@ async fn delete_named(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure> {
     let client = args.brokers.connect().await?;
     let removals = args.names.iter().map(|name| (name, Removal::Everything));
     losses::warn(&client, removals.collect()).await;
+    let freed = freed_by(&client, args.names.iter()).await;
     for name in &args.names {
-        delete(&client, name, args, out).await?;
+        delete(&client, name, args, &freed, out).await?;
     }
     Ok(())
 }
@@ -93,14 +96,19 @@ async fn delete_matching(args: &DeleteArgs, out: &mut Out) -> Result<(), Failure
     if decision.applies() {
         existing::check_not_replaced(&client, &topics).await?;
     }
+    let freed = freed_by(&client, topics.iter().map(|topic| &topic.name)).await;
     for topic in &topics {
         if decision.applies() {
-            delete(&client, &topic.name, args, out).await?;
+            delete(&client, &topic.name, args, &freed, out).await?;
         } else if args.json.json {
             out.json(&json!({ "topic": topic.name, "deleted": false }))?;
         }
     }
     decision.finish("delete the listed topics", out)
+}
+
+async fn freed_by(client: &Client, names: impl Iterator<Item = &String>) -> FreedByTopic {
+    FreedByTopic::ask(client, &Vec::from_iter(names.cloned().map(Deletion::Topic))).await
 }
 
 fn table(topics: &[Topic], sizes: &Sizes) -> Table {
@@ -123,6 +131,7 @@ async fn delete(
     client: &Client,
     name: &str,
     args: &DeleteArgs,
+    freed: &FreedByTopic,
     out: &mut Out,
 ) -> Result<(), Failure> {
     let dry_run = args.confirm.dry_run;
@@ -140,7 +149,11 @@ async fn delete(
         Err(error) => return Err(existing::failure(error)),
     };
     if args.json.json {
-        return out.json(&json!({ "topic": name, "deleted": is_deleted }));
+        out.json(&json!({ "topic": name, "deleted": is_deleted }))?;
+    } else {
+        out.line(format_args!("{text} `{name}`"))?;
     }
-    out.line(format_args!("{text} `{name}`"))
+    out.flush()?;
+    freed.report(name);
+    Ok(())
 }

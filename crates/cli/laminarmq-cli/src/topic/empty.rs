@@ -13,6 +13,7 @@ use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
 use super::existing;
+use super::freed_space::FreedByTopic;
 use super::trim::{self, Row};
 use crate::confirm::ConfirmArgs;
 use crate::gaps::Gaps;
@@ -75,6 +76,11 @@ async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
     if decision.applies() {
         existing::check_not_replaced(&client, &topics).await?;
     }
+    let deletions = topics
+        .iter()
+        .zip(&listed)
+        .flat_map(|(topic, rows)| trim::deletions(&topic.name, rows));
+    let freed = FreedByTopic::ask(&client, &Vec::from_iter(deletions)).await;
     let mut gaps = Gaps::default();
     for (topic, mut rows) in topics.iter().zip(listed) {
         let partitions = rows.len();
@@ -85,11 +91,16 @@ async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
             out.json(&json!({
                 "topic": topic.name,
                 "emptied": decision.applies() && rows.len() == partitions,
+                "space": freed.json(&topic.name),
                 "partitions": rows.iter().map(Row::json).collect::<Value>(),
             }))?;
         } else if decision.applies() {
             let count = human::plural(trim::deleted(&rows), "record");
             out.line(format_args!("deleted {count} of topic `{}`", topic.name))?;
+        }
+        if decision.applies() && rows.len() == partitions {
+            out.flush()?;
+            freed.report(&topic.name);
         }
     }
     gaps.report("only some partitions were emptied")?;

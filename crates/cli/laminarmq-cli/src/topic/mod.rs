@@ -9,6 +9,7 @@ mod describe;
 mod discard_corrupt;
 mod empty;
 pub(super) mod existing;
+mod freed_space;
 mod list;
 mod reassign;
 mod restore;

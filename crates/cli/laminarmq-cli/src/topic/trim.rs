@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use clap::Args;
 use laminarmq_client::Client;
 use laminarmq_client::clock;
+use laminarmq_control::usage::Deletion;
 use laminarmq_text::failure::Failure;
 use laminarmq_text::output::table::{Align, Table};
 use laminarmq_text::output::{Out, human};
 use serde_json::{Value, json};
 
 use super::existing;
+use super::freed_space::FreedByTopic;
 use crate::gaps::Gaps;
 use crate::offset_position::{self, Bounds, Position};
 use crate::queue::losses::{self, Removal};
@@ -77,10 +79,14 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
         });
     }
     losses::warn(&client, vec![(&topic.name, removal(&rows))]).await;
+    let freed = FreedByTopic::ask(&client, &deletions(&topic.name, &rows)).await;
     if !args.dry_run {
         rows = apply(&client, &topic.name, rows, &mut gaps).await?;
     }
-    report(args, &rows)?;
+    report(args, &rows, &freed)?;
+    if gaps.is_empty() {
+        freed.report(&topic.name);
+    }
     gaps.report("only some partitions were trimmed")
 }
 
@@ -117,6 +123,15 @@ pub(super) fn removal(rows: &[Row]) -> Removal {
     Removal::Before(rows.iter().map(|row| (row.partition, row.start)).collect())
 }
 
+pub(super) fn deletions(topic: &str, rows: &[Row]) -> Vec<Deletion> {
+    let deletion = |row: &Row| Deletion::Records {
+        topic: topic.to_owned(),
+        partition: row.partition,
+        before: row.start.max(0).unsigned_abs(),
+    };
+    rows.iter().map(deletion).collect()
+}
+
 /// A trimmed partition.
 pub(super) struct Row {
     pub(super) partition: i32,
@@ -142,12 +157,13 @@ impl Row {
     }
 }
 
-fn report(args: &TrimArgs, rows: &[Row]) -> Result<(), Failure> {
+fn report(args: &TrimArgs, rows: &[Row], freed: &FreedByTopic) -> Result<(), Failure> {
     let mut out = Out::stdout();
     if args.json.json {
         out.json(&json!({
             "topic": args.name,
             "trimmed": !args.dry_run,
+            "space": freed.json(&args.name),
             "partitions": rows.iter().map(Row::json).collect::<Value>(),
         }))?;
         return out.flush();

@@ -2,11 +2,13 @@
 
 use super::addresses::{SharedAddress, find_shared};
 use super::backups::BackupReports;
-use super::observation::{Observation, is_overdue};
+use super::links;
+use super::observation::{Observation, is_overdue, lacks_majority};
 use super::queues::{QueueCause, QueueTrouble};
 use crate::backups::RestoredTopics;
 use crate::messages::{
-    BlockedNode, CorruptReplica, DiskReport, Hidden, Loss, Share, SlowDisk, is_internal,
+    BlockedNode, ConnectionLimit, CorruptReplica, DiskReport, Growth, Hidden, Loss, Share,
+    SlowDisk, is_internal,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +19,14 @@ pub struct Findings {
     pub controller: bool,
     /// Nodes that do not respond, with the reason.
     pub nodes: Vec<(i32, String)>,
+    /// Pairs of nodes that respond, but do not reach each other.
+    pub broken_links: BTreeSet<(i32, i32)>,
+    /// Whether the nodes that do not respond have a majority of the replicas of a partition, or of the metadata.
+    pub has_lost_majority: bool,
+    /// Nodes at which clients wait for a connection.
+    pub connection_limits: Vec<(i32, ConnectionLimit)>,
+    /// Disks that fill within a day. They get only a reminder.
+    pub growth: Vec<(i32, Growth)>,
     /// Partitions without a leader.
     pub leaders: Vec<String>,
     /// Voters of the metadata group that are not in sync.
@@ -25,7 +35,7 @@ pub struct Findings {
     pub replicas: Vec<String>,
     /// Partitions without a leader whose data is in a data directory that is missing, by node.
     pub directories: BTreeMap<i32, Vec<String>>,
-    /// Partitions whose only replica has lost records, by node and kind of loss.
+    /// Partitions that have lost records, by node and kind of loss.
     pub lost: BTreeMap<(i32, Loss), Vec<String>>,
     pub addresses: Vec<SharedAddress>,
     /// Nodes whose drain or removal cannot end.
@@ -63,6 +73,7 @@ impl Findings {
                 .controller
                 .is_none_or(|it| seen.silent.contains_key(&it)),
             nodes: seen.silent.clone().into_iter().collect(),
+            broken_links: links::find_broken(seen),
             addresses: find_shared(&seen.nodes, &seen.responders, registry),
             full_disks: seen.full_disks.clone(),
             overdue: overdue.map(|it| it.id.clone()).collect(),
@@ -77,6 +88,9 @@ impl Findings {
                 .filter(|it| !members.voters_in_sync.contains(it));
             found.voters = lagging.map(|it| it.get()).collect();
             found.blocked.clone_from(&members.blocked);
+            let voters = members.registry.voters.iter();
+            found.has_lost_majority =
+                lacks_majority(voters.map(|node| !seen.silent.contains_key(&node.get())));
         }
         for (node, report) in &seen.reports {
             match report {
@@ -99,8 +113,20 @@ impl Findings {
         let lost = BTreeSet::from_iter(self.lost.values().flatten());
         for partition in of_users.into_iter().chain(internal) {
             let name = || format!("{}/{}", partition.topic, partition.number);
+            // Metadata still names a leader that has restarted or lost its majority, until another is elected.
+            let may_lead = |node: &i32| {
+                let report = seen
+                    .reports
+                    .get(node)
+                    .and_then(|report| report.as_ref().ok());
+                is_up(node)
+                    && report.is_none_or(|report| {
+                        report.leaderless.is_empty() || !report.leaderless.contains(&name())
+                    })
+            };
             self.leaders
-                .extend(partition.is_leaderless(is_up).then(name));
+                .extend(partition.is_leaderless(may_lead).then(name));
+            self.has_lost_majority |= partition.has_lost_majority(is_up);
             self.replicas
                 .extend(partition.is_under_replicated(is_up).then(name));
             // Metadata does not tell a lost partition from one whose data directory is missing.
@@ -119,6 +145,10 @@ impl Findings {
             lost,
             lacks_inodes,
             min_in_sync,
+            leaderless: _,
+            unreachable: _,
+            connection_limit,
+            growth,
             full_shares,
             hidden,
             queues,
@@ -136,6 +166,10 @@ impl Findings {
             names.extend(partitions.names());
         }
         self.without_inodes.extend(lacks_inodes.then_some(*node));
+        self.connection_limits
+            .extend(connection_limit.map(|limit| (*node, limit)));
+        self.growth
+            .extend(growth.clone().map(|growth| (*node, growth)));
         self.min_in_sync.extend(min_in_sync.clone());
         self.backups.by_node.insert(*node, backup.clone());
         self.backups.abandoned.clone_from(abandoned_backup);
@@ -168,13 +202,17 @@ impl Findings {
         if !self.directories.is_empty() {
             "restart the node with the missing data directory (is its disk mounted?); if that is lost, `laminarmq cluster recover` \
              restores the cluster from the copies on the other nodes"
+        } else if self.lost.keys().any(|(_, loss)| *loss == Loss::Journals) {
+            "check the latest records of these partitions, then run `laminarmq cluster discard-lost`"
         } else if !self.lost.is_empty() {
             "put the missing files back and restart the node, or discard their records with `laminarmq cluster discard-lost`"
         } else if !self.addresses.is_empty() {
             "give each node an address of its own"
-        } else if !self.nodes.is_empty() && (self.controller || !self.leaders.is_empty()) {
+        } else if self.has_lost_majority {
             "start the nodes that are down, and check their logs; if they are lost, `laminarmq cluster recover` restores the \
              cluster from the copies on the other nodes"
+        } else if self.nodes.is_empty() && !self.broken_links.is_empty() {
+            "check the network and the firewalls between the nodes that are named"
         } else if self.nodes.is_empty() && self.has_faulty_disks() {
             "check the disks of the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.blocked.is_empty() {
@@ -184,7 +222,8 @@ impl Findings {
         } else if self.nodes.is_empty()
             && !(self.full_disks.is_empty()
                 && self.without_inodes.is_empty()
-                && self.full_shares.is_empty())
+                && self.full_shares.is_empty()
+                && self.connection_limits.is_empty())
         {
             "make room on the nodes that are named; each problem is listed with its next step"
         } else if self.nodes.is_empty() && !self.queues.is_empty() {
@@ -215,6 +254,7 @@ mod tests {
         let down = Findings {
             leaders: vec!["t/0".to_owned()],
             nodes: vec![(2, "connection refused".to_owned())],
+            has_lost_majority: true,
             ..Findings::default()
         };
         for hint in [offline.hint(), down.hint()] {
@@ -223,6 +263,23 @@ mod tests {
                 "{hint}"
             );
         }
+    }
+
+    #[test]
+    fn recovery_is_suggested_only_without_a_majority() {
+        let suggests = |replicas: &[i32]| {
+            let seen = Observation {
+                silent: [(2, String::new())].into(),
+                partitions: vec![PartitionView {
+                    replicas: replicas.to_vec(),
+                    ..PartitionView::default()
+                }],
+                ..Observation::default()
+            };
+            let found = Findings::of(&seen);
+            format!("{:?} {}", found.problems(), found.hint()).contains("cluster recover")
+        };
+        assert!(suggests(&[1, 2]) && !suggests(&[1, 2, 3]));
     }
 
     #[test]

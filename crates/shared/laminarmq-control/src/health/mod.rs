@@ -6,6 +6,7 @@
 mod addresses;
 mod backups;
 mod findings;
+mod links;
 mod observation;
 mod problems;
 mod queues;

@@ -47,9 +47,20 @@ impl PartitionView {
         !self.leader.as_ref().is_some_and(is_up)
     }
 
+    /// Whether too few of its replicas are on nodes that run.
+    pub(super) fn has_lost_majority(&self, is_up: impl Fn(&i32) -> bool) -> bool {
+        lacks_majority(self.replicas.iter().map(is_up))
+    }
+
     pub fn is_under_replicated(&self, is_up: impl Fn(&i32) -> bool) -> bool {
         self.in_sync.len() < self.wanted || !self.replicas.iter().all(is_up)
     }
+}
+
+/// Whether at most half of these members are up.
+pub(super) fn lacks_majority(are_up: impl ExactSizeIterator<Item = bool>) -> bool {
+    let all = are_up.len();
+    all > 0 && 2 * are_up.filter(|is_up| *is_up).count() <= all
 }
 
 #[derive(Debug)]

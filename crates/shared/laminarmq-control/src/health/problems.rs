@@ -2,7 +2,7 @@
 
 use super::findings::Findings;
 use crate::backups::RestoredTopics;
-use crate::messages::{CorruptReplica, Hidden, Loss, Share, SlowDisk};
+use crate::messages::{CorruptReplica, Growth, Hidden, Loss, Share, SlowDisk};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -14,12 +14,14 @@ const NAMED_MAX: usize = 5;
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
     NodeDown,
+    BrokenLink,
     FullDisk,
     MissingDirectory,
     LostRecords,
     Leaderless,
     NoController,
     FullShare,
+    ConnectionLimit,
     OverdueTransaction,
     Corrupt,
     SlowDisk,
@@ -31,6 +33,8 @@ pub enum Kind {
     SharedAddress,
     BlockedNode,
     Hidden,
+    /// Only a reminder, because the growth may end by itself.
+    FillingDisk,
     /// Only a reminder.
     UnfinishedRestore,
     /// Only a reminder.
@@ -109,6 +113,13 @@ impl Findings {
             suspended,
         } = &self.restored;
         let mut all = Problems::default();
+        for (node, growth) in &self.growth {
+            all.add(
+                Kind::FillingDisk,
+                growth_text(*node, growth),
+                "add space, or limit the topics with retention.bytes or a shorter retention",
+            );
+        }
         if unfinished.count > 0 {
             all.add(
                 Kind::UnfinishedRestore,
@@ -144,6 +155,20 @@ impl Findings {
                 format!("node {node} does not respond"),
                 "start the node, and check its log and its version",
             );
+        }
+        for (one, other) in &self.broken_links {
+            all.add(
+                Kind::BrokenLink,
+                format!("nodes {one} and {other} run, but the link between them is broken"),
+                "check the network and the firewalls between their ports for nodes; stop no further node",
+            );
+        }
+        for (node, limit) in &self.connection_limits {
+            let summary = format!(
+                "node {node} has reached its limit of {} connections, so further clients wait",
+                limit.connections
+            );
+            all.add(Kind::ConnectionLimit, summary, limit.next_step());
         }
         if self.controller {
             all.add(
@@ -243,7 +268,7 @@ impl Findings {
     fn describe_missing_data(&self, all: &mut Problems) {
         for ((node, loss), names) in &self.lost {
             let (what, step) = loss_texts(*loss);
-            let title = format!("partitions that are offline because {what} on node {node}");
+            let title = format!("partitions that {what} on node {node}");
             all.add_list(Kind::LostRecords, &title, names, step);
         }
         for (node, names) in &self.directories {
@@ -255,11 +280,12 @@ impl Findings {
     }
 
     fn describe_partitions(&self, all: &mut Problems) {
-        let step = match self.nodes.is_empty() {
-            true => "resolve the other problems, or wait for the elections",
-            false => {
-                "start the nodes that are down; if they are lost, see `laminarmq cluster recover`"
-            }
+        let step = if self.has_lost_majority {
+            "start the nodes that are down, or repair the network to them; if they are lost, see `laminarmq cluster recover`"
+        } else if self.nodes.is_empty() {
+            "resolve the other problems, or wait for the elections"
+        } else {
+            "start the nodes that are down, or wait for the elections"
         };
         all.add_list(
             Kind::Leaderless,
@@ -274,7 +300,12 @@ impl Findings {
                 .filter(|it| !leaderless.contains(it))
                 .cloned(),
         );
-        let step = "start the nodes that are down, or wait until they have caught up; stop no further node";
+        let step = match self.nodes.is_empty() && !self.broken_links.is_empty() {
+            true => "repair the broken links; stop no further node",
+            false => {
+                "start the nodes that are down, or wait until they have caught up; stop no further node"
+            }
+        };
         all.add_list(
             Kind::UnderReplicated,
             "partitions with replicas missing",
@@ -308,16 +339,33 @@ impl Findings {
     }
 }
 
-/// What has happened to the only replica of a partition, and the ways on.
+fn growth_text(node: i32, growth: &Growth) -> String {
+    let time = match growth.seconds_left.div_ceil(60).max(2) {
+        minutes @ ..120 => format!("{minutes} minutes"),
+        minutes => format!("{} hours", minutes.div_ceil(60)),
+    };
+    let summary = format!("at its present growth, the disk of node {node} is full within {time}");
+    match &growth.topics[..] {
+        [] => summary,
+        topics => format!("{summary}; these topics grow most: {}", topics.join(", ")),
+    }
+}
+
+/// What has happened to a partition, and the ways on.
 fn loss_texts(loss: Loss) -> (&'static str, &'static str) {
     match loss {
         Loss::Directory => (
-            "their only directory is missing",
+            "are offline because their only directory is missing",
             "put the directories back and restart the node; or run `laminarmq cluster discard-lost`, which discards their records \
              and lets them continue",
         ),
+        Loss::Journals => (
+            "may have lost their latest records, because most of their replicas have lost the journal, as noticed",
+            "new records get the offsets of lost ones, so check the producers and consumers; `laminarmq cluster discard-lost` \
+             accepts the loss",
+        ),
         Loss::End => (
-            "their only replica may have lost its latest records",
+            "are offline because their only replica may have lost its latest records",
             "the log of the node names the cause; `laminarmq cluster discard-lost` keeps the records that are left, and lets \
              the partitions continue",
         ),

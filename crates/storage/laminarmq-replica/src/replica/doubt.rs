@@ -35,6 +35,15 @@ use crate::replica::Replica;
 use crate::replica::persisting::EndOfDoubt;
 use crate::{Effects, LogIndex, LogPoint, PeerBody, PeerMessage, ReplicaId, Term};
 
+/// What is known when a doubt has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DoubtOutcome {
+    /// The log has all committed entries, or [`Flush::Os`] permits their loss.
+    Complete,
+    /// A majority was in doubt, and no leader has outlasted that. An entry that only those replicas had is lost.
+    Unproven,
+}
+
 /// The state of a replica in doubt.
 #[derive(Debug)]
 pub(super) struct Doubt {
@@ -48,6 +57,10 @@ pub(super) struct Doubt {
     heard: BTreeMap<ReplicaId, LogPoint>,
     /// The last entry of the leader, and its term.
     led: Option<(Term, LogPoint)>,
+    /// The term in which the doubt began, from the first [`Replica::advance`] on.
+    first_term: Option<Term>,
+    /// The other replicas that were in doubt meanwhile. Of two of them, at least one receives a request of the other.
+    others: BTreeSet<ReplicaId>,
 }
 
 impl Doubt {
@@ -59,6 +72,8 @@ impl Doubt {
             asks: true,
             heard: BTreeMap::new(),
             led: None,
+            first_term: None,
+            others: BTreeSet::new(),
         }
     }
 }
@@ -77,6 +92,21 @@ impl<E: LogEnv> Replica<E> {
     /// does not vote until it has.
     pub fn is_in_doubt(&self) -> bool {
         self.doubt.is_some()
+    }
+
+    /// How the last doubt has ended.
+    pub fn doubt_outcome(&self) -> DoubtOutcome {
+        self.doubt_outcome
+    }
+
+    fn outcome_of(&self, doubt: &Doubt) -> DoubtOutcome {
+        let was_in_doubt = |id| id == self.config.replica || doubt.others.contains(&id);
+        let is_same_leader = doubt.led.map(|(term, _)| term) == doubt.first_term;
+        let is_majority = self.members.members.has_quorum(was_in_doubt);
+        match is_majority && !is_same_leader && self.config.flush == Flush::Sync {
+            true => DoubtOutcome::Unproven,
+            false => DoubtOutcome::Complete,
+        }
     }
 
     /// The leader counts on entries that the log does not have: its end was lost without a trace.
@@ -108,6 +138,9 @@ impl<E: LogEnv> Replica<E> {
                 if self.members.members.contains(from) {
                     self.askers.insert(from, nonce);
                     self.consensus.lost(from, last.index);
+                    if let Some(doubt) = &mut self.doubt {
+                        doubt.others.insert(from);
+                    }
                 }
                 return true;
             }
@@ -183,9 +216,14 @@ impl<E: LogEnv> Replica<E> {
         if self.doubt.is_none() && self.askers.is_empty() {
             return;
         }
+        let term = self.leader_epoch();
+        if let Some(doubt) = &mut self.doubt {
+            doubt.first_term.get_or_insert(term);
+        }
         let saved = self.saved_end();
-        if self.needed().is_some_and(|needed| is_as_far(saved, needed)) {
-            self.doubt = None;
+        let is_complete = self.needed().is_some_and(|needed| is_as_far(saved, needed));
+        if let Some(doubt) = self.doubt.take_if(|_| is_complete) {
+            self.doubt_outcome = self.outcome_of(&doubt);
             self.persisting.state = true;
             self.persisting.doubt = EndOfDoubt::Unsaved;
             tracing::info!(
@@ -198,7 +236,7 @@ impl<E: LogEnv> Replica<E> {
         let leads = self.is_leader();
         // A member that does not know a term yet has an empty log; the term of a message must not
         // be 0.
-        let term = self.leader_epoch().max(Term(1));
+        let term = term.max(Term(1));
         for (to, nonce) in std::mem::take(&mut self.askers) {
             let body = PeerBody::LogStatusReply { nonce, last, leads };
             effects.messages.push((to, PeerMessage { term, body }));

@@ -79,6 +79,7 @@ pub(crate) use trim::drop_prefix;
 
 use compaction_progress::CompactionProgress;
 use damage::DamageState;
+pub use doubt::DoubtOutcome;
 use doubt::{Askers, Doubt};
 use persisting::Persisting;
 use quiesce::{HeartbeatKind, Quiescence};
@@ -145,6 +146,7 @@ pub struct Replica<E: LogEnv> {
     quiescence: Quiescence,
     /// Set while the replica may be missing acknowledged entries.
     doubt: Option<Doubt>,
+    doubt_outcome: DoubtOutcome,
     askers: Askers,
     compaction: CompactionProgress,
     damage: DamageState<E>,

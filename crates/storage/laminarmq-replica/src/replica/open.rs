@@ -12,7 +12,7 @@ use crate::payload_queue::PayloadQueue;
 use crate::replica::Replica;
 use crate::replica::compaction_progress::CompactionProgress;
 use crate::replica::damage::DamageState;
-use crate::replica::doubt::{Askers, Doubt};
+use crate::replica::doubt::{Askers, Doubt, DoubtOutcome};
 use crate::replica::inspection::inspect_now;
 use crate::replica::log_facts::LogFacts;
 use crate::replica::persisting::Persisting;
@@ -149,6 +149,7 @@ impl<E: LogEnv> Replica<E> {
             tail_cache: TailCache::new(config.tail_cache_bytes),
             first_campaign_ticks: config.election_ticks * u32::from(config.campaigns_first),
             doubt: in_doubt.then(|| Doubt::new(consensus.draw())),
+            doubt_outcome: DoubtOutcome::Complete,
             damage: DamageState::new(consensus.draw(), facts.markers),
             config,
             consensus,

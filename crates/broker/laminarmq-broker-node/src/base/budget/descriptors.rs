@@ -2,8 +2,8 @@
 
 use crate::limits::security::logins::PENDING_LOGIN_DESCRIPTORS_PART;
 use crate::limits::{
-    CONNECTION_DESCRIPTORS_PERCENT, DESCRIPTORS_FOR_USERS_MIN, DESCRIPTORS_RESERVED,
-    HTTP_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX,
+    COMMAND_PLACES_MAX, CONNECTION_DESCRIPTORS_PERCENT, DESCRIPTORS_FOR_USERS_MIN,
+    DESCRIPTORS_RESERVED, HTTP_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX, WAITING_SEATS_MAX,
 };
 
 /// Connections between two nodes: each opens three to the other.
@@ -17,8 +17,10 @@ pub struct Descriptors {
     pub log_files: usize,
     /// Connections of Kafka clients.
     pub connections: usize,
-    /// Connections of Kafka clients that have not finished their TLS handshake or their login.
+    /// Connections of Kafka clients that have not finished their TLS handshake or their login, or that wait at the limit.
     pub pending_logins: usize,
+    /// Connections of commands on this machine, beyond the limit of the clients.
+    pub commands: usize,
     /// Connections of the HTTP port.
     pub http: usize,
     /// Connections on the port for nodes that have not identified themselves.
@@ -55,6 +57,20 @@ impl Descriptors {
         }
     }
 
+    /// Takes descriptors from the partition files, so that commands get past the clients that wait at the limit.
+    pub fn with_commands(self) -> Self {
+        let spare = self.log_files / PENDING_LOGIN_DESCRIPTORS_PART;
+        let commands = (spare / 2).clamp(1, COMMAND_PLACES_MAX);
+        let seats = spare.saturating_sub(commands).clamp(1, WAITING_SEATS_MAX);
+        let further_seats = seats.saturating_sub(self.pending_logins);
+        Self {
+            log_files: self.log_files - commands - further_seats,
+            pending_logins: self.pending_logins + further_seats,
+            commands,
+            ..self
+        }
+    }
+
     fn share_out(limit: usize, connections: usize, nodes: usize) -> Option<Self> {
         let few = |max: usize| (limit / 32).clamp(2, max);
         let http = few(HTTP_CONNECTIONS_MAX);
@@ -72,6 +88,7 @@ impl Descriptors {
             log_files: rest - connections,
             connections,
             pending_logins: 0,
+            commands: 0,
             http,
             handshakes,
         })

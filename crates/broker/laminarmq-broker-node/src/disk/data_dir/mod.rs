@@ -54,7 +54,7 @@ pub use nodes::{StoredCluster, save_nodes};
 pub use partition::{PartitionMeta, PartitionName};
 pub use partition_repair::Expected;
 pub use predecessor::{is_recovered, recovered_cluster_id};
-pub use restore::{Restore, RestoreStep};
+pub use restore::{Restore, RestoreEvidence, RestoreStep};
 pub use scrub::{ScrubPosition, ScrubProgress};
 pub use secured::{FirstStart, Secured};
 pub(crate) use shutdown_state::ShutdownState;
@@ -134,8 +134,10 @@ impl DataDir {
         let is_copied = !is_new && (lacks_files || epochs.origin().is_copied);
         // `boot.json` records no clean shutdown while a replica of a cluster is in doubt.
         let was_closed = was_clean || epochs.has_received() && epochs.origin().was_closed;
-        let restore = Restore::open(root, restore::Provenance::of(root, is_copied, was_closed))?;
         let lacks_journal = !(is_new || was_closed) && journal::is_missing(root);
+        let evidence = RestoreEvidence::of(root, lacks_files, lacks_journal);
+        let provenance = restore::Provenance::of(root, is_copied, was_closed);
+        let restore = Restore::open(root, provenance, evidence)?;
         if !lacks_journal {
             journal::create_blank(root);
         }
@@ -402,7 +404,8 @@ impl DataDir {
         }
     }
 
-    fn topics(&self) -> PathBuf {
+    /// The directory that has those of the partitions.
+    pub fn topics(&self) -> PathBuf {
         self.root.join(TOPICS)
     }
 

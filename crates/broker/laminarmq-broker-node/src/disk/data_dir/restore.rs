@@ -55,6 +55,29 @@ impl Provenance {
     }
 }
 
+/// How sure a node is that its directory was restored, so that what it lacks is no accident.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestoreEvidence {
+    /// An operator or a command has marked it, or it has only the files of a backup.
+    Certain,
+    /// It may also have been moved after a crash.
+    Copy,
+    /// The same, and the move has left out the journal.
+    CopyWithoutJournal,
+}
+
+impl RestoreEvidence {
+    /// It only matters while steps of a restore are pending.
+    pub(super) fn of(root: &Path, is_partial_copy: bool, lacks_journal: bool) -> Self {
+        let has_mark = root.join(RESTORED).exists();
+        match (has_mark || is_partial_copy, lacks_journal) {
+            (true, _) => Self::Certain,
+            (false, false) => Self::Copy,
+            (false, true) => Self::CopyWithoutJournal,
+        }
+    }
+}
+
 /// Whether an operator has marked the directory since it was last used. Earlier versions leave the mark where it is.
 fn is_marked(root: &Path) -> bool {
     let Ok(mark) = root.join(RESTORED).metadata() else {
@@ -131,10 +154,15 @@ pub struct Restore {
     pub has_fenced: AtomicBool,
     /// The highest one in any point of the backup from which the directory was restored.
     pub last_schema_id: Option<u32>,
+    pub evidence: RestoreEvidence,
 }
 
 impl Restore {
-    pub(super) fn open(root: &Path, provenance: Provenance) -> Result<Self, DataDirError> {
+    pub(super) fn open(
+        root: &Path,
+        provenance: Provenance,
+        evidence: RestoreEvidence,
+    ) -> Result<Self, DataDirError> {
         use RestoreStep::{FenceProducers, LowerOffsets, RaiseTerms, SkipSchemaIds};
         let (mut pending, last_schema_id) = match json::read::<Saved>(&root.join(RESTORE)) {
             // The only step that stays in the file for long, and it does no harm.
@@ -142,6 +170,11 @@ impl Restore {
             saved => saved?
                 .map(|it| (it.pending, it.last_schema_id))
                 .unwrap_or_default(),
+        };
+        // `cluster recover` writes the steps itself.
+        let evidence = match pending.contains(&LowerOffsets) {
+            true => RestoreEvidence::Certain,
+            false => evidence,
         };
         let path = root.display();
         match provenance {
@@ -168,6 +201,7 @@ impl Restore {
             pending: watch::Sender::new(pending),
             has_fenced: AtomicBool::new(false),
             last_schema_id,
+            evidence,
         };
         if provenance != Provenance::Original || root.join(RESTORED).exists() {
             restore.save(restore.pending.borrow().clone());

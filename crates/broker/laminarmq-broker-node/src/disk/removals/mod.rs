@@ -22,14 +22,14 @@ mod system {
 }
 
 use super::budget::DiskBudget;
+use super::holders::entries;
 use super::space::Space;
 use crate::limits::{LARGE_FILE_BYTES, PARTITIONS_MAX, RETIRED_FILES_MAX, STEPWISE_FREE_BYTES_MIN};
 use laminarmq::PrefixRemoval;
 use laminarmq_replica::GroupId;
 pub(crate) use retired::RetiredFile;
 use std::collections::{BTreeMap, VecDeque};
-use std::fs::{self, DirEntry};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -125,12 +125,4 @@ impl Removals {
     fn pending(&self) -> MutexGuard<'_, Pending> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The removal of the directory reports the errors.
-fn entries(directory: &Path) -> impl Iterator<Item = DirEntry> + use<> {
-    fs::read_dir(directory)
-        .into_iter()
-        .flatten()
-        .map_while(Result::ok)
 }

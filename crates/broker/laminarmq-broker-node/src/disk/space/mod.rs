@@ -125,6 +125,15 @@ struct State {
     was_refused: bool,
 }
 
+impl State {
+    /// The size to which the reserve must shrink for a copy of this size. `None`: the copy does not fit.
+    fn reserve_after_copy(&self, measure: Measure, bytes: u64) -> Option<u64> {
+        let missing = (bytes + PARTITION_BYTES).saturating_sub(measure.free);
+        let left = self.reserve.bytes().checked_sub(missing);
+        left.filter(|left| missing == 0 || *left >= measure.reserve() / 4)
+    }
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("no holder panics")
 }
@@ -249,13 +258,20 @@ impl Space {
     /// Takes the room for one file of this size that frees more space afterwards, if it fits. It may get most of the reserve.
     pub fn take_room_for_copy(&self, bytes: u64) -> Option<CopyRoom<'_>> {
         let mut state = lock(&self.state);
-        let measure = self.probe.0().ok()?;
-        let missing = (bytes + PARTITION_BYTES).saturating_sub(measure.free);
-        let left = state.reserve.bytes().checked_sub(missing);
-        let left = left.filter(|left| missing == 0 || *left >= measure.reserve() / 4);
-        state.reserve.shrink_to(left?);
+        let left = state.reserve_after_copy(self.probe.0().ok()?, bytes)?;
+        state.reserve.shrink_to(left);
         self.copying.store(bytes.max(1), Ordering::Relaxed);
         Some(CopyRoom(self))
+    }
+
+    /// Whether [`Self::take_room_for_copy`] would succeed once `freed` further bytes are free.
+    pub fn would_fit_copy(&self, bytes: u64, freed: u64) -> bool {
+        let state = lock(&self.state);
+        let measure = Measure {
+            free: state.measure.free.saturating_add(freed),
+            ..state.measure
+        };
+        state.reserve_after_copy(measure, bytes).is_some()
     }
 
     /// The free space that batches must leave.

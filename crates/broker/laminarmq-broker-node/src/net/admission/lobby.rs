@@ -1,10 +1,11 @@
-//! Seats for connections that have not finished their TLS handshake or their login. They have a limit of their own, so they
+//! Seats for connections that have not finished their TLS handshake or their login, or that wait at the limit of connections. They have a limit of their own, so they
 //! never replace or delay a connection that has.
 //!
 //! If all seats are taken, a new connection replaces one of the addresses with the most seats: the one whose time to make its
 //! next step has been over longest. If all are still within their time, it waits. So a crowd of good clients is queued instead
 //! of replacing itself, and a good client gets through a flood from its own address.
 
+use crate::limits::PLACE_GRACE;
 use crate::limits::security::logins::{
     LOGIN_STEPS_MAX, SILENT_GRACE, STEP_GRACE, VERIFICATION_WAIT_MAX,
 };
@@ -45,6 +46,8 @@ struct Guest {
 pub enum Waiting {
     ForClient,
     ForBroker,
+    /// The node has reached its limit of connections.
+    ForPlace,
     /// Its login has failed.
     ToClose,
 }
@@ -151,6 +154,7 @@ impl Seat {
         };
         let grace = match waiting {
             Waiting::ForBroker => VERIFICATION_WAIT_MAX,
+            Waiting::ForPlace => PLACE_GRACE,
             Waiting::ForClient if guest.steps < LOGIN_STEPS_MAX => {
                 guest.steps += 1;
                 STEP_GRACE

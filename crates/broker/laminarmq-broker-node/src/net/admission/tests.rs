@@ -8,12 +8,12 @@ async fn is_notified(place: &Place) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn idle_connections_are_closed_unused_ones_first() {
-    let admission = Admission::with_lobby(4, 0);
+    let admission = Admission::new(4, 0, 0);
     let [busy, used, silent, newer] = [
-        admission.enter().await,
-        admission.enter().await,
-        admission.enter().await,
-        admission.enter().await,
+        admission.enter(Arc::default()).await,
+        admission.enter(Arc::default()).await,
+        admission.enter(Arc::default()).await,
+        admission.enter(Arc::default()).await,
     ];
     busy.activity.begin();
     used.activity.begin();
@@ -32,12 +32,12 @@ async fn idle_connections_are_closed_unused_ones_first() {
 
 #[tokio::test(start_paused = true)]
 async fn connection_beyond_limit_waits_for_idle_one() {
-    let admission = Admission::with_lobby(1, 0);
-    let first = admission.enter().await;
+    let admission = Admission::new(1, 0, 0);
+    let first = admission.enter(Arc::default()).await;
     first.activity.begin();
     let second = tokio::spawn({
         let admission = Arc::clone(&admission);
-        async move { admission.enter().await }
+        async move { admission.enter(Arc::default()).await }
     });
     admission.look();
     tokio::time::advance(10 * ADMISSION_ROUND).await;
@@ -53,8 +53,8 @@ async fn connection_beyond_limit_waits_for_idle_one() {
 
 #[tokio::test]
 async fn idle_time_counts_the_rounds_since_the_last_request() {
-    let admission = Admission::with_lobby(1, 0);
-    let place = admission.enter().await;
+    let admission = Admission::new(1, 0, 0);
+    let place = admission.enter(Arc::default()).await;
     let idle_after = |rounds| {
         (0..rounds).for_each(|_| admission.look());
         place.activity.idle_time()
@@ -64,4 +64,21 @@ async fn idle_time_counts_the_rounds_since_the_last_request() {
     assert_eq!([idle_after(0), idle_after(3)], [Duration::ZERO; 2]);
     place.activity.end();
     assert_eq!(idle_after(2), 2 * ADMISSION_ROUND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn command_gets_in_at_the_limit_and_a_long_one_makes_way_for_the_next() {
+    let admission = Admission::new(1, 0, 1);
+    tokio::spawn(Arc::clone(&admission).watch());
+    let client = admission.enter(Arc::default()).await;
+    let first = admission.enter_as_command(Arc::default()).await;
+    client.activity.begin();
+    first.activity.begin();
+    let waiting = timeout(10 * ADMISSION_ROUND, admission.enter(Arc::default()));
+    assert!(waiting.await.is_err() && admission.keeps_clients_waiting());
+    let leaving = async move { first.activity.must_leave().await };
+    tokio::join!(leaving, admission.enter_as_command(Arc::default()));
+    assert!(!is_notified(&client).await);
+    pause(10 * ADMISSION_ROUND).await;
+    assert!(!admission.keeps_clients_waiting());
 }

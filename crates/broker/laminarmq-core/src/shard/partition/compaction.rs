@@ -1,9 +1,10 @@
 //! Segments for the compaction, and their replacement.
 
 use super::Partition;
+use crate::shard::reclaim::{TrimmedSegment, trimmed_segments};
 use crate::shard::{CompactableSegments, ShardTypeConfig};
 use laminarmq::{RewrittenSegment, SyncDone};
-use laminarmq_replica::{Fatal, LogIndex};
+use laminarmq_replica::{Fatal, LogIndex, Offset, TrimTo};
 
 impl<O: ShardTypeConfig> Partition<O> {
     pub(in crate::shard) fn compactable(&mut self) -> CompactableSegments<O::Env> {
@@ -16,6 +17,16 @@ impl<O: ShardTypeConfig> Partition<O> {
             aborts: self.replica.abort_search(),
             segments: self.offer_segments(),
         }
+    }
+
+    /// A replica that does not know its high watermark yet reports no segments.
+    pub(in crate::shard) fn preview_trim(&self, before: Offset) -> Vec<TrimmedSegment> {
+        let to = TrimTo::Offset(before.min(self.replica.high_watermark()));
+        let segments = |(first, _)| trimmed_segments(self.replica.log(), first);
+        self.replica
+            .start_after(to)
+            .map(segments)
+            .unwrap_or_default()
     }
 
     pub(in crate::shard) fn report_compaction(&mut self) {

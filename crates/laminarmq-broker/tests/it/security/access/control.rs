@@ -71,7 +71,9 @@ fn needs(request: &Request) -> Needs {
             (Describe, Topic)
         }
         Request::Usage(UsageRequest::GroupHistory(_)) => (Describe, Group),
-        Request::Usage(UsageRequest::Topics { .. } | UsageRequest::Groups { .. })
+        Request::Usage(
+            UsageRequest::Topics { .. } | UsageRequest::Groups { .. } | UsageRequest::FreedBy(_),
+        )
         | Request::EndSession { .. }
         | Request::ApiAddress
         | Request::Backup(BackupRequest::SuspendedTopics)
@@ -121,6 +123,9 @@ fn requests() -> Vec<Request> {
         Request::Connections { before: None },
         Request::Usage(UsageRequest::Node),
         Request::Usage(UsageRequest::History),
+        Request::Usage(UsageRequest::FreedBy(vec![
+            laminarmq_broker::control::usage::Deletion::Topic(SECRET.to_owned()),
+        ])),
         Request::Usage(UsageRequest::Topics {
             first: String::new(),
             last: "~".to_owned(),

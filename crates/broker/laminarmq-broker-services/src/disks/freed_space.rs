@@ -1,0 +1,154 @@
+//! Says how much space a deletion would return on this node, so that the command can report it.
+
+use crate::security::access::{Topic, op};
+use crate::{NodeContext, RequestContext};
+use laminarmq_broker_node::disk::data_dir::{PartitionName, segment_paths};
+use laminarmq_broker_node::disk::holders::{Holders, entries};
+use laminarmq_broker_node::disk::space::Space;
+use laminarmq_control::messages::ControlError;
+use laminarmq_control::usage::{Deletion, FreedSpace};
+use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::shard::{Input, Scarcity, TrimmedSegment};
+use laminarmq_replica::Offset;
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// What would be deleted of one replica.
+struct Affected {
+    topic: String,
+    directory: PathBuf,
+    /// `None`: the whole directory.
+    segments: Option<Vec<TrimmedSegment>>,
+}
+
+/// Leaves out the topics that do not exist, or that the caller may not describe.
+pub(crate) async fn preview(
+    context: RequestContext<'_>,
+    deletions: Vec<Deletion>,
+) -> Result<BTreeMap<String, FreedSpace>, ControlError> {
+    let node = context.node;
+    let image = node.image();
+    let mut affected = Vec::new();
+    let mut seen = BTreeSet::new();
+    for deletion in &deletions {
+        let (name, records) = match deletion {
+            Deletion::Topic(topic) => (topic, None),
+            Deletion::Records {
+                topic,
+                partition,
+                before,
+            } => (topic, Some((*partition, Offset(*before)))),
+        };
+        let is_new = seen.insert((name, records.map(|(partition, _)| partition)));
+        if let Some(topic) = image.topic(name)
+            && is_new
+            && context.may_in(&image, op::Describe, Topic(name)).is_some()
+        {
+            match records {
+                Some((partition, before)) => {
+                    affected.extend(trimmed(node, topic, partition, before).await);
+                }
+                None => affected.extend(all_replicas(node, topic)),
+            }
+        }
+    }
+    let space = Arc::clone(&node.disk.space);
+    let measuring = node.run_batch_job(move || measure(&affected, &space));
+    measuring.await.map_err(ControlError::unavailable)
+}
+
+fn replica(node: &NodeContext, topic: &TopicImage, partition: u32) -> Affected {
+    let name = PartitionName::new(&topic.topic.name, partition);
+    Affected {
+        topic: topic.topic.name.clone(),
+        directory: node.disk.topics.join(name.to_string()),
+        segments: None,
+    }
+}
+
+fn all_replicas(node: &NodeContext, topic: &TopicImage) -> impl Iterator<Item = Affected> {
+    let partitions = (0..).zip(&topic.topic.partitions);
+    let local = partitions.filter(|(_, placed)| placed.is_on(node.cluster.me));
+    local.map(|(number, _)| replica(node, topic, number))
+}
+
+/// `None`: the partition is not open on this node.
+async fn trimmed(
+    node: &NodeContext,
+    topic: &TopicImage,
+    partition: i32,
+    before: Offset,
+) -> Option<Affected> {
+    let group = topic.topic.partition(partition)?.group;
+    let asking = node.ask_shard(group, |reply| Input::PreviewTrim {
+        group,
+        before,
+        reply,
+    });
+    Some(Affected {
+        segments: Some(asking.await.ok()?),
+        ..replica(node, topic, partition.cast_unsigned())
+    })
+}
+
+/// Blocks.
+fn measure(affected: &[Affected], space: &Space) -> BTreeMap<String, FreedSpace> {
+    let holders = Holders::find();
+    let mut topics = BTreeMap::<String, FreedSpace>::new();
+    for Affected {
+        topic,
+        directory,
+        segments,
+    } in affected
+    {
+        let sum = topics.entry(topic.clone()).or_default();
+        let Some(segments) = segments else {
+            entries(directory).for_each(|file| *sum += of_file(&file.path(), &holders));
+            continue;
+        };
+        for segment in segments {
+            let [store, index] = segment_paths(directory, segment.info.base_index);
+            if segment.deleted_bytes < segment.info.store_bytes {
+                *sum += of_part(&store, segment, &holders, space, sum.freed_bytes);
+            } else {
+                *sum += of_file(&store, &holders);
+                *sum += of_file(&index, &holders);
+            }
+        }
+    }
+    topics
+}
+
+fn of_file(path: &Path, holders: &Holders) -> FreedSpace {
+    let mut result = FreedSpace::default();
+    match path.metadata() {
+        Ok(file) if holders.hold(&file) => result.held_bytes = file.blocks() * 512,
+        Ok(file) => result.freed_bytes = file.blocks() * 512,
+        Err(_) => {}
+    }
+    result
+}
+
+/// Follows the rules by which the rest of a segment is copied. `freed` is what the same deletion has returned before that.
+fn of_part(
+    store: &Path,
+    segment: &TrimmedSegment,
+    holders: &Holders,
+    space: &Space,
+    freed: u64,
+) -> FreedSpace {
+    let deleted = segment.deleted_bytes;
+    let mut result = FreedSpace::default();
+    if !Scarcity::of(space).is_worth_a_copy(deleted, &segment.info) {
+        result.shared_bytes = deleted;
+    } else if store.metadata().is_ok_and(|file| holders.hold(&file)) {
+        result.held_bytes = deleted;
+    } else if space.would_fit_copy(segment.info.store_bytes - deleted, freed) {
+        result.freed_bytes = deleted;
+    } else {
+        result.waiting_bytes = deleted;
+    }
+    result
+}
