@@ -119,6 +119,11 @@ class Node:
     def append(self, path, records, **query):
         return self.call("POST", path, "\n".join(map(json.dumps, records)).encode(), LINES, **query)["records"]
 
+    def try_append(self, path, record):
+        """Returns the offset, or None if the record is not acknowledged."""
+        response = self.send("POST", f"/v1/{path}", record, LINES)
+        return response.data["records"][0]["offset"] if response.status == 200 else None
+
     def read(self, path, **query):
         """The records of all pages."""
         records = []
@@ -172,12 +177,17 @@ class Node:
 
 
 @contextlib.contextmanager
-def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificate=None):
-    """`logins` are with passwords. If the flags ask for certificates instead, `certificate` is that of a super user."""
+def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificate=None, prepare=None):
+    """`logins` are with passwords. If the flags ask for certificates instead, `certificate` is that of a super user.
+
+    `prepare` gets the nodes before they start.
+    """
     if logins:
         (directory / "password").write_text(ADMIN[1])
         flags = [*flags, "--security", "sasl_plaintext", "--admin-password-file", directory / "password"]
     nodes = [Node(directory / str(number), flags, binary) for number in range(1, size + 1)]
+    if prepare:
+        prepare(nodes)
     try:
         for number, node in enumerate(nodes, 1):
             node.login = ADMIN if logins else certificate
@@ -204,8 +214,8 @@ def cluster(directory, size=1, flags=(), logins=False, binary=BINARY, certificat
 
 
 @contextlib.contextmanager
-def small_disk(directory):
-    mount = 'mount -t tmpfs -o size=16m tmpfs "$0" && echo mounted && exec cat'
+def small_disk(directory, options="size=16m"):
+    mount = f'mount -t tmpfs -o {options} tmpfs "$0" && echo mounted && exec cat'
     command = ["unshare", *(["--map-root-user"] if os.getuid() else []), "--mount", "sh", "-c", mount, directory]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout.readline() == b"mounted\n", "a small file system needs root or user namespaces"

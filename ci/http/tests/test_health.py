@@ -7,10 +7,12 @@ import shutil
 import socket
 import struct
 import subprocess
+import threading
 
 import pytest
 from brokers import BINARY, cluster, eventually, fill, kafka_settings, known_to_all, small_disk
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from links import Links
 
 SMALL = ["--memory", "128MiB"]
 
@@ -201,6 +203,114 @@ def hidden_topic(directory):
         yield nodes[0]
 
 
+@contextlib.contextmanager
+def no_inodes(directory):
+    with small_disk(directory, "size=16m,nr_inodes=500") as disk, cluster(disk) as [node]:
+        with contextlib.suppress(OSError):
+            for number in range(500):
+                (disk / f"filler-{number}").touch()
+        yield node
+
+
+@contextlib.contextmanager
+def repeating(action):
+    def repeat():
+        while not done.wait(0.2):
+            action()
+
+    done = threading.Event()
+    thread = threading.Thread(target=repeat)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+@contextlib.contextmanager
+def growing_topic(directory):
+    def grow():
+        for path in paths:
+            node.append(path, [{"value": "x" * 1000}])
+
+    with small_disk(directory) as disk, cluster(disk) as [node]:
+        paths = [node.create("events"), node.create("bounded", configs={"retention.bytes": "10000"})]
+        with repeating(grow):
+            yield node
+
+
+@contextlib.contextmanager
+def busy_connections(directory, logins=False):
+    def use():
+        for client in clients:
+            client.poll(0)
+
+    with cluster(directory, flags=["--max-connections", "4"], logins=logins) as [node]:
+        node.create("t")
+        settings = {**kafka_settings(node), "group.id": "g", "fetch.wait.max.ms": 100, "log_level": 0}
+        clients = [Consumer({**settings, "enable.auto.commit": False}) for _ in range(12)]
+        for client in clients:
+            client.assign([TopicPartition("t", 0, 0)])
+        with repeating(use):
+            yield node
+
+
+def busy_connections_with_logins(directory):
+    return busy_connections(directory, logins=True)
+
+
+@contextlib.contextmanager
+def broken_link(directory):
+    with contextlib.closing(Links()) as links, cluster(directory, 3, prepare=links.prepare) as nodes:
+        path = nodes[0].create("t", 3)
+        known_to_all(nodes, "t")
+        links.broken = set(nodes[:2])
+        for node in nodes:
+            eventually("the broken link", lambda node=node: "broken_link" in str(node.get("cluster")))
+            for partition in range(3):
+                record = {"partition": partition, "value": 1}
+                eventually("an append", lambda node=node, record=record: node.try_append(path, record) is not None)
+        assert "leaderless" not in str(nodes[0].get("cluster"))
+        yield nodes[0]
+
+
+@contextlib.contextmanager
+def two_replicas(directory):
+    with cluster(directory, 3) as nodes:
+        nodes[0].create("pair", replication_factor=2)
+        nodes[0].run("topic", "move", "pair", "-p", "0", "--to", "2,3")
+        nodes[2].kill()
+        yield nodes[0]
+
+
+@contextlib.contextmanager
+def replica_in_doubt(directory):
+    with cluster(directory, 3) as nodes:
+        path = nodes[0].create("t")
+        nodes[2].kill()
+        nodes[0].append(path, [{"value": 1}])
+        [partition] = json.loads(nodes[0].run("topic", "describe", "t", "--json").stdout)["partitions"]
+        leader, other = nodes[:2] if partition["leader"] == 1 else nodes[1::-1]
+        leader.kill()
+        shutil.rmtree(leader.directory / "data/topics/t-0")
+        leader.start()
+        yield other
+
+
+@contextlib.contextmanager
+def lost_journals(directory):
+    with cluster(directory, 3) as nodes:
+        nodes[0].append(nodes[0].create("t"), [{"value": 1}])
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            (node.directory / "data/journal-0").unlink()
+            node.start()
+        yield nodes[0]
+        eventually("the acceptance", lambda: nodes[0].run("cluster", "discard-lost", "--yes") and nodes[0].get("cluster")["healthy"])
+
+
 def command_health(node, tmp_path):
     settings = tmp_path / "client.properties"
     settings.write_text("".join(f"{name}={value}\n" for name, value in kafka_settings(node, node.login).items()))
@@ -237,18 +347,41 @@ def long(*values):
         long(lost_partition, {"lost_records": "on node 3: single/0"}),
         long(overdue_transaction, {"overdue_transaction": "billing"}),
         long(hidden_topic, {"hidden": "1 have replicas missing"}),
+        (no_inodes, {"full_disk": "no free inodes"}),
+        long(growing_topic, {"filling_disk": "grow most: events."}),
+        (busy_connections, {"connection_limit": "--max-connections"}),
+        long(busy_connections_with_logins, {"connection_limit": "limit of 4 connections"}),
+        (broken_link, {"broken_link": "Nodes 1 and 2"}),
+        long(two_replicas, {"leaderless": "pair/0"}),
+        long(replica_in_doubt, {"leaderless": "t/0"}),
+        (lost_journals, {"lost_records": "lost the journal"}),
     ],
 )
 def test_command_and_api_find_the_same(tmp_path, state, expected):
     def agree():
-        of_api, of_command = node.get("cluster"), command_health(node, tmp_path)
+        response = node.send("GET", "/v1/cluster")
+        if response.status != 200:
+            return False
+        of_api, of_command = response.data, command_health(node, tmp_path)
         print(of_api, of_command.get("problems"))
-        texts = {it["kind"]: it["summary"] + it["next_step"] for it in of_api["problems"]}
+        texts = {it["kind"]: it["summary"] + it["next_step"] for it in of_api["problems"] + of_api["reminders"]}
         has_all = all(text in texts.get(kind, "") for kind, text in expected.items())
-        return has_all and of_api["problems"] == of_command.get("problems") and not (of_api["healthy"] or of_command["healthy"])
+        if not (has_all and of_api["problems"] == of_command.get("problems")):
+            return False
+        assert of_api["healthy"] == of_command["healthy"] == (not of_api["problems"])
+        return [it["kind"] for it in of_api["reminders"]] == [it["kind"] for it in of_command["reminders"]]
 
     with state(tmp_path) as node:
         eventually("the same problems", agree, seconds=90)
+
+
+def test_no_node_may_stop_if_a_topic_needs_all_replicas(trio):
+    trio[0].create("ledger", configs={"min.insync.replicas": "3"})
+    try:
+        known_to_all(trio, "ledger")
+        assert "block writes to ledger" in trio[0].run("cluster", "health", "--wait", "1m").stdout
+    finally:
+        trio[0].call("DELETE", "topics/ledger")
 
 
 def test_wait_outlasts_a_start_and_ends_with_its_time(tmp_path):

@@ -1,0 +1,143 @@
+"""The remedies of the manual on small real file systems, with default configs, and what the commands say about the space."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import threading
+import time
+
+import pytest
+from brokers import Node, cluster, eventually
+
+RECORDS = "topics/t/records"
+DAY_MS = 86_400_000
+KEPT = 20
+REMEDIES = {
+    "trim": ["topic", "trim", "t", "--to", f"-{KEPT}"],
+    "size": ["topic", "alter-config", "t", "-c", "retention.bytes=2MiB"],
+    "age": ["topic", "alter-config", "t", "-c", "retention=1d"],
+    "delete": ["topic", "delete", "ballast"],
+}
+
+
+@contextlib.contextmanager
+def mounted(image, directory):
+    directory.mkdir(exist_ok=True)
+    subprocess.run(["mount", "-o", "loop", image, directory], check=True)
+    try:
+        yield directory
+    finally:
+        subprocess.run(["umount", directory], check=True)
+
+
+def make_image(image, system):
+    with open(image, "wb") as file:
+        file.truncate(64 << 20)
+    # Without these variables, mkfs.xfs makes no file system below 300 MB.
+    variables = {**os.environ, "TEST_DIR": "1", "TEST_DEV": "1", "QA_CHECK_FS": "1"}
+    subprocess.run([f"mkfs.{system}", "-q", image], check=True, env=variables)
+
+
+def write(node, number, age_ms=0, path=RECORDS):
+    record = {"value": f"{number:06} " * 7000, "timestamp": int(time.time() * 1000) - age_ms}
+    return node.try_append(path, record) is not None
+
+
+def fill(node):
+    """Writes old records, and then new ones until the disk is full. Returns the last ones, which each remedy retains."""
+    node.create("t")
+    ballast = node.create("ballast")
+    for number in range(200):
+        assert write(node, number, path=ballast) and write(node, number, age_ms=3 * DAY_MS)
+    while write(node, number) or "full_disk" not in str(node.get("cluster")["problems"]):
+        number += 1
+    return node.read(RECORDS, offset=-KEPT)
+
+
+@contextlib.contextmanager
+def image_at_each_sync(node, image):
+    """Stops the node after each sync, and keeps what has reached the device by then."""
+
+    def copy_while_stopped():
+        for line in tracer.stderr:
+            if "attached" in line:
+                attached.set()
+            if line.split()[1:] == [f"{pid}]", "---", "stopped", "by", "SIGSTOP", "---"]:
+                content = image.read_bytes()
+                while content != (again := image.read_bytes()):
+                    content = again
+                images.append(image.with_name(f"crash-{len(images)}"))
+                images[-1].write_bytes(content)
+                os.kill(pid, signal.SIGCONT)
+
+    pid, images, attached = node.process.pid, [], threading.Event()
+    command = ["strace", "-f", "-p", str(pid), "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:signal=STOP"]
+    with subprocess.Popen([*command, "-e", "status=none"], stderr=subprocess.PIPE, text=True) as tracer:
+        thread = threading.Thread(target=copy_while_stopped)
+        thread.start()
+        try:
+            assert attached.wait(60)
+            yield images
+        finally:
+            tracer.terminate()
+            thread.join()
+            os.kill(pid, signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def node_on(image, directory):
+    """Only its data directory is in the image."""
+    node = Node(directory, [])
+    with mounted(image, directory / "data"):
+        try:
+            yield node.start().ready()
+        finally:
+            node.kill()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("system", ["ext4", "xfs"])
+@pytest.mark.parametrize("remedy", REMEDIES)
+def test_remedy_frees_the_disk_and_survives_a_power_loss_at_each_sync(tmp_path, system, remedy):
+    image = tmp_path / "image"
+    make_image(image, system)
+    with node_on(image, tmp_path / "node") as node:
+        retained = fill(node)
+        with image_at_each_sync(node, image) as images:
+            began = time.monotonic()
+            node.run(*REMEDIES[remedy])
+            eventually("a write", lambda: write(node, 0))
+            print(f"writing has resumed after {time.monotonic() - began:.1f} s and {len(images)} syncs")
+    assert len(retained) == KEPT and len(images) > 2
+    for crashed in images:
+        with node_on(crashed, crashed.with_suffix(".node")) as node:
+            assert node.read(RECORDS, offset=retained[0]["offset"])[:KEPT] == retained
+        crashed.unlink()
+    image.unlink()
+
+
+def test_commands_report_the_space_that_returns_and_what_holds_the_rest(tmp_path):
+    def space(*words):
+        return json.loads(node.run("topic", *words, "--json").stdout)["space"]
+
+    def stored():
+        return sum(path.stat().st_size for path in directory.glob("*.log"))
+
+    with cluster(tmp_path) as [node]:
+        node.create("t", configs={"segment.bytes": str(1 << 20)})
+        assert all(write(node, number) for number in range(100))
+        directory = node.directory / "data/topics/t-0"
+        first, second, third, *_ = sorted(directory.glob("*.log"))
+        sizes = [path.stat().st_size for path in [first, second, third]]
+        os.link(first, tmp_path / "link")
+        with open(second, "rb"):
+            assert "a hard link or another program" in node.run("topic", "trim", "t", "--to", "75", "--dry-run").stderr
+            before, trimmed = stored(), space("trim", "t", "--to", "75")
+        assert trimmed["held_bytes"] == pytest.approx(sum(sizes[:2]), rel=0.05)
+        assert trimmed["freed_bytes"] == pytest.approx(sizes[2], rel=0.05)
+        assert trimmed["shared_bytes"] > 0
+        eventually("the deletion", lambda: not third.exists())
+        assert before - stored() == pytest.approx(sum(sizes), rel=0.01)
+        assert "this frees" in node.run("topic", "delete", "t").stderr

@@ -1,0 +1,33 @@
+"""The command, the API and the metrics count the same unread records."""
+
+import contextlib
+import json
+
+from brokers import eventually, kafka_settings, known_to_all
+from confluent_kafka import Consumer, TopicPartition
+
+
+def unread(nodes, group):
+    [listed] = nodes[0].get("groups", search=group)["groups"] or [{}]
+    series = f'laminarmq_group_unread_records{{consumergroup="{group}",'
+    pages = "".join(node.send("GET", "/metrics").body.decode() for node in nodes)
+    in_metrics = sum(int(line.split()[-1]) for line in pages.splitlines() if line.startswith(series))
+    if not listed:
+        return None
+    described = json.loads(nodes[0].run("group", "describe", group, "--json").stdout)
+    return {listed["unread"], nodes[0].get(f"groups/{group}")["unread"], in_metrics, described["lag"]}, listed["lag"]
+
+
+def test_partitions_without_a_commit_count_from_their_start(trio):
+    # With one replica, the coordinator must ask the other nodes for the offsets.
+    path = trio[0].create("unread", 3, replication_factor=1)
+    known_to_all(trio, "unread")
+    trio[0].append(path, [{"partition": number % 3, "value": number} for number in range(30)])
+    trio[0].run("topic", "trim", "unread", "--to", "2")
+    settings = {**kafka_settings(trio[0]), "group.id": "stuck", "enable.auto.commit": False, "log_level": 0}
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["unread"])
+        eventually("the assignment", lambda: consumer.poll(0.1) is None and consumer.assignment())
+        eventually("the lag without a commit", lambda: unread(trio, "stuck") == ({24}, 24))
+        consumer.commit(offsets=[TopicPartition("unread", 0, 7)], asynchronous=False)
+    eventually("the lag with one commit", lambda: unread(trio, "stuck") == ({19}, 3))

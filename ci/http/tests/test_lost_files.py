@@ -1,0 +1,172 @@
+"""Each kind of file of a node is removed, replaced or emptied. The node repairs that or names a way on, and reuses no offset."""
+
+import itertools
+import os
+import re
+import shutil
+import time
+
+import pytest
+from brokers import cluster, eventually, healthy, known_to_all
+from confluent_kafka import Consumer, TopicPartition
+
+SMALL_FILES = ["LOCK", "meta.json", "meta.copy.json", "boot.json", "clock.json", "epoch.json", "nodes.json", "scrub.json", "reserve"]
+PARTITION = "topics/t-0"
+METADATA = "topics/__cluster_metadata-0"
+
+# A pattern, and the position among the files that match it.
+KINDS = {name: (name, 0) for name in [*SMALL_FILES, "raft-state", "journal-0", "topics"]} | {
+    "data": (".", 0),
+    "metadata": (METADATA, 0),
+    "metadata-segment": (f"{METADATA}/*.log", -1),
+    "offsets": ("topics/__consumer_offsets-0", 0),
+    "partition": (PARTITION, 0),
+    "partition.meta": (f"{PARTITION}/partition.meta", 0),
+    "log.start": (f"{PARTITION}/log.start", 0),
+    "first-segment": (f"{PARTITION}/*.log", 0),
+    "sealed-segment": (f"{PARTITION}/*.log", 1),
+    "sealed-index": (f"{PARTITION}/*.index", 1),
+    "last-segment": (f"{PARTITION}/*.log", -1),
+    "last-index": (f"{PARTITION}/*.index", -1),
+}
+RECORDS = "topics/t/records"
+START = 1
+# The node looks at its files once a second, and acts on the second look.
+WATCH_SECONDS = 3
+
+
+def remove(path):
+    if path.is_dir():
+        shutil.rmtree(path)
+    else:
+        path.unlink(missing_ok=True)
+
+
+def replace(path):
+    """A directory is replaced by a copy, and a file by one with other bytes."""
+    other = path.with_name("other")
+    if path.is_dir():
+        shutil.copytree(path, other, ignore_dangling_symlinks=True)
+        remove(path)
+    else:
+        other.write_bytes(b"something else\n" * 100)
+    other.rename(path)
+
+
+def empty(path):
+    if path.is_dir():
+        for entry in list(path.iterdir()):
+            remove(entry)
+    else:
+        path.write_bytes(b"")
+
+
+def find(node, kind):
+    pattern, position = KINDS[kind]
+    data = node.directory / "data"
+    return sorted(data.glob(pattern))[position] if "*" in pattern else data / pattern
+
+
+def copy(source, target):
+    if source.is_dir():
+        shutil.copytree(source, target)
+    elif source.exists():
+        shutil.copy2(source, target)
+
+
+class Records:
+    def __init__(self):
+        self.acknowledged = {}
+
+    def write(self, node):
+        """Returns whether the record is acknowledged."""
+        value = f"{len(self.acknowledged)} {os.urandom(150_000).hex()}"
+        offset = node.try_append(RECORDS, {"value": value})
+        if offset is not None:
+            assert offset > max(self.acknowledged, default=-1), "an offset is used again"
+            self.acknowledged[offset] = value
+        return offset is not None
+
+    def missing(self, node):
+        """Also verifies the records that are there."""
+        found = {record["offset"]: record["value"] for record in node.read(RECORDS, offset="start")}
+        assert all(self.acknowledged.get(offset, value) == value for offset, value in found.items())
+        return [offset for offset in self.acknowledged if offset >= START and offset not in found]
+
+
+def prepare(nodes):
+    records = Records()
+    nodes[0].create("t", configs={"segment.bytes": str(1 << 20)})
+    known_to_all(nodes, "t")
+    for _ in range(10):
+        eventually("a write", lambda: records.write(nodes[0]))
+    nodes[0].run("topic", "trim", "t", "--to", str(START))
+    consumer = Consumer({"bootstrap.servers": nodes[0].kafka, "group.id": "g", "log_level": 0})
+    consumer.commit(offsets=[TopicPartition("t", 0, 5)], asynchronous=False)
+    consumer.close()
+    healthy(nodes)
+    return records
+
+
+def follow_advice(node, put_back):
+    """Takes one step that the node names. Returns whether it has discarded records, or None if nothing is wrong."""
+    if node.process.poll() is not None:
+        put_back((node.directory / "log").read_text().splitlines()[-1])
+        node.start()
+        return False
+    # Only a read finds some of the damage at once.
+    is_readable = node.send("GET", f"/v1/{RECORDS}", offset="start", contains="no record has this").status == 200
+    response = node.send("GET", "/v1/cluster")
+    if response.status != 200:
+        return False
+    advice = " ".join(problem["next_step"] for problem in response.data["problems"])
+    for command in [["cluster", "discard-lost"], ["topic", "discard-corrupt", "t"]]:
+        if " ".join(command) in advice:
+            node.run(*command, "--yes")
+            return True
+    return None if is_readable and response.data["healthy"] else False
+
+
+def rows():
+    for kind, harm, is_running, size in itertools.product(KINDS, [remove, replace, empty], [True, False], [1, 3]):
+        # An empty directory is that of a new node. failures.md lists this exception.
+        if kind == "data" and harm is not replace and not is_running and size == 1:
+            continue
+        is_quick = (kind, harm, size) in {("last-segment", empty, 1), ("partition", remove, 1), ("metadata-segment", remove, 1)}
+        name = f"{kind}-{harm.__name__}-{'running' if is_running else 'stopped'}-{size}"
+        yield pytest.param(kind, harm, is_running, size, id=name, marks=[] if is_quick else [pytest.mark.long])
+
+
+@pytest.mark.parametrize("kind, harm, is_running, size", rows())
+def test_loss_is_repaired_or_named(tmp_path, kind, harm, is_running, size):
+    def put_back(reason):
+        assert re.search(r"restore|put .* back|empty data directory", reason), reason
+        # A node of a cluster gets everything from the others.
+        remove(path if size == 1 else node.directory / "data")
+        if size == 1:
+            copy(tmp_path / "saved", path)
+        restarts.append(reason)
+        assert len(restarts) < 3, restarts
+
+    def is_settled():
+        discards.append(follow_advice(node, put_back))
+        return discards[-1] is None
+
+    with cluster(tmp_path, size) as nodes:
+        node, records, discards, restarts = nodes[0], prepare(nodes), [], []
+        if not is_running:
+            node.stop()
+        path = find(node, kind)
+        copy(path, tmp_path / "saved")
+        harm(path)
+        if is_running:
+            if kind not in {"data", "topics"}:
+                records.write(node)
+            time.sleep(WATCH_SECONDS)
+            eventually("a way on", is_settled)
+            node.stop()
+        node.start()
+        eventually("a way on after the start", is_settled)
+        eventually("a write", lambda: records.write(node))
+        assert not records.missing(node) or (any(discards) and size == 1)
+        healthy(nodes)
