@@ -5,6 +5,7 @@ OLD_BIN names the binary of a release that has all three. Without it, the nodes 
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 
@@ -109,3 +110,23 @@ def test_either_version_replays_the_journal_of_the_other_after_sigkill(tmp_path,
             records = nodes[0].read(path)
             for number in range(PARTITIONS):
                 assert values(record for record in records if record["partition"] == number) == written
+
+
+@pytest.mark.long
+def test_no_offset_is_used_again_before_the_upgrade_is_finalized(tmp_path):
+    with cluster(tmp_path, binary=OLD) as [node]:
+        path = node.create("t", PARTITIONS)
+        node.stop()
+        node.binary = BINARY
+        node.start().ready()
+        for number in range(20):
+            node.append(path, [{"partition": partition, "value": number} for partition in range(PARTITIONS)])
+        node.kill()
+        for journal in node.directory.glob("data/journal-*"):
+            journal.unlink()
+        node.start().ready()
+        assert not node.get("cluster")["healthy"] or len(node.read(path, offset="start")) == 20 * PARTITIONS
+        node.stop()
+        shutil.rmtree(node.directory / "data/topics/t-0")
+        node.start().ready()
+        assert "directory is missing" in str(node.get("cluster")["problems"])

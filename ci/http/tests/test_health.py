@@ -308,7 +308,8 @@ def lost_journals(directory):
             (node.directory / "data/journal-0").unlink()
             node.start()
         yield nodes[0]
-        eventually("the acceptance", lambda: nodes[0].run("cluster", "discard-lost", "--yes") and nodes[0].get("cluster")["healthy"])
+        accept = ["cluster", "discard-lost", "--yes"]
+        eventually("the acceptance", lambda: nodes[0].run(*accept) and nodes[0].get("cluster")["healthy"])
 
 
 def command_health(node, tmp_path):

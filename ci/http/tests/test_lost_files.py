@@ -10,12 +10,12 @@ import pytest
 from brokers import cluster, eventually, healthy, known_to_all
 from confluent_kafka import Consumer, TopicPartition
 
-SMALL_FILES = ["LOCK", "meta.json", "meta.copy.json", "boot.json", "clock.json", "epoch.json", "nodes.json", "scrub.json", "reserve"]
+SMALL_FILES = ["LOCK", "meta.json", "meta.copy.json", "boot.json", "clock.json", "epoch.json", "nodes.json", "scrub.json"]
 PARTITION = "topics/t-0"
 METADATA = "topics/__cluster_metadata-0"
 
 # A pattern, and the position among the files that match it.
-KINDS = {name: (name, 0) for name in [*SMALL_FILES, "raft-state", "journal-0", "topics"]} | {
+KINDS = {name: (name, 0) for name in [*SMALL_FILES, "reserve", "raft-state", "journal-0", "topics"]} | {
     "data": (".", 0),
     "metadata": (METADATA, 0),
     "metadata-segment": (f"{METADATA}/*.log", -1),

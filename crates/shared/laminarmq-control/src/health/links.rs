@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_nobody_hears_has_no_broken_link_unless_it_hears_nobody() {
+    fn link_is_broken_only_if_the_loss_is_mutual_or_a_third_node_gets_heartbeats() {
         assert_eq!(broken([&[2], &[1], &[]]), [(1, 2)]);
         assert_eq!(broken([&[], &[], &[1]]), [(1, 3)]);
         assert_eq!(broken([&[3], &[3], &[]]), []);

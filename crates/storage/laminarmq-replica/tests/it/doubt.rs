@@ -84,6 +84,39 @@ fn no_leader_is_elected_without_entries_that_a_voter_may_have_lost() {
 }
 
 #[test]
+fn doubt_of_a_majority_is_unproven_unless_the_leader_has_outlasted_it() {
+    use laminarmq_replica::DoubtOutcome;
+    // The replicas in doubt, counted from the leader.
+    for (losers, is_unproven) in [
+        (&[0][..], false),
+        (&[1, 2], false),
+        (&[0, 1], true),
+        (&[0, 1, 2], true),
+    ] {
+        let synced = |id| ReplicaConfig {
+            flush: Flush::Sync,
+            ..careless(id)
+        };
+        let mut group = Group::new(VOTERS.map(|id| Node::new(synced(id))));
+        let leader = group.elect();
+        commit(&mut group, leader, 1);
+        for distance in losers {
+            lose(group.node((leader - 1 + distance) % 3 + 1), true);
+        }
+        ticks(&mut group, 200);
+        let mut outcomes = group
+            .nodes
+            .values()
+            .map(|node| node.replica.doubt_outcome());
+        assert_eq!(
+            outcomes.any(|outcome| outcome == DoubtOutcome::Unproven),
+            is_unproven,
+            "{losers:?}"
+        );
+    }
+}
+
+#[test]
 fn current_leader_resends_lost_entries() {
     let mut group = group();
     let leader = group.elect();

@@ -51,10 +51,10 @@ fn now_ms() -> i64 {
 }
 
 /// All but the last two records of each partition are a year old.
-fn follow(remedy: &str) {
+fn follow(remedy: &str, flush: &str) {
     let disk = SmallDisk::mount("reclaim", DISK_BYTES);
     let mut node = BrokerProcess::start(&disk.path().join("data"));
-    let configs = "-c retention.ms=-1 -c segment.bytes=512MiB";
+    let configs = format!("-c retention.ms=-1 -c segment.bytes=512MiB -c flush={flush}");
     ask(&node, &format!("topic create t -p {PARTITIONS} {configs}"));
     let mut client = Client::connect(node.addr()).expect("connected");
     for remaining in (0..RECORDS).rev() {
@@ -84,7 +84,12 @@ fn follow(remedy: &str) {
 
 #[test]
 fn trim_frees_a_full_disk() {
-    follow("topic trim t --to -2");
+    follow("topic trim t --to -2", "sync");
+}
+
+#[test]
+fn trim_frees_a_full_disk_of_a_topic_without_syncs() {
+    follow("topic trim t --to -2", "os");
 }
 
 #[test]
@@ -110,10 +115,10 @@ fn trim_without_room_for_its_copy_warns_and_a_larger_trim_frees_the_disk() {
 
 #[test]
 fn lower_size_frees_a_full_disk() {
-    follow("topic alter-config t -c retention.bytes=100000");
+    follow("topic alter-config t -c retention.bytes=100000", "sync");
 }
 
 #[test]
 fn shorter_retention_frees_a_full_disk() {
-    follow("topic alter-config t -c retention=3d");
+    follow("topic alter-config t -c retention=3d", "sync");
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use laminarmq_e2e::chaos::Disk;
 use laminarmq_testkit::cluster::TestCluster;
@@ -161,6 +162,18 @@ fn journal_that_was_shortened_is_noticed() {
                 file.set_len(length.min(file.metadata().unwrap().len()))
                     .unwrap();
             }
+        });
+    }
+}
+
+#[test]
+fn loss_is_noticed_in_a_copy_that_is_not_marked_as_restored() {
+    for left_out in ["journal-0", "topics/t-0"] {
+        assert_loss_is_noticed(|data| {
+            let script = r#"mv "$0" "$0.old" && cp -a "$0.old" "$0" && rm -r "$0/$1""#;
+            let mut moving = Command::new("sh");
+            moving.args(["-c", script]).arg(data).arg(left_out);
+            assert!(moving.status().unwrap().success());
         });
     }
 }
