@@ -49,9 +49,12 @@ impl Allocation {
 }
 
 /// The end of the blocks for an append of `bytes` that ends at `aim`. Short stores waste little, and long ones need few calls.
+///
+/// A step ends two appends after a multiple of a power of two. Most segments are full there, so their roll has next to nothing to release.
 pub(super) fn end_for(aim: u64, bytes: u64) -> u64 {
     let step = (bytes * ALLOCATION_APPENDS).max(aim / 2);
-    (aim + step.clamp(ALLOCATION_STEP_MIN, ALLOCATION_STEP_MAX)).next_multiple_of(BLOCK_BYTES)
+    let step = 1 << step.clamp(ALLOCATION_STEP_MIN, ALLOCATION_STEP_MAX).ilog2();
+    (aim.next_multiple_of(step) + 2 * bytes).next_multiple_of(BLOCK_BYTES)
 }
 
 #[cfg(target_os = "linux")]
@@ -74,4 +77,22 @@ fn allocate(file: &File, position: u64, length: u64) -> io::Result<()> {
 #[cfg(not(target_os = "linux"))]
 fn allocate(_file: &File, _position: u64, _length: u64) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn segment_of_a_usual_size_takes_few_steps_and_leaves_few_blocks() {
+        let (bytes, mut length, mut end, mut steps) = (16_600, 0, 0, 0);
+        while length < 16 << 20 {
+            length += bytes;
+            if length > end {
+                end = end_for(length, bytes);
+                steps += 1;
+            }
+        }
+        assert!(steps <= 12 && end - length < 3 * bytes, "{steps} {end}");
+    }
 }
