@@ -50,7 +50,10 @@ groups:
           summary: "{{ $value }} replicas may be missing records and wait for another replica"
           action: "Start the nodes that are down."
       - alert: LaminarmqConsumerLagGrows
-        expr: max by (consumergroup, topic) (delta(laminarmq_group_unread_records[15m])) > 0 and max by (consumergroup, topic) (laminarmq_group_unread_records) > 10000
+        # The first series goes on growing while retention deletes unread records. The second one also has groups without a commit.
+        expr: >-
+          (max by (consumergroup, topic) (delta(kafka_consumergroup_lag_sum[15m])) > 0 and max by (consumergroup, topic) (kafka_consumergroup_lag_sum) > 10000)
+          or (max by (consumergroup, topic) (delta(laminarmq_group_unread_records[15m])) > 0 and max by (consumergroup, topic) (laminarmq_group_unread_records) > 10000)
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -355,7 +355,7 @@ def long(*values):
         (broken_link, {"broken_link": "Nodes 1 and 2"}),
         long(two_replicas, {"leaderless": "pair/0"}),
         long(replica_in_doubt, {"leaderless": "t/0"}),
-        (lost_journals, {"lost_records": "lost the journal"}),
+        (lost_journals, {"lost_records": "most of their replicas have lost files"}),
     ],
 )
 def test_command_and_api_find_the_same(tmp_path, state, expected):

@@ -21,7 +21,7 @@ Examples:
 This is for partitions with one replica whose directory, last segment or journal is missing; `laminarmq cluster health`
 names them. They keep the records that are left, and continue at much higher offsets, so that consumers skip no new record.
 To keep the records of a missing directory, put it back and restart the node instead.
-Partitions with several replicas that have lost their journals continue by themselves; the command only ends that report.";
+Partitions of which most replicas have lost files continue by themselves; the command only ends that report.";
 
 /// The number of partitions in one request. Each is opened and synced before the response.
 const REQUEST_PARTITIONS_MAX: usize = 64;
@@ -97,8 +97,8 @@ fn plan(listed: &[Listed]) -> Page {
     for (node, lost) in listed {
         let what = match lost.loss {
             Loss::Directory => "the directory is missing, and all records are lost",
-            Loss::Journals => {
-                "most replicas have lost the journal, and the latest records may be missing"
+            Loss::Majority => {
+                "most replicas have lost files, and the latest records may be missing"
             }
             Loss::End => "the latest records may be missing, and the others are kept",
         };

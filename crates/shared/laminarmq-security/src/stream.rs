@@ -11,7 +11,7 @@ pub use read_ahead::ReadAhead;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_rustls::TlsStream;
@@ -39,6 +39,14 @@ pub enum WriteHalf {
 impl Stream {
     pub fn tls(stream: impl Into<TlsStream<ReadAhead>>) -> Self {
         Self::Tls(Box::new(stream.into()))
+    }
+
+    /// Waits for bytes, and copies them without consuming them. Returns their number, or 0 at the end of the stream.
+    pub async fn peek(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Plain(socket) => socket.peek(buffer).await,
+            Self::Tls(stream) => io::Read::read(&mut stream.fill_buf().await?, buffer),
+        }
     }
 
     /// The socket, for its addresses and options.

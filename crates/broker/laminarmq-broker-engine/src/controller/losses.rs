@@ -31,15 +31,13 @@ impl LocalPartitions {
 
     /// Registers a replica that is in doubt, and returns what ends that.
     pub(super) fn doubt(&self, group: GroupId, on_loss: OnLoss) -> OnRecovered {
-        let dir = self.opener.dir();
-        let doubt = dir.shutdown_state().doubt();
-        let has_lost_journal = on_loss == OnLoss::StayOffline && dir.was_journal_damaged();
+        let doubt = self.opener.dir().shutdown_state().doubt();
         let leaders = Arc::clone(&self.leaders);
         Box::new(move |outcome| {
-            if has_lost_journal && outcome == DoubtOutcome::Unproven {
+            if on_loss == OnLoss::StayOffline && outcome == DoubtOutcome::Unproven {
                 tracing::error!(
                     %group,
-                    "a majority of the replicas has lost the journal, so the partition may lack its latest records; \
+                    "a majority of the replicas has lost files, so the partition may lack its latest records; \
                      `laminarmq cluster health` names it"
                 );
                 leaders.suspects().insert(group);

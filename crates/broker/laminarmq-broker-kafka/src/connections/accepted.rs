@@ -1,10 +1,10 @@
 //! The life of an accepted connection: its login if the listener asks for one, its requests, and the report of its end.
 
-use super::commands;
 use super::connection::{self, CloseReason};
 use super::frame::FrameError;
 use super::login::LoginEnd;
 use super::login::pending::{self, Established};
+use super::places;
 use crate::handlers::ShareSessions;
 use laminarmq_broker_node::config::SecurityProtocol;
 use laminarmq_broker_node::limits::security::logins::LOGIN_WAIT_MAX;
@@ -66,10 +66,7 @@ impl Accepted {
         let mut open = (!matches!(entry, Entry::Waiting(_))).then(|| metrics.opened());
         let admitted = match entry {
             Entry::Admitted(place) => Some((plain(socket), place)),
-            Entry::Waiting(seat) => {
-                let place = Box::pin(self.wait_for_place(&socket, seat)).await;
-                place.map(|place| (plain(socket), place))
-            }
+            Entry::Waiting(seat) => Box::pin(self.wait_for_place(plain(socket), seat)).await,
             // Boxed, so that a connection does not keep the state of its login.
             Entry::Pending(seat, protocol) => Box::pin(self.admit(socket, seat, protocol)).await,
         };
@@ -89,28 +86,31 @@ impl Accepted {
     }
 
     /// `None`: the connection was closed.
-    async fn wait_for_place(&self, socket: &TcpStream, seat: Seat) -> Option<Place> {
+    async fn wait_for_place(
+        &self,
+        mut established: Established,
+        seat: Seat,
+    ) -> Option<(Established, Place)> {
         let node = &*self.context;
-        let admission = &node.clients.admission;
         seat.waits(Waiting::ForPlace);
-        let entering = async {
-            tokio::select! {
-                place = admission.enter(Arc::default()) => place,
-                true = commands::begins_on(socket) => admission.enter_as_command(Arc::default()).await,
-            }
-        };
+        let entering = places::wait(
+            &node.clients.admission,
+            &mut established.stream,
+            Arc::default(),
+        );
         let mut stopping = node.stopping.clone();
-        tokio::select! {
+        let place = tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => None,
-            place = entering => Some(place),
+            place = entering => place,
             () = seat.must_leave() => {
                 node.metrics.connections.closed("no_room");
                 let reason = format_args!("too many clients wait at the limit of connections; {}", node.clients.limit.next_step());
                 log_limited(node, &self.log, self.peer, &reason);
                 None
             }
-        }
+        };
+        place.map(|place| (established, place))
     }
 
     /// Keeps the seat until the connection has a place. `None`: it was closed.
@@ -124,20 +124,15 @@ impl Accepted {
         let _pending = Raised::new(&node.metrics.security.pending_logins);
         let admitting = async {
             let activity = Arc::new(Activity::default());
-            let is_local = commands::is_local(&socket);
             let establishing = pending::establish(node, socket, protocol, &activity.client, &seat);
             let established = timeout(LOGIN_WAIT_MAX, establishing).await;
-            let Some(established) = established.map_err(|_| LoginEnd::Slow)?? else {
+            let Some(mut established) = established.map_err(|_| LoginEnd::Slow)?? else {
                 return Ok(None);
             };
             seat.waits(Waiting::ForPlace);
-            let admission = &node.clients.admission;
-            // With TLS alone, no request has been read yet.
-            let place = match is_local && activity.client.id().is_none_or(commands::has_client_id) {
-                true => admission.enter_as_command(activity).await,
-                false => admission.enter(activity).await,
-            };
-            Ok(Some((established, place)))
+            let place =
+                places::wait(&node.clients.admission, &mut established.stream, activity).await;
+            Ok(place.map(|place| (established, place)))
         };
         let mut stopping = node.stopping.clone();
         let admitted = tokio::select! {

@@ -1,12 +1,12 @@
 //! TCP connections of Kafka clients: accepts them, reads request frames, and writes the responses in request order.
 
 mod accepted;
-mod commands;
 mod connection;
 pub mod frame;
 mod listener;
 pub mod login;
 mod outgoing;
+mod places;
 mod send_file;
 mod writer;
 

@@ -118,7 +118,7 @@ pub async fn join(
         liveness,
         rooms: Arc::new(Rooms::new(others.into_iter())),
         slow_disks: Arc::default(),
-        detours: Arc::default(),
+        detour_requests: Arc::default(),
         forwarded: Arc::default(),
         relayed: Arc::default(),
         transaction_requests: Arc::default(),
@@ -185,7 +185,8 @@ fn cluster_of(
         directories: Arc::clone(&inbox.directories),
         epochs: Arc::clone(&inbox.epochs),
         liveness: Arc::clone(&inbox.liveness),
-        detours: Arc::clone(&inbox.detours),
+        detours: Arc::default(),
+        detour_requests: Arc::clone(&inbox.detour_requests),
         rooms: Arc::clone(&inbox.rooms),
         client_addresses: Arc::clone(&inbox.client_addresses),
     }

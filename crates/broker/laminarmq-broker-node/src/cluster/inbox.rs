@@ -9,10 +9,9 @@ use super::receive_budget::ReceiveBudget;
 use super::rpc::ignores_case;
 use super::{
     ClientAddresses, EpochReports, ForwardedHandler, KnownNodes, LeaderCache, LeaderRequestHandler,
-    PartitionLeader, Rooms, Rpc, SlowDisks, decode_isrs, decode_leaders, end_offsets,
+    LogBound, PartitionLeader, Rooms, Rpc, SlowDisks, decode_isrs, decode_leaders, end_offsets,
     leader_discovery, proposal_answer, quorum, sizes,
 };
-use super::{Detours, LogBound};
 use crate::base::routing::{
     MailboxError, ProposeAnswer, Router, ShardInput, confirmed, propose_here,
 };
@@ -37,7 +36,7 @@ pub(super) struct PeerInbox {
     pub(super) directories: Arc<DirectoryIds>,
     pub(super) epochs: Arc<EpochReports>,
     pub(super) liveness: Arc<NodeLiveness>,
-    pub(super) detours: Arc<Detours>,
+    pub(super) detour_requests: Arc<LeaderRequestHandler>,
     pub(super) rooms: Arc<Rooms>,
     pub(super) slow_disks: Arc<SlowDisks>,
     pub(super) forwarded: Arc<ForwardedHandler>,
@@ -151,7 +150,7 @@ impl Inbox for PeerInbox {
                 Box::pin(async { answer.unwrap_or_default() })
             }
             Some(rpc @ (Rpc::ReachableNodes | Rpc::Detour)) => {
-                self.detours.requests.respond(rpc, bytes)
+                self.detour_requests.respond(rpc, bytes)
             }
             Some(rpc @ (Rpc::StartOffsets | Rpc::EndOffsets)) => {
                 let bound = match rpc {

@@ -74,7 +74,7 @@ impl LeaderCache {
         }
     }
 
-    /// The groups of this node in which a majority has lost the journal, until an operator accepts that.
+    /// The groups of this node in which a majority has lost files, until an operator accepts that.
     pub fn suspects(&self) -> MutexGuard<'_, BTreeSet<GroupId>> {
         self.suspects.lock().expect("no holder panics")
     }

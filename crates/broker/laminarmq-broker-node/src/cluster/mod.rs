@@ -46,7 +46,8 @@ pub mod trust;
 
 pub use bootstrap::was_replaced;
 pub(crate) use client_addresses::ClientAddresses;
-pub use detours::{Detours, run as find_detours};
+pub use detours::Detours;
+pub use detours::search::run as find_detours;
 pub use end_offsets::{LogBound, end_offset};
 pub(crate) use epochs::EpochReports;
 pub use epochs::report as report_epochs;
@@ -108,6 +109,7 @@ pub struct Cluster {
     pub epochs: Arc<EpochReports>,
     pub liveness: Arc<NodeLiveness>,
     pub detours: Arc<Detours>,
+    detour_requests: Arc<LeaderRequestHandler>,
     /// Nodes with full disks.
     pub rooms: Arc<Rooms>,
     pub slow_disks: Arc<SlowDisks>,

@@ -1,9 +1,10 @@
 //! Takes a request of the HTTP API to the node that can serve it.
 
 use super::peer::{CallError, RequestKind};
-use super::{Cluster, Forwarded, Rpc, detours};
+use super::{Cluster, Forwarded, Rpc};
 use crate::limits::TICK;
-use bytes::Bytes;
+use crate::limits::api::RESPONSE_WAIT_MAX;
+use bytes::{Buf, Bytes};
 use laminarmq_core::features::Feature;
 use laminarmq_core::ids::NodeId;
 use std::pin::pin;
@@ -44,13 +45,33 @@ impl Cluster {
     ) -> Result<Bytes, RelayError> {
         let bytes = request.encode().ok_or(RelayError::NotServed)?;
         let (next, rpc, bytes) = match self.detours.via(node) {
-            Some(via) => (via, Rpc::Detour, detours::request(node, &bytes)),
+            Some(via) => (
+                via,
+                Rpc::Detour,
+                [&node.get().to_le_bytes(), &bytes[..]].concat().into(),
+            ),
             None => (node, Rpc::Relay, bytes),
         };
         self.relay_directly(next, rpc, bytes, wait).await
     }
 
-    pub(super) async fn relay_directly(
+    /// Serves an [`Rpc::Detour`]. It takes only the direct link, so that no request goes round in a circle.
+    pub(super) async fn pass_on(&self, mut request: Bytes) -> Bytes {
+        let Some(target) = request.try_get_i32_le().ok().and_then(NodeId::new) else {
+            return Bytes::new();
+        };
+        match self
+            .relay_directly(target, Rpc::Relay, request, RESPONSE_WAIT_MAX)
+            .await
+        {
+            Ok(response) => response,
+            // The response of the target may be too large after the request has had its effect.
+            Err(RelayError::TooLarge) => RelayError::Unconfirmed.as_response(),
+            Err(error) => error.as_response(),
+        }
+    }
+
+    async fn relay_directly(
         &self,
         node: NodeId,
         rpc: Rpc,

@@ -5,6 +5,7 @@ use crate::{NodeContext, RequestContext};
 use laminarmq_broker_node::disk::data_dir::{PartitionName, segment_paths};
 use laminarmq_broker_node::disk::holders::{Holders, entries};
 use laminarmq_broker_node::disk::space::Space;
+use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::usage::{Deletion, FreedSpace};
 use laminarmq_core::metadata::TopicImage;
@@ -14,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tokio::time::timeout;
 
 /// What would be deleted of one replica.
 struct Affected {
@@ -54,6 +56,9 @@ pub(crate) async fn preview(
             }
         }
     }
+    if affected.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     let space = Arc::clone(&node.disk.space);
     let measuring = node.run_batch_job(move || measure(&affected, &space));
     measuring.await.map_err(ControlError::unavailable)
@@ -74,7 +79,7 @@ fn all_replicas(node: &NodeContext, topic: &TopicImage) -> impl Iterator<Item = 
     local.map(|(number, _)| replica(node, topic, number))
 }
 
-/// `None`: the partition is not open on this node.
+/// `None`: the partition is not open on this node, or its shard is blocked.
 async fn trimmed(
     node: &NodeContext,
     topic: &TopicImage,
@@ -88,7 +93,7 @@ async fn trimmed(
         reply,
     });
     Some(Affected {
-        segments: Some(asking.await.ok()?),
+        segments: Some(timeout(DISK_REPORT_WAIT_MAX, asking).await.ok()?.ok()?),
         ..replica(node, topic, partition.cast_unsigned())
     })
 }

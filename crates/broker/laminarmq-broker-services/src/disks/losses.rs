@@ -18,7 +18,7 @@ pub(super) fn report(node: &NodeContext, image: &Image) -> Vec<LostPartitions> {
         for (number, placed) in (0..).zip(&topic.partitions) {
             let offline = leaders.offline.lost(placed.group).map(|lost| lost.loss);
             let is_suspect = suspects.contains(&placed.group);
-            if let Some(loss) = offline.or(is_suspect.then_some(Loss::Journals)) {
+            if let Some(loss) = offline.or(is_suspect.then_some(Loss::Majority)) {
                 let key = (is_internal(&topic.name), &*topic.name, loss);
                 found.entry(key).or_default().push(number);
             }

@@ -42,9 +42,14 @@ impl History {
                 groups::lag(context, &node.monitoring.end_offsets),
             )
             .await;
+            let mut groups = groups.ok().and_then(Result::ok);
+            // The right to describe a group is enough to read its history.
+            for group in groups.iter_mut().flatten() {
+                group.retain_assigned(|_| !node.config.is_secured());
+            }
             let (mut recorded, elapsed) = (self.lock(), now.0.saturating_sub(before.0));
             recorded.add_partitions(context, elapsed);
-            let lag = recorded.add_lags(groups.ok().and_then(Result::ok));
+            let lag = recorded.add_lags(groups);
             push(
                 &mut recorded.samples,
                 Sample {

@@ -141,6 +141,9 @@ async fn of_groups(
     let mut lags = groups::lag(context, &context.node.monitoring.end_offsets)
         .await
         .map_err(ControlError::unavailable)?;
+    for lag in &mut lags {
+        lag.retain_assigned(|name| context.may(op::Describe, Topic(name)).is_some());
+    }
     if let Some(topic) = topic {
         for lag in &mut lags {
             lag.topics.retain(|name, _| name == topic);

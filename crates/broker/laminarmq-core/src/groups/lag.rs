@@ -91,6 +91,17 @@ impl GroupLag {
         }
     }
 
+    /// Removes the topics without a committed offset, unless they are permitted. A member can name any topic in an assignment.
+    pub fn retain_assigned(&mut self, is_permitted: impl Fn(&str) -> bool) {
+        let has_commit = |partitions: &[PartitionLag]| {
+            partitions
+                .iter()
+                .any(|partition| partition.committed.is_some())
+        };
+        self.topics
+            .retain(|name, partitions| has_commit(partitions) || is_permitted(name));
+    }
+
     /// The sum of [`PartitionLag::unread`]. `None` if a part is unknown, and for a share group.
     pub fn unread(&self) -> Option<u64> {
         let partitions = self.topics.values().flatten();

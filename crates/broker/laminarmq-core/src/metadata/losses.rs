@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 pub enum Loss {
     /// Its directory is missing, or is that of another partition.
     Directory,
-    /// It has several replicas and continues, but a majority of them has lost the journal in a crash.
-    Journals,
+    /// It has several replicas and continues, but a majority of them has lost files at the same time.
+    Majority,
     /// The end of its log may be missing, because a segment or the journal is.
     #[serde(other)]
     End,

@@ -149,11 +149,11 @@ async fn delete(
         Err(error) => return Err(existing::failure(error)),
     };
     if args.json.json {
-        out.json(&json!({ "topic": name, "deleted": is_deleted }))?;
+        out.json(&json!({ "topic": name, "deleted": is_deleted, "space": freed.json(name) }))?;
     } else {
         out.line(format_args!("{text} `{name}`"))?;
     }
     out.flush()?;
-    freed.report(name);
+    freed.report(name, dry_run);
     Ok(())
 }

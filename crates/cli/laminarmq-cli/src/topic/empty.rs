@@ -100,7 +100,7 @@ async fn empty(args: &EmptyArgs, out: &mut Out) -> Result<(), Failure> {
         }
         if decision.applies() && rows.len() == partitions {
             out.flush()?;
-            freed.report(&topic.name);
+            freed.report(&topic.name, false);
         }
     }
     gaps.report("only some partitions were emptied")?;

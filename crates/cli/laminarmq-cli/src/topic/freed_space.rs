@@ -14,8 +14,8 @@ use tokio::time::timeout;
 
 use crate::disks;
 
-/// The number of deletions in one request, which must fit its size with the longest names.
-const REQUEST_DELETIONS_MAX: usize = 128;
+/// The part of a request that its deletions may take, in bytes.
+const REQUEST_BYTES_MAX: usize = 60 << 10;
 
 /// A node that hangs delays the deletion by at most this time.
 const WAIT_MAX: Duration = Duration::from_secs(3);
@@ -39,7 +39,11 @@ impl FreedByTopic {
         levels.filter(|levels| levels.supported >= FREED_SPACE_LEVEL)?;
         let nodes = client.cluster().await.ok()?.nodes;
         let mut sums = Self::default();
-        for some in deletions.chunks(REQUEST_DELETIONS_MAX) {
+        let longest = deletions
+            .iter()
+            .map(|deletion| json!(deletion).to_string().len() + 1)
+            .max()?;
+        for some in deletions.chunks((REQUEST_BYTES_MAX / longest).max(1)) {
             let request = Request::Usage(UsageRequest::FreedBy(some.to_vec()));
             let responses =
                 disks::ask_each::<BTreeMap<String, FreedSpace>>(client, &nodes, &request).await;
@@ -56,25 +60,29 @@ impl FreedByTopic {
     }
 
     /// Writes to stderr, so that the output of the command is the same with every broker.
-    pub(super) fn report(&self, topic: &str) {
+    pub(super) fn report(&self, topic: &str, is_dry_run: bool) {
+        let (frees, stay) = match is_dry_run {
+            true => ("would free", "would stay"),
+            false => ("frees", "stay"),
+        };
         let space = self.0.get(topic).copied().unwrap_or_default();
         let amount = |bytes: u64| (bytes >= REPORTED_BYTES_MIN).then(|| human::bytes(bytes));
         if let Some(bytes) = amount(space.freed_bytes) {
-            output::note(format_args!("this frees {bytes} on the disks"));
+            output::note(format_args!("this {frees} {bytes} on the disks"));
         }
         if let Some(bytes) = amount(space.shared_bytes) {
             output::note(format_args!(
-                "{bytes} stay on the disks until more records of their segments are deleted"
+                "{bytes} {stay} on the disks until more records of their segments are deleted"
             ));
         }
         if let Some(bytes) = amount(space.held_bytes) {
             output::warn(format_args!(
-                "{bytes} of `{topic}` stay on the disks, because a hard link or another program holds the files; remove the link, or end that program"
+                "{bytes} of `{topic}` {stay} on the disks, because a hard link or another program holds the files; remove the link, or end that program"
             ));
         }
         if let Some(bytes) = amount(space.waiting_bytes) {
             output::warn(format_args!(
-                "{bytes} of `{topic}` stay on the disks, because there is no room to copy the rest of their segments; trim more, or free other space"
+                "{bytes} of `{topic}` {stay} on the disks, because there is no room to copy the rest of their segments; trim more, or free other space"
             ));
         }
     }

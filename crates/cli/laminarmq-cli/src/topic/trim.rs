@@ -85,7 +85,7 @@ pub(super) async fn run(args: &TrimArgs) -> Result<(), Failure> {
     }
     report(args, &rows, &freed)?;
     if gaps.is_empty() {
-        freed.report(&topic.name);
+        freed.report(&topic.name, args.dry_run);
     }
     gaps.report("only some partitions were trimmed")
 }

@@ -90,7 +90,7 @@ impl Findings {
             found.blocked.clone_from(&members.blocked);
             let voters = members.registry.voters.iter();
             found.has_lost_majority =
-                lacks_majority(voters.map(|node| !seen.silent.contains_key(&node.get())));
+                lacks_majority(voters.map(|node| seen.is_running(node.get())));
         }
         for (node, report) in &seen.reports {
             match report {
@@ -124,9 +124,11 @@ impl Findings {
                         report.leaderless.is_empty() || !report.leaderless.contains(&name())
                     })
             };
-            self.leaders
-                .extend(partition.is_leaderless(may_lead).then(name));
-            self.has_lost_majority |= partition.has_lost_majority(is_up);
+            if partition.is_leaderless(may_lead) {
+                self.leaders.push(name());
+                self.has_lost_majority |=
+                    lacks_majority(partition.replicas.iter().map(|node| seen.is_running(*node)));
+            }
             self.replicas
                 .extend(partition.is_under_replicated(is_up).then(name));
             // Metadata does not tell a lost partition from one whose data directory is missing.
@@ -202,7 +204,7 @@ impl Findings {
         if !self.directories.is_empty() {
             "restart the node with the missing data directory (is its disk mounted?); if that is lost, `laminarmq cluster recover` \
              restores the cluster from the copies on the other nodes"
-        } else if self.lost.keys().any(|(_, loss)| *loss == Loss::Journals) {
+        } else if self.lost.keys().any(|(_, loss)| *loss == Loss::Majority) {
             "check the latest records of these partitions, then run `laminarmq cluster discard-lost`"
         } else if !self.lost.is_empty() {
             "put the missing files back and restart the node, or discard their records with `laminarmq cluster discard-lost`"

@@ -28,6 +28,20 @@ pub struct Observation {
     pub transactions: Vec<TransactionView>,
 }
 
+impl Observation {
+    /// Whether a node responds, or another one gets its heartbeats. It may only be at its limit of connections.
+    pub(super) fn is_running(&self, node: i32) -> bool {
+        let mut reports = self.reports.values().flatten();
+        let is_heard = |report: &DiskReport| {
+            report
+                .unreachable
+                .as_ref()
+                .is_some_and(|nodes| !nodes.contains(&node))
+        };
+        !self.silent.contains_key(&node) || reports.any(is_heard)
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct PartitionView {
     pub topic: String,
@@ -45,11 +59,6 @@ impl PartitionView {
     /// Metadata names a failed leader until another is elected.
     pub fn is_leaderless(&self, is_up: impl Fn(&i32) -> bool) -> bool {
         !self.leader.as_ref().is_some_and(is_up)
-    }
-
-    /// Whether too few of its replicas are on nodes that run.
-    pub(super) fn has_lost_majority(&self, is_up: impl Fn(&i32) -> bool) -> bool {
-        lacks_majority(self.replicas.iter().map(is_up))
     }
 
     pub fn is_under_replicated(&self, is_up: impl Fn(&i32) -> bool) -> bool {

@@ -268,7 +268,10 @@ impl Findings {
     fn describe_missing_data(&self, all: &mut Problems) {
         for ((node, loss), names) in &self.lost {
             let (what, step) = loss_texts(*loss);
-            let title = format!("partitions that {what} on node {node}");
+            let title = match loss {
+                Loss::Majority => format!("according to node {node}, partitions that {what}"),
+                Loss::Directory | Loss::End => format!("partitions that {what} on node {node}"),
+            };
             all.add_list(Kind::LostRecords, &title, names, step);
         }
         for (node, names) in &self.directories {
@@ -359,8 +362,8 @@ fn loss_texts(loss: Loss) -> (&'static str, &'static str) {
             "put the directories back and restart the node; or run `laminarmq cluster discard-lost`, which discards their records \
              and lets them continue",
         ),
-        Loss::Journals => (
-            "may have lost their latest records, because most of their replicas have lost the journal, as noticed",
+        Loss::Majority => (
+            "may have lost their latest records, because most of their replicas have lost files, such as the journal",
             "new records get the offsets of lost ones, so check the producers and consumers; `laminarmq cluster discard-lost` \
              accepts the loss",
         ),

@@ -60,7 +60,7 @@ fn inbox(two: NodeId, len: usize) -> (PeerInbox, mpsc::Receiver<ShardInput>, tem
         liveness: Arc::new(NodeLiveness::new(two, [])),
         rooms: Arc::new(Rooms::new([two].into_iter())),
         slow_disks: Arc::default(),
-        detours: Arc::default(),
+        detour_requests: Arc::default(),
         forwarded: Arc::default(),
         relayed: Arc::default(),
         transaction_requests: Arc::default(),

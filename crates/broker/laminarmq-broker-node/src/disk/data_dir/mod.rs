@@ -135,8 +135,8 @@ impl DataDir {
         // `boot.json` records no clean shutdown while a replica of a cluster is in doubt.
         let was_closed = was_clean || epochs.has_received() && epochs.origin().was_closed;
         let lacks_journal = !(is_new || was_closed) && journal::is_missing(root);
-        let evidence = RestoreEvidence::of(root, lacks_files, lacks_journal);
         let provenance = restore::Provenance::of(root, is_copied, was_closed);
+        let evidence = RestoreEvidence::of(provenance, lacks_files, lacks_journal);
         let restore = Restore::open(root, provenance, evidence)?;
         if !lacks_journal {
             journal::create_blank(root);

@@ -36,8 +36,10 @@ pub(super) enum Provenance {
     Original,
     /// A move, or a backup of a stopped node.
     CleanCopy,
-    /// A copy of a running or killed node, or a directory that an operator has marked.
+    /// A copy of a running or killed node.
     Backup,
+    /// An operator has marked it as restored.
+    Marked,
 }
 
 impl Provenance {
@@ -47,7 +49,7 @@ impl Provenance {
             is_copied || has_times_of_a_copy(&root.join("boot.json")),
             was_clean,
         ) {
-            _ if is_marked(root) => Self::Backup,
+            _ if is_marked(root) => Self::Marked,
             (false, _) => Self::Original,
             (true, true) => Self::CleanCopy,
             (true, false) => Self::Backup,
@@ -56,9 +58,10 @@ impl Provenance {
 }
 
 /// How sure a node is that its directory was restored, so that what it lacks is no accident.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum RestoreEvidence {
-    /// An operator or a command has marked it, or it has only the files of a backup.
+    /// An operator has marked it, or it has only the files of a backup.
     Certain,
     /// It may also have been moved after a crash.
     Copy,
@@ -68,9 +71,11 @@ pub enum RestoreEvidence {
 
 impl RestoreEvidence {
     /// It only matters while steps of a restore are pending.
-    pub(super) fn of(root: &Path, is_partial_copy: bool, lacks_journal: bool) -> Self {
-        let has_mark = root.join(RESTORED).exists();
-        match (has_mark || is_partial_copy, lacks_journal) {
+    pub(super) fn of(provenance: Provenance, is_partial_copy: bool, lacks_journal: bool) -> Self {
+        match (
+            provenance == Provenance::Marked || is_partial_copy,
+            lacks_journal,
+        ) {
             (true, _) => Self::Certain,
             (false, false) => Self::Copy,
             (false, true) => Self::CopyWithoutJournal,
@@ -124,13 +129,20 @@ struct Saved {
     pending: BTreeSet<RestoreStep>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last_schema_id: Option<u32>,
+    /// Without it, the restore is certain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    evidence: Option<RestoreEvidence>,
 }
 
 pub(super) fn save(
     root: &Path,
     pending: BTreeSet<RestoreStep>,
     last_schema_id: Option<u32>,
+    evidence: RestoreEvidence,
 ) -> Result<(), DataDirError> {
+    let evidence = Some(evidence).filter(|evidence| {
+        *evidence != RestoreEvidence::Certain && pending.contains(&RestoreStep::LowerOffsets)
+    });
     if pending.is_empty() {
         return files::remove(root, RESTORE);
     }
@@ -141,6 +153,7 @@ pub(super) fn save(
             version: json::VERSION,
             pending,
             last_schema_id,
+            evidence,
         },
     )
 }
@@ -164,16 +177,17 @@ impl Restore {
         evidence: RestoreEvidence,
     ) -> Result<Self, DataDirError> {
         use RestoreStep::{FenceProducers, LowerOffsets, RaiseTerms, SkipSchemaIds};
-        let (mut pending, last_schema_id) = match json::read::<Saved>(&root.join(RESTORE)) {
+        let (mut pending, last_schema_id, earlier) = match json::read::<Saved>(&root.join(RESTORE))
+        {
             // The only step that stays in the file for long, and it does no harm.
-            Err(DataDirError::Damaged { .. }) => (BTreeSet::from([SkipSchemaIds]), None),
+            Err(DataDirError::Damaged { .. }) => (BTreeSet::from([SkipSchemaIds]), None, None),
             saved => saved?
-                .map(|it| (it.pending, it.last_schema_id))
+                .map(|saved| (saved.pending, saved.last_schema_id, saved.evidence))
                 .unwrap_or_default(),
         };
-        // `cluster recover` writes the steps itself.
-        let evidence = match pending.contains(&LowerOffsets) {
-            true => RestoreEvidence::Certain,
+        // A start that was interrupted has removed the signs.
+        let evidence = match pending.contains(&LowerOffsets) && evidence == RestoreEvidence::Copy {
+            true => earlier.unwrap_or(RestoreEvidence::Certain),
             false => evidence,
         };
         let path = root.display();
@@ -187,7 +201,7 @@ impl Restore {
                 );
                 pending.extend([RaiseTerms, SkipSchemaIds]);
             }
-            Provenance::Backup => {
+            Provenance::Backup | Provenance::Marked => {
                 tracing::warn!(
                     %path,
                     "the data directory is restored from a backup: unless other nodes have the later state, ids are skipped, transactional \
@@ -211,7 +225,7 @@ impl Restore {
 
     /// A node starts on a full disk too, so a failure only warns.
     fn save(&self, pending: BTreeSet<RestoreStep>) {
-        if let Err(error) = save(&self.root, pending, self.last_schema_id)
+        if let Err(error) = save(&self.root, pending, self.last_schema_id, self.evidence)
             .and_then(|()| files::remove(&self.root, RESTORED))
         {
             tracing::warn!(%error, "cannot save the progress of the restore, so the next start may repeat or miss a step; check the disk");

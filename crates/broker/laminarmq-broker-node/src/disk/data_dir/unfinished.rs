@@ -9,7 +9,7 @@ use super::lock::DirLock;
 use super::meta::Meta;
 use super::names::{HTTP_API, HTTP_API_TWIN, RESTORE, TOPICS};
 use super::partition::{self, PartitionMeta, PartitionName};
-use super::restore::{self, RestoreStep};
+use super::restore::{self, RestoreEvidence, RestoreStep};
 use super::{ShutdownState, contents, files, http_api, mount};
 use crate::base::env::Env;
 use std::fs;
@@ -112,6 +112,7 @@ impl UnfinishedDir {
             &self.root,
             [RestoreStep::SkipSchemaIds].into(),
             last_schema_id,
+            RestoreEvidence::Certain,
         )?;
         meta.write(&self.root)?;
         files::remove(&self.root, MARKER)
