@@ -141,3 +141,16 @@ def test_commands_report_the_space_that_returns_and_what_holds_the_rest(tmp_path
         eventually("the deletion", lambda: not third.exists())
         assert before - stored() == pytest.approx(sum(sizes), rel=0.01)
         assert "this frees" in node.run("topic", "delete", "t").stderr
+
+
+@pytest.mark.long
+def test_size_limit_that_is_set_later_applies_inside_a_segment(tmp_path):
+    def stored():
+        return sum(path.stat().st_size for path in node.directory.glob("data/topics/t-0/*.log"))
+
+    with cluster(tmp_path) as [node]:
+        node.create("t")
+        assert all(write(node, number) for number in range(150))
+        node.run("topic", "alter-config", "t", "-c", "retention.bytes=3MiB")
+        eventually("the limit", lambda: stored() < 4 << 20, seconds=120)
+        assert stored() >= 3 << 20

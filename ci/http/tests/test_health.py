@@ -10,7 +10,7 @@ import subprocess
 import threading
 
 import pytest
-from brokers import BINARY, cluster, eventually, fill, kafka_settings, known_to_all, small_disk
+from brokers import BINARY, cluster, eventually, fill, healthy, kafka_settings, known_to_all, small_disk
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from links import Links
 
@@ -265,6 +265,10 @@ def broken_link(directory):
     with contextlib.closing(Links()) as links, cluster(directory, 3, prepare=links.prepare) as nodes:
         path = nodes[0].create("t", 3)
         known_to_all(nodes, "t")
+        producers = [Producer({**kafka_settings(nodes[2]), "transactional.id": f"x{it}", "log_level": 0}) for it in range(6)]
+        for producer in producers:
+            producer.init_transactions(60)
+        healthy(nodes)
         links.broken = set(nodes[:2])
         for node in nodes:
             eventually("the broken link", lambda node=node: "broken_link" in str(node.get("cluster")))
@@ -272,6 +276,11 @@ def broken_link(directory):
                 record = {"partition": partition, "value": 1}
                 eventually("an append", lambda node=node, record=record: node.try_append(path, record) is not None)
         assert "leaderless" not in str(nodes[0].get("cluster"))
+        for producer in producers:
+            producer.begin_transaction()
+            for partition in range(3):
+                producer.produce("t", b"across the link", partition=partition)
+            producer.commit_transaction(60)
         yield nodes[0]
 
 

@@ -4,7 +4,9 @@ import itertools
 import os
 import re
 import shutil
+import signal
 import time
+from pathlib import Path
 
 import pytest
 from brokers import cluster, eventually, healthy, known_to_all
@@ -59,6 +61,10 @@ def empty(path):
             remove(entry)
     else:
         path.write_bytes(b"")
+
+
+def halve(path):
+    os.truncate(path, path.stat().st_size // 2)
 
 
 def find(node, kind):
@@ -170,3 +176,26 @@ def test_loss_is_repaired_or_named(tmp_path, kind, harm, is_running, size):
         eventually("a write", lambda: records.write(node))
         assert not records.missing(node) or (any(discards) and size == 1)
         healthy(nodes)
+
+
+@pytest.mark.parametrize("harm", [halve, *(pytest.param(harm, marks=pytest.mark.long) for harm in [remove, empty])])
+def test_loss_in_an_idle_partition_is_noticed(tmp_path, harm):
+    def is_closed():
+        return not any(link.resolve() == path for link in Path(f"/proc/{node.process.pid}/fd").iterdir())
+
+    with cluster(tmp_path) as [node]:
+        records = prepare([node])
+        path = find(node, "last-segment")
+        eventually("an idle partition", is_closed)
+        harm(path)
+        eventually("the report", lambda: b"discard-lost" in node.send("GET", "/v1/cluster").body)
+        node.run("cluster", "discard-lost", "--yes")
+        eventually("a write", lambda: records.write(node))
+
+
+def test_second_broker_is_rejected_although_the_lock_file_was_removed(tmp_path):
+    with cluster(tmp_path) as [node]:
+        node.process.send_signal(signal.SIGSTOP)
+        (node.directory / "data/LOCK").unlink()
+        second = node.run("serve", "--data-dir", node.directory / "data", "--listen", "127.0.0.1:0", "--http", "off", status=1)
+        assert "in use" in second.stderr

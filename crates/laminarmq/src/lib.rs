@@ -67,8 +67,8 @@ pub use checksum::{ChecksumKind, Crc32cHasher, ValueChecksum};
 pub use env::{
     BufferWriter, Calls, CrashPoint, DirEnv, Direct, FileEnv, FileSlice, InstallError, LocalFile,
     LocalReader, LocalSync, LogEnv, LogFile, LostFile, MemEnv, MemFile, MemReader, MemSync,
-    NewFile, OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, SyncNow, WriteBehind,
-    poll_ready, sync_directory,
+    NewFile, OpenFiles, Part, ReadAt, Remover, SegmentEnv, SegmentFiles, StoreLoss, SyncNow,
+    WriteBehind, poll_ready, sync_directory,
 };
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 pub use env::{Uring, UringEnv};

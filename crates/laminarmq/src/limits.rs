@@ -146,6 +146,9 @@ pub(crate) const BUFFERED_APPEND_BYTES_MAX: u64 = 256 << 10;
 /// Maximum size in bytes of the buffered appends of a store that wait for one write. At this size its owner writes them.
 pub(crate) const BUFFER_PIECE_BYTES_MAX: usize = 2 << 20;
 
+/// Maximum number of logs whose last store one check looks up by its name.
+pub(crate) const STORES_CHECKED_MAX: usize = 1000;
+
 /// Before it buffers appends, a store allocates blocks for this many of them, and at least this many bytes.
 pub(crate) const ALLOCATION_APPENDS: u64 = 16;
 pub(crate) const ALLOCATION_STEP_MIN: u64 = 16 << 10;

@@ -81,7 +81,7 @@ pub(super) fn explain_failure(failure: &BrokerFailure) -> Failure {
     explained.hint(if full {
         "the disk is full: free some space, then restart the broker; acknowledged records are kept"
     } else {
-        "acknowledged records are kept; see the log above, check the disk, then restart the broker"
+        "see the log above, check the disk, then restart the broker; acknowledged records are kept unless their files are lost"
     })
 }
 

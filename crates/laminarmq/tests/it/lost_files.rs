@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use laminarmq::{Append, FileEnv, Log, LogOptions, OpenFiles, poll_ready};
+use laminarmq::{Append, FileEnv, Log, LogOptions, OpenFiles, StoreLoss, poll_ready};
 
 fn open(dir: &Path, files: &OpenFiles) -> Log<FileEnv> {
     let env = FileEnv::sharing(dir, files).unwrap();
@@ -89,5 +89,34 @@ fn segment_that_is_already_gone_is_deleted() {
         write(&mut log);
         poll_ready(log.close()).unwrap();
         assert_eq!(open(dir.path(), &files).start_index(), 1);
+    }
+}
+
+#[test]
+fn last_store_of_an_idle_log_is_watched_by_its_name() {
+    for loss in [StoreLoss::Missing, StoreLoss::Shortened] {
+        let (dir, files) = (tempfile::tempdir().unwrap(), OpenFiles::within(100));
+        let mut log = open(dir.path(), &files);
+        write(&mut log);
+        write(&mut log);
+        assert_eq!(files.lost_last_stores(), []);
+        poll_ready(log.truncate_suffix(1)).unwrap();
+        poll_ready(log.sync()).unwrap();
+        while files.open_now() > 0 {
+            files.tend().unwrap();
+            assert_eq!(files.lost_last_stores(), []);
+        }
+        match loss {
+            StoreLoss::Missing => fs::remove_file(store(dir.path())).unwrap(),
+            StoreLoss::Shortened => fs::write(store(dir.path()), "").unwrap(),
+        }
+        for _ in 0..2 {
+            assert_eq!(files.lost_last_stores(), [(store(dir.path()), loss)]);
+        }
+        drop(log);
+        assert_eq!(files.lost_last_stores(), []);
+        let env = FileEnv::sharing(dir.path(), &files).unwrap();
+        let log = poll_ready(Log::open_damaged(env, LogOptions::default(), None)).unwrap();
+        assert!(log.recovery().lacks_last_segment, "{loss:?}");
     }
 }

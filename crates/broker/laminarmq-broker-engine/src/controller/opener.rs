@@ -205,7 +205,7 @@ impl Opener {
             let members = &state.membership.members;
             // With learners, the replica names a way to their copies.
             let is_alone = members.is_sole_voter(state.replica) && members.learners.is_empty();
-            is_alone && has_led(state) && is_short(log, state)
+            is_alone && has_led(state) && (state.in_doubt || is_short(log, state))
         };
         match saved.as_ref().filter(is_lost) {
             Some(state) if !self.dir.restore().is_pending(RestoreStep::LowerOffsets) => {

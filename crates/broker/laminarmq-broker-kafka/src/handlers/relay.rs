@@ -142,8 +142,12 @@ pub fn responder(
         let node = node.upgrade()?;
         let caller = node.relayed_caller(&request)?;
         Some(Box::pin(async move {
-            let served = serve(&node, caller, request.frame).await;
-            served.unwrap_or_else(|error| error.as_response())
+            match serve(&node, caller, request.frame).await {
+                Ok(response) => response,
+                // An empty response would say that the request has had no effect. This one is invalid.
+                Err(RelayError::Unconfirmed) => Bytes::from_static(&[0]),
+                Err(_) => Bytes::new(),
+            }
         }))
     }
 }

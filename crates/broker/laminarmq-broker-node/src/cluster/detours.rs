@@ -1,7 +1,8 @@
 //! The ways through a third node to each node that runs, but whose link to this one is broken.
 //!
-//! Only the requests of the HTTP API take it. The replicas on the two nodes do not hear from each other until the link works again.
+//! The requests of the HTTP API and of transactions take them. The replicas on the two nodes do not hear from each other until the link works again.
 
+mod calls;
 pub(super) mod search;
 
 use laminarmq_core::ids::NodeId;

@@ -3,7 +3,6 @@
 //! A request is repeated only while it has certainly had no effect. After [`ShardError::Unconfirmed`], the caller decides whether
 //! a repetition is safe.
 
-use super::peer::RequestKind;
 use super::rpc::RpcError;
 use super::{Cluster, LeaderCache, Rpc};
 use crate::limits::{PROPOSE_RETRY_WAIT, RPC_WAIT_MAX};
@@ -53,8 +52,9 @@ impl Cluster {
         node: NodeId,
         request: &Q,
     ) -> Result<Q::Response, ShardError> {
-        let (kind, bytes) = (RequestKind(Q::RPC as u8), request.encode());
-        let response = self.peers.forward(node, kind, bytes, RPC_WAIT_MAX).await;
+        let response = self
+            .call_leader(node, Q::RPC, request.encode(), RPC_WAIT_MAX)
+            .await;
         match response.map_err(|error| RpcError { node, error }) {
             Ok(bytes) => Q::decode_response(bytes).unwrap_or(Err(ShardError::Unconfirmed)),
             Err(error) if error.had_no_effect() => Err(ShardError::NotLeader),

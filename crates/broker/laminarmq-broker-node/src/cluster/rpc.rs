@@ -95,7 +95,7 @@ pub enum Rpc {
     Backup = 23,
     /// Returns the nodes from which the receiver gets heartbeats.
     ReachableNodes = 24,
-    /// Asks the receiver to pass an [`Rpc::Relay`] on to a node that the sender cannot reach.
+    /// Asks the receiver to pass a request on to a node that the sender cannot reach.
     Detour = 25,
     /// Returns the start offsets of partitions that the receiver leads.
     StartOffsets = 26,

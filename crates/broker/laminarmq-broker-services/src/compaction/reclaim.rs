@@ -84,6 +84,11 @@ impl Compactor {
         };
         let info = *segment.info();
         let deleted = segment.bytes_before(start).map_err(PassError::Read)?;
+        let image = self.context.image();
+        let rules = image
+            .topic(&local.topic)
+            .map(|topic| topic.settings.retention_in_effect());
+        let scarcity = scarcity.for_segment(&info, &rules.unwrap_or_default());
         if !scarcity.is_worth_a_copy(deleted, &info) {
             return Ok(is_final);
         }

@@ -9,7 +9,7 @@ use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
 use laminarmq_control::messages::ControlError;
 use laminarmq_control::usage::{Deletion, FreedSpace};
 use laminarmq_core::metadata::TopicImage;
-use laminarmq_core::shard::{Input, Scarcity, TrimmedSegment};
+use laminarmq_core::shard::{Input, Retention, Scarcity, TrimmedSegment};
 use laminarmq_replica::Offset;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 /// What would be deleted of one replica.
 struct Affected {
     topic: String,
+    rules: Retention,
     directory: PathBuf,
     /// `None`: the whole directory.
     segments: Option<Vec<TrimmedSegment>>,
@@ -68,6 +69,7 @@ fn replica(node: &NodeContext, topic: &TopicImage, partition: u32) -> Affected {
     let name = PartitionName::new(&topic.topic.name, partition);
     Affected {
         topic: topic.topic.name.clone(),
+        rules: topic.settings.retention_in_effect(),
         directory: node.disk.topics.join(name.to_string()),
         segments: None,
     }
@@ -104,6 +106,7 @@ fn measure(affected: &[Affected], space: &Space) -> BTreeMap<String, FreedSpace>
     let mut topics = BTreeMap::<String, FreedSpace>::new();
     for Affected {
         topic,
+        rules,
         directory,
         segments,
     } in affected
@@ -116,7 +119,7 @@ fn measure(affected: &[Affected], space: &Space) -> BTreeMap<String, FreedSpace>
         for segment in segments {
             let [store, index] = segment_paths(directory, segment.info.base_index);
             if segment.deleted_bytes < segment.info.store_bytes {
-                *sum += of_part(&store, segment, &holders, space, sum.freed_bytes);
+                *sum += of_part(&store, segment, rules, &holders, space, sum.freed_bytes);
             } else {
                 *sum += of_file(&store, &holders);
                 *sum += of_file(&index, &holders);
@@ -140,13 +143,17 @@ fn of_file(path: &Path, holders: &Holders) -> FreedSpace {
 fn of_part(
     store: &Path,
     segment: &TrimmedSegment,
+    rules: &Retention,
     holders: &Holders,
     space: &Space,
     freed: u64,
 ) -> FreedSpace {
     let deleted = segment.deleted_bytes;
     let mut result = FreedSpace::default();
-    if !Scarcity::of(space).is_worth_a_copy(deleted, &segment.info) {
+    if !Scarcity::of(space)
+        .for_segment(&segment.info, rules)
+        .is_worth_a_copy(deleted, &segment.info)
+    {
         result.shared_bytes = deleted;
     } else if store.metadata().is_ok_and(|file| holders.hold(&file)) {
         result.held_bytes = deleted;

@@ -251,7 +251,7 @@ impl<O: ShardTypeConfig> Partition<O> {
             ..*rules
         };
         let mut plan = retention::plan(&segments, time, since, &rules);
-        let scarcity = Scarcity::of(&*self.space);
+        let scarcity = Scarcity::of(&*self.space).for_segment(&segments[0], &rules);
         if scarcity == Scarcity::Short
             && plan.trim.is_none()
             && self.replica.is_leader()

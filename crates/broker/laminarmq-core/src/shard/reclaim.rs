@@ -25,6 +25,15 @@ impl Scarcity {
         }
     }
 
+    /// A segment from before `retention.bytes` was lowered is treated as on a full disk. It would keep its partition far above that limit.
+    #[must_use]
+    pub fn for_segment(self, segment: &SegmentInfo, rules: &Retention) -> Self {
+        match rules.fitted_segment_bytes {
+            Some(fitted) if segment.store_bytes / 2 > fitted => Self::Short,
+            _ => self,
+        }
+    }
+
     /// Whether `deleted` bytes of a segment are worth a copy of the rest. The ratios bound the bytes that are written for each one that is freed.
     pub fn is_worth_a_copy(self, deleted: u64, segment: &SegmentInfo) -> bool {
         let kept = segment.store_bytes.saturating_sub(deleted);

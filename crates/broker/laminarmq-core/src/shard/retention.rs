@@ -23,6 +23,8 @@ pub struct Retention {
     pub segment_age_ms: Option<u64>,
     /// Nothing is deleted, not even the finished jobs of a queue that is short of disk space.
     pub is_suspended: bool,
+    /// The size of a segment that suits `bytes`, unless the topic sets its own.
+    pub fitted_segment_bytes: Option<u64>,
 }
 
 impl Retention {

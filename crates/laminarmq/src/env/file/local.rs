@@ -63,6 +63,7 @@ impl<C: Calls> LocalFile<C> {
 
     fn of(slot: Arc<Slot>, lets_go: bool) -> io::Result<Self> {
         let metadata = slot.get()?.metadata()?;
+        slot.own();
         Ok(Self {
             slot,
             pinned: None,

@@ -10,6 +10,7 @@
 mod allocation;
 mod calls;
 mod directory;
+mod last_stores;
 mod local;
 mod lost_file;
 #[cfg(target_os = "linux")]
@@ -40,6 +41,7 @@ use crate::error::sync_failed;
 
 pub use calls::{Calls, Direct};
 pub use directory::sync_directory;
+pub use last_stores::StoreLoss;
 pub use local::{LocalFile, LocalReader, LocalSync};
 pub use lost_file::LostFile;
 #[cfg(target_os = "linux")]

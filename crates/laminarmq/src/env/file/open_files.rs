@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, Weak};
 
+use super::last_stores::{LastStores, StoreLoss};
 use super::lost_file::LostFile;
 use super::slot::{Kind, Pin, Slot};
 use crate::limits::{
@@ -61,6 +62,8 @@ struct Shared {
     waiting: Mutex<()>,
     /// Directories with an owner, if they are not locked.
     owned: Mutex<HashSet<PathBuf>>,
+    /// Only with [`OpenFiles::within`].
+    last_stores: LastStores,
     /// The first failed sync of [`OpenFiles::tend`], or of a file that had to be closed because of the limit.
     failure: Mutex<Option<String>>,
 }
@@ -104,6 +107,7 @@ impl OpenFiles {
                 released: Condvar::new(),
                 waiting: Mutex::new(()),
                 owned: Mutex::default(),
+                last_stores: LastStores::default(),
                 failure: Mutex::default(),
             }),
         }
@@ -167,6 +171,30 @@ impl OpenFiles {
             .filter_map(Weak::upgrade)
             .collect();
         slots.iter().filter_map(|slot| slot.lost()).collect()
+    }
+
+    /// Returns the last stores of open logs that another program has removed or shortened, also if their files are closed. Only
+    /// [`OpenFiles::within`] knows them. Call it about once a second: it takes a system call for each of up to a thousand logs, and
+    /// compares the length with that of the previous call.
+    ///
+    /// A store that its log is removing can appear once.
+    #[must_use]
+    pub fn lost_last_stores(&self) -> Vec<(PathBuf, StoreLoss)> {
+        self.shared.last_stores.check()
+    }
+
+    /// Records that the owner of a file is gone.
+    pub(super) fn disowned(&self, slot: &Slot) {
+        if self.shared.counts_all {
+            self.shared.last_stores.remove(slot);
+        }
+    }
+
+    /// Records that a file has got an owner.
+    pub(super) fn owned(&self, slot: &Arc<Slot>) {
+        if self.shared.counts_all {
+            self.shared.last_stores.add(slot);
+        }
     }
 
     /// Returns the directories of open logs that do not exist. It takes a system call for each log. Only [`OpenFiles::within`] knows them.

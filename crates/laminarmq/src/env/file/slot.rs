@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 
 use super::calls::Direct;
 use super::directory::sync_directory;
+use super::last_stores::Sighting;
 use super::local::write_all;
 use super::lost_file::LostFile;
 use super::names;
@@ -75,6 +76,7 @@ pub(super) struct Slot {
     is_watched: AtomicBool,
     /// The number of writes at the last search that found the file in its place.
     found_at: AtomicU64,
+    pub(super) sighting: Mutex<Sighting>,
     files: OpenFiles,
     pub(super) read_ahead: Window,
     /// It needs no descriptor until it is written.
@@ -86,6 +88,7 @@ impl Slot {
         Arc::new(Self {
             is_watched: AtomicBool::new(names::base_of_store(&path).is_some()),
             found_at: AtomicU64::new(0),
+            sighting: Mutex::default(),
             path,
             kind,
             file: Mutex::new(Some(Arc::new(file))),
@@ -188,19 +191,38 @@ impl Slot {
         self.replaced.store(replaced, Ordering::SeqCst);
     }
 
+    /// Records that a log writes the file.
+    pub(super) fn own(self: &Arc<Self>) {
+        self.files.owned(self);
+    }
+
     /// Records that the owner is gone. It may then remove the file.
     pub(super) fn disown(&self) {
         self.is_watched.store(false, Ordering::SeqCst);
+        self.files.disowned(self);
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Whether it is a store that should be found under its path.
+    pub(super) fn is_watched(&self) -> bool {
+        self.is_watched.load(Ordering::SeqCst) && !self.replaced.load(Ordering::SeqCst)
+    }
+
+    /// The number of writes and truncations so far. `None` while one is in progress.
+    pub(super) fn finished_changes(&self) -> Option<u64> {
+        // The pins first: a change is counted before the file is unpinned.
+        (self.pins.load(Ordering::Acquire) == 0).then(|| self.writes.load(Ordering::Acquire))
     }
 
     /// Returns the file if it is a store that is being written, and has lost its name or its content.
     pub(super) fn lost(&self) -> Option<LostFile> {
-        let is_watched =
-            || self.is_watched.load(Ordering::SeqCst) && !self.replaced.load(Ordering::SeqCst);
         let writes = self.writes.load(Ordering::Acquire);
         let is_in_use = writes > 0 && !self.resting.load(Ordering::Relaxed);
         let is_unchanged = writes == self.found_at.load(Ordering::Relaxed);
-        if (is_unchanged && !is_in_use) || !is_watched() {
+        if (is_unchanged && !is_in_use) || !self.is_watched() {
             return None;
         }
         let file = lock(&self.file).clone()?;
@@ -209,7 +231,7 @@ impl Slot {
         if lost.is_none() {
             self.found_at.store(writes, Ordering::Relaxed);
         }
-        lost.filter(|_| is_watched())
+        lost.filter(|_| self.is_watched())
     }
 
     /// Closes the file unless it must stay open; returns whether it was closed.

@@ -1,10 +1,11 @@
 //! Notices files that another program removes or replaces while the node runs (`docs/adr/0044-lost-files.md`).
 
 use super::names::{RAFT_STATE, TOPICS};
-use super::{DataDir, DataDirError, json, meta};
+use super::{DataDir, DataDirError, PartitionMeta, json, meta};
 use crate::base::failure::{BrokerFailure, LOST_DIRECTORY, LOST_FILE};
-use laminarmq::{LostFile, OpenFiles};
+use laminarmq::{LostFile, OpenFiles, StoreLoss};
 use laminarmq_replica::journal::JOURNAL_FILES;
+use laminarmq_replica::{GroupId, GroupState, RaftStateFile, StateDir};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -53,6 +54,12 @@ impl FileWatch {
         }
         let files = self.logs.lost_stores().into_iter().chain(self.lost_fixed());
         let mut missing = BTreeSet::from_iter(files.map(|file| file.path().to_owned()));
+        missing.extend(
+            self.logs
+                .lost_last_stores()
+                .into_iter()
+                .map(|(path, _)| path),
+        );
         missing.extend(self.lost_directories());
         missing.extend(Some(root.join(RAFT_STATE)).filter(|path| is_missing(path)));
         let confirmed = missing.intersection(&self.suspects).next().cloned();
@@ -70,7 +77,14 @@ impl FileWatch {
         let mut files = self.logs.lost_stores();
         // The journal creates its files by name, so another one may be newer. The segments get all records when they are closed.
         files.extend(self.lost_fixed().filter(|file| is_missing(file.path())));
+        let mut stores = self.logs.lost_last_stores();
+        // A file that was replaced while it was open is written back.
+        stores.retain(|(path, loss)| {
+            *loss == StoreLoss::Shortened && files.iter().all(|file| file.path() != path)
+        });
+        let shortened = stores.into_iter().map(|(path, _)| path).collect();
         *self.dir.lost_files.lock().expect("no holder panics") = files;
+        *self.dir.shortened_stores.lock().expect("no holder panics") = shortened;
     }
 
     fn lost_fixed(&self) -> impl Iterator<Item = LostFile> {
@@ -120,6 +134,13 @@ impl DataDir {
             let reason = self.lost_directory();
             return Some(BrokerFailure { reason });
         }
+        let shortened =
+            std::mem::take(&mut *self.shortened_stores.lock().expect("no holder panics"));
+        for store in &shortened {
+            if let Err(error) = self.save_doubt(store) {
+                tracing::error!(path = %store.display(), %error, "cannot save that a segment was shortened, so the next start may not notice it");
+            }
+        }
         for file in files {
             let path = file.path().display();
             match file.put_back() {
@@ -131,6 +152,28 @@ impl DataDir {
             }
         }
         None
+    }
+
+    /// The next start would take the shorter store for the result of a crash.
+    fn save_doubt(&self, store: &Path) -> Result<(), Box<dyn std::error::Error>> {
+        let meta = store
+            .parent()
+            .map(PartitionMeta::read_valid)
+            .transpose()?
+            .flatten();
+        // Opening `raft-state` would create it, and hide its own loss.
+        let Some(meta) = meta.filter(|_| self.root.join(RAFT_STATE).exists()) else {
+            return Ok(());
+        };
+        let mut states = RaftStateFile::open(StateDir::new(&self.root))?;
+        let saved = states
+            .groups()
+            .filter(|state| state.group == GroupId(meta.group_id));
+        let doubted = Vec::from_iter(saved.map(|state| GroupState {
+            in_doubt: true,
+            ..state.clone()
+        }));
+        Ok(states.save(doubted)?)
     }
 
     fn lost_directory(&self) -> String {

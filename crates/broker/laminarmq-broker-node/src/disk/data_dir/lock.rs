@@ -1,4 +1,5 @@
-//! Ensures that only one process uses the data directory, with a lock on the file `LOCK`.
+//! Ensures that only one process uses the data directory, with a lock on the file `LOCK`. The directory itself is locked too, because
+//! people remove lock files that they take for stale.
 //!
 //! The operating system releases the lock when the process ends, however it ends. The process id in the file
 //! is only for error messages.
@@ -13,6 +14,8 @@ use std::path::Path;
 pub(super) struct DirLock {
     /// The locked file. Dropping it releases the lock.
     _file: File,
+    /// Some file systems cannot lock a directory.
+    _directory: Option<File>,
 }
 
 impl DirLock {
@@ -29,6 +32,11 @@ impl DirLock {
             Ok(()) => {}
             Err(error) => return Err(not_locked(root, &mut file, error)),
         }
+        let directory = File::open(root).ok();
+        if let Some(Err(error @ TryLockError::WouldBlock)) = directory.as_ref().map(File::try_lock)
+        {
+            return Err(not_locked(root, &mut file, error));
+        }
         let mut write_pid = || {
             file.set_len(0)?;
             file.rewind()?;
@@ -39,7 +47,10 @@ impl DirLock {
             Err(error) if is_out_of_room(&error) => {}
             written => written.map_err(|error| DataDirError::io("write", &path, error))?,
         }
-        Ok(Self { _file: file })
+        Ok(Self {
+            _file: file,
+            _directory: directory,
+        })
     }
 
     /// Prevents that a broker uses the directory, without writing to it. `None`: there is no lock file, because this is a
@@ -52,7 +63,10 @@ impl DirLock {
             Err(error) => return Err(DataDirError::io("open", &path, error)),
         };
         match file.try_lock_shared() {
-            Ok(()) => Ok(Some(Self { _file: file })),
+            Ok(()) => Ok(Some(Self {
+                _file: file,
+                _directory: None,
+            })),
             Err(error) => Err(not_locked(root, &mut file, error)),
         }
     }

@@ -99,6 +99,7 @@ pub struct DataDir {
     restore: Arc<Restore>,
     /// What [`FileWatch`] has found.
     lost_files: Mutex<Vec<laminarmq::LostFile>>,
+    shortened_stores: Mutex<Vec<PathBuf>>,
     /// Dropping it releases the lock.
     _lock: DirLock,
 }
@@ -161,6 +162,7 @@ impl DataDir {
             epochs: Arc::new(epochs),
             restore: Arc::new(restore),
             lost_files: Mutex::default(),
+            shortened_stores: Mutex::default(),
             _lock: lock,
         };
         if !dir.partition_path(&PartitionName::metadata()).is_dir() {

@@ -97,6 +97,7 @@ impl TopicSettings {
                 bytes: None,
                 segment_age_ms: Some(limits::SEGMENT_AGE_DEFAULT_MS),
                 is_suspended: false,
+                fitted_segment_bytes: None,
             },
             cleanup: CleanupPolicy::default(),
             compaction: CompactionSettings::default(),
@@ -166,6 +167,13 @@ impl TopicSettings {
             });
             retention.segment_age_ms = Some(age_ms);
         }
+        let fit = |bytes: u64| {
+            (bytes / limits::SEGMENTS_PER_RETENTION).max(limits::FITTED_SEGMENT_BYTES_MIN)
+        };
+        retention.fitted_segment_bytes = retention
+            .bytes
+            .filter(|_| !self.has_own_segment_bytes())
+            .map(fit);
         retention
     }
 
@@ -182,9 +190,10 @@ impl TopicSettings {
         if self.has_own_segment_bytes() {
             return self.segment_bytes;
         }
-        let retained = self.retention_in_effect().bytes.unwrap_or(u64::MAX);
-        let of_retention = retained / limits::SEGMENTS_PER_RETENTION;
-        let of_retention = of_retention.max(limits::FITTED_SEGMENT_BYTES_MIN);
+        let of_retention = self
+            .retention_in_effect()
+            .fitted_segment_bytes
+            .unwrap_or(u64::MAX);
         (self.segment_bytes.min(of_retention)).min(limits::segment_bytes_of_disk(disk_bytes))
     }
 

@@ -42,6 +42,7 @@ fn settings_override_the_defaults() {
             bytes: None,
             segment_age_ms: Some(7000),
             is_suspended: false,
+            fitted_segment_bytes: None,
         },
         cleanup: CleanupPolicy::DeleteCompact,
         compaction: CompactionSettings {
