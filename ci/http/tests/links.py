@@ -10,6 +10,8 @@ from brokers import reserved_port
 
 
 class Links:
+    """`broken` has pairs of a node that opens connections and a node that accepts them."""
+
     def __init__(self):
         self.nodes, self.listeners, self.broken = [], [], set()
 
@@ -39,7 +41,7 @@ class Links:
                 except OSError:
                     near.close()
                     continue
-                ends = {node, self.owner(port)}
+                ends = (self.owner(port), node)
                 for pair in [(near, far), (far, near)]:
                     threading.Thread(target=self.carry, args=(*pair, ends), daemon=True).start()
 
@@ -51,7 +53,7 @@ class Links:
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while chunk := source.recv(1 << 16):
-                while ends == self.broken:
+                while ends in self.broken:
                     time.sleep(0.05)
                 sink.sendall(chunk)
         with contextlib.suppress(OSError):

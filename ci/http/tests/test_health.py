@@ -261,7 +261,7 @@ def busy_connections_with_logins(directory):
 
 
 @contextlib.contextmanager
-def broken_link(directory):
+def broken_link(directory, directions=2):
     with contextlib.closing(Links()) as links, cluster(directory, 3, prepare=links.prepare) as nodes:
         path = nodes[0].create("t", 3)
         known_to_all(nodes, "t")
@@ -269,19 +269,25 @@ def broken_link(directory):
         for producer in producers:
             producer.init_transactions(60)
         healthy(nodes)
-        links.broken = set(nodes[:2])
+        links.broken = set([(nodes[0], nodes[1]), (nodes[1], nodes[0])][:directions])
         for node in nodes:
             eventually("the broken link", lambda node=node: "broken_link" in str(node.get("cluster")))
             for partition in range(3):
                 record = {"partition": partition, "value": 1}
                 eventually("an append", lambda node=node, record=record: node.try_append(path, record) is not None)
         assert "leaderless" not in str(nodes[0].get("cluster"))
+        nodes[2].create("later")
+        known_to_all(nodes, "later")
         for producer in producers:
             producer.begin_transaction()
             for partition in range(3):
                 producer.produce("t", b"across the link", partition=partition)
             producer.commit_transaction(60)
         yield nodes[0]
+
+
+def link_broken_in_one_direction(directory):
+    return broken_link(directory, directions=1)
 
 
 @contextlib.contextmanager
@@ -362,6 +368,7 @@ def long(*values):
         (busy_connections, {"connection_limit": "--max-connections"}),
         long(busy_connections_with_logins, {"connection_limit": "limit of 4 connections"}),
         (broken_link, {"broken_link": "Nodes 1 and 2"}),
+        long(link_broken_in_one_direction, {"broken_link": "Nodes 1 and 2"}),
         long(two_replicas, {"leaderless": "pair/0"}),
         long(replica_in_doubt, {"leaderless": "t/0"}),
         (lost_journals, {"lost_records": "most of their replicas have lost files"}),

@@ -158,7 +158,7 @@ pub struct Recovery {
     pub indexes_rebuilt: u64,
     /// Bytes of stores that recovery read and verified.
     pub bytes_scanned: u64,
-    /// Whether the last segment was sealed, or there was none; an empty file does not count. Unless the log is new, segments
+    /// Whether the last segment was sealed, or there was none but an empty file. Unless the log is new, segments
     /// were deleted. Only set by [`Log::open_damaged`](crate::Log::open_damaged).
     pub lacks_last_segment: bool,
 }

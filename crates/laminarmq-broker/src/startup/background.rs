@@ -47,7 +47,7 @@ pub(super) fn start_cluster(
         "leader discovery",
         cluster::discover_leaders(it(), router()),
     );
-    tasks.spawn("detours", cluster::find_detours(it()));
+    tasks.spawn("detours", cluster::find_detours(it(), router()));
     tasks.spawn(
         "rejections",
         cluster::watch_rejections(it(), failure.clone()),

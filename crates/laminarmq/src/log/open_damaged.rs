@@ -36,15 +36,11 @@ impl<E: SegmentEnv> Log<E> {
         }
         let mut all = probe(&mut env, &begin.bases, OnDamage::Keep).await?;
         add_missing(&mut env, &mut all, start).await?;
-        // A crash during a roll leaves a store without a header, but only after a segment that is not sealed.
-        let is_emptied = all
-            .back()
-            .is_some_and(|last| last.stored == 0 && last.segment.damage.is_none());
-        let last = all.iter().rev().nth(is_emptied.into());
+        // A crash during a roll can leave an empty store, but never as the only one.
+        let is_emptied = all.len() == 1 && all[0].stored == 0 && !begin.resetting;
+        let footer = all.back().and_then(|last| last.footer);
         let mut recovery = Recovery {
-            lacks_last_segment: last.map_or(!begin.resetting, |last| {
-                last.footer.is_some_and(|footer| footer.is_sealed)
-            }),
+            lacks_last_segment: footer.map_or(is_emptied, |footer| footer.is_sealed),
             ..Recovery::default()
         };
         let segments =

@@ -207,7 +207,9 @@ impl Opener {
             let is_alone = members.is_sole_voter(state.replica) && members.learners.is_empty();
             is_alone && has_led(state) && (state.in_doubt || is_short(log, state))
         };
-        match saved.as_ref().filter(is_lost) {
+        // A corrupt log stops the start by itself.
+        let is_intact = log.damaged_segments().next().is_none();
+        match saved.as_ref().filter(|state| is_intact && is_lost(state)) {
             Some(state) if !self.dir.restore().is_pending(RestoreStep::LowerOffsets) => {
                 let commit = state.commit.max(LogIndex(log.end_index()));
                 Err(OpenError::MetadataShort {

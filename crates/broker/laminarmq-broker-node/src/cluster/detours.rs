@@ -14,6 +14,8 @@ use std::sync::{Mutex, MutexGuard};
 pub struct Detours {
     /// For an unreachable node, the node that reaches it.
     routes: Mutex<BTreeMap<NodeId, NodeId>>,
+    /// The same for the nodes that have reported that they miss this one, with the tick of the report.
+    reported: Mutex<BTreeMap<NodeId, (NodeId, u64)>>,
 }
 
 impl Detours {
@@ -24,6 +26,10 @@ impl Detours {
 
     pub(super) fn exist(&self) -> bool {
         !self.routes().is_empty()
+    }
+
+    fn reported(&self) -> MutexGuard<'_, BTreeMap<NodeId, (NodeId, u64)>> {
+        self.reported.lock().expect("no holder panics")
     }
 
     fn routes(&self) -> MutexGuard<'_, BTreeMap<NodeId, NodeId>> {

@@ -149,7 +149,7 @@ impl Inbox for PeerInbox {
                 let answer = self.router.get().map(|it| sizes::answer(it));
                 Box::pin(async { answer.unwrap_or_default() })
             }
-            Some(rpc @ (Rpc::ReachableNodes | Rpc::Detour)) => {
+            Some(rpc @ (Rpc::ReachableNodes | Rpc::Detour | Rpc::BrokenLink)) => {
                 self.detour_requests.respond(rpc, bytes)
             }
             Some(rpc @ (Rpc::StartOffsets | Rpc::EndOffsets)) => {

@@ -99,6 +99,8 @@ pub enum Rpc {
     Detour = 25,
     /// Returns the start offsets of partitions that the receiver leads.
     StartOffsets = 26,
+    /// Tells the receiver, through a third node, that its heartbeats do not arrive.
+    BrokenLink = 27,
 }
 
 impl Rpc {
@@ -130,6 +132,7 @@ impl Rpc {
             Self::ReachableNodes,
             Self::Detour,
             Self::StartOffsets,
+            Self::BrokenLink,
         ];
         all.into_iter().find(|rpc| *rpc as u8 == number)
     }

@@ -73,6 +73,9 @@ const _: () = assert!(
     "one report may be lost"
 );
 
+/// Number of ticks for which a node uses a detour that another one has reported. It is repeated after [`LEADER_UPDATE_RETRY`].
+pub(crate) const REPORTED_DETOUR_TICKS: u64 = 30;
+
 /// Maximum number of groups per request for unknown leaders. Further groups follow in the next request.
 pub const FIND_LEADERS_GROUPS_MAX: usize = 16 << 10;
 

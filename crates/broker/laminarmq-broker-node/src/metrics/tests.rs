@@ -191,6 +191,8 @@ fn group_metrics_include_lag() {
     let page = samples(|page| groups::write(Some(&groups), page));
     let want = [
         "laminarmq_groups 2",
+        r#"laminarmq_group_unread_records{consumergroup="g",topic="a"} 6"#,
+        r#"laminarmq_group_unread_records{consumergroup="g",topic="b"} 0"#,
         r#"kafka_consumergroup_members{consumergroup="g"} 2"#,
         r#"kafka_consumergroup_members{consumergroup="idle"} 0"#,
         r#"kafka_consumergroup_current_offset{consumergroup="g",topic="a",partition="0"} 4"#,

@@ -21,7 +21,7 @@ const REQUEST_BYTES_MAX: usize = 60 << 10;
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Smaller amounts are not worth a line.
-const REPORTED_BYTES_MIN: u64 = 256 << 10;
+const REPORTED_BYTES_MIN: u64 = 1 << 20;
 
 /// The sums over the nodes that respond, by topic.
 #[derive(Default)]

@@ -84,12 +84,12 @@ fn no_leader_is_elected_without_entries_that_a_voter_may_have_lost() {
 }
 
 #[test]
-fn doubt_of_a_majority_is_unproven_unless_the_leader_has_outlasted_it() {
+fn doubt_is_unproven_if_the_leader_and_a_follower_have_it() {
     use laminarmq_replica::DoubtOutcome;
     // The replicas in doubt, counted from the leader.
     for (losers, is_unproven) in [
         (&[0][..], false),
-        (&[1, 2], false),
+        (&[1], false),
         (&[0, 1], true),
         (&[0, 1, 2], true),
     ] {

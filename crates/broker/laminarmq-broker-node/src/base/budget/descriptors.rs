@@ -62,7 +62,8 @@ impl Descriptors {
         let spare = self.log_files / PENDING_LOGIN_DESCRIPTORS_PART;
         let commands = (spare / 2).clamp(1, COMMAND_PLACES_MAX);
         let seats = spare.saturating_sub(commands).clamp(1, WAITING_SEATS_MAX);
-        let further_seats = seats.saturating_sub(self.pending_logins);
+        // A node with logins has its seats already.
+        let further_seats = if self.pending_logins == 0 { seats } else { 0 };
         Self {
             log_files: self.log_files - commands - further_seats,
             pending_logins: self.pending_logins + further_seats,

@@ -10,6 +10,7 @@ use crate::cluster::rpc::RpcError;
 use crate::cluster::{Cluster, Rpc};
 use crate::limits::api::RESPONSE_WAIT_MAX;
 use bytes::{Buf, Bytes};
+use laminarmq_core::features::Feature;
 use laminarmq_core::ids::NodeId;
 use std::time::Duration;
 
@@ -17,7 +18,13 @@ const UNKNOWN: u8 = 0;
 const SERVED: u8 = 1;
 
 /// The requests whose handlers do not ask which node has sent them.
-const PASSED_ON: [Rpc; 4] = [Rpc::Relay, Rpc::AskCoordinator, Rpc::Mark, Rpc::Reconcile];
+const PASSED_ON: [Rpc; 5] = [
+    Rpc::Relay,
+    Rpc::AskCoordinator,
+    Rpc::Mark,
+    Rpc::Reconcile,
+    Rpc::BrokenLink,
+];
 
 impl Cluster {
     /// Sends a request for the leader of a partition to its node, through a third one if the link is broken.
@@ -52,6 +59,9 @@ impl Cluster {
         let Some((node, rpc)) = node.zip(rpc.filter(|rpc| PASSED_ON.contains(rpc))) else {
             return Bytes::new();
         };
+        if rpc == Rpc::BrokenLink && !self.supports(node, Feature::Detours) {
+            return Bytes::new();
+        }
         let passing = self
             .peers
             .forward(node, RequestKind(rpc as u8), request, RESPONSE_WAIT_MAX);

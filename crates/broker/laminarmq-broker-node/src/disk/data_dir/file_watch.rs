@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 /// The files of a data directory that must keep their names.
@@ -23,6 +24,9 @@ pub struct FileWatch {
     fixed: Vec<(PathBuf, Arc<File>)>,
     /// The time of the last change of `topics` after which all directories of logs were found.
     complete_at: Option<SystemTime>,
+    /// The greatest lengths of the journal's files. They only grow until the node stops.
+    journal_bytes: [u64; 2],
+    is_stopping: Arc<AtomicBool>,
     /// What the last check has missed. The node's own renames and a removal that is in progress take less time than two checks.
     suspects: BTreeSet<PathBuf>,
 }
@@ -42,12 +46,18 @@ impl FileWatch {
             topics: Arc::new(topics),
             fixed,
             complete_at: None,
+            journal_bytes: [0; 2],
+            is_stopping: Arc::default(),
             suspects: BTreeSet::new(),
         })
     }
 
     /// Returns the reason for which the node must stop, if a file is lost. Blocks.
     pub fn check(&mut self) -> Option<String> {
+        // A shutdown replaces the files of the journal.
+        if self.is_stopping.load(Ordering::SeqCst) {
+            return None;
+        }
         let root = self.dir.root.clone();
         if LostFile::check(&root.join(TOPICS), &self.topics).is_some() {
             return Some(self.dir.lost_directory());
@@ -61,6 +71,7 @@ impl FileWatch {
                 .map(|(path, _)| path),
         );
         missing.extend(self.lost_directories());
+        missing.extend(self.shortened_journal());
         missing.extend(Some(root.join(RAFT_STATE)).filter(|path| is_missing(path)));
         let confirmed = missing.intersection(&self.suspects).next().cloned();
         self.suspects = missing;
@@ -74,6 +85,7 @@ impl FileWatch {
     /// Keeps the files that are lost open for [`DataDir::put_back_lost_files`]. Call it before the logs are closed, for any reason: a
     /// failed roll or SIGTERM can come before the next check. Blocks.
     pub fn keep_lost_files(&self) {
+        self.is_stopping.store(true, Ordering::SeqCst);
         let mut files = self.logs.lost_stores();
         // The journal creates its files by name, so another one may be newer. The segments get all records when they are closed.
         files.extend(self.lost_fixed().filter(|file| is_missing(file.path())));
@@ -90,6 +102,19 @@ impl FileWatch {
     fn lost_fixed(&self) -> impl Iterator<Item = LostFile> {
         let fixed = self.fixed.iter();
         fixed.filter_map(|(path, file)| LostFile::check(path, file))
+    }
+
+    fn shortened_journal(&mut self) -> Option<PathBuf> {
+        let mut shortened = None;
+        for (name, greatest) in JOURNAL_FILES.iter().zip(&mut self.journal_bytes) {
+            let path = self.dir.root.join(name);
+            match path.metadata() {
+                Ok(file) if file.len() < *greatest => shortened = Some(path),
+                Ok(file) => *greatest = file.len(),
+                Err(_) => {}
+            }
+        }
+        shortened
     }
 
     fn lost_directories(&mut self) -> Vec<PathBuf> {

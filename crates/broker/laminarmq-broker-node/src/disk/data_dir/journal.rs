@@ -135,8 +135,20 @@ impl JournalFs for JournalDir {
     }
 
     fn clear(&mut self, name: &str) -> io::Result<()> {
-        let file = DiskFile::open(&self.root.join(name), File::options().write(true))?;
-        file.map_or(Ok(()), |file| make_blank(&file.0))
+        let path = self.root.join(name);
+        let Some(file) = DiskFile::open(&path, File::options().write(true))? else {
+            return Ok(());
+        };
+        // A power loss after a truncation would leave a file that looks lost. Without room for a new one, there is no other way.
+        let new = path.with_added_extension("new");
+        let is_blank = file.length()? == BLANK_BYTES;
+        let Some(Ok(blank)) = (!is_blank).then(|| open_or_create(&new)) else {
+            return make_blank(&file.0);
+        };
+        blank.set_len(BLANK_BYTES)?;
+        blank.sync_data().map_err(not_synced)?;
+        std::fs::rename(new, path)?;
+        sync_directory(&File::open(&self.root)?).map_err(not_synced)
     }
 
     fn has_room(&self, bytes: u64) -> bool {

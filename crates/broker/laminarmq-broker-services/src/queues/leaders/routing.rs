@@ -14,6 +14,7 @@ use laminarmq_control::shares::{
     Stale,
 };
 use laminarmq_core::metadata::TopicImage;
+use laminarmq_core::topics::is_internal;
 use laminarmq_kafka::Uuid;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -148,13 +149,21 @@ impl Attempts {
 
 pub fn leader_of(node: &NodeContext, topic: &TopicImage, partition: i32) -> Option<i32> {
     let context = RequestContext::internal(node);
-    let (leader, _) = metadata::leader(context, topic.topic.partition(partition)?.group)?;
-    // If it had the only replica, no other reports that it is gone.
-    let is_reachable = leader == node.node_id
-        || !metadata::unreachable_nodes(context)
-            .iter()
-            .any(|other| other.get() == leader);
-    is_reachable.then_some(leader)
+    let placed = topic.topic.partition(partition)?;
+    let (leader, _) = metadata::leader(context, placed.group)?;
+    if leader == node.node_id {
+        return Some(leader);
+    }
+    // No node reports that the leader is gone with the only replica, or has lost its majority.
+    let down = metadata::unreachable_nodes(context);
+    let is_up = |id: i32| down.iter().all(|other| other.get() != id);
+    let has_majority =
+        |nodes: &[u32]| 2 * nodes.iter().filter(|id| is_up(id.cast_signed())).count() > nodes.len();
+    // An internal topic may have replicas that do not vote.
+    let may_lead = is_internal(&topic.topic.name)
+        || has_majority(placed.source_nodes())
+        || has_majority(placed.target_nodes());
+    (is_up(leader) && may_lead).then_some(leader)
 }
 
 /// Groups the partitions that have a leader, and keeps their order.
