@@ -31,7 +31,10 @@ pub async fn run(cluster: Cluster, router: Arc<Router>) {
             let _ = cluster
                 .call_leader(target, Rpc::BrokenLink, report, LEADER_UPDATE_RETRY)
                 .await;
-            hand_over_metadata(&cluster, &router, via, &reached[&via]).await;
+        }
+        let helpers = BTreeSet::from_iter(cluster.detours.routes().values().copied());
+        for (via, nodes) in reached.iter().filter(|(via, _)| helpers.contains(via)) {
+            hand_over_metadata(&cluster, &router, *via, nodes).await;
         }
     }
 }
@@ -61,10 +64,10 @@ fn serve(cluster: &Arc<Cluster>) {
     });
 }
 
-/// Returns whom each node reaches. It asks nothing while this node reaches all.
+/// Returns whom each node reaches. It asks nothing while all links of this node work.
 async fn ask_others(cluster: &Cluster) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
     let mut reached = BTreeMap::new();
-    if cluster.liveness.unreachable_nodes().is_empty() {
+    if cluster.liveness.unreachable_nodes().is_empty() && !cluster.detours.exist() {
         return reached;
     }
     for node in reachable_nodes(cluster).filter(|node| cluster.supports(*node, Feature::Detours)) {
