@@ -56,7 +56,7 @@ pub struct FreedSpace {
     pub freed_bytes: u64,
     /// A hard link or another program holds their files.
     pub held_bytes: u64,
-    /// They share a segment with so many other records that a copy of those is not worth it yet.
+    /// They are in a segment whose deleted part is below the threshold for a rewrite.
     pub shared_bytes: u64,
     /// They share a segment with other records, and the disk has no room for a copy of those.
     pub waiting_bytes: u64,

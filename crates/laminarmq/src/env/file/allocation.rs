@@ -85,7 +85,10 @@ mod tests {
 
     #[test]
     fn segment_of_a_usual_size_takes_few_steps_and_leaves_few_blocks() {
-        let (bytes, mut length, mut end, mut steps) = (16_600, 0, 0, 0);
+        let bytes = 16_600;
+        let mut length = 0;
+        let mut end = 0;
+        let mut steps = 0;
         while length < 16 << 20 {
             length += bytes;
             if length > end {

@@ -57,7 +57,7 @@ impl Provenance {
     }
 }
 
-/// How sure a node is that its directory was restored, so that what it lacks is no accident.
+/// The evidence that a data directory was restored. Missing files are expected only after a certain restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RestoreEvidence {
