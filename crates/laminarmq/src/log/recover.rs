@@ -205,8 +205,13 @@ async fn cut_found<E: SegmentEnv>(
 ) -> Result<(), OpenError> {
     let base = found.segment.base();
     if !found.has_header {
-        if !kept.is_empty() {
-            return drop_segment(env, found, recovery).await;
+        match kept.back() {
+            // Its name stays: after a further crash, a sealed segment at the end would look like a loss.
+            Some(previous) if previous.trusted && previous.segment.footer == SegmentEnd::Sealed => {
+                recovery.segments_dropped += 1;
+            }
+            Some(_) => return drop_segment(env, found, recovery).await,
+            None => {}
         }
         recovery.bytes_cut += found.stored;
         let fresh = Segment::new(
@@ -287,6 +292,11 @@ async fn finish<E: SegmentEnv>(
     kept: VecDeque<SegmentProbe<E::File>>,
     recovery: &mut Recovery,
 ) -> Result<VecDeque<Segment<E::File>>, OpenError> {
+    // Always, because an interrupted truncation may have removed segments without a sync. They must not reappear
+    // next to new ones. And a segment gets its sealed footer only once the name of the next one is durable.
+    env.sync_names()
+        .await
+        .map_err(failed("sync the directory"))?;
     let last = kept.len() - 1;
     let mut segments = VecDeque::with_capacity(kept.len());
     for (number, found) in kept.into_iter().enumerate() {
@@ -305,11 +315,6 @@ async fn finish<E: SegmentEnv>(
         segment.rest();
         segments.push_back(segment);
     }
-    // Always, because an interrupted truncation may have removed segments without a sync. They must not reappear
-    // next to new ones.
-    env.sync_names()
-        .await
-        .map_err(failed("sync the directory"))?;
     Ok(segments)
 }
 

@@ -445,7 +445,7 @@ impl<E: LogEnv> Log<E> {
     }
 
     /// Puts a rewritten segment in place. Does not wait for the disk, unless another segment was installed since this one
-    /// was run. A crash before the next sync may bring the old files back.
+    /// was run, or the next segment is not durable. A crash before the next sync may bring the old files back.
     ///
     /// # Errors
     ///
@@ -460,8 +460,9 @@ impl<E: LogEnv> Log<E> {
         };
         self.prepare_merge(&rewritten)?;
         let installs = self.installs.load(Ordering::SeqCst);
-        if rewritten.durable_installs != installs
-            && self.installed_at > self.synced
+        let is_out_of_order = rewritten.durable_installs != installs && self.has_unsynced_install();
+        let is_last_on_disk = number + rewritten.absorbed.len() + 1 >= self.durable_names();
+        if (is_out_of_order || is_last_on_disk)
             && let Err(error) = self.env.names_sync_handle().sync()
         {
             return Err(self.poison("syncing the directory", error.kind()).into());

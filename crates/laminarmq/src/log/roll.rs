@@ -125,14 +125,19 @@ impl<E: SegmentEnv> Log<E> {
         }
     }
 
+    /// The number of segments whose names are durable. A sealed footer in the last of them would look like the loss of the next one.
+    pub(super) fn durable_names(&self) -> usize {
+        self.segments.len() - usize::from(self.names_changed_at > self.synced)
+    }
+
     /// Whether [`Self::seal_durable`] may have something to do.
     pub(super) fn may_seal(&self) -> bool {
         self.unsealed && self.sealed_for != self.durable
     }
 
     /// Writes the footers of segments that are complete and durable, including their index entries: a footer must
-    /// not reach the disk before the entries that it covers. It only saves the next open a scan, so a failure is
-    /// not an error.
+    /// not reach the disk before the entries that it covers, nor before the name of the next segment. It only saves
+    /// the next open a scan, so a failure is not an error.
     pub(super) async fn seal_durable(&mut self) {
         if !self.may_seal() {
             return;
@@ -140,14 +145,15 @@ impl<E: SegmentEnv> Log<E> {
         let (durable, forget) = (self.durable, self.forgets_sealed());
         self.sealed_for = durable;
         let sealed = self.segments.len() - 1;
+        let named = self.durable_names();
         let mut waiting = false;
-        for segment in self.segments.iter_mut().take(sealed).rev() {
+        for (number, segment) in self.segments.iter_mut().enumerate().take(sealed).rev() {
             if segment.footer == SegmentEnd::Sealed {
                 continue;
             }
             let is_synced =
                 segment.index_synced == segment.index_writes && segment.changed_at <= self.synced;
-            if segment.end() > durable || !is_synced {
+            if segment.end() > durable || !is_synced || number + 1 >= named {
                 waiting = true;
             } else if segment.entries_written < segment.count {
                 // There was no space for them before. They are synced before the footer is written.

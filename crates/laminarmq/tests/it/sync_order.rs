@@ -1,7 +1,7 @@
 //! The order in which data must reach the disk.
 
 use crate::common::{append, check, check_searches, open, recs, small, try_open};
-use laminarmq::{CrashPoint, LogOptions, MemEnv, Part, poll_ready};
+use laminarmq::{CrashPoint, Log, LogOptions, MemEnv, Part, poll_ready};
 
 #[test]
 fn a_ticket_makes_the_name_of_a_new_segment_durable() {
@@ -16,6 +16,29 @@ fn a_ticket_makes_the_name_of_a_new_segment_durable() {
     assert_eq!(log.complete(done).unwrap(), 9);
     disk.crash();
     check(&open(disk, options), 1, &model);
+}
+
+/// The process is killed after a roll, and the power fails at any call of the next open.
+#[test]
+fn sealed_footer_waits_for_the_name_of_the_next_segment() {
+    let options = small(1 << 20);
+    let killed = MemEnv::new();
+    let mut log = open(killed.clone(), options);
+    append(&mut log, &recs(0..4, 30)).unwrap();
+    poll_ready(log.sync()).unwrap();
+    poll_ready(log.roll()).unwrap();
+    drop(log);
+    for call in 0.. {
+        let disk = killed.copy();
+        disk.fail_call(Some(call));
+        let is_open = try_open(&disk, options).is_ok();
+        let crashed = disk.crashed_copy(|point| !matches!(point, CrashPoint::Name { .. }));
+        let log = poll_ready(Log::open_damaged(crashed, options, None)).unwrap();
+        assert!(!log.recovery().lacks_last_segment, "call {call}");
+        if is_open {
+            break;
+        }
+    }
 }
 
 /// A ticket that was taken before a roll makes the old segment's store durable, but not the index entries that

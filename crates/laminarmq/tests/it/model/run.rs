@@ -14,6 +14,10 @@ pub(crate) trait Storage {
     fn env(&self, settings: &Settings) -> Self::Env;
     /// Loses the power, if the storage supports it.
     fn crash(&self, keep: &Keep) -> bool;
+    /// Whether the files look as if another program had removed the last segment.
+    fn lacks_last_segment(&self, _: LogOptions) -> bool {
+        false
+    }
 }
 
 impl Storage for MemEnv {
@@ -42,6 +46,11 @@ impl Storage for MemEnv {
             }
         });
         true
+    }
+
+    fn lacks_last_segment(&self, options: LogOptions) -> bool {
+        let log = poll_ready(Log::open_damaged(self.copy(), options, None));
+        log.unwrap().recovery().lacks_last_segment
     }
 }
 
@@ -128,6 +137,7 @@ impl<S: Storage> Run<S> {
 
     fn reopen(&mut self, after: After) {
         drop(self.driver.take_log());
+        assert!(!self.storage.lacks_last_segment(options(&self.settings)));
         // A fault may hit the recovery; the second attempt has none.
         let first = self.open();
         self.faults.disarm();

@@ -37,10 +37,17 @@ impl<F: JournalFile> PartFile<F> {
         if length > end || !fs.has_room(end - self.allocated) {
             return Ok(false);
         }
-        self.write_zeros(end)
+        self.extend(end)
     }
 
-    /// Returns false if the disk is full. One more sector of zeros follows, so that a file that ends with a frame was cut short.
+    /// Returns false if the disk is full. The zeros are durable before a frame replaces them, so no crash leaves a file that is too short.
+    fn extend(&mut self, end: u64) -> Written<bool> {
+        let had_room = self.write_zeros(end)?;
+        self.file.sync().map_err(failed("syncing"))?;
+        Ok(had_room)
+    }
+
+    /// One more sector of zeros follows `end`, so that a file that ends with a frame was cut short.
     fn write_zeros(&mut self, end: u64) -> Written<bool> {
         const STEP_BYTES: usize = 64 << 10;
         static ZEROS: [u8; STEP_BYTES + SECTOR] = [0; STEP_BYTES + SECTOR];
@@ -75,10 +82,7 @@ impl<F: JournalFile> Extension<F> {
     /// Writes and syncs the zeros.
     pub fn run(self) -> Extended<F> {
         let Self { mut stored, end } = self;
-        let had_room = stored.write_zeros(end).and_then(|had_room| {
-            stored.file.sync().map_err(failed("syncing"))?;
-            Ok(had_room)
-        });
+        let had_room = stored.extend(end);
         Extended { stored, had_room }
     }
 }

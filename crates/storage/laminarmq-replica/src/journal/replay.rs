@@ -100,7 +100,7 @@ impl<F: JournalFile> JournalContents<F> {
         self.corruption.as_deref()
     }
 
-    /// Whether a file ends in or directly after a frame. Only a crash of the host, or an earlier version, leaves it so without a loss.
+    /// Whether a file ends in or directly after a frame. Only an earlier version leaves it so without a loss.
     pub fn is_cut_short(&self) -> bool {
         self.is_cut_short
     }
