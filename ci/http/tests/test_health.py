@@ -12,7 +12,7 @@ import threading
 import pytest
 from brokers import BINARY, cluster, eventually, fill, healthy, kafka_settings, known_to_all, small_disk
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from links import Links
+from links import relay_links
 
 SMALL = ["--memory", "128MiB"]
 
@@ -209,6 +209,12 @@ def no_inodes(directory):
         with contextlib.suppress(OSError):
             for number in range(500):
                 (disk / f"filler-{number}").touch()
+        for number in range(20):
+            (disk / f"filler-{number}").unlink()
+        with pytest.raises(KafkaException):
+            Producer({**kafka_settings(node), "transactional.id": "x", "log_level": 0}).init_transactions(2)
+        attempts = (node.directory / "log").read_text().count("cannot create an internal topic")
+        assert 1 <= attempts <= 3, attempts
         yield node
 
 
@@ -262,14 +268,15 @@ def busy_connections_with_logins(directory):
 
 @contextlib.contextmanager
 def broken_link(directory, directions=2):
-    with contextlib.closing(Links()) as links, cluster(directory, 3, prepare=links.prepare) as nodes:
+    with cluster(directory, 3, prepare=relay_links) as nodes:
         path = nodes[0].create("t", 3)
         known_to_all(nodes, "t")
         producers = [Producer({**kafka_settings(nodes[2]), "transactional.id": f"x{it}", "log_level": 0}) for it in range(6)]
         for producer in producers:
             producer.init_transactions(60)
         healthy(nodes)
-        links.broken = set([(nodes[0], nodes[1]), (nodes[1], nodes[0])][:directions])
+        for sender, receiver in [(1, nodes[1]), (2, nodes[0])][:directions]:
+            receiver.relay.cut.add(sender)
         for node in nodes:
             eventually("the broken link", lambda node=node: "broken_link" in str(node.get("cluster")))
             for partition in range(3):
@@ -321,6 +328,11 @@ def lost_journals(directory):
             node.kill()
         for node in nodes:
             (node.directory / "data/journal-0").unlink()
+            node.start()
+        eventually("the report", lambda: b"lost_records" in nodes[0].ready().send("GET", "/v1/cluster").body)
+        for node in nodes:
+            node.stop()
+        for node in nodes:
             node.start()
         yield nodes[0]
         accept = ["cluster", "discard-lost", "--yes"]

@@ -193,6 +193,30 @@ def test_loss_in_an_idle_partition_is_noticed(tmp_path, harm):
         eventually("a write", lambda: records.write(node))
 
 
+def overwrite(path):
+    with path.open("r+b") as file:
+        file.write(os.urandom(path.stat().st_size))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("harm, size", itertools.product([overwrite, halve], [1, 3]))
+def test_segment_that_is_altered_between_appends_is_noticed(tmp_path, harm, size):
+    def is_settled():
+        discards.append(follow_advice(node, put_back=None))
+        return discards[-1] is None
+
+    with cluster(tmp_path, size) as nodes:
+        node, records, discards = nodes[0], prepare(nodes), []
+        time.sleep(WATCH_SECONDS)
+        harm(find(node, "last-segment"))
+        records.write(node)
+        eventually("the stop", lambda: "changed by another program" in (node.directory / "log").read_text())
+        eventually("a way on", is_settled)
+        eventually("a write", lambda: records.write(node))
+        assert not records.missing(node) or (any(discards) and size == 1)
+        healthy(nodes)
+
+
 def test_second_broker_is_rejected_although_the_lock_file_was_removed(tmp_path):
     with cluster(tmp_path) as [node]:
         node.process.send_signal(signal.SIGSTOP)

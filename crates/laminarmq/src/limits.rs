@@ -149,6 +149,9 @@ pub(crate) const BUFFER_PIECE_BYTES_MAX: usize = 2 << 20;
 /// Maximum number of logs whose last store one check looks up by its name.
 pub(crate) const STORES_CHECKED_MAX: usize = 1000;
 
+/// The check compares this many bytes at each end of a store that has changed.
+pub(crate) const STORE_SAMPLE_BYTES: usize = 1024;
+
 /// Before it buffers appends, a store allocates blocks for this many of them, and at least this many bytes.
 pub(crate) const ALLOCATION_APPENDS: u64 = 16;
 pub(crate) const ALLOCATION_STEP_MIN: u64 = 16 << 10;

@@ -6,6 +6,7 @@ use super::queues::Queues;
 use super::schemas::Schemas;
 use super::security::Security;
 use super::topic_restore::TopicRestores;
+use super::topics::InternalTopics;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use laminarmq_broker_engine::controller::{ControllerHandle, ProducerIds};
@@ -19,7 +20,7 @@ use laminarmq_broker_node::cluster::{Cluster, RelayError};
 use laminarmq_broker_node::config::BrokerConfig;
 use laminarmq_broker_node::config::Memory;
 use laminarmq_broker_node::disk::budget::DiskBudget;
-use laminarmq_broker_node::disk::data_dir::Restore;
+use laminarmq_broker_node::disk::data_dir::{MajorityLosses, Restore};
 use laminarmq_broker_node::disk::space::Space;
 use laminarmq_broker_node::disk::timekeeping::Timekeeper;
 use laminarmq_broker_node::limits::Limits;
@@ -68,6 +69,7 @@ pub struct NodeContext {
     // One field for each feature that has state.
     pub backup: Option<Arc<Backup>>,
     pub groups: GroupsHandle,
+    pub internal_topics: InternalTopics,
     pub monitoring: Arc<Monitoring>,
     pub producer_ids: Arc<ProducerIds>,
     pub queues: Arc<Queues>,
@@ -122,6 +124,7 @@ pub struct Disk {
     pub space: Arc<Space>,
     /// The time of the disk that background work may use.
     pub budget: Arc<DiskBudget>,
+    pub majority_losses: Arc<MajorityLosses>,
 }
 
 impl NodeContext {

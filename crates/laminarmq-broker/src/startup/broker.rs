@@ -29,6 +29,7 @@ use laminarmq_broker_services::backup::Backup;
 use laminarmq_broker_services::schemas::Schemas;
 use laminarmq_broker_services::security::Security;
 use laminarmq_broker_services::topic_restore::TopicRestores;
+use laminarmq_broker_services::topics::InternalTopics;
 use laminarmq_broker_services::{Clients, Disk, NodeContext, RequestBudgets, reconciliation};
 use laminarmq_core::metadata::Image;
 use laminarmq_core::time::millis;
@@ -406,6 +407,7 @@ impl Start {
             reconciliation: Arc::clone(dir.restore()),
             backup: self.backup.clone(),
             topic_restores: TopicRestores::default(),
+            internal_topics: InternalTopics::default(),
             cluster,
             clients: Clients {
                 listeners,
@@ -430,6 +432,7 @@ impl Start {
                 topics: dir.topics(),
                 space: Arc::clone(dir.space()),
                 budget: Arc::clone(dir.budget()),
+                majority_losses: Arc::clone(dir.majority_losses()),
             },
         }))
     }

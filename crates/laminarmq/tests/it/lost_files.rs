@@ -94,7 +94,7 @@ fn segment_that_is_already_gone_is_deleted() {
 
 #[test]
 fn last_store_of_an_idle_log_is_watched_by_its_name() {
-    for loss in [StoreLoss::Missing, StoreLoss::Shortened] {
+    for loss in [StoreLoss::Missing, StoreLoss::Altered] {
         let (dir, files) = (tempfile::tempdir().unwrap(), OpenFiles::within(100));
         let mut log = open(dir.path(), &files);
         write(&mut log);
@@ -108,7 +108,7 @@ fn last_store_of_an_idle_log_is_watched_by_its_name() {
         }
         match loss {
             StoreLoss::Missing => fs::remove_file(store(dir.path())).unwrap(),
-            StoreLoss::Shortened => fs::write(store(dir.path()), "").unwrap(),
+            StoreLoss::Altered => fs::write(store(dir.path()), "").unwrap(),
         }
         for _ in 0..2 {
             assert_eq!(files.lost_last_stores(), [(store(dir.path()), loss)]);
@@ -118,5 +118,33 @@ fn last_store_of_an_idle_log_is_watched_by_its_name() {
         let env = FileEnv::sharing(dir.path(), &files).unwrap();
         let log = poll_ready(Log::open_damaged(env, LogOptions::default(), None)).unwrap();
         assert!(log.recovery().lacks_last_segment, "{loss:?}");
+    }
+}
+
+#[test]
+fn store_that_is_overwritten_between_two_appends_is_reported() {
+    type Harm = fn(&Path, &[u8]);
+    let harms: [Harm; 3] = [
+        |store, older| fs::write(store, older).unwrap(),
+        |store, _| fs::write(store, vec![7; 100_000]).unwrap(),
+        |store, _| {
+            let file = fs::File::options().write(true).open(store).unwrap();
+            file.set_len(100).unwrap();
+        },
+    ];
+    for harm in harms {
+        let (dir, files) = (tempfile::tempdir().unwrap(), OpenFiles::within(100));
+        let mut log = open(dir.path(), &files);
+        write(&mut log);
+        let older = fs::read(store(dir.path())).unwrap();
+        write(&mut log);
+        assert_eq!(files.lost_last_stores(), []);
+        harm(&store(dir.path()), &older);
+        write(&mut log);
+        // The time of a file has a coarse resolution.
+        let file = fs::File::open(store(dir.path())).unwrap();
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        let altered = (store(dir.path()), StoreLoss::Altered);
+        assert_eq!(files.lost_last_stores(), [altered]);
     }
 }

@@ -145,7 +145,7 @@ pub struct DiskReport {
     pub corrupt: Vec<CorruptReplica>,
     #[serde(default)]
     pub lost: Vec<LostPartitions>,
-    /// Whether the file system has too few inodes for a new partition.
+    /// Whether the file system has too few inodes for an internal topic.
     #[serde(default)]
     pub lacks_inodes: bool,
     /// The `min.insync.replicas` of the topics that the caller may describe, where it is more than a majority of three.

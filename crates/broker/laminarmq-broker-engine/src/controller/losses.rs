@@ -32,7 +32,8 @@ impl LocalPartitions {
     /// Registers a replica that is in doubt, and returns what ends that.
     pub(super) fn doubt(&self, group: GroupId, on_loss: OnLoss) -> OnRecovered {
         let doubt = self.opener.dir().shutdown_state().doubt();
-        let leaders = Arc::clone(&self.leaders);
+        let losses = Arc::clone(self.opener.dir().majority_losses());
+        let runtime = tokio::runtime::Handle::current();
         Box::new(move |outcome| {
             if on_loss == OnLoss::StayOffline && outcome == DoubtOutcome::Unproven {
                 tracing::error!(
@@ -40,7 +41,8 @@ impl LocalPartitions {
                     "a majority of the replicas has lost files, so the partition may lack its latest records; \
                      `laminarmq cluster health` names it"
                 );
-                leaders.suspects().insert(group);
+                losses.groups().insert(group);
+                runtime.spawn_blocking(move || losses.save());
             }
             doubt.mark_recovered();
         })

@@ -211,11 +211,13 @@ impl Opener {
         let is_intact = log.damaged_segments().next().is_none();
         match saved.as_ref().filter(|state| is_intact && is_lost(state)) {
             Some(state) if !self.dir.restore().is_pending(RestoreStep::LowerOffsets) => {
+                // Unlike a doubt, this ends when the files are put back.
                 let commit = state.commit.max(LogIndex(log.end_index()));
                 Err(OpenError::MetadataShort {
                     path: path.clone(),
                     state: Box::new(GroupState {
                         commit,
+                        in_doubt: false,
                         ..state.clone()
                     }),
                 })

@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use std::sync::Arc;
 
 /// Follows the path of a file in the reason of a failure.
-pub(crate) const LOST_FILE: &str = "was removed, replaced or shortened by another program";
+pub(crate) const LOST_FILE: &str = "was removed, replaced or changed by another program";
 /// Follows the path of the data directory.
 pub(crate) const LOST_DIRECTORY: &str =
     "is no longer the data directory of this node: it was removed, moved or emptied";

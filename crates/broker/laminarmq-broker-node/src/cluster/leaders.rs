@@ -11,8 +11,7 @@ use crate::base::routing::GroupMap;
 use crate::limits::LED_GROUPS_MAX;
 use laminarmq_core::ids::NodeId;
 use laminarmq_replica::{GroupId, Term};
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, RwLock};
+use std::sync::{Arc, RwLock};
 use tokio::sync::watch;
 
 /// The leader of a group.
@@ -54,7 +53,6 @@ pub struct LeaderCache {
     isr_changes: watch::Sender<u64>,
     /// Replicas without which a partition has no leader.
     pub offline: OfflineReplicas,
-    suspects: Mutex<BTreeSet<GroupId>>,
 }
 
 impl Default for LeaderCache {
@@ -70,13 +68,7 @@ impl LeaderCache {
             changes: watch::Sender::new(0),
             isr_changes: watch::Sender::new(0),
             offline: OfflineReplicas::new(),
-            suspects: Mutex::default(),
         }
-    }
-
-    /// The groups of this node in which a majority has lost files, until an operator accepts that.
-    pub fn suspects(&self) -> MutexGuard<'_, BTreeSet<GroupId>> {
-        self.suspects.lock().expect("no holder panics")
     }
 
     /// The groups whose leader was known at some time.
@@ -130,7 +122,6 @@ impl LeaderCache {
     pub fn forget(&self, group: GroupId) {
         self.known.write().expect("no holder panics").remove(&group);
         self.offline.forget(group);
-        self.suspects().remove(&group);
     }
 
     pub fn of(&self, group: GroupId) -> Option<PartitionLeader> {

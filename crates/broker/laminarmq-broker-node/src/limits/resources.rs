@@ -99,6 +99,15 @@ pub const RESERVE_BYTES_MAX: u64 = 8 << 20;
 /// Maximum disk usage of an empty partition, in bytes.
 pub const PARTITION_BYTES: u64 = 16 << 10;
 
+/// With fewer free inodes, an internal topic cannot be created: each of its 8 partitions needs a directory and four files.
+pub const FREE_INODES_MIN: u64 = 40;
+
+/// The inodes for a roll and for the copy of a segment.
+pub const COPY_INODES: u64 = 4;
+
+/// After the partitions of an internal topic could not be opened, its creation waits this long.
+pub const INTERNAL_TOPIC_RETRY_WAIT: Duration = Duration::from_secs(5);
+
 /// A warning is logged when less than this fraction (1/n) of the disk is free.
 pub const SPACE_WARNING_PART: u64 = 10;
 

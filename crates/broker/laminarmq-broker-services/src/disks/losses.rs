@@ -3,16 +3,18 @@
 use crate::security::access::{Cluster, Permit, op};
 use crate::{NodeContext, RequestContext};
 use laminarmq_broker_engine::controller::DiscardLostError;
+use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::{ControlError, Loss, LostPartitions};
 use laminarmq_core::features::Feature;
 use laminarmq_core::metadata::Image;
 use laminarmq_core::topics::is_internal;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The topics of users come first.
 pub(super) fn report(node: &NodeContext, image: &Image) -> Vec<LostPartitions> {
     let leaders = &node.cluster.leaders;
-    let suspects = leaders.suspects().clone();
+    let suspects = node.disk.majority_losses.groups().clone();
     let mut found = BTreeMap::<(bool, &str, Loss), Vec<u32>>::new();
     for topic in image.topics().map(|image| &image.topic) {
         for (number, placed) in (0..).zip(&topic.partitions) {
@@ -44,14 +46,11 @@ pub(crate) async fn discard_partitions(
         return Err(ControlError::refused(super::NOT_FINALIZED));
     }
     let placed = |number: &u32| image.partition(&topic, number.cast_signed());
+    let losses = Arc::clone(&context.node.disk.majority_losses);
     for partition in partitions.iter().filter_map(placed) {
-        context
-            .node
-            .cluster
-            .leaders
-            .suspects()
-            .remove(&partition.group);
+        losses.groups().remove(&partition.group);
     }
+    blocking(move || losses.save()).await;
     let result = context.node.controller.discard_lost(topic, partitions);
     result.await.map_err(|error| match error {
         DiscardLostError::Shard(_) => ControlError::unavailable(error),

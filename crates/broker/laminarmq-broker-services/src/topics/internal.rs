@@ -1,10 +1,39 @@
 //! Creates the internal topics when they are first needed.
 
 use crate::NodeContext;
-use laminarmq_broker_node::limits::GROUP_SEGMENT_BYTES;
+use laminarmq_broker_node::limits::{GROUP_SEGMENT_BYTES, INTERNAL_TOPIC_RETRY_WAIT};
 use laminarmq_core::metadata::{CreateError, NewTopic};
 use laminarmq_core::topics::SCHEMAS_TOPIC;
 use laminarmq_schema::limits::ENTRY_BYTES_MAX;
+use std::sync::Mutex;
+use std::time::Duration;
+
+/// Keeps the retries of clients from repeating a creation that the disk has just refused: each one adds two commands to the metadata.
+#[derive(Debug, Default)]
+pub struct InternalTopics {
+    last_refusal: Mutex<Option<Refusal>>,
+}
+
+#[derive(Debug)]
+struct Refusal {
+    /// By the monotonic clock.
+    retry_at: Duration,
+    reason: String,
+}
+
+impl InternalTopics {
+    fn check_backoff(&self, now: Duration) -> Result<(), String> {
+        match &*self.last_refusal.lock().expect("no holder panics") {
+            Some(refusal) if now < refusal.retry_at => Err(refusal.reason.clone()),
+            _ => Ok(()),
+        }
+    }
+
+    fn back_off(&self, now: Duration, reason: String) {
+        let retry_at = now + INTERNAL_TOPIC_RETRY_WAIT;
+        *self.last_refusal.lock().expect("no holder panics") = Some(Refusal { retry_at, reason });
+    }
+}
 
 /// Creates the topic if it does not exist. It always uses `flush=sync` and has no retention limits, regardless of the defaults of
 /// the broker: its users trim their logs.
@@ -12,6 +41,7 @@ pub(crate) async fn create(node: &NodeContext, name: &str, partitions: u32) -> R
     if node.image().topic(name).is_some() {
         return Ok(());
     }
+    node.internal_topics.check_backoff(node.env.monotonic())?;
     let settings = [
         ("flush", "sync".to_owned()),
         ("segment.bytes", GROUP_SEGMENT_BYTES.to_string()),
@@ -36,6 +66,11 @@ pub(crate) async fn create(node: &NodeContext, name: &str, partitions: u32) -> R
     let why = match made.map(|mut results| results.remove(0)) {
         // Another request created it concurrently.
         Ok(Ok(_) | Err(CreateError::Exists)) => return Ok(()),
+        Ok(Err(error @ CreateError::Open(_))) => {
+            let now = node.env.monotonic();
+            node.internal_topics.back_off(now, error.to_string());
+            error.to_string()
+        }
         Ok(Err(error)) => error.to_string(),
         Err(error) => error.to_string(),
     };

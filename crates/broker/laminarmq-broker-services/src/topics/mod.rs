@@ -2,6 +2,8 @@
 
 pub(crate) mod internal;
 
+pub use internal::InternalTopics;
+
 use super::change::{Changed, within};
 use super::queues::dead_letter_rights;
 use super::security::access::{self, Cluster, Denied, Permit, op};

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Weak};
+use std::time::SystemTime;
 
 use super::names::base_of_store;
 use super::open_files::lock;
-use super::slot::Slot;
+use super::slot::{Kind, Slot};
+use super::written_part::Sample;
 use crate::limits::STORES_CHECKED_MAX;
 
 /// What another program has done to the last store of a log.
@@ -15,15 +17,16 @@ use crate::limits::STORES_CHECKED_MAX;
 pub enum StoreLoss {
     /// Its name does not exist.
     Missing,
-    /// It has become shorter without a change by its log. The next open cannot tell that from a write that a crash has interrupted.
-    Shortened,
+    /// It was shortened or overwritten. The next open may take that for a write that a crash has interrupted, or trust its footer.
+    Altered,
 }
 
 /// What the last check of a store has found.
 #[derive(Debug, Default)]
 pub(super) struct Sighting {
-    /// The number of changes by the log, and the length of the file after them.
-    idle: Option<(u64, u64)>,
+    /// The length of the file and the time of its last change. The sample is compared only if they differ.
+    version: Option<(u64, Option<SystemTime>)>,
+    sample: Option<Sample>,
     loss: Option<StoreLoss>,
 }
 
@@ -90,25 +93,30 @@ impl LastStores {
 impl Sighting {
     fn update(&mut self, slot: &Slot) {
         // A later append would hide this loss behind a hole.
-        if self.loss == Some(StoreLoss::Shortened) {
+        if self.loss == Some(StoreLoss::Altered) {
             return;
         }
-        let before = slot.finished_changes();
-        let length = length_of(slot.path());
-        let changes = before.filter(|_| slot.finished_changes() == before);
-        let now = changes.zip(length.ok());
-        let is_shorter = |((changes, old), (same, new))| changes == same && new < old;
-        self.loss = match length {
-            _ if !slot.is_watched() => None,
-            Err(ErrorKind::NotFound) => Some(StoreLoss::Missing),
-            _ => (self.idle.zip(now).is_some_and(is_shorter)).then_some(StoreLoss::Shortened),
+        let loss = match slot.path().metadata() {
+            Ok(file) => {
+                let version = Some((file.len(), file.modified().ok()));
+                let has_changed = std::mem::replace(&mut self.version, version) != version;
+                (has_changed && self.is_altered(slot)).then_some(StoreLoss::Altered)
+            }
+            Err(error) => (error.kind() == ErrorKind::NotFound).then_some(StoreLoss::Missing),
         };
-        self.idle = now;
+        self.loss = loss.filter(|_| slot.is_watched());
     }
-}
 
-fn length_of(path: &Path) -> Result<u64, ErrorKind> {
-    path.metadata()
-        .map(|file| file.len())
-        .map_err(|error| error.kind())
+    /// Compares the sample, and replaces it.
+    fn is_altered(&mut self, slot: &Slot) -> bool {
+        let Ok(file) = Kind::File.open(slot.path(), false) else {
+            self.version = None;
+            return false;
+        };
+        // The new sample first, so that a change between the two reads does not become part of it.
+        let new = slot.written.sample(&file);
+        let old = self.sample;
+        self.sample = new.or(old);
+        old.is_some_and(|old| slot.written.differs_from(&file, old))
+    }
 }

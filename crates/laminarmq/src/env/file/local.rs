@@ -63,6 +63,7 @@ impl<C: Calls> LocalFile<C> {
 
     fn of(slot: Arc<Slot>, lets_go: bool) -> io::Result<Self> {
         let metadata = slot.get()?.metadata()?;
+        slot.written.extend_to(metadata.len());
         slot.own();
         Ok(Self {
             slot,
@@ -95,6 +96,7 @@ impl<C: Calls> LocalFile<C> {
         };
         self.length = position;
         self.reserved = self.reserved.max(position);
+        self.slot.written.extend_to(position);
         self.changed();
         result
     }
@@ -138,6 +140,7 @@ impl<C: Calls> LocalFile<C> {
             self.length <= self.reserved,
             "only preallocated space is mapped"
         );
+        self.slot.written.extend_to(self.length);
         self.slot.wrote();
     }
 
@@ -258,6 +261,7 @@ impl<C: Calls> LogFile for LocalFile<C> {
             "truncation never makes a file longer"
         );
         self.write_buffer()?;
+        self.slot.written.truncate_to(length);
         let cut = self.pinned()?.set_len(length);
         if cut.is_ok() {
             self.allocation = Allocation::None;

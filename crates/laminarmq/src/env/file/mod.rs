@@ -27,6 +27,7 @@ mod slot;
 #[cfg(all(feature = "io_uring", target_os = "linux"))]
 mod uring;
 mod write_back;
+mod written_part;
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Read};

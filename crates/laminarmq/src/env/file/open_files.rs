@@ -173,9 +173,9 @@ impl OpenFiles {
         slots.iter().filter_map(|slot| slot.lost()).collect()
     }
 
-    /// Returns the last stores of open logs that another program has removed or shortened, also if their files are closed. Only
+    /// Returns the last stores of open logs that another program has removed, shortened or overwritten, also if their files are closed. Only
     /// [`OpenFiles::within`] knows them. Call it about once a second: it takes a system call for each of up to a thousand logs, and
-    /// compares the length with that of the previous call.
+    /// compares both ends of a store that has changed with what the previous call has read.
     ///
     /// A store that its log is removing can appear once.
     #[must_use]

@@ -17,6 +17,7 @@ use super::lost_file::LostFile;
 use super::names;
 use super::open_files::{Held, OpenFiles, lock};
 use super::read_ahead::Window;
+use super::written_part::WrittenPart;
 use crate::env::write_buffer::{BufferedFile, WriteBuffer};
 use crate::limits::{CLOSED_AFTER_ROUNDS, SEALED_SYNC_ROUNDS, UNSYNCED_CLOSED_AFTER_ROUNDS};
 
@@ -77,6 +78,7 @@ pub(super) struct Slot {
     /// The number of writes at the last search that found the file in its place.
     found_at: AtomicU64,
     pub(super) sighting: Mutex<Sighting>,
+    pub(super) written: WrittenPart,
     files: OpenFiles,
     pub(super) read_ahead: Window,
     /// It needs no descriptor until it is written.
@@ -89,6 +91,7 @@ impl Slot {
             is_watched: AtomicBool::new(names::base_of_store(&path).is_some()),
             found_at: AtomicU64::new(0),
             sighting: Mutex::default(),
+            written: WrittenPart::default(),
             path,
             kind,
             file: Mutex::new(Some(Arc::new(file))),
@@ -211,12 +214,6 @@ impl Slot {
         self.is_watched.load(Ordering::SeqCst) && !self.replaced.load(Ordering::SeqCst)
     }
 
-    /// The number of writes and truncations so far. `None` while one is in progress.
-    pub(super) fn finished_changes(&self) -> Option<u64> {
-        // The pins first: a change is counted before the file is unpinned.
-        (self.pins.load(Ordering::Acquire) == 0).then(|| self.writes.load(Ordering::Acquire))
-    }
-
     /// Returns the file if it is a store that is being written, and has lost its name or its content.
     pub(super) fn lost(&self) -> Option<LostFile> {
         let writes = self.writes.load(Ordering::Acquire);
@@ -264,7 +261,8 @@ impl Slot {
         // Before the buffer is locked, because opening a file may sync another one.
         let pin = self.pin()?;
         self.buffer.write(end, |position, slices| {
-            let (_, written) = write_all::<Direct>(pin.file(), position, slices);
+            let (end, written) = write_all::<Direct>(pin.file(), position, slices);
+            self.written.extend_to(end);
             self.wrote();
             let path = self.path.display();
             written.map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))

@@ -209,7 +209,7 @@ impl Findings {
         for node in &self.without_inodes {
             all.add(
                 Kind::FullDisk,
-                format!("the file system of node {node} has no free inodes"),
+                format!("the file system of node {node} has almost no free inodes"),
                 "delete topics or other files on it, or move the node to one with more inodes",
             );
         }

@@ -92,11 +92,11 @@ impl FileWatch {
         let mut stores = self.logs.lost_last_stores();
         // A file that was replaced while it was open is written back.
         stores.retain(|(path, loss)| {
-            *loss == StoreLoss::Shortened && files.iter().all(|file| file.path() != path)
+            *loss == StoreLoss::Altered && files.iter().all(|file| file.path() != path)
         });
-        let shortened = stores.into_iter().map(|(path, _)| path).collect();
+        let altered = stores.into_iter().map(|(path, _)| path).collect();
         *self.dir.lost_files.lock().expect("no holder panics") = files;
-        *self.dir.shortened_stores.lock().expect("no holder panics") = shortened;
+        *self.dir.altered_stores.lock().expect("no holder panics") = altered;
     }
 
     fn lost_fixed(&self) -> impl Iterator<Item = LostFile> {
@@ -159,11 +159,10 @@ impl DataDir {
             let reason = self.lost_directory();
             return Some(BrokerFailure { reason });
         }
-        let shortened =
-            std::mem::take(&mut *self.shortened_stores.lock().expect("no holder panics"));
-        for store in &shortened {
+        let altered = std::mem::take(&mut *self.altered_stores.lock().expect("no holder panics"));
+        for store in &altered {
             if let Err(error) = self.save_doubt(store) {
-                tracing::error!(path = %store.display(), %error, "cannot save that a segment was shortened, so the next start may not notice it");
+                tracing::error!(path = %store.display(), %error, "cannot save that a segment was shortened or overwritten, so the next start may not notice it");
             }
         }
         for file in files {
@@ -179,8 +178,15 @@ impl DataDir {
         None
     }
 
-    /// The next start would take the shorter store for the result of a crash.
+    /// The next start would take a shorter store for the result of a crash, and would not read one that has a footer in its index.
     fn save_doubt(&self, store: &Path) -> Result<(), Box<dyn std::error::Error>> {
+        if let Ok(index) = File::options()
+            .write(true)
+            .open(store.with_extension("index"))
+        {
+            index.set_len(0)?;
+            index.sync_data()?;
+        }
         let meta = store
             .parent()
             .map(PartitionMeta::read_valid)

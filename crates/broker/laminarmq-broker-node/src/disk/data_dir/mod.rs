@@ -22,6 +22,7 @@ mod journal_view;
 mod json;
 mod leftovers;
 mod lock;
+mod majority_losses;
 mod meta;
 mod mount;
 mod names;
@@ -47,6 +48,7 @@ pub use file_watch::FileWatch;
 pub use journal::{DiskFile, JournalDir};
 pub use journal_view::InspectedLog;
 use laminarmq_core::metadata::DeletedGroups;
+pub use majority_losses::MajorityLosses;
 pub use meta::{Meta, Owner, cluster_id as cluster_id_of};
 use names::TOPICS;
 pub use names::segment_paths;
@@ -97,9 +99,10 @@ pub struct DataDir {
     time: Arc<Timekeeper>,
     epochs: Arc<DirectoryEpochs>,
     restore: Arc<Restore>,
+    majority_losses: Arc<MajorityLosses>,
     /// What [`FileWatch`] has found.
     lost_files: Mutex<Vec<laminarmq::LostFile>>,
-    shortened_stores: Mutex<Vec<PathBuf>>,
+    altered_stores: Mutex<Vec<PathBuf>>,
     /// Dropping it releases the lock.
     _lock: DirLock,
 }
@@ -161,8 +164,9 @@ impl DataDir {
             time: Arc::new(time),
             epochs: Arc::new(epochs),
             restore: Arc::new(restore),
+            majority_losses: Arc::new(MajorityLosses::open(root)),
             lost_files: Mutex::default(),
-            shortened_stores: Mutex::default(),
+            altered_stores: Mutex::default(),
             _lock: lock,
         };
         if !dir.partition_path(&PartitionName::metadata()).is_dir() {
@@ -275,6 +279,10 @@ impl DataDir {
         &self.restore
     }
 
+    pub fn majority_losses(&self) -> &Arc<MajorityLosses> {
+        &self.majority_losses
+    }
+
     pub fn shutdown_state(&self) -> &ShutdownState {
         &self.shutdown_state
     }
@@ -364,6 +372,7 @@ impl DataDir {
             return Ok(());
         }
         self.space.make_room(0);
+        self.majority_losses.save();
         let closed = self.epochs.close();
         let closed = closed.and_then(|()| self.shutdown_state.close());
         self.not_for_lack_of_room(closed)

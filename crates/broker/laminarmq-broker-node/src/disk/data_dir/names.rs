@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use laminarmq_replica::journal::JOURNAL_FILES;
 
 /// Files of the broker. Each may also exist as `<name>.new`: it is written under that name and then renamed.
-pub(super) const OWN: [&str; 18] = [
+pub(super) const OWN: [&str; 19] = [
     "LOCK",
     "boot.json",
     "clock.json",
@@ -14,6 +14,7 @@ pub(super) const OWN: [&str; 18] = [
     HTTP_API_TWIN,
     JOURNAL_FILES[0],
     JOURNAL_FILES[1],
+    LOSSES,
     "meta.json",
     META_COPY,
     "nodes.json",
@@ -31,6 +32,7 @@ pub(super) const DOWNLOAD: &str = "recovery.download";
 /// An empty file in each directory that a version with the HTTP API has created.
 pub(super) const HTTP_API: &str = "http-api";
 pub(super) const HTTP_API_TWIN: &str = "http-api.json";
+pub(super) const LOSSES: &str = "losses.json";
 pub(super) const META_COPY: &str = "meta.copy.json";
 pub(super) const RAFT_STATE: &str = "raft-state";
 /// The latest `raft-state` that was corrupt.

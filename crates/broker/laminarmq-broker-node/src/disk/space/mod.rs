@@ -20,8 +20,8 @@ mod reserve;
 use laminarmq_core::space::{DiskSpace, Level, Need};
 
 use crate::limits::{
-    NEARLY_FULL_BYTES, PARTITION_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN, RESERVE_PART,
-    SPACE_WARNING_PART,
+    COPY_INODES, FREE_INODES_MIN, NEARLY_FULL_BYTES, PARTITION_BYTES, RESERVE_BYTES_MAX,
+    RESERVE_BYTES_MIN, RESERVE_PART, SPACE_WARNING_PART,
 };
 use laminarmq::{WriteBehind, is_out_of_room};
 use laminarmq_core::ids::NodeId;
@@ -266,6 +266,10 @@ impl Space {
 
     /// Whether [`Self::take_room_for_copy`] would succeed once `freed` further bytes are free.
     pub fn would_fit_copy(&self, bytes: u64, freed: u64) -> bool {
+        // A deleted segment frees inodes too.
+        if freed == 0 && has_fewer_inodes(&self.root, COPY_INODES) {
+            return false;
+        }
         let state = lock(&self.state);
         let measure = Measure {
             free: state.measure.free.saturating_add(freed),
@@ -280,7 +284,7 @@ impl Space {
         measure.reserve() + room.saturating_sub(self.copying.load(Ordering::Relaxed))
     }
 
-    /// Whether the file system has too few inodes for the files of a partition.
+    /// Whether the file system has too few inodes for an internal topic.
     pub fn lacks_inodes(&self) -> bool {
         lacks_inodes(&self.root)
     }
@@ -479,9 +483,14 @@ impl Space {
     }
 }
 
-/// Whether the file system of a path has too few inodes for a partition: a directory and four files. Some have no limit, and report a total of 0.
+/// Whether the file system of a path has too few inodes for an internal topic.
 pub(crate) fn lacks_inodes(path: &Path) -> bool {
-    rustix::fs::statvfs(path).is_ok_and(|stat| stat.f_files > 0 && stat.f_favail < 5)
+    has_fewer_inodes(path, FREE_INODES_MIN)
+}
+
+/// Some file systems have no limit, and report a total of 0.
+fn has_fewer_inodes(path: &Path, needed: u64) -> bool {
+    rustix::fs::statvfs(path).is_ok_and(|stat| stat.f_files > 0 && stat.f_favail < needed)
 }
 
 /// Logs one warning when the disk is nearly full.
