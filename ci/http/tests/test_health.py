@@ -15,6 +15,14 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from links import relay_links
 
 SMALL = ["--memory", "128MiB"]
+WATCHER = ("watcher", "the password of watcher")
+
+
+def add_watcher(node):
+    """It may describe the cluster, and no topic."""
+    node.call("PUT", "users/watcher", {"password": WATCHER[1]})
+    rule = {"principal": "User:watcher", "operation": "describe", "resource_type": "cluster", "name": "kafka-cluster"}
+    node.call("POST", "acls", rule)
 
 
 def transaction(node, topic, timeout_ms=60_000):
@@ -192,15 +200,23 @@ def overdue_transaction(directory):
 def hidden_topic(directory):
     with cluster(directory, 3, logins=True) as nodes:
         nodes[0].create("secret")
-        nodes[0].call("PUT", "users/watcher", {"password": "the password of watcher"})
-        nodes[0].call(
-            "POST",
-            "acls",
-            {"principal": "User:watcher", "operation": "describe", "resource_type": "cluster", "name": "kafka-cluster"},
-        )
+        add_watcher(nodes[0])
         nodes[2].kill()
-        nodes[0].login = ("watcher", "the password of watcher")
+        nodes[0].login = WATCHER
         yield nodes[0]
+
+
+@contextlib.contextmanager
+def hidden_corrupt_topic(directory):
+    with cluster(directory, logins=True) as [node]:
+        path = node.create("secret")
+        for value in ["damaged", "intact"]:
+            node.append(path, [{"value": value}])
+        add_watcher(node)
+        corrupt(node, "secret", b"damaged")
+        node.send("GET", f"/v1/{path}")
+        node.login = WATCHER
+        yield node
 
 
 @contextlib.contextmanager
@@ -375,6 +391,7 @@ def long(*values):
         long(lost_partition, {"lost_records": "on node 3: single/0"}),
         long(overdue_transaction, {"overdue_transaction": "billing"}),
         long(hidden_topic, {"hidden": "1 have replicas missing"}),
+        long(hidden_corrupt_topic, {"corrupt": "<hidden>/0"}),
         (no_inodes, {"full_disk": "no free inodes"}),
         long(growing_topic, {"filling_disk": "grow most: events."}),
         (busy_connections, {"connection_limit": "--max-connections"}),

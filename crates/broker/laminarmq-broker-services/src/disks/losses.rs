@@ -1,7 +1,7 @@
 //! Lists the partitions that have lost records on this node, which no other replica can restore, and lets an operator discard those.
 
+use crate::RequestContext;
 use crate::security::access::{Cluster, Permit, op};
-use crate::{NodeContext, RequestContext};
 use laminarmq_broker_engine::controller::DiscardLostError;
 use laminarmq_broker_node::base::supervisor::blocking;
 use laminarmq_control::messages::{ControlError, Loss, LostPartitions};
@@ -12,7 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The topics of users come first.
-pub(super) fn report(node: &NodeContext, image: &Image) -> Vec<LostPartitions> {
+pub(super) fn report(context: RequestContext<'_>, image: &Image) -> Vec<LostPartitions> {
+    let node = context.node;
+    // The request to discard them needs the names.
+    let may_discard = context.may_in(image, op::Alter, Cluster).is_some();
     let leaders = &node.cluster.leaders;
     let suspects = node.disk.majority_losses.groups().clone();
     let mut found = BTreeMap::<(bool, &str, Loss), Vec<u32>>::new();
@@ -27,7 +30,12 @@ pub(super) fn report(node: &NodeContext, image: &Image) -> Vec<LostPartitions> {
         }
     }
     let describe = |((_, topic, loss), partitions): ((_, &str, _), _)| LostPartitions {
-        topic: topic.to_owned(),
+        topic: if may_discard {
+            topic
+        } else {
+            super::name_for(context, image, topic)
+        }
+        .to_owned(),
         partitions,
         loss,
     };

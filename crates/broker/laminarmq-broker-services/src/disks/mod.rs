@@ -20,6 +20,7 @@ use laminarmq_broker_node::limits::DISK_REPORT_WAIT_MAX;
 use laminarmq_core::cluster::DiskState;
 use laminarmq_core::features::Feature;
 use laminarmq_core::ids::METADATA_GROUP;
+use laminarmq_core::metadata::Image;
 use laminarmq_core::shard::{Input, ShardError};
 use laminarmq_core::topics::{METADATA_TOPIC, is_internal};
 use laminarmq_replica::{Damage, DiscardError, GroupId};
@@ -48,7 +49,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
             continue;
         };
         let mut replica = CorruptReplica {
-            topic: topic.to_owned(),
+            topic: name_for(context, &image, topic).to_owned(),
             partition,
             is_internal: is_internal(topic),
             segments: status.corrupt_segments,
@@ -82,7 +83,7 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         node: node.node_id,
         slow: slow_disk(node),
         corrupt,
-        lost: losses::report(node, &image),
+        lost: losses::report(context, &image),
         lacks_inodes: matches!(timeout(DISK_REPORT_WAIT_MAX, inodes).await, Ok(Some(true))),
         min_in_sync: health::high_min_in_sync(context),
         leaderless: health::leaderless_replicas(context),
@@ -97,6 +98,13 @@ pub async fn report(context: RequestContext<'_>, _: Permit<op::Describe, Cluster
         restored: backup::restored_topics(context),
         settings: configs::shared_settings(node),
     }
+}
+
+/// The name of a topic, unless the caller may not describe it.
+fn name_for<'a>(context: RequestContext<'_>, image: &Image, topic: &'a str) -> &'a str {
+    let is_visible =
+        is_internal(topic) || context.may_in(image, op::Describe, Topic(topic)).is_some();
+    if is_visible { topic } else { "<hidden>" }
 }
 
 fn slow_disk(node: &NodeContext) -> Option<SlowDisk> {
